@@ -68,9 +68,10 @@ mod cluster {
         CLUSTER_NAME_MAX, CausalToken, CertificateError, Certificates, Change, ClusterConfig,
         ClusterId, Condition, DiskRoom, EngineStats, Exposed, Forecast, GossipKey, Hashing,
         HashingError, KeyError, LastWriteWins, Layout, Level, Logs, Member, MemberStatus, Merge,
-        Node, NodeConfig, NodeError, NodeId, PeerCounters, ProposeError, Prospect, Quorum,
-        READ_LEASE, Release, Resolved, Resolver, Ring, RingState, Security, Sibling, Siblings,
-        State, Status, StopBlocker, StoppedNode, Unready, sharding, stopped_node,
+        Node, NodeConfig, NodeError, NodeId, OwnerCallError, Owners, PeerCounters, ProposeError,
+        Prospect, Quorum, READ_LEASE, RegionHandler, Release, Resolved, Resolver, Ring, RingState,
+        Security, Sibling, Siblings, State, Status, StopBlocker, StoppedNode, Unready, sharding,
+        stopped_node,
     };
 
     fields! { ClusterConfig { dir, storage, node } }

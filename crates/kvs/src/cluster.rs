@@ -113,7 +113,7 @@ pub use kvs_rng::coordinator::Ring;
 pub use kvs_rng::hash::{Hashing, HashingError};
 pub use kvs_rng::identity::{ClusterId, NodeId};
 pub use kvs_rng::layout::{Change, Forecast, Layout, Level, Member, Prospect, Quorum};
-pub use kvs_rng::log::Logs;
+pub use kvs_rng::log::{Logs, OwnerCallError, Owners, RegionHandler};
 pub use kvs_rng::membership::{GossipKey, State};
 pub use kvs_rng::node::{
     Exposed, MemberStatus, Node, NodeConfig, NodeError, READ_LEASE, Release, RingState, Status,

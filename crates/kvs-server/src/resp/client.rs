@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use kvs::entities::Executor;
 use kvs::{CallOptions, Database, IdempotencyKey, Kvs, Session};
+use tokio::sync::Notify;
 
 use super::blocking::Blocking;
 use super::commands::{Queue, Watching};
+use super::pubsub::{Deferred, Kind, PerKind, Subscriber};
 use super::reply::{Protocol, Reply};
 use super::request::Limits;
 use super::server::Server;
@@ -40,6 +42,8 @@ pub(crate) struct Client {
     pub(crate) session: Option<Session>,
     /// Created by the connection's first blocking command.
     pub(crate) blocking: Option<Arc<Blocking>>,
+    /// Created by the connection's first subscription.
+    pub(crate) subscriber: Option<Subscriber>,
 }
 
 impl Client {
@@ -59,6 +63,7 @@ impl Client {
             selected_invalid_db: false,
             session: None,
             blocking: None,
+            subscriber: None,
         }
     }
 
@@ -78,6 +83,7 @@ impl Client {
         self.select(Database::ZERO);
         self.session = None;
         self.blocking = None;
+        self.subscriber = None;
     }
 
     /// Returns the context for an asynchronous handler.
@@ -90,6 +96,7 @@ impl Client {
             blocking: self.blocking.clone(),
             transaction: None,
             idempotency_key: None,
+            deferred: None,
             reply: Reply::new(self.reply.protocol),
         }
     }
@@ -123,6 +130,8 @@ pub(crate) struct Call {
     pub(crate) transaction: Option<Executor>,
     /// The request's `ID`, once the handler has parsed it.
     pub(crate) idempotency_key: Option<IdempotencyKey>,
+    /// The buffer for messages that are published inside a transaction or script.
+    pub(crate) deferred: Option<Deferred>,
     pub(crate) reply: Reply,
 }
 
@@ -143,6 +152,7 @@ impl Call {
             blocking: None,
             transaction,
             idempotency_key: None,
+            deferred: None,
             reply,
         }
     }
@@ -178,6 +188,7 @@ pub(crate) struct ClientInfo {
     local_address: SocketAddr,
     connected_at: Duration,
     activity: Mutex<Activity>,
+    kill: Notify,
 }
 
 /// The mutable part of [`ClientInfo`].
@@ -194,12 +205,37 @@ pub(crate) struct Activity {
     pub(crate) command: &'static str,
     /// The start of the latest command, on the server's monotonic clock.
     pub(crate) active: Duration,
+    /// The number of subscriptions.
+    pub(crate) subscriptions: PerKind<usize>,
+}
+
+impl Activity {
+    pub(crate) fn is_subscriber(&self) -> bool {
+        Kind::ALL.into_iter().any(|kind| self.subscriptions[kind] > 0)
+    }
 }
 
 impl ClientInfo {
     pub(crate) fn new(id: u64, from: SocketAddr, local_address: SocketAddr, now: Duration) -> Self {
         let activity = Activity { active: now, command: "NULL", ..Activity::default() };
-        Self { id, from, local_address, connected_at: now, activity: Mutex::new(activity) }
+        Self {
+            id,
+            from,
+            local_address,
+            connected_at: now,
+            activity: Mutex::new(activity),
+            kill: Notify::new(),
+        }
+    }
+
+    /// Closes the connection without sending its pending replies.
+    pub(crate) fn kill(&self) {
+        self.kill.notify_one();
+    }
+
+    /// Waits for [`kill`](Self::kill).
+    pub(super) async fn killed(&self) {
+        self.kill.notified().await;
     }
 
     pub(crate) fn activity(&self) -> MutexGuard<'_, Activity> {
@@ -215,8 +251,11 @@ impl ClientInfo {
         let (name, command) = (&activity.name, activity.command.to_ascii_lowercase());
         let (library, version) = (&activity.library, &activity.library_version);
         let (protocol, database) = (activity.protocol.number(), activity.database);
+        let [channels, patterns, shards] = Kind::ALL.map(|kind| activity.subscriptions[kind]);
+        let flags = if activity.is_subscriber() { 'P' } else { 'N' };
         format!(
-            "id={id} addr={from} laddr={local_address} name={name} age={age} idle={idle} flags=N db={database} \
+            "id={id} addr={from} laddr={local_address} name={name} age={age} idle={idle} flags={flags} db={database} \
+             sub={channels} psub={patterns} ssub={shards} \
              cmd={command} user=default lib-name={library} lib-ver={version} resp={protocol}\n"
         )
     }

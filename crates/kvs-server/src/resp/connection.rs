@@ -5,9 +5,11 @@
 //! of replies plus those of running commands, and the requests that were [read ahead](super::inbox). A [shared
 //! budget](super::memory) bounds all clients together. A client that doesn't read its replies delays no other client.
 
+use std::future::pending;
 use std::io::ErrorKind;
 use std::mem;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
@@ -23,6 +25,7 @@ use super::commands::{self, Command, Timer};
 use super::inbox::Inbox;
 use super::memory::reply_or_oom;
 use super::pipeline::{Keys, Pipeline};
+use super::pubsub::Mailbox;
 use super::request::{Limits, Request};
 use crate::frontend::shutdown::stopped;
 
@@ -70,17 +73,29 @@ where
     };
     let mut stopped = pin!(stopped(&mut stop));
     while !connection.client.closing {
+        let mailbox = connection.client.mailbox();
         let length = tokio::select! {
             biased;
-            length = connection.read() => length?,
-            () = &mut stopped => 0,
+            length = connection.read() => Some(length?),
+            () = &mut stopped => Some(0),
+            () = filled(mailbox) => None,
         };
-        if length == 0 {
-            break;
+        match length {
+            Some(0) => break,
+            Some(_) => {}
+            None => connection.finish().await?,
         }
         connection.execute().await?;
     }
     connection.writer.shutdown().await
+}
+
+/// Waits until there is a message for the client, or forever if it can't receive any.
+async fn filled(mailbox: Option<Arc<Mailbox>>) {
+    match mailbox {
+        Some(mailbox) => mailbox.filled().await,
+        None => pending().await,
+    }
 }
 
 struct Connection<S> {
@@ -151,6 +166,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         while !self.pipeline.accepts(&keys, bytes) {
             self.advance().await?;
         }
+        if self.client.subscriber.is_some() {
+            self.forward_messages().await?;
+        }
         if command.is_some_and(Command::is_blocking) {
             let blocking = self.client.blocking.get_or_insert_default();
             if !mem::replace(&mut self.may_block, true) {
@@ -181,8 +199,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if !is_done {
             self.send().await?;
         }
+        // Messages come first, so that none follows the reply that ends its subscription.
+        let has_messages = self.client.subscriber.is_some() && self.forward_messages().await?;
         while let Some((bytes, reply)) = self.pipeline.next_reply() {
             self.admission.finish(&reply);
+            self.client.confirm_subscriptions();
             let fits = self.inbox.settle(bytes, self.replies.len() + reply.len());
             let mut reply = reply_or_oom(reply, fits);
             if self.replies.is_empty() && reply.len() > self.replies.capacity() {
@@ -192,14 +213,41 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
         }
         self.may_block &= !self.pipeline.is_empty();
-        if self.replies.len() > REPLIES_BYTES_MAX {
+        if has_messages || self.replies.len() > REPLIES_BYTES_MAX {
             self.send().await?;
         }
         Ok(())
     }
 
-    /// Runs the pipeline until a command finishes. If a command may be blocked, it also reads the socket, and reports further
-    /// requests and the end of the input. The requests of a half-closed connection are still answered.
+    /// Buffers the messages that are queued for this subscriber, and returns whether there were any. A large payload is
+    /// sent without a copy.
+    async fn forward_messages(&mut self) -> io::Result<bool> {
+        let Some(mailbox) = self.client.mailbox() else { return Ok(false) };
+        let deliveries = mailbox.take();
+        let has_messages = !deliveries.is_empty();
+        for delivery in deliveries {
+            delivery.write_head(&mut self.client.reply);
+            self.replies.append(&mut self.client.reply.take());
+            let payload = delivery.payload();
+            if self.replies.len() + payload.len() > REPLIES_BYTES_MAX {
+                self.send().await?;
+            }
+            if payload.len() > REPLIES_BYTES_MAX {
+                let limits = self.client.limits();
+                let sending = send(&mut self.writer, &mut self.inbox, payload, limits, None);
+                self.pipeline.run_while(sending).await?;
+            } else {
+                self.replies.extend_from_slice(payload);
+            }
+            self.replies.extend_from_slice(b"\r\n");
+            mailbox.sent(&delivery);
+        }
+        Ok(has_messages)
+    }
+
+    /// Runs the pipeline until a command finishes. If a command may be blocked, it also reads the socket, reports further
+    /// requests and the end of the input, and returns when a message arrives. The requests of a half-closed connection are
+    /// still answered.
     async fn run_commands(&mut self) {
         if let Some(blocking) = self.client.blocking.as_ref().filter(|_| self.may_block) {
             let on_request = || blocking.report(Input::Request);
@@ -207,6 +255,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 biased;
                 () = self.pipeline.advance() => return,
                 () = self.inbox.read_to_end(self.client.limits(), on_request) => blocking.report(Input::Closed),
+                () = filled(self.client.mailbox()) => return,
             }
         }
         self.pipeline.advance().await;
@@ -217,6 +266,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         while !self.pipeline.is_empty() {
             self.advance().await?;
         }
+        self.forward_messages().await?;
         self.send().await
     }
 

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use super::client::Call;
 use super::commands::{ErrorReply, Handler, find, finish_reply};
+use super::pubsub::Deferred;
 use super::reply::{Protocol, Reply};
 use super::request::Request;
 use super::server::Server;
@@ -30,6 +31,8 @@ use super::store::error_text;
 const REGION: &str = "redis";
 /// Maximum total size of a transaction's replies.
 const REPLIES_BYTES_MAX: usize = VALUE_BYTES_MAX;
+/// The reply of an earlier release to a batch with a command that it lacks. It has changed nothing.
+const UNKNOWN_TO_OWNER: &[u8] = b"-ERR another node has sent an unknown command\r\n";
 
 /// How long to remember that a node has no Redis server. Finding that out takes a second.
 const NO_SERVER_TTL: Duration = Duration::from_secs(60);
@@ -145,6 +148,9 @@ impl ExecRouter {
             return batch.execute_on_remote_keys(server, options, retry_for).await;
         }
         let error = match self.region.send(first, batch.clone()).await {
+            Ok(Raw(reply)) if reply == UNKNOWN_TO_OWNER => {
+                return batch.execute_on_remote_keys(server, options, retry_for).await;
+            }
             Ok(Raw(reply)) => match advance_session(first, &reply, server, options).await {
                 Ok(()) => return reply,
                 Err(error) => ErrorReply::new(error_text(&error, Outcome::Unknown, true)),
@@ -276,24 +282,28 @@ impl Batch {
                 begun => Some(begun.map_err(begin_error)?),
             }
         };
+        let deferred = Deferred::default();
         match transaction.as_ref().zip(once) {
-            None => run_steps(self.steps, server, transaction.as_deref(), reply).await?,
+            None => run_steps(self.steps, server, transaction.as_deref(), &deferred, reply).await?,
             Some((transaction, request)) => match transaction.stored_reply(&keys, &request).await {
                 Err(error) => return Ok(Err(error)),
                 // The commit below confirms that the earlier attempt was committed.
                 Ok(Some(first_reply)) => reply.append(&first_reply),
                 Ok(None) => {
-                    run_steps(self.steps, server, Some(&**transaction), reply).await?;
+                    run_steps(self.steps, server, Some(&**transaction), &deferred, reply).await?;
                     let replies = reply.take();
                     reply.append(&replies);
                     transaction.store_reply(&keys, &request, replies).await?;
                 }
             },
         }
-        Ok(match transaction {
-            Some(transaction) => transaction.commit().await,
-            None => Ok(()),
-        })
+        if let Some(transaction) = transaction
+            && let Err(error) = transaction.commit().await
+        {
+            return Ok(Err(error));
+        }
+        deferred.publish(server).await;
+        Ok(Ok(()))
     }
 }
 
@@ -302,6 +312,7 @@ async fn run_steps(
     steps: Vec<Step>,
     server: &Arc<Server>,
     transaction: Option<&Executor>,
+    deferred: &Deferred,
     reply: &mut Reply,
 ) -> Result<(), ErrorReply> {
     let unsupported = || {
@@ -324,7 +335,9 @@ async fn run_steps(
                 let Some(Handler::Async(handler)) = command.map(|command| command.handler) else {
                     return Err(unsupported());
                 };
-                let call = Call::new(server.clone(), transaction.clone(), reply.protocol, database);
+                let mut call =
+                    Call::new(server.clone(), transaction.clone(), reply.protocol, database);
+                call.deferred = Some(deferred.clone());
                 reply.append(&handler(call, request).await);
             }
             Step::Once(_) => return Err(unsupported()),

@@ -23,7 +23,7 @@ const DRAIN_MAX: Duration = Duration::from_secs(10);
 const KEEP_ALIVE: Duration = Duration::from_secs(300);
 /// The pause after `accept` fails, for example because of too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How often the gauge of blocked clients is set. A gauge that is not set regularly expires.
+/// How often the gauges are set. A gauge that is not set regularly expires.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A running listener. Dropping it without calling [`stop`](Self::stop) aborts its connections.
@@ -41,6 +41,7 @@ pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Resu
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
     server.start_exec_router();
+    server.start_pubsub();
     let task = env::spawn(accept(listener, address, server.clone()));
     Ok(Listening { address, server, task })
 }
@@ -84,6 +85,9 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
             }
             _ = gauge_ticks.tick() => {
                 metrics::gauge!("kvs_redis_blocked_clients").set(server.blocked_clients() as f64);
+                let broker = &server.pubsub.broker;
+                metrics::gauge!("kvs_redis_subscribers").set(broker.subscribers() as f64);
+                metrics::gauge!("kvs_redis_subscriber_backlog_bytes").set(broker.backlog() as f64);
             }
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
@@ -130,8 +134,13 @@ async fn serve_connection(
         tracing::debug!(%from, %error, "failed to enable TCP keepalive");
     }
     let stream = client.server.tls.accept(stream);
+    let info = client.info.clone();
     let served = match nodelay {
-        Ok(()) => connection::serve(stream, client, slot, stop).await,
+        Ok(()) => tokio::select! {
+            biased;
+            () = info.killed() => Ok(()),
+            served = connection::serve(stream, client, slot, stop) => served,
+        },
         Err(error) => Err(error),
     };
     if let Err(error) = served {

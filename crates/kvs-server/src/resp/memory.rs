@@ -34,7 +34,7 @@ pub(crate) struct Memory {
     pub(crate) common: Arc<Semaphore>,
     /// The pool for read-ahead requests.
     pub(crate) ahead: Arc<Semaphore>,
-    /// The pool for the names of `ENTITY.WAIT`.
+    /// The pool for the names of `ENTITY.WAIT` and of pub/sub subscriptions.
     pub(crate) subscriptions: Arc<Semaphore>,
 }
 

@@ -8,6 +8,7 @@
 //!   for `INFO`.
 //! - [`memory`] limits buffered requests and replies, and [`admission`] limits the commands in flight.
 //! - [`exec`] runs a transaction on the node that owns its keys.
+//! - [`pubsub`] delivers published messages to the subscribers on all nodes.
 //!
 //! # Errors
 //! The prefix of an error reply tells the client whether to retry:
@@ -42,6 +43,7 @@ mod key_count;
 mod listener;
 mod memory;
 mod pipeline;
+mod pubsub;
 mod reply;
 mod request;
 mod server;

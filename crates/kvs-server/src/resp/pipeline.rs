@@ -30,12 +30,17 @@ pub(crate) enum Keys {
     One(u64),
     /// The hashes of several keys.
     Many(Vec<u64>),
+    /// Publishes a message. Conflicts with all commands but other messages, which keep their order anyway.
+    Message,
 }
 
 impl Keys {
     /// Extracts a request's keys with its command's key specs. A command without keys affects the connection or the
     /// server, so it conflicts with all others. So does a command that reads keys that it doesn't name.
     pub(crate) fn of(command: Option<&Command>, request: &Request) -> Self {
+        if command.is_some_and(|it| it.has(Flag::PubSub) && it.has(Flag::MayReplicate)) {
+            return Self::Message;
+        }
         let command = command.filter(|command| !command.has(Flag::ReadsOtherKeys));
         let keys = command.into_iter().flat_map(|command| command.keys(request));
         let mut hashes = keys.map(|key| xxh3_64(key));
@@ -50,7 +55,7 @@ impl Keys {
 
     fn hashes(&self) -> &[u64] {
         match self {
-            Self::All => &[],
+            Self::All | Self::Message => &[],
             Self::One(hash) => slice::from_ref(hash),
             Self::Many(hashes) => hashes,
         }
@@ -58,7 +63,8 @@ impl Keys {
 
     fn overlap(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::All, _) | (_, Self::All) => true,
+            (Self::Message, Self::Message) => false,
+            (Self::All | Self::Message, _) | (_, Self::All | Self::Message) => true,
             (Self::One(one), Self::One(other)) => one == other,
             _ => self.hashes().iter().any(|hash| other.hashes().contains(hash)),
         }

@@ -7,6 +7,7 @@
 //! | null | `_` | `$-1`, a null bulk string, or `*-1`, a null array |
 //! | map | `%2` | `*4`, an array of alternating keys and values |
 //! | set | `~2` | `*2`, an array |
+//! | push | `>3` | `*3`, an array |
 //! | double | `,1.5` | `$3` `1.5`, a bulk string |
 //! | verbatim string | `=7` `txt:abc` | `$3` `abc`, a bulk string |
 
@@ -92,6 +93,11 @@ impl Reply {
         self.end();
     }
 
+    /// Writes the header of a bulk string, which `length` bytes and a line break must follow.
+    pub(crate) fn bulk_head(&mut self, length: usize) {
+        self.head(b'$', length);
+    }
+
     pub(crate) fn null(&mut self) {
         match self.protocol {
             Protocol::Resp2 => self.head(b'$', -1),
@@ -122,6 +128,14 @@ impl Reply {
     /// Writes an array header, which `length` elements must follow.
     pub(crate) fn array(&mut self, length: usize) {
         self.head(b'*', length);
+    }
+
+    /// Writes the header of a push message, which `length` elements must follow.
+    pub(crate) fn push(&mut self, length: usize) {
+        match self.protocol {
+            Protocol::Resp2 => self.head(b'*', length),
+            Protocol::Resp3 => self.head(b'>', length),
+        }
     }
 
     /// Writes a map header, which `length` key-value pairs must follow.

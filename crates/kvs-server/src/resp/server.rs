@@ -16,6 +16,7 @@ use super::client::{Client, ClientInfo};
 use super::exec::ExecRouter;
 use super::key_count::KeyCounter;
 use super::memory::Memory;
+use super::pubsub::PubSub;
 use super::store::Records;
 use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
@@ -56,6 +57,7 @@ pub(crate) struct Server {
     pub(crate) clients_max: usize,
     /// Forwards transactions to the nodes that own their keys. Unset without a cluster.
     pub(crate) exec_router: OnceLock<ExecRouter>,
+    pub(crate) pubsub: PubSub,
     /// For each key, the clients that are blocked in a pop, in order.
     pub(crate) pop_queues: Arc<Locks>,
     /// Becomes `true` at shutdown, which interrupts blocking commands.
@@ -112,6 +114,7 @@ impl Server {
             unauthenticated_max: clients_max / 2,
             clients_max,
             exec_router: OnceLock::new(),
+            pubsub: PubSub::default(),
             pop_queues: Arc::default(),
             stop: watch::Sender::new(false),
             started: env.clock.monotonic(),

@@ -229,6 +229,23 @@ const METRICS: &[(&str, Kind, &str)] = &[
     ),
     ("kvs_redis_disconnections_total", Counter, "Accepted Redis connections that have closed."),
     ("kvs_redis_blocked_clients", Gauge, "Redis clients that are waiting in a blocking command."),
+    ("kvs_redis_subscribers", Gauge, "Redis clients with a pub/sub subscription."),
+    (
+        "kvs_redis_subscriber_backlog_bytes",
+        Gauge,
+        "Size of the messages that wait for subscribers.",
+    ),
+    ("kvs_redis_messages_published_total", Counter, "Pub/sub messages published on this node."),
+    (
+        "kvs_redis_messages_delivered_total",
+        Counter,
+        "Messages queued for this node's subscribers, once per subscription.",
+    ),
+    (
+        "kvs_redis_subscribers_dropped_total",
+        Counter,
+        "Subscribers disconnected because they would miss or have missed messages.",
+    ),
     ("kvs_search_documents_total", Counter, "Documents that this node indexed or failed to index."),
     (
         "kvs_search_query_duration_seconds",
@@ -248,6 +265,7 @@ const RARE: &[(&str, &[&str])] = &[
     ("kvs_redis_errors_total", &[]),
     ("kvs_redis_commands_shed_total", &[]),
     ("kvs_redis_connections_total", &["accepted", "refused"]),
+    ("kvs_redis_subscribers_dropped_total", &["slow", "memory", "missed", "pattern"]),
     ("kvs_search_documents_total", &["indexed", "failed"]),
     ("kvs_search_query_errors_total", &[]),
 ];

@@ -67,6 +67,8 @@ pub(crate) enum KeyFlag {
     Insert,
     /// Deletes data from the value.
     Delete,
+    /// The argument is a shard channel, which cluster clients route like a key. Such a spec has no other flag.
+    NotKey,
 }
 
 impl KeyFlag {
@@ -81,6 +83,7 @@ impl KeyFlag {
             Self::Update => "update",
             Self::Insert => "insert",
             Self::Delete => "delete",
+            Self::NotKey => "not_key",
         }
     }
 }
@@ -109,6 +112,11 @@ impl KeySpec {
     /// Makes the flags depend on the request.
     pub(crate) const fn variable_flags(self, flags: FlagsOfRequest) -> Self {
         Self { variable_flags: Some(flags), ..self }
+    }
+
+    /// Returns whether the spec locates real keys; see [`KeyFlag::NotKey`].
+    pub(crate) fn is_key(&self) -> bool {
+        !matches!(self.flags, [KeyFlag::NotKey])
     }
 
     /// Returns the flags of this spec's keys in `request`.

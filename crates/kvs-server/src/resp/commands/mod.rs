@@ -19,6 +19,7 @@ mod keyspace;
 mod latency;
 mod leaderboard;
 mod ordering;
+mod pubsub;
 
 mod registry;
 mod ring;
@@ -56,6 +57,7 @@ pub(crate) use latency::Timer;
 pub(crate) use registry::find;
 pub(crate) use spec::{Command, Flag, Handler};
 pub(crate) use transaction::{Queue, Watching};
+pub(crate) use util::glob;
 
 /// The result of a handler. On success, the handler has written its complete reply.
 type CommandResult = Result<(), ErrorReply>;
@@ -190,6 +192,9 @@ fn check(
     }
     if client.is_read_only && !command.is_read_only(request) {
         return Err(ErrorReply::new("NOPERM this password is read-only; nothing was changed"));
+    }
+    if client.is_in_subscriber_mode() {
+        pubsub::check_subscriber_mode(command, request)?;
     }
     if client.server.strings == RedisStrings::Ring && command.has(Flag::Ordered) {
         return Err(ordering::unavailable(command.name));

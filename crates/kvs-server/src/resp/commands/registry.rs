@@ -21,6 +21,7 @@ const GROUPS: &[Group] = &[
     super::keyspace::rename::COMMANDS,
     super::keyspace::scan::COMMANDS,
     super::leaderboard::COMMANDS,
+    super::pubsub::COMMANDS,
     super::ring::COMMANDS,
     super::ring::rows::COMMANDS,
     #[cfg(feature = "search")]
@@ -69,7 +70,7 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static Command> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::key_spec::KeyFlag::{OW, RM, RO, RW};
+    use super::super::key_spec::KeyFlag::{NotKey, OW, RM, RO, RW};
     use super::super::spec::{Flag, Handler};
     use super::*;
 
@@ -96,10 +97,12 @@ mod tests {
                 assert!(command.has(Flag::NotQueued), "{name} can't run on another node");
             }
             for spec in command.key_specs {
-                let modes = [RO, RW, OW, RM].iter().filter(|mode| spec.flags.contains(mode));
+                let modes =
+                    [RO, RW, OW, RM, NotKey].iter().filter(|mode| spec.flags.contains(mode));
                 assert_eq!(modes.count(), 1, "{name}");
             }
-            let writes_a_key = command.key_specs.iter().any(|spec| !spec.flags.contains(&RO));
+            let writes_a_key =
+                command.key_specs.iter().any(|spec| spec.is_key() && !spec.flags.contains(&RO));
             assert!(
                 command.key_specs.is_empty() || writes_a_key == command.has(Flag::Write),
                 "{name}"

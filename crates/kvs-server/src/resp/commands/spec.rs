@@ -43,6 +43,10 @@ pub(crate) enum Flag {
     DenyOom,
     /// Administers the node or the cluster.
     Admin,
+    /// Belongs to publish/subscribe.
+    PubSub,
+    /// Changes no data itself, but has effects that a read-only client must not cause.
+    MayReplicate,
     /// Is not allowed in scripts.
     NoScript,
     /// May wait for another client's write.
@@ -79,6 +83,9 @@ impl Flag {
             Self::ReadOnly => "readonly",
             Self::DenyOom => "denyoom",
             Self::Admin => "admin",
+            Self::PubSub => "pubsub",
+            // Redis hides this flag.
+            Self::MayReplicate => return None,
             Self::NoScript => "noscript",
             Self::Blocking => "blocking",
             Self::Loading => "loading",
@@ -183,7 +190,8 @@ impl Command {
 
     /// Returns whether `request` is certain to change nothing, so that a read-only client may send it.
     pub(crate) fn is_read_only(&self, request: &Request) -> bool {
-        let may_change = self.has(Flag::Write) || self.has(Flag::Admin);
+        let may_change =
+            self.has(Flag::Write) || self.has(Flag::Admin) || self.has(Flag::MayReplicate);
         !may_change || self.read_only_if.is_some_and(|predicate| predicate(request))
     }
 
@@ -196,6 +204,7 @@ impl Command {
     /// Iterates over the keys of `request` without allocating. A key spec that doesn't fit the request yields no keys;
     /// the handler rejects such a request.
     pub(crate) fn keys<'a>(&self, request: &'a [Vec<u8>]) -> impl Iterator<Item = &'a Vec<u8>> {
-        self.key_specs.iter().filter_map(move |spec| spec.keys(request)).flatten()
+        let specs = self.key_specs.iter().filter(|spec| spec.is_key());
+        specs.filter_map(move |spec| spec.keys(request)).flatten()
     }
 }

@@ -59,6 +59,7 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
             "COMMAND" => "COMMAND INFO",
             "CONFIG" => "CONFIG GET",
             "MEMORY" => "MEMORY USAGE",
+            "PUBSUB" => "PUBSUB NUMSUB",
             _ => name,
         };
         if subcommand != name {

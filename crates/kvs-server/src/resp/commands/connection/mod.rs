@@ -15,6 +15,11 @@ pub(super) const REDIS_VERSION: &str = "7.2.0";
 /// `PING [message]`
 fn ping(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     match request {
+        [_] | [_, _] if client.is_in_subscriber_mode() => {
+            client.reply.array(2);
+            client.reply.bulk("pong");
+            client.reply.bulk(request.get(1).map_or(&[][..], Vec::as_slice));
+        }
         [_] => client.reply.simple("PONG"),
         [_, message] => client.reply.bulk(message),
         _ => return Err(ErrorReply::arity("ping")),

@@ -109,7 +109,7 @@ type KeyWithFlags<'a> = (&'a Vec<u8>, &'static [KeyFlag]);
 fn keys_of(request: &[Vec<u8>]) -> Result<Vec<KeyWithFlags<'_>>, ErrorReply> {
     let command = request.first().and_then(|name| registry::find(name));
     let command = command.ok_or_else(|| ErrorReply::new("ERR Invalid command specified"))?;
-    if command.key_specs.is_empty() {
+    if !command.key_specs.iter().any(KeySpec::is_key) {
         return Err(ErrorReply::new("ERR The command has no key arguments"));
     }
     if !command.accepts_arity(request.len()) {

@@ -9,6 +9,7 @@ use crate::resp::commands::connection::REDIS_VERSION;
 use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, Handler};
 use crate::resp::commands::{CommandResult, is};
+use crate::resp::pubsub::Kind;
 use crate::resp::server::Server;
 
 /// `INFO [section …]`
@@ -90,6 +91,8 @@ fn sections(server: &Server) -> [(&'static str, Lines); 9] {
                 ("rejected_connections", count(&counters.refused)),
                 ("total_commands_processed", count(&counters.commands)),
                 ("total_error_replies", count(&counters.errors)),
+                ("pubsub_channels", server.pubsub.broker.names(Kind::Channel).to_string()),
+                ("pubsub_patterns", server.pubsub.broker.names(Kind::Pattern).to_string()),
             ],
         ),
         ("Entities", entities(server)),

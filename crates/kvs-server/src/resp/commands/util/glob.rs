@@ -6,24 +6,42 @@
 /// Returns whether `text` matches `pattern`. Backtracks only to the latest star, so the time is bounded by the product
 /// of their lengths.
 pub(crate) fn matches(pattern: &[u8], text: &[u8], ignore_case: bool) -> bool {
+    let mut steps = usize::MAX;
+    matches_within(pattern, text, ignore_case, &mut steps) == Some(true)
+}
+
+/// Like [`matches()`], but takes one of `steps` for each byte of the pattern that it reads. Returns `None` if they run out.
+pub(crate) fn matches_within(
+    pattern: &[u8],
+    text: &[u8],
+    ignore_case: bool,
+    steps: &mut usize,
+) -> Option<bool> {
     let (mut p, mut t) = (0, 0);
     let mut star = None;
-    while let Some(byte) = text.get(t) {
+    loop {
         let rest = pattern.get(p..).unwrap_or_default();
-        if let [b'*', ..] = rest {
-            p += 1;
-            star = Some((p, t));
-        } else if let Some(length) = element(rest, *byte, ignore_case) {
-            p += length;
-            t += 1;
+        let (is_match, length) = match (rest, text.get(t)) {
+            ([b'*'], _) | ([], None) => return Some(true),
+            ([b'*', ..], _) => {
+                *steps = steps.checked_sub(1)?;
+                p += 1;
+                star = Some((p, t));
+                continue;
+            }
+            (_, None) => return Some(false),
+            (_, Some(byte)) => element(rest, *byte, ignore_case),
+        };
+        *steps = steps.checked_sub(length)?;
+        if is_match {
+            (p, t) = (p + length, t + 1);
         } else if let Some((after, taken)) = star {
             (p, t) = (after, taken + 1);
             star = Some((p, t));
         } else {
-            return false;
+            return Some(false);
         }
     }
-    pattern.get(p..).unwrap_or_default().iter().all(|byte| *byte == b'*')
 }
 
 /// Returns the literal prefix that every match of `pattern` starts with.
@@ -32,22 +50,22 @@ pub(crate) fn literal_prefix(pattern: &[u8]) -> &[u8] {
     length.and_then(|length| pattern.get(..length)).unwrap_or(pattern)
 }
 
-/// Returns the length of the pattern's first element if it matches `byte`.
-fn element(pattern: &[u8], byte: u8, ignore_case: bool) -> Option<usize> {
+/// Returns whether the pattern's first element matches `byte`, and the element's length.
+fn element(pattern: &[u8], byte: u8, ignore_case: bool) -> (bool, usize) {
     let is = |letter: u8| letter == byte || ignore_case && letter.eq_ignore_ascii_case(&byte);
     match pattern {
-        [] => None,
-        [b'?', ..] => Some(1),
+        [] => (false, 1),
+        [b'?', ..] => (true, 1),
         [b'[', b'^', class @ ..] => {
             let (is_member, length) = match_class(class, byte, ignore_case);
-            (!is_member).then_some(2 + length)
+            (!is_member, 2 + length)
         }
         [b'[', class @ ..] => {
             let (is_member, length) = match_class(class, byte, ignore_case);
-            is_member.then_some(1 + length)
+            (is_member, 1 + length)
         }
-        [b'\\', letter, ..] => is(*letter).then_some(2),
-        [letter, ..] => is(*letter).then_some(1),
+        [b'\\', letter, ..] => (is(*letter), 2),
+        [letter, ..] => (is(*letter), 1),
     }
 }
 

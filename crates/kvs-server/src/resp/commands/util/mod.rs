@@ -3,6 +3,6 @@
 pub(super) mod args;
 pub(super) mod collect;
 pub(super) mod float;
-pub(super) mod glob;
+pub(crate) mod glob;
 pub(super) mod multi_key;
 pub(super) mod pop;
