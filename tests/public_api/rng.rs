@@ -147,21 +147,22 @@ mod log {
     use kvs_rng::log::{
         Arrived, BODY_MAX, CALL, COMMAND_TIMEOUT, COMMANDS_MAX, Entities, Entry, Epoch, FAILS,
         HELD_BYTES_MAX, HOLDS, LogCounters, Logs, NOTIFY, OWNS, Owner, OwnerCallError, Owners,
-        Payload, Position, READS_GROUPS, REGION_NAME_MAX, REQUEST, RegionHandler, SETTLE,
-        SUBSCRIBE, Start, UNCOMMITTED_BYTES_MAX, USED, WRITES_BYTES_MAX, Writes,
+        Payload, Position, READS_GROUPS, REGION_NAME_MAX, REQUEST, RETAINED_BYTES_MAX,
+        RegionHandler, SETTLE, SUBSCRIBE, Start, UNCOMMITTED_BYTES_MAX, USED, WRITES_BYTES_MAX,
+        Writes,
     };
 
     fields! { Arrived { owned, unused } }
     fields! { LogCounters {
         commands, rounds, take_overs, reads_confirmed, reads_here, calls, writes, received_bytes,
-        ..
+        replayed_bytes, handoffs, ..
     } }
     methods! { Logs {
         arrived, begin_with_nothing, buckets_catching_up, buckets_in_doubt, buckets_open,
         buckets_out_of_sync, buckets_unserved, catch_up, close, counters, entities, handle,
         have_owned, held_bytes, hold_if_empty, ignore_transfers, is_failing, layout_changed,
         limit_transfers, mending, open, open_with, owners, release, retry_unserved, seen_up,
-        take_part,
+        take_part, limit_retention, retained_bytes,
     } }
     variants! { Owner { Here, At, Nobody } }
     variants! { OwnerCallError { Peer, NoRegion, Message, .. } }
@@ -309,7 +310,7 @@ mod node {
         durable, network, env, name, cluster_name, listen, advertise, join, quorum,
         allow_weak_quorum, hashing, virtual_nodes, level, zone, weight, resolver, gather_timeout,
         keep_alive, read_lease, transfer_rate, collections, log_limits, allow_unprotected, security,
-        gossip_keys, boot_id, timing, consensus, disk_patience, saver_silence, ..
+        gossip_keys, boot_id, timing, consensus, disk_patience, saver_silence, log_retention, ..
     } }
     methods! { NodeConfig { new(&str, _), protect } }
     variants! { NodeError {

@@ -89,6 +89,8 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     config.collections = CollectionPace { every: world.scenario.collects_every, rows: 1 };
     if world.scenario.short_logs {
         config.log_limits = SHORT_LOGS;
+        // A short absence is replayed from disk, and a longer one needs a snapshot.
+        config.log_retention = 2 << 10;
     }
     if world.scenario.without == Some(Rule::Patience) {
         config.disk_patience = Duration::ZERO;

@@ -22,6 +22,10 @@ pub struct LogCounters {
     pub writes: u64,
     /// Bytes of snapshot rows that this node received from owners.
     pub received_bytes: u64,
+    /// Bytes of log entries that this node read from disk and sent to lagging replicas.
+    pub replayed_bytes: u64,
+    /// Databases that this node handed over to their preferred owners.
+    pub handoffs: u64,
 }
 
 /// The live values behind [`LogCounters`].
@@ -33,6 +37,8 @@ pub(crate) struct Counters {
     reads_confirmed: AtomicU64,
     reads_here: AtomicU64,
     received_bytes: AtomicU64,
+    replayed_bytes: AtomicU64,
+    handoffs: AtomicU64,
 }
 
 impl Counters {
@@ -57,6 +63,14 @@ impl Counters {
         self.received_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
+    pub(crate) fn replayed(&self, bytes: usize) {
+        self.replayed_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn handed_over(&self) {
+        self.handoffs.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// Returns all counters. `calls` and `writes` come from the outbox and the writer.
     pub(crate) fn read(&self, calls: u64, writes: u64) -> LogCounters {
         LogCounters {
@@ -68,6 +82,8 @@ impl Counters {
             calls,
             writes,
             received_bytes: self.received_bytes.load(Ordering::Relaxed),
+            replayed_bytes: self.replayed_bytes.load(Ordering::Relaxed),
+            handoffs: self.handoffs.load(Ordering::Relaxed),
         }
     }
 }

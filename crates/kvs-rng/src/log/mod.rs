@@ -70,6 +70,8 @@
 //! - A bucket is opened on first use. While idle, it has no task and sends nothing. A restarted node checks all its
 //!   logs and fetches what it missed ([`Logs::catch_up`]).
 //! - All logs of a node share one budget ([`HELD_BYTES_MAX`]), and a quiet log is trimmed (`driver/trim.rs`).
+//! - Trimmed entries stay on disk while a replica needs them (`driver/retention.rs`, `driver/replay.rs`).
+//! - The owners of databases are spread over the nodes (`ownership/spread.rs`).
 //!
 //! # Storage
 //! | key | value |
@@ -84,7 +86,7 @@
 //! (`bucket/checkpoint.rs`). Entity rows have their own row kind, so hints, repairs and record writes of the
 //! [`replica`](crate::replica) never touch them.
 //!
-//! A replica that needs trimmed entries gets a *snapshot*: the bucket's rows, page by page. It writes them to the spare
+//! A replica that needs deleted entries gets a *snapshot*: the bucket's rows, page by page. It writes them to the spare
 //! generation, which becomes the live one with the last page. A flush also switches to a new generation
 //! (`entities/flush.rs`).
 //!
@@ -128,6 +130,7 @@ mod tests;
 pub use bucket::HELD_BYTES_MAX;
 pub use counters::LogCounters;
 pub use disk::writes::{WRITES_BYTES_MAX, Writes};
+pub use driver::RETAINED_BYTES_MAX;
 pub use entities::{COMMAND_TIMEOUT, COMMANDS_MAX, Entities, UNCOMMITTED_BYTES_MAX};
 pub use logs::{
     CALL, FAILS, HOLDS, Logs, NOTIFY, OWNS, READS_GROUPS, REQUEST, SETTLE, SUBSCRIBE, Start, USED,

@@ -13,6 +13,7 @@ use crate::consensus::{self, ConsensusConfig};
 use crate::coordinator::TRANSFER_RATE;
 use crate::hash::Hashing;
 use crate::layout::{Level, Quorum, VIRTUAL_NODES_DEFAULT, WEIGHT_DEFAULT};
+use crate::log::RETAINED_BYTES_MAX;
 use crate::log::core::Limits;
 use crate::membership::{GossipKey, Timing};
 use crate::transport::Security;
@@ -80,6 +81,9 @@ pub struct NodeConfig {
     /// The rate limit in bytes per second for records that this node pulls during a rebalance or anti-entropy, and for
     /// entities that it sends to new replicas. 0 means unlimited. Default 64 MiB.
     pub transfer_rate: u64,
+    /// The budget in bytes for the log entries that this node keeps on disk for lagging replicas. It never uses more
+    /// than half of the free disk space. Default 8 GiB.
+    pub log_retention: u64,
     /// When to garbage-collect deleted and expired records. The layout leader's setting applies.
     pub collections: CollectionPace,
     /// The size limits of each entity log, for tests and simulations. Its `lease` is ignored. Default
@@ -131,6 +135,7 @@ impl NodeConfig {
             keep_alive: Duration::from_secs(2),
             read_lease: Duration::ZERO,
             transfer_rate: TRANSFER_RATE,
+            log_retention: RETAINED_BYTES_MAX,
             collections: CollectionPace::default(),
             log_limits: Limits::DEFAULT,
             allow_unprotected: false,

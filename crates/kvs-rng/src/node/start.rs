@@ -169,6 +169,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         .extend(stale_check.map(|stale_check| Background::run(stale_check.ask_until_answered())));
     let logs = open_logs(store, &config, &identity, &replica, peers, layouts.clone()).await?;
     logs.limit_transfers(config.transfer_rate);
+    logs.limit_retention(config.log_retention);
     let _ = closing.1.set(logs.clone());
     // The logs close first, so that the replica's clean-stop marker covers the whole store.
     let bucket_stores: BucketStores =
@@ -219,6 +220,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         coordinator.replaying(),
         coordinator.comparing(),
         coordinator.receiving(),
+        logs.spread_owners(),
         Background::run(events),
         Background::run(freeze::watch(
             dispatcher,

@@ -165,7 +165,22 @@ const METRICS: &[(&str, Kind, &str)] = &[
     (
         "kvs_entity_received_bytes_total",
         Counter,
-        "Bytes of entity snapshots received because this node needed trimmed log entries.",
+        "Bytes of entity snapshots received because the log entries that this node needed were gone.",
+    ),
+    (
+        "kvs_entity_replayed_bytes_total",
+        Counter,
+        "Bytes of retained log entries sent to lagging replicas in place of snapshots.",
+    ),
+    (
+        "kvs_entity_handoffs_total",
+        Counter,
+        "Databases that this node handed over to their preferred owners.",
+    ),
+    (
+        "kvs_entity_logs_retained_bytes",
+        Gauge,
+        "Size of the log entries that this node keeps on disk for lagging replicas.",
     ),
     ("kvs_entity_buckets", Gauge, "Entity buckets in memory."),
     (
@@ -181,7 +196,7 @@ const METRICS: &[(&str, Kind, &str)] = &[
     (
         "kvs_entity_logs_size_bytes",
         Gauge,
-        "Size of the entries in this node's entity logs. The budget is 128 MiB.",
+        "Size of the entries that this node's entity logs hold in memory. The budget is 128 MiB.",
     ),
     (
         "kvs_entity_ranks_size_bytes",

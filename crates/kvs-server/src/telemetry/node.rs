@@ -118,6 +118,8 @@ fn entities(node: &Node) {
         ("kvs_entity_requests_total", counts.calls),
         ("kvs_entity_disk_writes_total", counts.writes),
         ("kvs_entity_received_bytes_total", counts.received_bytes),
+        ("kvs_entity_replayed_bytes_total", counts.replayed_bytes),
+        ("kvs_entity_handoffs_total", counts.handoffs),
     ] {
         counter!(name).absolute(count);
     }
@@ -127,6 +129,7 @@ fn entities(node: &Node) {
     gauge!("kvs_entity_buckets").set(logs.buckets_open() as f64);
     gauge!("kvs_entity_logs_out_of_sync").set(logs.buckets_out_of_sync() as f64);
     gauge!("kvs_entity_logs_size_bytes").set(logs.held_bytes() as f64);
+    gauge!("kvs_entity_logs_retained_bytes").set(logs.retained_bytes() as f64);
     gauge!("kvs_entity_ranks_size_bytes").set(logs.rank_bytes() as f64);
     gauge!("kvs_entity_buckets_unserved").set(logs.buckets_unserved() as f64);
 }

@@ -71,13 +71,19 @@ impl State {
         apply
     }
 
-    /// Raises the stored floor to `floor`, and returns the range of entries to delete.
-    pub(crate) fn trim(&mut self, floor: Position) -> Option<(u64, u64)> {
+    /// Raises the stored floor to `floor`, and returns the range of entries to delete. The entries that a replica may
+    /// need are retained instead, up to `limit` bytes. A single replica retains none, so no replay can skip the writes
+    /// that bypass its log.
+    pub(crate) fn trim(&mut self, floor: Position, limit: u64) -> Option<(u64, u64)> {
         let before = self.head.floor.seq;
-        (floor.seq > before).then(|| {
-            self.head.floor = floor;
-            (before, floor.seq)
-        })
+        if floor.seq <= before {
+            return None;
+        }
+        self.head.floor = floor;
+        if self.retained.released() < floor.seq {
+            self.retained.add(self.usage.sizes(before, floor.seq), limit);
+        }
+        Some((before, floor.seq.min(self.retained.released())))
     }
 
     /// Returns the writes of `entries` if they can be applied without storing an entry. That needs a single replica and

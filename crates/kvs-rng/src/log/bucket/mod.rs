@@ -3,6 +3,8 @@
 mod checkpoint;
 mod counts;
 mod overlay;
+mod retained;
+mod spare;
 mod unlogged;
 mod usage;
 
@@ -28,6 +30,8 @@ use counts::OwnerCounts;
 
 pub(crate) use checkpoint::Checkpoint;
 pub(crate) use overlay::Overlay;
+pub(crate) use retained::{Retained, Segments};
+pub(crate) use spare::Spare;
 pub(crate) use unlogged::Unlogged;
 pub use usage::HELD_BYTES_MAX;
 pub(crate) use usage::{LogUsage, NodeUsage};
@@ -63,6 +67,8 @@ pub(crate) struct Progress {
     pub(crate) applied: u64,
     /// The generation of the rows.
     pub(crate) generation: u8,
+    /// Whether new commands have to wait, because this node is handing the bucket over.
+    pub(crate) is_draining: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +109,10 @@ pub(crate) struct State {
     /// The total size of the writes that are waiting for an outcome.
     pub(crate) bytes: usize,
     pub(crate) usage: LogUsage,
+    pub(crate) retained: Retained,
+    pub(crate) spare: Spare,
+    /// When this node last got entries from an owner.
+    pub(crate) appended: Option<Instant>,
     /// The last floor that this node, as the owner, announced to all replicas.
     pub(crate) announced_floor: u64,
     pub(crate) unlogged: Unlogged,
@@ -112,8 +122,8 @@ pub(crate) struct State {
     pub(crate) ticking: bool,
     /// Whether that task is in a long pause.
     pub(crate) is_sleeping: bool,
-    /// The replica to defer to while this node is too far behind to own the bucket. Cleared when another node tries to
-    /// take over.
+    /// The replica to defer to while this node is too far behind to own the bucket, or is handing it over. Cleared when
+    /// another node tries to take over.
     pub(crate) holder: Option<NodeId>,
     /// When this node took the bucket from a slow owner.
     pub(crate) taken: Option<Instant>,
@@ -143,6 +153,11 @@ impl Progress {
             _ => None,
         }
     }
+
+    /// Like [`serving`](Self::serving), if new commands may start.
+    pub(crate) fn accepting(&self) -> Option<Epoch> {
+        self.serving().filter(|_| !self.is_draining)
+    }
 }
 
 impl BucketLog {
@@ -166,6 +181,9 @@ impl BucketLog {
             waiting: BTreeMap::new(),
             bytes: 0,
             usage: LogUsage::default(),
+            retained: Retained::default(),
+            spare: Spare::Staged(0),
+            appended: None,
             announced_floor: 0,
             unlogged: Unlogged::default(),
             asked: BTreeMap::new(),
@@ -179,6 +197,7 @@ impl BucketLog {
             persisted: 0,
             applied: head.commit,
             generation: head.generation,
+            is_draining: false,
         };
         Self {
             id,

@@ -1,4 +1,4 @@
-//! The size of a node's logs, in memory and on disk, and their common budget.
+//! The size of a node's logs in memory, and their common budget.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -7,8 +7,8 @@ use crate::log::core::{Limits, release_capacity};
 use crate::log::disk::writes::Writes;
 use crate::log::entry::Entry;
 
-/// The budget of a node for the committed entries of all its logs, in bytes. Beyond it the largest logs are trimmed,
-/// and a replica that needed their entries gets a snapshot.
+/// The budget of a node for the committed entries that its logs hold in memory, in bytes. Beyond it the largest logs
+/// are trimmed, and a replica that needs their entries gets them from disk, or gets a snapshot.
 pub const HELD_BYTES_MAX: usize = budget(&Limits::DEFAULT);
 
 /// The logs are swept each time this fraction of the budget has been appended.
@@ -55,6 +55,16 @@ impl LogUsage {
             self.take(all, size);
         }
         release_capacity(&mut self.entries);
+    }
+
+    /// Iterates over the seqs and sizes of the entries in `(after, upto]`.
+    pub(super) fn sizes(
+        &self,
+        after: u64,
+        upto: u64,
+    ) -> impl Iterator<Item = (u64, usize)> + Clone {
+        let entries = self.entries.iter().copied().skip_while(move |(seq, _)| *seq <= after);
+        entries.take_while(move |(seq, _)| *seq <= upto)
     }
 
     pub(crate) fn bytes(&self) -> usize {

@@ -27,9 +27,10 @@ impl<P: Payload> Core<P> {
         self.voting_peers().any(|peer| peer.pages() > 0)
     }
 
-    /// Returns whether this node owns the log, and a voter is unresponsive or needs a snapshot.
+    /// Returns whether this node owns the log, and a voter is unresponsive or needs trimmed entries.
     pub(crate) fn has_lagging_voter(&self) -> bool {
-        self.voting_peers().any(|peer| peer.is_silent || peer.snapshot.is_some())
+        let is_behind = |peer: &Peer| peer.snapshot.is_some() || peer.next <= self.log.floor.seq;
+        self.voting_peers().any(|peer| peer.is_silent || is_behind(peer))
     }
 
     /// Returns whether this replica has everything up to `commit`, the commit index of the owner of `epoch`.

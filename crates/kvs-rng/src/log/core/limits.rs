@@ -11,7 +11,7 @@ pub struct Limits {
     pub uncommitted_bytes: usize,
     /// The maximum number of reads that wait for confirmation.
     pub reads: usize,
-    /// The size of the entries that are kept for a lagging replica. Beyond it, the replica needs a snapshot.
+    /// The size of the entries that are kept in memory for a lagging replica. Beyond it, they are trimmed.
     pub held_bytes: usize,
     /// The log is trimmed once this many entries are no longer needed. Frequent trimming is cheaper: with
     /// 128, commands take 10% less time than with 1,024.

@@ -38,6 +38,7 @@ mod limits;
 mod message;
 mod owner;
 mod peer;
+mod replay;
 mod replica;
 mod rules;
 #[cfg(test)]

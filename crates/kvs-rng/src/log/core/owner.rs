@@ -23,7 +23,7 @@ pub(super) struct Owner {
     pub(super) peers: BTreeMap<NodeId, Peer>,
     /// The latest read round, and whether it has been sent to any replica.
     pub(super) round: u64,
-    round_is_out: bool,
+    pub(super) round_is_out: bool,
     reads: VecDeque<Read>,
     pub(super) lease: Lease,
     pub(super) settled: Option<u64>,

@@ -205,6 +205,19 @@ impl<P: Payload> Core<P> {
         self.answer(from, installed((!last).then_some(next)), actions);
     }
 
+    /// Returns whether page 0 of a snapshot at `position` would discard the staged rows.
+    pub(crate) fn starts_snapshot(&self, epoch: Epoch, position: Position) -> bool {
+        let is_overtaken =
+            self.staging.is_some_and(|it| it.epoch == epoch && it.position > position);
+        let is_needed = self.log.commit < position.seq && !self.log.holds(position);
+        epoch >= self.log.promised && is_needed && !is_overtaken
+    }
+
+    /// Forgets an incoming snapshot, as a restart would.
+    pub(crate) fn abandon_snapshot(&mut self) {
+        self.staging = None;
+    }
+
     /// Handles the possible loss of acknowledged entries.
     ///
     /// The node starts an epoch of its own, in which no node serves, so that it rejects all earlier owners. An entry

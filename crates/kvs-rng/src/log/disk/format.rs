@@ -16,6 +16,8 @@ const VERSION: u8 = 1;
 /// The page size for scanning heads.
 const PAGE_ROWS: usize = 1_000;
 const PAGE_BYTES: usize = 1 << 20;
+/// The maximum number of entries in one read.
+const ENTRIES_MAX: usize = 16_384;
 const KIND: u8 = RowKind::Log as u8;
 /// The key byte after the row kind. `0x00` belongs to the layout's log.
 const ENTRY: u8 = 0x01;
@@ -108,6 +110,21 @@ fn heads_after(bucket: Option<Bucket>) -> Range {
 /// Reads a bucket's head, if it has one.
 pub(crate) async fn head(raw: &StoredRows, bucket: Bucket) -> Result<Option<Head>> {
     raw.get(head_key(bucket)).await?.map(|bytes| decode("head of a log", &bytes)).transpose()
+}
+
+/// Reads the first stored entries in `(after, upto]`, until they total `bytes`.
+pub(crate) async fn entries(
+    raw: &StoredRows,
+    bucket: Bucket,
+    (after, upto): (u64, u64),
+    bytes: usize,
+) -> Result<Vec<Entry<Writes>>> {
+    if after >= upto {
+        return Ok(Vec::new());
+    }
+    let range = (entries_after(bucket, after).0, Bound::Included(entry_key(bucket, upto)));
+    let found = raw.scan_once(range, Order::Ascending, ENTRIES_MAX, bytes).await?;
+    found.iter().map(|row| decode("entry of a log", &row.value)).collect()
 }
 
 /// Reads all stored heads.

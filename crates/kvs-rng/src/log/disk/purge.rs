@@ -1,7 +1,8 @@
-//! Deletes the row generations that flushes leave behind.
+//! Deletes the row generations that flushes and snapshots leave behind.
 //!
 //! The stored head of a bucket says which generations are in use: the live one, and the spare one for snapshots. All
-//! others are garbage, so the purger keeps no state of its own and resumes after a restart.
+//! others are garbage, so the purger keeps no state of its own and resumes after a restart. The spare generation is
+//! garbage too, unless a snapshot is arriving.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use super::format::{self, Head};
 use super::rows;
 use crate::bucket_store::delete_page;
 use crate::hash::Bucket;
+use crate::log::bucket::Spare;
 use crate::log::driver::Driver;
 
 /// The delay before a pass, which lets the other buckets finish their flush, and the delay after an error.
@@ -56,7 +58,7 @@ impl Driver {
                     Ok(()) if requests.fetch_sub(covered, Ordering::AcqRel) == covered => return,
                     Ok(()) => DELAY,
                     Err(error) => {
-                        tracing::warn!(node = %driver.id, %error, "can't delete flushed rows yet");
+                        tracing::warn!(node = %driver.id, %error, "can't delete obsolete rows yet");
                         RETRY
                     }
                 };
@@ -66,10 +68,13 @@ impl Driver {
 
     async fn purge_all(&self) -> Result<()> {
         for (id, head) in format::heads(&self.rows).await? {
-            for mut range in unused(id, &head) {
+            let spare = rows::bucket_range(id, head.spare_generation(), None);
+            let unused = unused(id, &head).into_iter().map(|range| (range, false));
+            for (mut range, is_spare) in unused.chain([(spare, true)]) {
                 loop {
                     let began = Instant::now();
-                    let Some(last) = self.purge_page(id, &head, range.clone()).await? else {
+                    let Some(last) = self.purge_page(id, &head, range.clone(), is_spare).await?
+                    else {
                         break;
                     };
                     range.0 = Bound::Excluded(last);
@@ -82,15 +87,37 @@ impl Driver {
     }
 
     /// Deletes a page, unless the bucket has changed its generation, which requests another pass.
-    async fn purge_page(&self, id: Bucket, head: &Head, range: Range) -> Result<Option<Vec<u8>>> {
+    async fn purge_page(
+        &self,
+        id: Bucket,
+        head: &Head,
+        range: Range,
+        is_spare: bool,
+    ) -> Result<Option<Vec<u8>>> {
         let _deleting = self.writer.purger.pause().await;
         let stored = format::head(&self.rows, id).await?.map(|head| head.generation);
         // Readers keep using the old generation briefly after the head is stored.
-        let read = self.buckets.get(id).map_or(head.generation, |bucket| bucket.now().generation);
+        let log = self.buckets.get(id);
+        let read = log.as_ref().map_or(head.generation, |bucket| bucket.now().generation);
         if self.participation.is_closed() || stored != Some(read) || read != head.generation {
             return Ok(None);
         }
-        delete_page(&self.rows, range).await
+        let Some(log) = log.filter(|_| is_spare) else {
+            return delete_page(&self.rows, range).await;
+        };
+        let is_garbage = {
+            let state = log.lock();
+            // If the generations differ, the last page of a snapshot is queued, and these rows are about to be live.
+            state.spare == Spare::Garbage && state.head.generation == head.generation
+        };
+        if !is_garbage {
+            return Ok(None);
+        }
+        let last = delete_page(&self.rows, range).await?;
+        if last.is_none() {
+            log.lock().spare = Spare::Staged(0);
+        }
+        Ok(last)
     }
 }
 

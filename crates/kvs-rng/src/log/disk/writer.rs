@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
-use kvs_core::{Range, Result, Store};
+use kvs_core::{Result, Store};
 
 use super::changes::Changes;
 use super::format::{self, Head};
@@ -18,7 +18,6 @@ use super::purge::Purger;
 use super::rows;
 use super::snapshot::{Consumer, Snapshots};
 use crate::bucket_store::Removal;
-use crate::hash::Bucket;
 use crate::log::bucket::BucketLog;
 use crate::log::entry::Position;
 
@@ -82,8 +81,8 @@ impl Work {
 
     /// Returns whether this item can't share a write with others.
     ///
-    /// A copy-on-write snapshot starts between two writes. The first and last page of an incoming snapshot delete rows
-    /// outside the write. A flush whose generation wraps around runs alone so that no write uses a generation twice.
+    /// A copy-on-write snapshot starts between two writes. The first and last page of an incoming snapshot change what
+    /// the generations hold. A flush whose generation wraps around runs alone so that no write uses a generation twice.
     fn is_exclusive(&self) -> bool {
         match self {
             Self::Snapshot { .. } | Self::Then(_) => true,
@@ -101,8 +100,6 @@ pub(crate) struct WriteDone {
     pub(crate) buckets: Vec<WrittenBucket>,
     /// Buckets whose changes were skipped, because they were atomic with those of a failed bucket.
     pub(crate) abandoned: Vec<Arc<BucketLog>>,
-    /// Rows that an installed snapshot has replaced.
-    replaced: Vec<(Bucket, Range)>,
 }
 
 /// One bucket's part of a write.
@@ -234,7 +231,6 @@ impl Writer {
 
     async fn write(&self, changes: Vec<Vec<Changes>>, abandoned: Vec<Arc<BucketLog>>) -> WriteDone {
         let mut buckets = BTreeMap::new();
-        let mut replaced = Vec::new();
         let is_shared = |group: &[Changes]| group.len() > 1;
         for (it, is_shared) in
             changes.iter().flat_map(|group| group.iter().map(|it| (it, is_shared(group))))
@@ -250,10 +246,6 @@ impl Writer {
             written.number = it.number.max(written.number);
             written.head = it.is_head_new.then_some(it.head).or(written.head);
             written.is_head_stored |= it.is_head_stored || it.is_flush();
-            if it.install.as_ref().is_some_and(|(install, _)| install.last) {
-                let old = it.head.spare_generation();
-                replaced.push((it.bucket.id, rows::bucket_range(it.bucket.id, old, None)));
-            }
         }
         let buckets: Vec<_> = buckets.into_values().collect();
         let mut changes: Vec<_> = changes.into_iter().flatten().collect();
@@ -262,7 +254,7 @@ impl Writer {
             true => Ok(()),
             false => self.write_all(&changes, &buckets).await,
         };
-        WriteDone { result, buckets, abandoned, replaced }
+        WriteDone { result, buckets, abandoned }
     }
 
     async fn write_all(&self, changes: &[Changes], buckets: &[WrittenBucket]) -> Result<()> {
@@ -283,6 +275,7 @@ impl Writer {
             }
             if let Some((install, _)) = it.install.as_ref().filter(|(install, _)| install.page == 0)
             {
+                // The range has at most a few pages, or the snapshot would have waited for the purger.
                 let other = it.other_generation(install);
                 self.rows.delete_range(rows::bucket_range(it.bucket.id, other, None)).await?;
             }
@@ -309,16 +302,6 @@ impl Writer {
     /// Writes outside the queue, and syncs that write and all earlier ones.
     pub(crate) async fn write_synced(&self, writes: WriteSet) -> Result<()> {
         self.synced.write(writes).await
-    }
-
-    /// Deletes the rows that an installed snapshot has replaced, once readers have switched over. A failure only wastes
-    /// disk space until the bucket is reopened or gets another snapshot.
-    pub(crate) async fn remove_replaced(&self, written: WriteDone) {
-        for (bucket, rows) in written.replaced {
-            if let Err(error) = self.rows.delete_range(rows).await {
-                tracing::warn!(%bucket, %error, "could not delete the rows that a snapshot replaced");
-            }
-        }
     }
 }
 

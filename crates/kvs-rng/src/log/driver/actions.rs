@@ -21,7 +21,10 @@ impl Driver {
         page: &mut Vec<StoredRow>,
     ) {
         match action {
-            Action::Send { to, message } => {
+            Action::Send { to, mut message } => {
+                if let Message::Append { floor, .. } = &mut message {
+                    *floor = state.shared_floor();
+                }
                 if let Message::Lease { .. } = message {
                     // A lease request must not extend the timeout of an earlier request.
                     state.asked.entry(to).or_insert_with(Instant::now);
@@ -33,8 +36,11 @@ impl Driver {
             Action::Persist { number, changes, sync } => {
                 let rows =
                     if changes.install.is_some() { std::mem::take(page) } else { Vec::new() };
-                self.counters
-                    .received(rows.iter().map(|row| row.key.len() + row.value.len()).sum());
+                if let Some(install) = changes.install {
+                    let bytes = rows.iter().map(|row| row.key.len() + row.value.len()).sum();
+                    self.counters.received(bytes);
+                    state.spare = state.spare.after(install, bytes);
+                }
                 self.persist(bucket, state, number, changes, sync, rows);
             }
             Action::Commit { upto } => self.commit(bucket, state, upto),
@@ -114,6 +120,7 @@ impl Driver {
             state.last = install.position.seq;
             headers.forget_all();
             state.pending.clear();
+            state.retained.release(install.position.seq);
             state.checkpoint = Checkpoint::default();
             state.usage.trim(&self.buckets.usage, u64::MAX);
         }
@@ -143,8 +150,10 @@ impl Driver {
             }
         }
         let trim = changes.trim.and_then(|floor| {
+            let deleted = state.trim(floor, self.retention.limit());
             state.usage.trim(&self.buckets.usage, floor.seq);
-            state.trim(floor)
+            self.watch_retention(state);
+            deleted
         });
         state.issued = number;
         let changes = Changes {

@@ -10,7 +10,7 @@ use tokio::sync::OnceCell;
 use crate::hash::Bucket;
 use crate::identity::{Incarnation, NodeId};
 use crate::layout::Layout;
-use crate::log::bucket::{BucketLog, NodeUsage, State};
+use crate::log::bucket::{BucketLog, NodeUsage, Retained, Spare, State};
 use crate::log::core::{Core, Limits, Voters};
 use crate::log::disk::format::{self, Head};
 use crate::log::disk::rows;
@@ -20,7 +20,6 @@ use crate::log::participation::Leases;
 use crate::log::recovery::DoubtTracker;
 
 /// The page size for loading a log's entries.
-const LOAD_ROWS: usize = 1_000;
 const LOAD_BYTES: usize = 8 << 20;
 
 /// The size of the node's header cache, including the names. A single replica serves `GET` from this cache, which saves
@@ -113,9 +112,11 @@ impl Buckets {
         let mut head = head.unwrap_or_default();
         head.losses = losses;
         let entries = self.entries(id, &head).await?;
-        // Delete the remains of an unfinished snapshot, or of the rows that a snapshot replaced.
-        let other = head.spare_generation();
-        self.rows.delete_range(rows::bucket_range(id, other, None)).await?;
+        let oldest = format::entries(&self.rows, id, (0, head.floor.seq), 1).await?.pop();
+        let retained_after = oldest.map_or(head.floor.seq, |entry| entry.prev.seq);
+        // The remains of an unfinished snapshot, or of the rows that a snapshot replaced.
+        let spare = rows::bucket_range(id, head.spare_generation(), None);
+        let has_garbage = !self.rows.scan(spare, Order::Ascending, 1, 1).await?.is_empty();
 
         let voters = voters(layout, id);
         let core = Core::new(self.node, self.incarnation, head.durable(entries), voters.clone())
@@ -125,6 +126,10 @@ impl Buckets {
         {
             let mut state = bucket.lock();
             state.is_in_doubt |= is_in_doubt;
+            state.retained = Retained::found(retained_after, head.floor.seq);
+            if has_garbage {
+                state.spare = Spare::Garbage;
+            }
             let State { core, usage, .. } = &mut *state;
             core.log().entries.iter().for_each(|entry| usage.add(&self.usage, entry));
         }
@@ -136,19 +141,17 @@ impl Buckets {
         let mut entries: Vec<Entry<Writes>> = Vec::new();
         let mut after = head.floor.seq;
         loop {
-            let range = format::entries_after(id, after);
-            let found = self.rows.scan(range, Order::Ascending, LOAD_ROWS, LOAD_BYTES).await?;
-            for row in &found {
-                let entry: Entry<Writes> = format::decode("entry of a log", &row.value)?;
+            let found = format::entries(&self.rows, id, (after, u64::MAX), LOAD_BYTES).await?;
+            if found.is_empty() {
+                break;
+            }
+            for entry in found {
                 if Some(entry.position.seq) != after.checked_add(1) {
                     let problem = format!("entry {} comes after {after}", entry.position.seq);
                     return Err(DbaError::decode("log of a bucket", problem));
                 }
                 after = entry.position.seq;
                 entries.push(entry);
-            }
-            if found.is_empty() {
-                break;
             }
         }
         if after < head.commit {

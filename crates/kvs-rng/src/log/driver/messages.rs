@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kvs_core::env::spawn;
 use kvs_core::{Result, StoredRow};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::Driver;
 use crate::hash::Bucket;
@@ -136,13 +136,24 @@ impl Driver {
             self.send(&bucket, from, refused, Vec::new());
             return None;
         }
-        if let Message::Installed { position, next: None, .. } = message {
-            self.writer.fuzzy.arrived(bucket.id, from, position);
+        if state.postpones_snapshot(&message) {
+            self.purge();
+            return None;
         }
-        let announced = match message {
-            Message::Append { epoch, commit, .. } if epoch >= promised => Some((epoch, commit)),
-            _ => None,
-        };
+        let mut announced = None;
+        match message {
+            Message::Append { epoch, commit, floor, .. } if epoch >= promised => {
+                announced = Some((epoch, commit));
+                state.retained.release(floor);
+                state.appended = Some(Instant::now());
+            }
+            Message::Appended { .. } => state.retained.note_reply(from, true),
+            Message::Mismatch { .. } => state.retained.note_reply(from, false),
+            Message::Installed { position, next: None, .. } => {
+                self.writer.fuzzy.arrived(bucket.id, from, position);
+            }
+            _ => {}
+        }
         self.step_locked(&bucket, &mut state, Event::Message { from, message }, page);
         if let Some((epoch, commit)) = announced {
             self.lag.note(bucket.id, state.core.has_reached(epoch, commit));

@@ -5,6 +5,8 @@ mod batch;
 mod buckets;
 mod messages;
 mod persist;
+mod replay;
+mod retention;
 mod snapshots;
 mod ticker;
 mod trim;
@@ -18,7 +20,7 @@ use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, Store, StoredRow};
 use tokio::sync::Notify;
 
-use super::bucket::{BucketLog, NodeUsage, State};
+use super::bucket::{BucketLog, NodeUsage, Spare, State};
 use super::core::{Action, Event, Limits};
 use super::counters::Counters;
 use super::disk::Writer;
@@ -36,7 +38,9 @@ use crate::peers::{Layouts, Peers};
 use crate::throttle::Throttle;
 use batch::Batching;
 use buckets::{Buckets, HEADER_BYTES_MAX, HEADERS_BYTES_MAX, voters};
+use retention::Retention;
 
+pub use retention::RETAINED_BYTES_MAX;
 pub(crate) use ticker::{MAJORITY_TIMEOUT, jitter};
 
 /// The logs of one node.
@@ -53,6 +57,7 @@ pub(crate) struct Driver {
     pub(crate) outbox: Outbox,
     pub(crate) notifier: Notifier,
     batching: Batching,
+    retention: Retention,
     pub(crate) ownership: Ownership,
     pub(crate) lag: Lag,
     /// Whether an owner waits for transfers that are making progress. Only tests turn it off.
@@ -108,6 +113,7 @@ impl Driver {
             buckets,
             writer: Writer::new(store),
             batching: Batching::default(),
+            retention: Retention::new(store),
             ownership: Ownership::default(),
             counters: Counters::default(),
             throttle: Throttle::default(),
@@ -174,6 +180,13 @@ impl Driver {
             Ok::<_, DbaError>(bucket)
         });
         let bucket = opened.await?.clone();
+        {
+            let state = bucket.lock();
+            self.watch_retention(&state);
+            if state.spare == Spare::Garbage {
+                self.purge();
+            }
+        }
         // The layout may have changed during the load, when the log wasn't in the table yet.
         if let Some(newer) = self.layouts.current() {
             self.renew_voters(&bucket, &newer);
@@ -212,6 +225,9 @@ impl Driver {
             };
             state.core.handle(event, &mut actions);
             bucket.stepped(state);
+            if let Some(replicated) = state.core.replicated() {
+                state.retained.release(replicated);
+            }
             if let Some(from) = from.filter(|from| !state.core.awaits(*from)) {
                 state.asked.remove(&from);
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::env::spawn;
+use tokio::sync::oneshot;
 use tokio::task::yield_now;
 
 use super::Driver;
@@ -25,6 +26,17 @@ impl Driver {
         if !self.batching.is_active() {
             self.start_writing();
         }
+    }
+
+    /// Waits until all queued work is written.
+    pub(crate) async fn written(self: &Arc<Self>) {
+        let (then, written) = oneshot::channel();
+        self.write(Work::Then(Box::new(move || {
+            // The caller may have been cancelled.
+            let _ = then.send(());
+        })));
+        // The sender is dropped on shutdown.
+        let _ = written.await;
     }
 
     /// Queues a bucket's changes, or collects them if a cross-bucket transaction is in progress.
@@ -57,7 +69,6 @@ impl Driver {
                 Ok(()) => {
                     self.participation.failing.written();
                     self.batch(|| self.all_persisted(buckets));
-                    self.writer.remove_replaced(done).await;
                 }
                 Err(error) => {
                     self.participation.failing.not_written(error);
@@ -131,7 +142,7 @@ impl Driver {
         if state.wants_checkpoint() {
             let apply = state.take_checkpoint();
             let committed = state.core.log().committed();
-            let trim = if state.core.is_alone() { state.trim(committed) } else { None };
+            let trim = if state.core.is_alone() { state.trim(committed, 0) } else { None };
             let changes = Changes { apply, trim, ..Changes::new(bucket, state.head) };
             self.write_changes(state, changes);
         }

@@ -1,4 +1,4 @@
-//! Sends snapshots to replicas that need entries which were trimmed.
+//! Sends snapshots to replicas that need entries which are no longer stored.
 
 use std::sync::Arc;
 
@@ -33,6 +33,9 @@ impl Driver {
     ) {
         let PageRequest { to, position, page, is_fixed, .. } = asked;
         state.asked.insert(to, Instant::now());
+        if page == 0 && self.start_replay(bucket, state, to) {
+            return;
+        }
         let has_begun = match is_fixed {
             true => page > 0 || self.writer.snapshots.has(bucket.id, to, position),
             false => self.writer.fuzzy.has(bucket.id, to, position, page),

@@ -1,4 +1,4 @@
-//! Log compaction: bounds the total size of a node's logs.
+//! Log compaction: bounds the total size of a node's logs in memory.
 //!
 //! A busy log trims itself in batches, within its own [limits](crate::log::core::Limits). Two more rules bound the sum:
 //!
@@ -6,6 +6,8 @@
 //! - A sweep enforces the node's [budget](crate::log::HELD_BYTES_MAX) across all logs. It first drops entries that no
 //!   replica needs, then those that only unreachable replicas need, and finally those that a live but slow replica
 //!   needs.
+//!
+//! Trimmed entries that a replica needs [stay on disk](super::retention).
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -23,8 +25,13 @@ impl State {
         self.core.has_spare_entries() || self.has_new_floor()
     }
 
+    /// Returns the last entry that the other replicas may delete.
+    pub(super) fn shared_floor(&self) -> u64 {
+        self.core.log().floor.seq.min(self.retained.released())
+    }
+
     fn has_new_floor(&self) -> bool {
-        self.core.log().floor.seq > self.announced_floor
+        self.shared_floor() > self.announced_floor
             && self.core.serving().is_some()
             && !self.core.is_alone()
     }
@@ -35,7 +42,7 @@ impl Driver {
     pub(super) fn trim_quiet(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State) {
         self.trim(bucket, state, Keep::All);
         if state.has_new_floor() {
-            state.announced_floor = state.core.log().floor.seq;
+            state.announced_floor = state.shared_floor();
             state.core.announce();
         }
     }
@@ -53,7 +60,7 @@ impl Driver {
         });
     }
 
-    /// Trims the largest logs first, so that as few buckets as possible need a snapshot.
+    /// Trims the largest logs first, so that as few buckets as possible are affected.
     fn sweep(self: &Arc<Self>) {
         let usage = &self.buckets.usage;
         let mut logs = self.buckets.all();

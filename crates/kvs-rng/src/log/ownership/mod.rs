@@ -4,6 +4,7 @@ mod cache;
 mod lost_buckets;
 mod owners;
 mod pre_vote;
+mod spread;
 mod take_over;
 mod unavailable;
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use kvs_core::Database;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::sync::broadcast;
@@ -145,7 +146,7 @@ impl Regions {
 impl Owners for Logs {
     fn owner(&self, name: &[u8]) -> Owner {
         let bucket = self.bucket_of(name);
-        match bucket.and_then(|bucket| self.driver.likely_owner(bucket)) {
+        match bucket.and_then(|bucket| self.driver.likely_owner_for(bucket, Database::of(name))) {
             Some(node) if node == self.driver.id => Owner::Here,
             Some(node) => Owner::At(node),
             None if bucket.is_none() => {

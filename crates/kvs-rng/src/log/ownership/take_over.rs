@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::{Outcome, Result};
+use kvs_core::{Database, Outcome, Result};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::pre_vote::PreVote;
+use super::spread::preferred_owners;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::bucket::{BucketLog, Completion, Role};
@@ -23,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// How long the result of an ownership probe is reused.
 const PROBE_TTL: Duration = Duration::from_millis(200);
 /// How long a bucket that was taken from a slow owner stays put, even if its next owner seems slow too.
-const COOLDOWN: Duration = Duration::from_secs(60);
+pub(super) const COOLDOWN: Duration = Duration::from_secs(60);
 
 impl Driver {
     /// Returns the log of the bucket that contains `name`.
@@ -48,7 +49,7 @@ impl Driver {
         if self.participation.freeze.is_on() || self.participation.unavailable_reason().is_some() {
             return None;
         }
-        let epoch = bucket.now().serving()?;
+        let epoch = bucket.now().accepting()?;
         Some((bucket, epoch))
     }
 
@@ -66,6 +67,12 @@ impl Driver {
 
     /// Returns the most likely live owner of a bucket, or `None` if no eligible replica is up.
     pub(crate) fn likely_owner(&self, bucket: Bucket) -> Option<NodeId> {
+        self.likely_owner_for(bucket, Database::ZERO)
+    }
+
+    /// Like [`likely_owner`](Self::likely_owner), for a key of `database`. Its preferred owner comes right after a
+    /// known one.
+    pub(super) fn likely_owner_for(&self, bucket: Bucket, database: Database) -> Option<NodeId> {
         let opened = self.buckets.get(bucket);
         if let Some(opened) = &opened
             && matches!(opened.now().role, Role::Serving { .. })
@@ -77,7 +84,9 @@ impl Driver {
         let replicas = layout.replicas(bucket);
         let cached = self.ownership.cache.of(bucket).filter(|owner| replicas.contains(owner));
         let known = cached.or_else(|| self.other_owner(opened.as_ref()?));
-        let mut likely = known.into_iter().chain(replicas.iter().copied());
+        let preferred = preferred_owners(&layout).take(database.number().into());
+        let preferred = preferred.filter(|(of, ..)| *of == database).map(|(.., owner)| owner);
+        let mut likely = known.into_iter().chain(preferred).chain(replicas.iter().copied());
         let first = likely.find(|node| self.seems_up(*node))?;
         if !self.is_slow_owner(first, opened.as_deref()) {
             return Some(first);
@@ -113,7 +122,7 @@ impl Driver {
         loop {
             self.participation.check()?;
             let (now, seen) = bucket.progress.seen();
-            if let Some(epoch) = now.serving() {
+            if let Some(epoch) = now.accepting() {
                 return Ok(epoch);
             }
             match now.role {

@@ -40,7 +40,7 @@ impl Driver {
         until: Instant,
     ) -> Result<Epoch> {
         let id = bucket.id;
-        let owned = match bucket.now().serving().filter(|_| self.participation.check().is_ok()) {
+        let owned = match bucket.now().accepting().filter(|_| self.participation.check().is_ok()) {
             Some(epoch) => Ok(epoch),
             None => Box::pin(self.try_own(bucket, name, until)).await,
         };

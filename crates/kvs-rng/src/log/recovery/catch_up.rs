@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::inventory::{LogContents, WHAT, decode, encode};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::Layout;
+use crate::layout::{Layout, Stage};
 use crate::log::core::Event;
 use crate::log::disk::format;
 use crate::log::driver::{Driver, jitter};
@@ -31,6 +31,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 const ACTIVATE_TIME: Duration = Duration::from_secs(3);
 /// The number of attempts within that limit.
 const ACTIVATE_ATTEMPTS: usize = 3;
+/// An owner that has sent entries this recently needs no activation.
+const ACTIVE_WITHIN: Duration = Duration::from_secs(2);
 /// How often to check whether any log needs to catch up.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The bounds of the exponential backoff between rounds. Progress resets it.
@@ -229,7 +231,7 @@ impl Driver {
     }
 
     /// Asks `node` to own these buckets and to contact all their replicas.
-    pub(super) async fn request_activation(self: &Arc<Self>, node: NodeId, buckets: &[Bucket]) {
+    pub(crate) async fn request_activation(self: &Arc<Self>, node: NodeId, buckets: &[Bucket]) {
         for buckets in buckets.chunks(ACTIVATE_MAX) {
             if node == self.id {
                 self.activate(buckets).await;
@@ -265,6 +267,11 @@ impl Driver {
 
     async fn activate_one(self: &Arc<Self>, id: Bucket, until: Instant) {
         let Ok(mut bucket) = self.bucket(id).await else { return };
+        // A busy owner may miss a probe, and a take-over would restart the snapshot for the new replica.
+        let is_copying = self.layouts.current().is_some_and(|it| it.stage(id) == Stage::Copying);
+        if is_copying && bucket.lock().appended.is_some_and(|at| at.elapsed() < ACTIVE_WITHIN) {
+            return;
+        }
         // The replica in doubt may reject an earlier epoch, which deposes this owner.
         for _ in 0..ACTIVATE_ATTEMPTS {
             if self.own(&mut bucket, b"", until).await.is_err() {

@@ -16,7 +16,7 @@ use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};
 use crate::log::Logs;
 use crate::log::disk::format::{self, Head};
-use crate::log::disk::{Work, rows};
+use crate::log::disk::rows;
 use crate::log::driver::Driver;
 
 /// The longest time that commands are blocked while a bucket is deleted.
@@ -97,14 +97,7 @@ impl Driver {
 
     async fn forget_some(self: &Arc<Self>, id: Bucket, layout: &Layout) -> Result<bool> {
         self.close_log(id);
-        // Wait for the bucket's queued writes.
-        let (then, written) = tokio::sync::oneshot::channel();
-        self.write(Work::Then(Box::new(move || {
-            // The caller may have been cancelled.
-            let _ = then.send(());
-        })));
-        // The sender is dropped on shutdown.
-        let _ = written.await;
+        self.written().await;
         let entries = format::entries_after(id, 0);
         let _paused = self.writer.purger.pause().await;
         for range in [rows::generations(id, 0..=u8::MAX), entries] {

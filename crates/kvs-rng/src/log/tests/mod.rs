@@ -19,9 +19,11 @@ mod names;
 mod participation;
 mod ranks;
 mod rebalance;
+mod replay;
 mod sessions;
 mod single_replica;
 mod slow_owner;
+mod spread;
 mod trim;
 mod unavailable;
 
@@ -63,6 +65,8 @@ struct World {
     extra_delay: Mutex<Duration>,
     /// The limits of nodes that start from now on.
     limits: Mutex<core::Limits>,
+    /// Their budget for retained entries.
+    retention: Mutex<u64>,
     /// The nodes with a stale data directory.
     unsound: Mutex<BTreeSet<NodeId>>,
     calls: Mutex<u64>,
@@ -212,7 +216,13 @@ impl Cluster {
 
     /// Creates three nodes whose logs each keep `held_bytes` for a lagging replica.
     async fn holding(held_bytes: usize) -> Arc<Self> {
+        Self::retaining(held_bytes, 0).await
+    }
+
+    /// Like [`holding`](Self::holding), and each node keeps another `retention` bytes on disk.
+    async fn retaining(held_bytes: usize, retention: u64) -> Arc<Self> {
         let cluster = Self::new(3, "3,2,2").await;
+        *cluster.world.retention.lock().unwrap() = retention;
         cluster.world.limits.lock().unwrap().held_bytes = held_bytes;
         for n in 0..3 {
             cluster.kill(n, true);
@@ -238,6 +248,7 @@ impl Cluster {
         let (limits, env) = (*self.world.limits.lock().unwrap(), self.env.clone());
         let logs = Logs::open_with(&self.stores[n], start, limits, router.clone(), router, env);
         let logs = logs.await.unwrap();
+        logs.limit_retention(*self.world.retention.lock().unwrap());
         self.world.nodes.lock().unwrap().insert(node, logs);
         self.world.down.lock().unwrap().remove(&node);
     }

@@ -6,7 +6,7 @@ use super::lag::fill;
 use super::*;
 
 /// Returns the number of entries that node `n` has on disk.
-async fn stored_entries(cluster: &Cluster, n: usize) -> usize {
+pub(super) async fn stored_entries(cluster: &Cluster, n: usize) -> usize {
     let rows = cluster.stores[n].raw();
     rows.scan(format::all_entries(), Order::Ascending, usize::MAX, usize::MAX).await.unwrap().len()
 }

@@ -1,0 +1,164 @@
+//! Tracks the trimmed entries that stay on disk for lagging replicas.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::identity::NodeId;
+
+/// The limits of a segment, which is deleted in one write.
+const SEGMENT_ENTRIES: u64 = 4_096;
+const SEGMENT_BYTES: u64 = 4 << 20;
+/// A log may retain this much, however small its bucket is.
+const ALLOWANCE_MIN: u64 = 1 << 20;
+/// How often a replica may report a mismatch before it is known to need a snapshot.
+const MISMATCHES_MAX: u8 = 4;
+
+/// The entries of one log that have left memory, but not the disk.
+///
+/// **Invariant:** a stored entry at or below the stored floor is committed.
+#[derive(Default)]
+pub(crate) struct Retained {
+    /// The entries up to this one are no longer kept for any replica.
+    released: u64,
+    segments: Segments,
+    /// The range `(after, upto]` that was found on disk when the log was opened, until it is added to the segments.
+    pub(crate) uncounted: Option<(u64, u64)>,
+    /// The size up to which the retained entries are known not to outgrow the bucket's rows.
+    pub(crate) allowance: u64,
+    /// The mismatches that each replica has reported since it last accepted entries.
+    mismatches: BTreeMap<NodeId, u8>,
+}
+
+/// Runs of consecutive entries, in log order.
+#[derive(Default)]
+pub(crate) struct Segments {
+    runs: VecDeque<Segment>,
+    bytes: u64,
+}
+
+/// The entries in `(after, upto]`, and their size.
+struct Segment {
+    after: u64,
+    upto: u64,
+    bytes: u64,
+}
+
+impl Segments {
+    /// Adds the entry `seq`, which comes after all others.
+    pub(crate) fn push(&mut self, seq: u64, size: usize) {
+        let (after, bytes) = (seq.saturating_sub(1), size as u64);
+        self.bytes += bytes;
+        let has_space =
+            |it: &Segment| it.upto - it.after < SEGMENT_ENTRIES && it.bytes < SEGMENT_BYTES;
+        match self.runs.back_mut() {
+            Some(last) if last.upto == after && has_space(last) => {
+                last.upto = seq;
+                last.bytes += bytes;
+            }
+            _ => self.runs.push_back(Segment { after, upto: seq, bytes }),
+        }
+    }
+}
+
+impl Retained {
+    /// Creates the state of a log whose stored entries start after `after`.
+    pub(crate) fn found(after: u64, floor: u64) -> Self {
+        let uncounted = (after < floor).then_some((after, floor));
+        Self { released: after, uncounted, ..Self::default() }
+    }
+
+    /// Returns whether no trimmed entry is on disk.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.segments.runs.is_empty() && self.uncounted.is_none()
+    }
+
+    /// Returns the size of the trimmed entries on disk, including released ones.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.segments.bytes
+    }
+
+    /// Returns the size of the segments that are not released.
+    pub(crate) fn needed_bytes(&self) -> u64 {
+        let released = self.segments.runs.iter().take_while(|it| it.upto <= self.released);
+        self.segments.bytes - released.map(|it| it.bytes).sum::<u64>()
+    }
+
+    /// Returns whether the entries may have outgrown the bucket.
+    pub(crate) fn exceeds_allowance(&self) -> bool {
+        self.needed_bytes() > self.allowance.max(ALLOWANCE_MIN)
+    }
+
+    pub(crate) fn released(&self) -> u64 {
+        self.released
+    }
+
+    /// Allows the entries up to `upto` to be deleted once they are trimmed.
+    pub(crate) fn release(&mut self, upto: u64) {
+        self.released = self.released.max(upto);
+    }
+
+    /// Retains the unreleased ones among `trimmed`, the seqs and sizes of newly trimmed entries. If the log would then
+    /// retain more than `limit` bytes, it releases everything instead.
+    pub(super) fn add(&mut self, trimmed: impl Iterator<Item = (u64, usize)> + Clone, limit: u64) {
+        let released = self.released;
+        let needed = trimmed.filter(move |(seq, _)| *seq > released);
+        let bytes: u64 = needed.clone().map(|(_, size)| size as u64).sum();
+        if self.segments.bytes + bytes <= limit {
+            needed.for_each(|(seq, size)| self.segments.push(seq, size));
+        } else if let Some((last, _)) = needed.last() {
+            self.release(last);
+        }
+    }
+
+    /// Adds the segments of the [uncounted](Self::uncounted) entries.
+    pub(crate) fn counted(&mut self, mut found: Segments) {
+        found.bytes += self.segments.bytes;
+        found.runs.append(&mut self.segments.runs);
+        (self.segments, self.uncounted) = (found, None);
+    }
+
+    /// Removes the oldest segment if it is released, and returns its range `(after, upto]` for deletion.
+    pub(crate) fn pop_released(&mut self) -> Option<(u64, u64)> {
+        let segment = self.segments.runs.pop_front_if(|it| it.upto <= self.released)?;
+        self.segments.bytes -= segment.bytes;
+        if self.is_empty() {
+            self.allowance = 0;
+        }
+        Some((segment.after, segment.upto))
+    }
+
+    /// Records whether `node` has accepted the last entries that it was sent.
+    pub(crate) fn note_reply(&mut self, node: NodeId, has_matched: bool) {
+        if has_matched {
+            self.mismatches.remove(&node);
+        } else {
+            let count = self.mismatches.entry(node).or_default();
+            *count = count.saturating_add(1);
+        }
+    }
+
+    /// Returns whether `node` may have the last released entry although it doesn't know that it is committed.
+    pub(crate) fn may_match(&self, node: NodeId) -> bool {
+        self.mismatches.get(&node).is_none_or(|count| *count < MISMATCHES_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn released_segments_are_deleted_in_order_and_the_limit_releases_all() {
+        let entries = |seqs: std::ops::RangeInclusive<u64>| seqs.map(|seq| (seq, 10));
+        let mut retained = Retained::found(2, 2);
+        retained.release(4);
+        retained.add(entries(3..=5_000), 100_000);
+        assert_eq!((retained.bytes(), retained.pop_released()), (49_960, None));
+        retained.release(4_500);
+        assert_eq!(retained.needed_bytes(), 9_000);
+        assert_eq!([retained.pop_released(), retained.pop_released()], [Some((4, 4_100)), None]);
+        retained.add(entries(5_001..=20_000), 100_000);
+        assert_eq!((retained.released(), retained.needed_bytes()), (20_000, 0));
+        assert_eq!(retained.pop_released(), Some((4_100, 5_000)));
+        assert!(retained.is_empty());
+    }
+}

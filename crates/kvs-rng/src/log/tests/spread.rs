@@ -1,0 +1,62 @@
+//! The owners of databases are spread over the nodes.
+
+use kvs_core::{Batch, Database};
+
+use super::*;
+
+fn name(database: u8) -> Vec<u8> {
+    Database::new(database).unwrap().qualify(b"key")
+}
+
+/// Writes a key of a database through the owner that node `n` expects, and returns that owner.
+async fn write(cluster: &Cluster, n: usize, database: u8) -> Result<usize, DbaError> {
+    let name = name(database);
+    let owner = match cluster.logs(n).unwrap().owners().owner(&name) {
+        Owner::At(owner) => cluster.index_of(owner),
+        _ => n,
+    };
+    let (entities, name) = (cluster.logs(owner).unwrap().entities(), &name[..]);
+    let options = CallOptions::default();
+    let written = entity::run(&*entities, name, &options, |scope| async move {
+        scope.write(name, Batch::new().put([0x10], "value")).await
+    });
+    written.await.map(|()| owner)
+}
+
+fn total(cluster: &Cluster, counter: fn(LogCounters) -> u64) -> u64 {
+    (0..3).map(|n| counter(cluster.logs(n).unwrap().counters())).sum()
+}
+
+#[tokio::test(start_paused = true)]
+async fn databases_start_on_different_nodes_and_return_there() {
+    let cluster = Cluster::new(3, "3,2,2").await;
+    let mut owners = Vec::new();
+    for database in 1..=15 {
+        owners.push(write(&cluster, 0, database).await.unwrap());
+    }
+    for three in owners.chunks(3) {
+        assert_eq!(BTreeSet::from_iter(three).len(), 3, "{owners:?}");
+    }
+
+    let (preferred, other) = (owners[0], owners[1]);
+    cluster.kill(preferred, true);
+    assert_ne!(write(&cluster, other, 1).await.unwrap(), preferred);
+    cluster.start(preferred, false).await;
+    cluster.heal();
+    let _spreading = [0, 1, 2].map(|n| cluster.logs(n).unwrap().spread_owners());
+    // No write has an unknown outcome during the handoff.
+    let until = Instant::now() + PATIENCE;
+    loop {
+        match write(&cluster, other, 1).await {
+            Ok(owner) if owner == preferred => break,
+            Ok(_) => {}
+            Err(error) => assert_eq!(error.outcome(), Outcome::NotApplied, "{error}"),
+        }
+        assert!(Instant::now() < until, "the database stays where it is");
+        sleep(Duration::from_millis(10)).await;
+    }
+    let take_overs = total(&cluster, |it| it.take_overs);
+    sleep(Duration::from_secs(120)).await;
+    assert_eq!(total(&cluster, |it| it.take_overs), take_overs);
+    assert_eq!(total(&cluster, |it| it.handoffs), 1);
+}
