@@ -70,8 +70,8 @@ mod cluster {
         HashingError, KeyError, LastWriteWins, Layout, Level, Logs, Member, MemberStatus, Merge,
         Node, NodeConfig, NodeError, NodeId, OwnerCallError, Owners, PeerCounters, ProposeError,
         Prospect, Quorum, READ_LEASE, RegionHandler, Release, Resolved, Resolver, Ring, RingState,
-        Security, Sibling, Siblings, State, Status, StopBlocker, StoppedNode, Unready, sharding,
-        stopped_node,
+        Security, Sibling, Siblings, State, Status, StopBlocker, StoppedNode, Unready, group,
+        sharding, stopped_node,
     };
 
     fields! { ClusterConfig { dir, storage, node } }

@@ -110,7 +110,7 @@ pub use kvs_sharding as sharding;
 
 pub use kvs_rng::consensus::ProposeError;
 pub use kvs_rng::coordinator::Ring;
-pub use kvs_rng::hash::{Hashing, HashingError};
+pub use kvs_rng::hash::{Hashing, HashingError, group};
 pub use kvs_rng::identity::{ClusterId, NodeId};
 pub use kvs_rng::layout::{Change, Forecast, Layout, Level, Member, Prospect, Quorum};
 pub use kvs_rng::log::{Logs, OwnerCallError, Owners, RegionHandler};

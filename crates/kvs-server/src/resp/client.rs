@@ -185,7 +185,7 @@ pub(crate) struct ClientInfo {
     pub(crate) id: u64,
     /// The remote address.
     pub(crate) from: SocketAddr,
-    local_address: SocketAddr,
+    pub(crate) local_address: SocketAddr,
     connected_at: Duration,
     activity: Mutex<Activity>,
     kill: Notify,

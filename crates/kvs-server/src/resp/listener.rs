@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs::env::{self, Place, WaitingRoom};
+use kvs::env::{self, Background, Place, WaitingRoom};
 use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -31,6 +31,7 @@ pub(crate) struct Listening {
     address: SocketAddr,
     server: Arc<Server>,
     task: JoinHandle<()>,
+    _topology: Option<Background>,
 }
 
 /// Starts serving at `address`. Port 0 picks a free port.
@@ -42,8 +43,9 @@ pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Resu
     let address = listener.local_addr()?;
     server.start_exec_router();
     server.start_pubsub();
+    let _topology = server.start_topology(address).await;
     let task = env::spawn(accept(listener, address, server.clone()));
-    Ok(Listening { address, server, task })
+    Ok(Listening { address, server, task, _topology })
 }
 
 impl Listening {
@@ -120,7 +122,8 @@ async fn serve_connection(
     slot: Option<Place>,
     stop: watch::Receiver<bool>,
 ) {
-    let Some((client, _registration)) = server.register(from, address) else {
+    let local_address = stream.local_addr().unwrap_or(address);
+    let Some((client, _registration)) = server.register(from, local_address) else {
         // Best effort: the connection is closed either way.
         let _ = stream.write_all(b"-ERR max number of clients reached\r\n").await;
         return;

@@ -9,6 +9,7 @@
 //! - [`memory`] limits buffered requests and replies, and [`admission`] limits the commands in flight.
 //! - [`exec`] runs a transaction on the node that owns its keys.
 //! - [`pubsub`] delivers published messages to the subscribers on all nodes.
+//! - [`topology`] tracks the servers that Redis Cluster clients see.
 //!
 //! # Errors
 //! The prefix of an error reply tells the client whether to retry:
@@ -50,6 +51,8 @@ mod server;
 mod store;
 #[cfg(test)]
 mod tests;
+mod topology;
 
 pub(crate) use listener::listen;
 pub(crate) use server::Server;
+pub(crate) use topology::{Endpoint, Topology};

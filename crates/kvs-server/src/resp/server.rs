@@ -18,6 +18,7 @@ use super::key_count::KeyCounter;
 use super::memory::Memory;
 use super::pubsub::PubSub;
 use super::store::Records;
+use super::topology::Topology;
 use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
 use crate::frontend::RedisStrings;
@@ -58,6 +59,8 @@ pub(crate) struct Server {
     /// Forwards transactions to the nodes that own their keys. Unset without a cluster.
     pub(crate) exec_router: OnceLock<ExecRouter>,
     pub(crate) pubsub: PubSub,
+    /// The servers that cluster clients see. `None` without `--redis-cluster`.
+    pub(crate) topology: Option<Topology>,
     /// For each key, the clients that are blocked in a pop, in order.
     pub(crate) pop_queues: Arc<Locks>,
     /// Becomes `true` at shutdown, which interrupts blocking commands.
@@ -115,6 +118,7 @@ impl Server {
             clients_max,
             exec_router: OnceLock::new(),
             pubsub: PubSub::default(),
+            topology: None,
             pop_queues: Arc::default(),
             stop: watch::Sender::new(false),
             started: env.clock.monotonic(),
@@ -131,6 +135,11 @@ impl Server {
     /// Sets the window of idempotency keys.
     pub(crate) fn with_id_window(self, id_window: IdWindow) -> Self {
         Self { id_window, ..self }
+    }
+
+    /// Enables or disables the support for Redis Cluster clients.
+    pub(crate) fn with_topology(self, topology: Option<Topology>) -> Self {
+        Self { topology, ..self }
     }
 
     /// Sets the connection limit.

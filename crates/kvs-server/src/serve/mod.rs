@@ -128,6 +128,9 @@ pub(crate) async fn run_with(
 
     let resp_addr = settings.resp_addr;
     let server = server.secured(tls).with_id_window(settings.id_window);
+    let advertised = settings.advertise_resp_addr.as_deref().and_then(resp::Endpoint::parse);
+    let server =
+        server.with_topology(settings.redis_cluster.then(|| resp::Topology::new(advertised)));
     let resp = resp::listen(resp_addr, Arc::new(server)).await;
     let resp = resp.map_err(bind_error("--resp-addr", resp_addr))?;
     startup.set_member(member);

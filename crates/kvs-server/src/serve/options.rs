@@ -89,6 +89,10 @@ pub(crate) struct ServeOptions {
     /// Rate limit in MiB/s for records received during rebalancing and anti-entropy; 0 for no limit [default: 64]
     #[arg(long, env = "KVS_TRANSFER_RATE", hide_env_values = true, value_name = "MIB")]
     pub(crate) transfer_rate: Option<u32>,
+    /// Disk space in MiB for the log entries that absent replicas have missed; 0 sends them whole buckets instead
+    /// [default: 8192]
+    #[arg(long, env = "KVS_LOG_RETENTION", hide_env_values = true, value_name = "MIB")]
+    pub(crate) log_retention: Option<u32>,
     /// Failure domain of this node, e.g. a rack or an availability zone [default: none]
     #[arg(long, env = "KVS_ZONE", hide_env_values = true, value_name = "ZONE")]
     pub(crate) zone: Option<String>,
@@ -153,6 +157,15 @@ pub(crate) struct ServeOptions {
     #[arg(long, env = "KVS_REDIS_STRINGS", hide_env_values = true, value_enum)]
     #[arg(ignore_case = true, hide_possible_values = true)]
     pub(crate) redis_strings: Option<RedisStrings>,
+    /// Present the ring as a Redis Cluster with one shard, so that cluster clients can connect [default: false]
+    #[arg(long, env = "KVS_REDIS_CLUSTER", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub(crate) redis_cluster: Option<bool>,
+    /// Address that Redis Cluster clients use to reach this node [default: the Redis address; for 0.0.0.0, the IP address
+    /// that other nodes use]
+    #[arg(long, env = "KVS_ADVERTISE_RESP_ADDR", hide_env_values = true, value_name = "HOST:PORT")]
+    pub(crate) advertise_resp_addr: Option<String>,
     /// How long an idempotency key (ID on the Redis port, Idempotency-Key over HTTP) is remembered at least, up to 30d
     /// [default: 1h]
     #[arg(long, env = "KVS_ID_WINDOW", hide_env_values = true, value_name = "TIME")]
@@ -230,6 +243,7 @@ impl ServeOptions {
             gather_timeout: self.gather_timeout.or(fallback.gather_timeout),
             read_lease: self.read_lease.or(fallback.read_lease),
             transfer_rate: self.transfer_rate.or(fallback.transfer_rate),
+            log_retention: self.log_retention.or(fallback.log_retention),
             zone: self.zone.or(fallback.zone),
             weight: self.weight.or(fallback.weight),
             cluster_name: self.cluster_name.or(fallback.cluster_name),
@@ -246,6 +260,8 @@ impl ServeOptions {
             log_format: self.log_format.or(fallback.log_format),
             metrics: self.metrics.or(fallback.metrics),
             redis_strings: self.redis_strings.or(fallback.redis_strings),
+            redis_cluster: self.redis_cluster.or(fallback.redis_cluster),
+            advertise_resp_addr: self.advertise_resp_addr.or(fallback.advertise_resp_addr),
             id_window: self.id_window.or(fallback.id_window),
         }
     }

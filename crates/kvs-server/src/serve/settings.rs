@@ -45,6 +45,7 @@ pub(super) struct Settings {
     pub(super) gather_timeout: Period,
     pub(super) read_lease: Lease,
     pub(super) transfer_rate: Option<u32>,
+    pub(super) log_retention: Option<u32>,
     pub(super) zone: String,
     pub(super) weight: u32,
     pub(super) cluster_name: String,
@@ -61,6 +62,8 @@ pub(super) struct Settings {
     pub(super) log_format: LogFormat,
     pub(super) metrics: bool,
     pub(super) redis_strings: RedisStrings,
+    pub(super) redis_cluster: bool,
+    pub(super) advertise_resp_addr: Option<String>,
     pub(super) id_window: IdWindow,
 }
 
@@ -96,6 +99,7 @@ impl Settings {
             gather_timeout: options.gather_timeout.unwrap_or(Period(Duration::from_secs(3))),
             read_lease: options.read_lease.unwrap_or_default(),
             transfer_rate: options.transfer_rate,
+            log_retention: options.log_retention,
             zone: options.zone.unwrap_or_default(),
             weight: options.weight.unwrap_or(100),
             cluster_name: options.cluster_name.unwrap_or_else(|| "kvs".to_owned()),
@@ -111,6 +115,8 @@ impl Settings {
             log_format: options.log_format.unwrap_or_default(),
             metrics: options.metrics.unwrap_or(true),
             redis_strings: options.redis_strings.unwrap_or_default(),
+            redis_cluster: options.redis_cluster.unwrap_or(false),
+            advertise_resp_addr: options.advertise_resp_addr,
             id_window: options.id_window.unwrap_or_default(),
         };
         settings
@@ -146,6 +152,9 @@ impl Settings {
         }
         if let Some(name) = &self.advertise_addr {
             host_and_port("--advertise-addr", name)?;
+        }
+        if let Some(name) = &self.advertise_resp_addr {
+            host_and_port("--advertise-resp-addr", name)?;
         }
         self.join.iter().try_for_each(|member| host_and_port("--join", member))?;
         let tls = [&self.tls_cert, &self.tls_key, &self.tls_ca];
@@ -230,6 +239,9 @@ impl Settings {
         node.read_lease = self.read_lease.0;
         if let Some(mib) = self.transfer_rate {
             node.transfer_rate = u64::from(mib) << 20;
+        }
+        if let Some(mib) = self.log_retention {
+            node.log_retention = u64::from(mib) << 20;
         }
         if let Some(path) = &self.cluster_key_file {
             let key = Secret::read(path, "--cluster-key-file")?;

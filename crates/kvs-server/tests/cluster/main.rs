@@ -18,6 +18,7 @@
 mod audit;
 mod authentication;
 mod backup;
+mod big_bucket;
 mod boards;
 mod browser;
 mod certificates;

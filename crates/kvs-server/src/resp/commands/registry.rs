@@ -26,11 +26,13 @@ const GROUPS: &[Group] = &[
     super::ring::rows::COMMANDS,
     #[cfg(feature = "search")]
     super::search::COMMANDS,
+    super::server::cluster::COMMANDS,
     super::server::command::COMMANDS,
     super::server::config::COMMANDS,
     super::server::database::COMMANDS,
     super::server::info::COMMANDS,
     super::server::memory::COMMANDS,
+    super::server::replication::COMMANDS,
     super::sorted_set::COMMANDS,
     super::string::COMMANDS,
     super::string::bitmap::COMMANDS,

@@ -53,9 +53,14 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
             expected[1] = Value::Int(-1);
         }
         assert_eq!(found[..2], expected[..2], "the name and arity of {name}");
+        if name == "WAIT" {
+            // Whether it has the flag `blocking` depends on the version of Redis.
+            continue;
+        }
         // Redis describes each subcommand separately, and one of them stands for the command here.
         let subcommand = match name {
             "CLIENT" => "CLIENT ID",
+            "CLUSTER" => "CLUSTER INFO",
             "COMMAND" => "COMMAND INFO",
             "CONFIG" => "CONFIG GET",
             "MEMORY" => "MEMORY USAGE",

@@ -5,6 +5,7 @@ mod bitmaps;
 mod blocking;
 mod boards;
 mod clients;
+mod cluster;
 mod differential;
 mod entities;
 mod feed_entries;

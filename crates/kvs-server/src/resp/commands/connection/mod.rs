@@ -159,7 +159,7 @@ fn write_hello(client: &mut Client) {
         ("server", "redis"),
         ("version", REDIS_VERSION),
         ("kvs_version", env!("CARGO_PKG_VERSION")),
-        ("mode", "standalone"),
+        ("mode", client.server.mode()),
         ("role", "master"),
     ] {
         reply.bulk(name);

@@ -52,7 +52,7 @@ fn sections(server: &Server) -> [(&'static str, Lines); 9] {
             vec![
                 ("redis_version", REDIS_VERSION.to_owned()),
                 ("kvs_version", env!("CARGO_PKG_VERSION").to_owned()),
-                ("redis_mode", "standalone".to_owned()),
+                ("redis_mode", server.mode().to_owned()),
                 ("os", std::env::consts::OS.to_owned()),
                 ("arch_bits", usize::BITS.to_string()),
                 ("process_id", std::process::id().to_string()),
@@ -97,7 +97,7 @@ fn sections(server: &Server) -> [(&'static str, Lines); 9] {
         ),
         ("Entities", entities(server)),
         ("Replication", vec![("role", "master".to_owned()), ("connected_slaves", "0".to_owned())]),
-        ("Cluster", vec![("cluster_enabled", "0".to_owned())]),
+        ("Cluster", vec![("cluster_enabled", u8::from(server.topology.is_some()).to_string())]),
         ("Keyspace", keyspace(server)),
     ]
 }

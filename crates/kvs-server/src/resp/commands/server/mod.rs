@@ -1,7 +1,9 @@
 //! Commands on the server as a whole.
 
+pub(super) mod cluster;
 pub(super) mod command;
 pub(super) mod config;
 pub(super) mod database;
 pub(super) mod info;
 pub(super) mod memory;
+pub(super) mod replication;
