@@ -27,7 +27,7 @@ mod root {
         answer_search, backend_name, cluster, command_id, compact,
         compare_and_set::<String>(_, &str, _, _), connect(Vec<&str>, _), delete(_, &str),
         delete_prefix(_, &str), delete_with(_, &str, _), delete_with_token(_, &str, _), entities,
-        existing_index::<String>, feed::<String>(_, &str), files(_, &str), flush_buckets,
+        existing_index::<String>, feed::<String>(_, &str), files(_, &str), flush_buckets, flush_unshared_buckets,
         get::<String>(_, &str), get_siblings::<String>(_, &str), get_with::<String>(_, &str, _),
         hash::<String>(_, &str), increment(_, &str, _), index::<String>, index_files,
         index_of_hashes, index_of_table::<String>, indexes, keys(_, &str),

@@ -1,11 +1,12 @@
-//! `FLUSHALL` on a cluster: deletes all entities, bucket by bucket.
+//! `FLUSHALL` and `FLUSHDB` on a cluster: delete all entities, bucket by bucket.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::ready;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs_consistency::{Command, Entities, Failure};
-use kvs_core::{CallOptions, DbaError, Iterate, Key, delete_all};
+use kvs_core::{CallOptions, Database, DbaError, Iterate, Key, delete_all};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::Node;
@@ -20,6 +21,13 @@ const CHUNKS: usize = 64;
 const RETRY_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// The databases that a flush covers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    All,
+    DatabaseZero,
+}
+
 impl Kvs {
     /// Removes all entities, full-text indexes and files, with one log entry per bucket. Records stay. Returns `false`,
     /// having changed nothing, unless this is a node of a cluster at feature level 2.
@@ -28,17 +36,34 @@ impl Kvs {
     /// [`DbaError::Halfway`] if some entities may be removed. Repeating the call removes the rest.
     #[doc(hidden)]
     pub async fn flush_buckets(&self, options: &CallOptions) -> Result<bool> {
+        self.flush(Extent::All, options).await
+    }
+
+    /// Like [`flush_buckets`](Self::flush_buckets), but removes only what is certain to belong to database 0. The caller must
+    /// delete the remaining keys: those in the buckets of the other databases, or all keys if the store has files.
+    ///
+    /// # Errors
+    /// See [`flush_buckets`](Self::flush_buckets).
+    #[doc(hidden)]
+    pub async fn flush_unshared_buckets(&self, options: &CallOptions) -> Result<()> {
+        self.flush(Extent::DatabaseZero, options).await.map(drop)
+    }
+
+    async fn flush(&self, extent: Extent, options: &CallOptions) -> Result<bool> {
         let Some(node) = self.node().filter(|node| node.entities().is_upgraded()) else {
             return Ok(false);
         };
         let has_begun = AtomicBool::new(false);
         // Removing an index also removes its copies on the nodes.
         #[cfg(feature = "search")]
-        for index in self.indexes().await? {
-            has_begun.store(true, Ordering::Relaxed);
-            self.remove_index(&index).await?;
+        for database in Database::all().filter(|it| it.is_zero() || extent == Extent::All) {
+            let kvs = self.database(database);
+            for index in kvs.indexes().await? {
+                has_begun.store(true, Ordering::Relaxed);
+                kvs.remove_index(&index).await?;
+            }
         }
-        match self.remove_all(node, options, &has_begun).await {
+        match self.remove_all(node, extent, options, &has_begun).await {
             Err(error) if has_begun.load(Ordering::Relaxed) => {
                 Err(DbaError::Halfway { operation: "flush", source: Box::new(error) }.into())
             }
@@ -49,6 +74,7 @@ impl Kvs {
     async fn remove_all(
         &self,
         node: &Node,
+        extent: Extent,
         options: &CallOptions,
         has_begun: &AtomicBool,
     ) -> Result<(), DbaError> {
@@ -56,10 +82,19 @@ impl Kvs {
         // still exists. So once all directories are gone, no file uses a chunk that was listed before.
         let chunks: Vec<Key> = node.ring().keys(crate::chunks::PREFIX).try_collect().await?;
         let store = &*node.entities();
+        let mut shared = Vec::new();
+        if extent == Extent::DatabaseZero {
+            // A chunk doesn't say which database its file is in.
+            if !chunks.is_empty() {
+                return Ok(());
+            }
+            shared.extend(Database::all().skip(1).map(|it| store.part_of(&it.qualify(b""))));
+        }
         let used = stream::try_unfold(0, move |from| async move {
             let next = store.part(from).await?;
             Ok::<_, DbaError>(next.map(|(bucket, name)| (name, bucket.saturating_add(1))))
         });
+        let used = used.try_filter(|name| ready(!shared.contains(&store.part_of(name))));
         let flushed = used.try_for_each_concurrent(AT_ONCE, |name| {
             has_begun.store(true, Ordering::Relaxed);
             self.flush_bucket(name, options)
@@ -76,7 +111,7 @@ impl Kvs {
     async fn flush_bucket(&self, name: Vec<u8>, options: &CallOptions) -> Result<(), DbaError> {
         let (name, until) = (name.into(), Instant::now() + RETRY_MAX);
         loop {
-            let answer = self.entities().run(&name, Command::Flush, options).await;
+            let answer = self.entities().all_databases().run(&name, Command::Flush, options).await;
             let flushed = answer.map_err(Failure::from).and_then(|answer| answer.take::<()>());
             match flushed.map_err(DbaError::from) {
                 Err(error) if error.is_retryable() && Instant::now() < until => sleep(PAUSE).await,

@@ -1,7 +1,9 @@
 //! Listing and counting entities.
 
 use std::iter;
+use std::sync::Arc;
 
+use futures_util::TryStreamExt;
 use futures_util::future::join_all;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::{EntityName, KeyCount, Names, Place};
@@ -43,41 +45,13 @@ impl Executor {
     /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
     /// ```
     pub fn names(&self, prefix: impl AsRef<[u8]>) -> BoxStream<'static, EntityName> {
-        let (this, prefix) = (self.clone(), prefix.as_ref().to_vec());
-        stream::pages((Place::default(), 1), move |(place, parts)| {
+        let (this, prefix) = (self.clone(), Arc::<[u8]>::from(prefix.as_ref()));
+        walk(move |place| {
             let (this, prefix) = (this.clone(), prefix.clone());
-            Box::pin(async move {
-                let (names, next, read) = this.names_of_parts(&prefix, place, parts).await?;
-                // Concurrent requests are wasted if many buckets are empty.
-                let parts = if read == parts { (parts * 2).min(PARTS_MAX) } else { read };
-                let next =
-                    next.map(|next| if next.after.is_empty() { (next, parts) } else { (next, 1) });
-                Ok((names, next))
-            })
-        })
-    }
-
-    /// Queries `parts` buckets concurrently, starting at `place`. Returns the names, the next cursor, and the number of
-    /// replies that were used.
-    async fn names_of_parts(
-        &self,
-        prefix: &[u8],
-        place: Place,
-        parts: u32,
-    ) -> Result<(Vec<EntityName>, Option<Place>, u32)> {
-        let others = (1..parts).map(|n| Place::part(place.part.saturating_add(n)));
-        let places: Vec<_> = iter::once(place.clone()).chain(others).collect();
-        let asked = places.iter().map(|place| self.names_from(prefix, place.clone(), PAGE));
-        let (mut names, mut next, mut read) = (Vec::new(), Some(place), 0);
-        for (asked, page) in places.iter().zip(join_all(asked).await) {
-            // An empty bucket returns the names of the next non-empty one, which was queried as well.
-            if next.as_ref() == Some(asked) {
-                let page = page?;
-                names.extend(page.names);
-                (next, read) = (page.next, read + 1);
+            async move {
+                this.names_from(&prefix, place, PAGE).await.map(|page| (page.names, page.next))
             }
-        }
-        Ok((names, next, read))
+        })
     }
 
     /// Counts the entities of the executor's database, and those with a TTL. Reads every entity's header, but transfers no names.
@@ -98,12 +72,18 @@ impl Executor {
     /// # Errors
     /// Fails on a cluster below feature level 2.
     pub async fn count(&self) -> Result<KeyCount> {
-        let (mut total, mut next) = (KeyCount::default(), Some(Place::default()));
-        while let Some(place) = next {
-            let page: KeyCount = self.entity(ANY).run(Command::Count { place }).await?;
-            total.keys += page.keys;
-            total.expiring += page.expiring;
-            next = page.next;
+        let entity = self.entity(ANY);
+        let mut pages = walk(move |place| {
+            let entity = entity.clone();
+            async move {
+                let page: KeyCount = entity.run(Command::Count { place }).await?;
+                Ok((vec![(page.keys, page.expiring)], page.next))
+            }
+        });
+        let mut total = KeyCount::default();
+        while let Some((keys, expiring)) = pages.try_next().await? {
+            total.keys += keys;
+            total.expiring += expiring;
         }
         Ok(total)
     }
@@ -120,4 +100,34 @@ impl Executor {
         }
         Ok(page)
     }
+}
+
+/// Streams the items of all pages of a listing. `fetch` returns the page at a cursor, and the next cursor. While buckets fit in
+/// one page, several are queried concurrently.
+fn walk<T, F>(fetch: impl Fn(Place) -> F + Send + Sync + 'static) -> BoxStream<'static, T>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<(Vec<T>, Option<Place>)>> + Send + 'static,
+{
+    stream::pages((Place::default(), 1), move |(place, parts): (Place, u32)| {
+        let others = (1..parts).map(|n| Place::part(place.part.saturating_add(n)));
+        let places: Vec<_> = iter::once(place.clone()).chain(others).collect();
+        let pages = join_all(places.iter().cloned().map(&fetch));
+        Box::pin(async move {
+            let (mut items, mut next, mut read) = (Vec::new(), Some(place), 0);
+            for (asked, page) in places.into_iter().zip(pages.await) {
+                // An empty bucket returns the page of the next non-empty one, which was queried as well.
+                if next == Some(asked) {
+                    let (found, after) = page?;
+                    items.extend(found);
+                    (next, read) = (after, read + 1);
+                }
+            }
+            // Concurrent requests are wasted if many buckets are empty.
+            let parts = if read == parts { (parts * 2).min(PARTS_MAX) } else { read };
+            let next =
+                next.map(|next| if next.after.is_empty() { (next, parts) } else { (next, 1) });
+            Ok((items, next))
+        })
+    })
 }

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::admission::Admission;
+use super::batcher::Batcher;
 use super::blocking::Input;
 use super::client::Client;
 use super::commands::{self, Command, Timer};
@@ -63,6 +64,7 @@ where
         inbox,
         pipeline: Pipeline::new(&client.server.memory),
         admission: Admission::default(),
+        batcher: Batcher::default(),
         replies: Vec::new(),
         writer,
         may_block: false,
@@ -102,6 +104,7 @@ struct Connection<S> {
     inbox: Inbox<S>,
     pipeline: Pipeline,
     admission: Admission,
+    batcher: Batcher,
     /// The buffered replies.
     replies: Vec<u8>,
     writer: WriteHalf<S>,
@@ -155,8 +158,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Starts a request of `bytes` once the pipeline accepts it.
     async fn begin(&mut self, request: Request, bytes: usize) -> io::Result<()> {
         let command = request.first().and_then(|name| commands::find(name));
+        let batched = self.batcher.accept(&self.client, command, &request);
         let keys = match self.client.session {
-            None => Keys::of(command, &request),
+            None if self.client.database.is_zero() => Keys::of(command, &request),
+            None if batched.is_some() => Keys::Ordered,
+            None => Keys::of(command, &request).in_order(),
             // In a session, each command must see what the previous ones saw.
             Some(_) => Keys::All,
         };
@@ -177,8 +183,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         let timer = Timer::start(command);
         let cost = self.admission.begin(&self.client, command, &request, bytes);
-        let future = commands::begin(&mut self.client, command, request);
-        let future = cost.admit(&self.client.server, future);
+        let future =
+            commands::begin(&mut self.client, command, request, |handler, call, request| {
+                match batched {
+                    Some(command) => self.batcher.add(command, handler, call, request, cost),
+                    None => handler(call, request),
+                }
+            });
+        // A batch is admitted as a whole.
+        let future =
+            if batched.is_some() { future } else { cost.admit(&self.client.server, future) };
         if mem::take(&mut self.client.auth_failed) {
             sleep(AUTH_FAILURE_DELAY).await;
         }

@@ -19,6 +19,7 @@ use kvs::{CallOptions, Consistency, Database, DbaError, Outcome, Raw};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
+use super::batcher;
 use super::client::Call;
 use super::commands::{ErrorReply, Handler, find, finish_reply};
 use super::pubsub::Deferred;
@@ -69,6 +70,8 @@ pub(crate) enum Step {
     Once(IdempotentRequest),
     /// Sets the database of the following steps, which is 0 at first. It has no reply. Needs feature level 2.
     Select(Database),
+    /// Marks the following steps as [pipelined commands](batcher). It has no reply. Needs feature level 2.
+    Pipelined,
 }
 
 impl Step {
@@ -320,10 +323,14 @@ async fn run_steps(
             "ERR a forwarded transaction contains a command that this node does not support",
         )
     };
-    reply.array(steps.iter().filter(|step| !matches!(step, Step::Select(_))).count());
+    reply.array(
+        steps.iter().filter(|step| !matches!(step, Step::Select(_) | Step::Pipelined)).count(),
+    );
     let (mut database, mut transaction) = (Database::ZERO, transaction.cloned());
-    for step in steps {
+    let mut is_pipelined = false;
+    for (index, step) in steps.into_iter().enumerate() {
         match step {
+            Step::Pipelined => is_pipelined = true,
             Step::Select(selected) => {
                 database = selected;
                 transaction = transaction.map(|it| it.database(selected));
@@ -338,7 +345,11 @@ async fn run_steps(
                 let mut call =
                     Call::new(server.clone(), transaction.clone(), reply.protocol, database);
                 call.deferred = Some(deferred.clone());
-                reply.append(&handler(call, request).await);
+                let result = handler(call, request).await;
+                match is_pipelined {
+                    true => batcher::add_result(reply, index, &result)?,
+                    false => reply.append(&result),
+                }
             }
             Step::Once(_) => return Err(unsupported()),
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use kvs::entities::Executor;
 use kvs::env::{Background, Env};
-use kvs::{DbaError, Kvs};
+use kvs::{Database, DbaError, Kvs};
 
 /// The pause between counts, as a multiple of the last count's duration.
 const PAUSE: u32 = 50;
@@ -30,42 +30,52 @@ pub(crate) struct Count {
 }
 
 impl Count {
-    async fn of(entities: &Executor) -> Option<Self> {
+    /// Counts the keys of the executor's database.
+    pub(crate) async fn of(entities: &Executor) -> Result<Self, DbaError> {
         match entities.count().await {
-            Ok(count) => Some(Self { keys: count.keys, expiring: Some(count.expiring) }),
+            Ok(count) => Ok(Self { keys: count.keys, expiring: Some(count.expiring) }),
             Err(DbaError::Unsupported { .. }) => {
                 let keys = entities.names("").try_fold(0, |count, _| ready(Ok(count + 1)));
-                Some(Self { keys: keys.await.ok()?, expiring: None })
+                Ok(Self { keys: keys.await?, expiring: None })
             }
-            Err(_) => None,
+            Err(error) => Err(error),
         }
     }
 }
 
 #[derive(Debug, Default)]
 struct Last {
-    /// `None` if the count failed or has not finished yet.
-    count: Option<Count>,
+    /// The databases that could be counted.
+    counts: Vec<(Database, Count)>,
     /// When to count again, on the monotonic clock.
     next: Duration,
 }
 
 impl KeyCounter {
-    /// Returns the last count, and starts a new one in the background if it is due.
-    pub(crate) fn count(&self, kvs: &Kvs, env: &Env) -> Option<Count> {
+    /// Returns the last count of database 0 and of each other one that has keys. Starts a new count in the background if
+    /// it is due.
+    pub(crate) fn counts(&self, kvs: &Kvs, env: &Env) -> Vec<(Database, Count)> {
         let (begin, mut last) = (env.clock.monotonic(), locked(&self.last));
         if begin >= last.next {
             last.next = Duration::MAX;
             let (entities, clock, last) =
                 (kvs.entities().clone(), env.clock.clone(), self.last.clone());
             *locked(&self.counting) = Some(Background::run(async move {
-                let count = Count::of(&entities).await;
+                let mut counts = Vec::new();
+                for database in Database::all() {
+                    let count = Count::of(&entities.database(database)).await.ok();
+                    counts.extend(
+                        count
+                            .filter(|it| it.keys > 0 || database.is_zero())
+                            .map(|it| (database, it)),
+                    );
+                }
                 let end = clock.monotonic();
                 let pause = end.saturating_sub(begin).saturating_mul(PAUSE);
-                *locked(&last) = Last { count, next: end.saturating_add(pause) };
+                *locked(&last) = Last { counts, next: end.saturating_add(pause) };
             }));
         }
-        last.count
+        last.counts.clone()
     }
 }
 

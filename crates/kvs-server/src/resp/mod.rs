@@ -27,17 +27,19 @@
 //! # Differences from Redis
 //! By default, strings are entities: the commands on one key are linearizable, and need a majority of the key's
 //! replicas. With `redis_strings = ring`, strings are leaderless records, and commands that need a total order (such as
-//! `INCR` and `SET … NX`) are rejected. `RING.*` commands always use records. `MSET` and `DEL` are not atomic across
-//! keys. Pipelined commands run in order if they share a key, and concurrently otherwise.
+//! `INCR` and `SET … NX`) are rejected. `RING.*` commands always use records. In database 0, `MSET` and `DEL` are not
+//! atomic across keys, and pipelined commands run in order only if they share a key. Databases 1 to 15 have neither limit.
 //!
 //! Strings and records are binary-safe. Feed entries, sorted set elements and leaderboard members are UTF-8, as in the
 //! CLI.
 
 mod admission;
+mod batcher;
 mod blocking;
 mod client;
 mod commands;
 mod connection;
+mod cursors;
 mod exec;
 mod inbox;
 mod key_count;

@@ -26,6 +26,8 @@ const BYTES_MAX: usize = RESERVED_BYTES;
 pub(crate) enum Keys {
     /// Conflicts with every other command.
     All,
+    /// Conflicts with every other command, but can be queued behind them for a [batch](super::batcher).
+    Ordered,
     /// The hash of a single key. A hash collision only causes an unnecessary wait.
     One(u64),
     /// The hashes of several keys.
@@ -53,9 +55,17 @@ impl Keys {
         }
     }
 
+    /// Orders a command after all earlier ones if it has keys, as databases 1 to 15 do.
+    pub(crate) fn in_order(self) -> Self {
+        match self {
+            Self::One(_) | Self::Many(_) => Self::All,
+            keys => keys,
+        }
+    }
+
     fn hashes(&self) -> &[u64] {
         match self {
-            Self::All | Self::Message => &[],
+            Self::All | Self::Ordered | Self::Message => &[],
             Self::One(hash) => slice::from_ref(hash),
             Self::Many(hashes) => hashes,
         }
@@ -63,6 +73,7 @@ impl Keys {
 
     fn overlap(&self, other: &Self) -> bool {
         match (self, other) {
+            (Self::Ordered, _) | (_, Self::Ordered) => true,
             (Self::Message, Self::Message) => false,
             (Self::All | Self::Message, _) | (_, Self::All | Self::Message) => true,
             (Self::One(one), Self::One(other)) => one == other,

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use super::admission::Budgets;
 use super::client::{Client, ClientInfo};
+use super::cursors::Cursors;
 use super::exec::ExecRouter;
 use super::key_count::KeyCounter;
 use super::memory::Memory;
@@ -46,8 +47,7 @@ pub(crate) struct Server {
     pub(crate) run_id: String,
     pub(crate) counters: Counters,
     pub(crate) keys: KeyCounter,
-    /// The key after which the next `RANDOMKEY` starts.
-    pub(crate) random_after: Mutex<Vec<u8>>,
+    pub(crate) cursors: Cursors,
     /// The memory budget for buffered requests and replies.
     pub(crate) memory: Memory,
     /// The admission control budgets.
@@ -111,7 +111,7 @@ impl Server {
             run_id,
             counters: Counters::default(),
             keys: KeyCounter::default(),
-            random_after: Mutex::default(),
+            cursors: Cursors::new(&env),
             memory: Memory::default(),
             budgets: Budgets::default(),
             unauthenticated_max: clients_max / 2,
@@ -163,6 +163,11 @@ impl Server {
     /// Returns the executor for the keys of `database`. That of database 0 also takes stored names.
     pub(crate) fn database(&self, database: Database) -> &Executor {
         self.databases.get(usize::from(database.number())).unwrap_or(self.kvs.entities())
+    }
+
+    /// Returns whether the store has the features of level 2, as an embedded one does.
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.kvs.node().is_none_or(|node| node.entities().is_upgraded())
     }
 
     pub(crate) fn uptime(&self) -> Duration {

@@ -130,7 +130,11 @@ where
     pub async fn info(&self) -> Result<Option<BoardInfo>> {
         match self.query(|is_after_roll| BoardCommand::Info { is_after_roll }).await {
             Err(BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => Ok(None),
-            info => info.map(Some),
+            // The owner reports the stored name of the feed.
+            info => info.map(|mut info: BoardInfo| {
+                info.closings = closings_feed(self.entity.name());
+                Some(info)
+            }),
         }
     }
 

@@ -72,6 +72,18 @@ pub(super) enum Cost {
 }
 
 impl Cost {
+    /// Returns the cost of running two commands in one batch. A batch ends at its first large reply, so it is charged for
+    /// that reply or else for its writes.
+    pub(super) fn and(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Read(one), Self::Read(other)) => Self::Read(one.max(other)),
+            (Self::Write(one), Self::Write(other)) => Self::Write(one + other),
+            (read @ Self::Read(_), _) | (_, read @ Self::Read(_)) => read,
+            (Self::Guess, _) | (_, Self::Guess) => Self::Guess,
+            (Self::Free, cost) | (cost, Self::Free) => cost,
+        }
+    }
+
     /// Runs `command` once its reservation is granted, or replies that the node is overloaded.
     pub(super) fn admit(self, server: &Arc<Server>, mut command: ReplyFuture) -> ReplyFuture {
         let (bytes, is_write) = match self {

@@ -2,8 +2,9 @@
 
 use kvs::{Database, DbaError};
 
-use super::{Command, CommandResult, ErrorReply, Request, ordering};
+use super::{AsyncHandler, Command, CommandResult, ErrorReply, Flag, Request, ordering};
 use crate::frontend::RedisStrings;
+use crate::resp::exec;
 use crate::resp::request::decimal;
 use crate::resp::server::Server;
 
@@ -23,7 +24,7 @@ pub(super) fn parse(server: &Server, word: &[u8]) -> Result<Database, ErrorReply
     if server.strings == RedisStrings::Ring {
         return Err(ordering::unavailable(operation));
     }
-    if server.kvs.node().is_some_and(|node| !node.entities().is_upgraded()) {
+    if !server.is_upgraded() {
         return Err(DbaError::Unsupported { operation, on: "before `kvs ring upgrade`" }.into());
     }
     Ok(database)
@@ -38,12 +39,8 @@ pub(super) fn selected_by(server: &Server, request: &[Vec<u8>]) -> Result<Databa
 pub(crate) fn check(database: Database, command: &Command, request: &Request) -> CommandResult {
     let name = command.name;
     if database.is_zero() {
-        if command.keys(request).any(|key| Database::is_reserved(key))
-            && !name.starts_with("ENTITY.")
-        {
-            return Err(ErrorReply::new(
-                "ERR the key starts with a prefix that is reserved for databases 1 to 15; nothing was changed",
-            ));
+        if !name.starts_with("ENTITY.") {
+            command.keys(request).try_for_each(|key| check_key(database, key))?;
         }
     } else if command.accesses_data() && ONLY_IN_DATABASE_0.iter().any(|it| name.starts_with(it)) {
         return Err(ErrorReply(format!(
@@ -51,4 +48,32 @@ pub(crate) fn check(database: Database, command: &Command, request: &Request) ->
         )));
     }
     Ok(())
+}
+
+/// Rejects a key of database 0 that would be one of another database.
+pub(super) fn check_key(database: Database, key: &[u8]) -> CommandResult {
+    match database.is_zero() && Database::is_reserved(key) {
+        true => Err(ErrorReply::new(
+            "ERR the key starts with a prefix that is reserved for databases 1 to 15; nothing was changed",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Returns whether `command` does the same in a transaction on its keys as outside one.
+pub(crate) fn fits_transaction(command: &Command) -> bool {
+    command.accesses_data()
+        && ![Flag::Blocking, Flag::NoMulti, Flag::CrossDatabase].iter().any(|it| command.has(*it))
+}
+
+/// Returns a handler that runs `request` in a transaction, if it needs one to be atomic in a database other than 0.
+pub(super) fn atomic(
+    database: Database,
+    command: &Command,
+    request: &Request,
+) -> Option<AsyncHandler> {
+    if database.is_zero() || command.keys(request).nth(1).is_none() || !fits_transaction(command) {
+        return None;
+    }
+    Some(|call, request| Box::pin(async move { exec::single(&call, request).await }))
 }

@@ -45,7 +45,7 @@ use futures_util::future::BoxFuture;
 use kvs::collections::string::FloatError;
 use kvs::{DbaError, LeaderboardError, RegisterError, TableError};
 
-use super::client::Client;
+use super::client::{Call, Client};
 use super::reply::Reply;
 use super::request::Request;
 use super::server::Server;
@@ -55,9 +55,10 @@ use crate::frontend::RedisStrings;
 pub(crate) use entity::Subscription;
 pub(crate) use latency::Timer;
 pub(crate) use registry::find;
-pub(crate) use spec::{Command, Flag, Handler};
+pub(crate) use spec::{AsyncHandler, Command, Flag, Handler};
 pub(crate) use transaction::{Queue, Watching};
 pub(crate) use util::glob;
+pub(crate) use util::pop::retry_key;
 
 /// The result of a handler. On success, the handler has written its complete reply.
 type CommandResult = Result<(), ErrorReply>;
@@ -142,11 +143,13 @@ impl From<TableError> for ErrorReply {
 /// A future that yields a command's encoded reply, which may be an error. The command starts on the first poll.
 pub(crate) type ReplyFuture = BoxFuture<'static, Vec<u8>>;
 
-/// Starts a request. `command` is its table row, if there is one. A synchronous handler runs before this returns.
+/// Starts a request. `command` is its table row, if there is one. A synchronous handler runs before this returns, and
+/// `start` starts an asynchronous one.
 pub(crate) fn begin(
     client: &mut Client,
     command: Option<&'static Command>,
     request: Request,
+    start: impl FnOnce(AsyncHandler, Call, Request) -> ReplyFuture,
 ) -> ReplyFuture {
     client.server.counters.commands.fetch_add(1, Ordering::Relaxed);
     let checked = check(client, command, &request);
@@ -157,7 +160,10 @@ pub(crate) fn begin(
         Err(request) => request,
     };
     let result = match checked {
-        Ok(Handler::Async(handler)) => return handler(client.call(), request),
+        Ok(Handler::Async(handler)) => {
+            let atomic = command.and_then(|it| database::atomic(client.database, it, &request));
+            return start(atomic.unwrap_or(handler), client.call(), request);
+        }
         Ok(Handler::AsyncWithClient(handler)) => return handler(client, request),
         Ok(Handler::Sync(handler)) => handler(client, &request),
         Err(error) => Err(error),
@@ -230,6 +236,11 @@ fn unknown(client: &mut Client, request: &[Vec<u8>]) -> ErrorReply {
              read replies while sending, or use shorter pipelines",
         );
     };
+    if is(name, "SWAPDB") {
+        return ErrorReply::new(
+            "ERR SWAPDB is not supported, because it would move every key; nothing was changed",
+        );
+    }
     if let Some(error) = ordering::unimplemented(name, client.server.strings) {
         return error;
     }

@@ -18,6 +18,7 @@ const GROUPS: &[Group] = &[
     super::hash::COMMANDS,
     super::keyspace::COMMANDS,
     super::keyspace::expiry::COMMANDS,
+    super::keyspace::copy::COMMANDS,
     super::keyspace::rename::COMMANDS,
     super::keyspace::scan::COMMANDS,
     super::leaderboard::COMMANDS,

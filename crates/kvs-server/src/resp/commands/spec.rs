@@ -3,7 +3,7 @@
 //! Permission checks, transactions, admission control and pipeline ordering read these rows, and keep no lists of
 //! commands of their own.
 
-use super::key_spec::KeySpec;
+use super::key_spec::{KeyFlag, KeySpec};
 use super::{CommandResult, ReplyFuture, Request};
 use crate::resp::client::{Call, Client};
 
@@ -32,7 +32,7 @@ pub(crate) struct Command {
     read_only_if: Option<fn(&Request) -> bool>,
 }
 
-/// A property of a command. All but the last four are Redis' command flags.
+/// A property of a command. Those with a [name](Self::name) are Redis' command flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flag {
     /// May modify data.
@@ -73,6 +73,8 @@ pub(crate) enum Flag {
     Audited,
     /// Also reads keys that the request doesn't name, so a pipeline orders it with all other commands.
     ReadsOtherKeys,
+    /// May use a key of another database, and begins the transactions that it needs for that.
+    CrossDatabase,
 }
 
 impl Flag {
@@ -94,7 +96,11 @@ impl Flag {
             Self::NoAuth => "no_auth",
             Self::NoMandatoryKeys => "no_mandatory_keys",
             Self::NoMulti => "no_multi",
-            Self::NotQueued | Self::Ordered | Self::Audited | Self::ReadsOtherKeys => return None,
+            Self::NotQueued
+            | Self::Ordered
+            | Self::Audited
+            | Self::ReadsOtherKeys
+            | Self::CrossDatabase => return None,
         })
     }
 }
@@ -105,10 +111,13 @@ pub(crate) enum Handler {
     /// Replies immediately, without using the store.
     Sync(fn(&mut Client, &[Vec<u8>]) -> CommandResult),
     /// Uses the store. Built by [`run`] or [`run_atomic`].
-    Async(fn(Call, Request) -> ReplyFuture),
+    Async(AsyncHandler),
     /// Uses the connection's state first, and then the store. Such a command must be [`Flag::NotQueued`].
     AsyncWithClient(fn(&mut Client, Request) -> ReplyFuture),
 }
+
+/// The function of a [`Handler::Async`].
+pub(crate) type AsyncHandler = fn(Call, Request) -> ReplyFuture;
 
 /// Makes a [`Handler`] from an `async fn(&mut Call, Request) -> CommandResult`.
 macro_rules! run {
@@ -181,6 +190,12 @@ impl Command {
     /// Returns whether the command may wait for another client's write.
     pub(crate) fn is_blocking(&self) -> bool {
         self.has(Flag::Blocking)
+    }
+
+    /// Returns whether `request` removes data and returns it, so that losing its reply loses data.
+    pub(crate) fn pops(&self, request: &Request) -> bool {
+        let mut flags = self.key_specs.iter().map(|spec| spec.flags_for(request));
+        flags.any(|flags| flags.contains(&KeyFlag::Access) && flags.contains(&KeyFlag::Delete))
     }
 
     /// Returns whether the command reads or writes stored data.

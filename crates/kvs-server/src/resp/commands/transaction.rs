@@ -219,7 +219,7 @@ fn exec_key(server: &Server, request: &Request) -> Result<Option<IdempotencyKey>
         [_] => Ok(None),
         [_, keyword, text] if is(keyword, "ID") => {
             // An older owner couldn't decode the batch.
-            if server.kvs.node().is_some_and(|node| !node.entities().is_upgraded()) {
+            if !server.is_upgraded() {
                 let (operation, on) = ("an idempotency key", "before `kvs ring upgrade`");
                 return Err(DbaError::Unsupported { operation, on }.into());
             }

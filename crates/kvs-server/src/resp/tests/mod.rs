@@ -6,6 +6,7 @@ mod blocking;
 mod boards;
 mod clients;
 mod cluster;
+mod databases;
 mod differential;
 mod entities;
 mod feed_entries;

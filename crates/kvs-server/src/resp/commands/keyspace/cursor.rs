@@ -1,18 +1,24 @@
 //! The `SCAN` cursor.
 //!
-//! Clients treat a cursor as a number, some as a 53-bit one, and may send it to another node or after a restart. The
-//! cursor is therefore self-contained, and nodes keep no scan state:
+//! Clients treat a cursor as a number, some as a 53-bit one, and may send it to another node or after a restart.
 //!
 //! ```text
-//! ┌───────────────────┬─────────────────────────┐
-//! │ bucket: 16 bits   │ key hash: 37 bits       │
-//! └───────────────────┴─────────────────────────┘
+//! ┌───────────────────┬─────────────────────────┬───┐
+//! │ bucket: 16 bits   │ token: 36 bits          │ 1 │
+//! ├───────────────────┼─────────────────────────┼───┤
+//! │ bucket: 16 bits   │ key hash: 36 bits       │ 0 │
+//! └───────────────────┴─────────────────────────┴───┘
 //! ```
 //!
-//! A cursor stands for the keys of its bucket with an equal or higher hash, and all keys of later buckets. A key's
-//! bucket and hash never change, so a key that exists throughout the scan is never missed. Keys are not stored in hash
-//! order, so each reply that covers only part of a bucket rereads all of it. To bound that cost, a reply grows with the
-//! bucket, so that about [`READS`] replies cover a bucket of any size.
+//! A scan reads each bucket once, in name order. A name doesn't fit into a cursor, so the node
+//! [remembers](crate::resp::cursors) it under a token.
+//!
+//! A node that doesn't know a token starts that bucket again, in hash order, which needs no state. Such a cursor stands for
+//! the keys of its bucket with an equal or higher hash, and all keys of later buckets. Keys are not stored in hash order, so
+//! each reply rereads the whole bucket. To bound that cost, a reply grows with the bucket, so that about [`READS`] replies
+//! cover a bucket of any size. Below feature level 2 every scan works this way, because older nodes take any cursor for a hash.
+//!
+//! Either way, a key that exists throughout the scan is never missed.
 
 use std::collections::BTreeSet;
 
@@ -21,10 +27,12 @@ use kvs::entities::{Executor, Place};
 use kvs::limits::PARTITION_BYTES_MAX;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::resp::client::Call;
 use crate::resp::commands::ErrorReply;
 use crate::resp::commands::util::collect::REPLY_BYTES_MAX;
+use crate::resp::cursors::TOKEN_BITS;
 
-const HASH_BITS: u32 = 37;
+const HASH_BITS: u32 = TOKEN_BITS + 1;
 const HASH_MAX: u64 = (1 << HASH_BITS) - 1;
 /// The number of key names per read.
 const PAGE: u32 = 4_096;
@@ -52,9 +60,40 @@ impl Cursor {
         Some((u64::from(bucket) << HASH_BITS) | self.hash)
     }
 
-    /// Reads the next keys that start with `prefix`, from one bucket and in hash order. Returns about `wanted` keys, or
-    /// more from a large bucket, and the next cursor unless the scan is complete.
+    /// Reads the next keys that start with `prefix`, from one bucket. Returns about `wanted` keys, and the next cursor unless
+    /// the scan is complete.
     pub(crate) async fn read(
+        self,
+        call: &Call,
+        prefix: &[u8],
+        wanted: usize,
+    ) -> Result<(Vec<EntityName>, Option<Self>), ErrorReply> {
+        let (Self { bucket, hash }, cursors) = (self, &call.server.cursors);
+        let has_token = hash & 1 == 1;
+        let position = match call.server.is_upgraded() {
+            true if hash == 0 => Ok(Place::part(bucket)),
+            true if has_token => cursors.take(hash >> 1, call.database, bucket).ok_or(0),
+            _ => Err(hash),
+        };
+        let position = match position {
+            Ok(position) => position,
+            Err(hash) => {
+                return Self { bucket, hash }.read_by_hash(call.entities(), prefix, wanted).await;
+            }
+        };
+        let limit = u32::try_from(wanted.min(REPLY_KEYS_MAX)).unwrap_or(PAGE);
+        let page = call.entities().names_from(prefix, position, limit).await?;
+        let next = page.next.map(|next| match next.after.is_empty() {
+            true => Self { bucket: next.part, hash: 0 },
+            false => {
+                Self { bucket: next.part, hash: (cursors.remember(call.database, next) << 1) | 1 }
+            }
+        });
+        Ok((page.names, next))
+    }
+
+    /// Like [`read`](Self::read), in hash order. Returns more than `wanted` keys from a large bucket.
+    async fn read_by_hash(
         self,
         entities: &Executor,
         prefix: &[u8],
@@ -98,8 +137,9 @@ impl LowestHashes {
 
     fn offer(&mut self, name: EntityName) {
         self.seen += 1;
-        let hash = xxh3_64(&name.name) & HASH_MAX;
-        if hash < self.from || self.end.is_some_and(|end| hash >= end) {
+        let hash = xxh3_64(&name.name) & HASH_MAX & !1;
+        // The cursor of an older node may be odd.
+        if hash < (self.from & !1) || self.end.is_some_and(|end| hash >= end) {
             return;
         }
         self.names.insert((hash, name));

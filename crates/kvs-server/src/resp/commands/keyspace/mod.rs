@@ -1,5 +1,6 @@
 //! Commands that work on keys of any type. `DEL`, `EXISTS` and `TYPE` are in this file.
 
+pub(super) mod copy;
 mod cursor;
 pub(super) mod expiry;
 pub(super) mod rename;

@@ -3,8 +3,8 @@
 //! Keys are entity names. Records can't be listed, and so neither can strings with `redis_strings = ring`.
 
 use futures_util::TryStreamExt;
+use kvs::EntityName;
 use kvs::entities::Place;
-use kvs::{EntityName, Kvs};
 
 use super::cursor::{self, Cursor};
 use super::type_name;
@@ -21,18 +21,17 @@ use crate::resp::request::decimal;
 
 /// The default `COUNT` of `SCAN`.
 const COUNT_DEFAULT: usize = 10;
-/// `SCAN` returns up to this many keys of one bucket even if `COUNT` is lower, because the next call would have to read
-/// them again.
+/// `SCAN` returns up to this many keys of one bucket even if `COUNT` is lower, because each read asks a majority.
 const BUCKET_PAGE_MIN: usize = 1_000;
-/// Maximum number of buckets that one `SCAN` visits, however few keys they have.
-const BUCKETS_MAX: usize = 64;
+/// Maximum number of pages that one `SCAN` reads, however few keys they have.
+const PAGES_MAX: usize = 64;
 /// The number of adjacent keys that `RANDOMKEY` picks from.
 const RANDOM_SAMPLE: u32 = 100;
 
-/// Returns the store, or an error if its strings can't be listed.
-pub(crate) fn listable_store(call: &Call) -> Result<&Kvs, ErrorReply> {
+/// Fails if the server's strings can't be listed.
+pub(crate) fn check_listable(call: &Call) -> CommandResult {
     match call.server.strings {
-        RedisStrings::Entity => Ok(&call.server.kvs),
+        RedisStrings::Entity => Ok(()),
         RedisStrings::Ring => Err(ErrorReply::new(
             "ERR keys can't be listed with --redis-strings ring; nothing was changed",
         )),
@@ -59,12 +58,12 @@ async fn scan(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    let entities = listable_store(call)?.entities();
+    check_listable(call)?;
     let (mut found, mut seen, mut next) = (Vec::new(), 0, None);
-    for _ in 0..BUCKETS_MAX {
+    for _ in 0..PAGES_MAX {
         let limit = count.clamp(BUCKET_PAGE_MIN, LIMIT_MAX);
         let names;
-        (names, next) = cursor.read(entities, glob::literal_prefix(&pattern), limit).await?;
+        (names, next) = cursor.read(call, glob::literal_prefix(&pattern), limit).await?;
         seen += names.len();
         found.extend(names.into_iter().filter(|found| {
             let is_kind = |kind: &Vec<u8>| is(kind, type_name(&found.kind));
@@ -85,7 +84,8 @@ async fn scan(call: &mut Call, request: Request) -> CommandResult {
 /// `KEYS pattern`
 async fn keys(call: &mut Call, request: Request) -> CommandResult {
     let [_, pattern] = args(request, "keys")?;
-    let mut names = listable_store(call)?.names(glob::literal_prefix(&pattern));
+    check_listable(call)?;
+    let mut names = call.entities().names(glob::literal_prefix(&pattern));
     let (mut found, mut bytes) = (Vec::new(), 0);
     while let Some(EntityName { name, .. }) = names.try_next().await? {
         if glob::matches(&pattern, &name, false) {
@@ -107,18 +107,21 @@ async fn keys(call: &mut Call, request: Request) -> CommandResult {
 /// `RANDOMKEY`. Picks from a page of keys in a random bucket. The next call starts after that page, so every key can be
 /// returned.
 async fn randomkey(call: &mut Call, _: Request) -> CommandResult {
-    let kvs = listable_store(call)?;
-    let layout = kvs.node().and_then(|node| node.layout());
+    check_listable(call)?;
+    let (database, random_after) = (call.database, &call.server.cursors.random_after);
+    let layout =
+        call.server.kvs.node().and_then(|node| node.layout()).filter(|_| database.is_zero());
     let buckets = layout.map_or(1, |layout| u64::from(layout.hashing().buckets()));
     let random = &call.server.env.random;
     let part = u32::try_from(random.next_u64() % buckets).unwrap_or_default();
-    let mut position = Place { part, after: locked(&call.server.random_after).clone() };
+    let after = locked(random_after).get(&database).cloned().unwrap_or_default();
+    let mut position = Place { part, after };
     let mut is_first_round = true;
     let found = loop {
-        let page = kvs.entities().names_from(b"", position, RANDOM_SAMPLE).await?;
+        let page = call.entities().names_from(b"", position, RANDOM_SAMPLE).await?;
         if !page.names.is_empty() {
             let after = page.next.map(|next| next.after).unwrap_or_default();
-            *locked(&call.server.random_after) = after;
+            locked(random_after).insert(database, after);
             let chosen = random.next_u64() as usize % page.names.len();
             break page.names.into_iter().nth(chosen).map(|found| found.name);
         }

@@ -1,48 +1,64 @@
-//! Commands on the whole database: `DBSIZE`, `FLUSHDB` and `FLUSHALL`.
+//! Commands on whole databases: `DBSIZE`, `FLUSHDB` and `FLUSHALL`.
 
 use std::pin::pin;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs::{CallOptions, Consistency, EntityName, Files, Kvs};
+use kvs::{CallOptions, Consistency, Database, EntityName, Files, Kvs};
 
 use crate::resp::client::Call;
-use crate::resp::commands::keyspace::scan::listable_store;
+use crate::resp::commands::keyspace::scan::check_listable;
 use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, run};
 use crate::resp::commands::{CommandResult, ErrorReply, Request, is};
+use crate::resp::key_count::Count;
 
 /// Maximum number of concurrent deletions in a key-by-key flush.
 const CONCURRENT_DELETES_MAX: usize = 64;
 
-/// `DBSIZE`. Reads every key name.
+/// `DBSIZE`. The owners read every key's header.
 async fn dbsize(call: &mut Call, _: Request) -> CommandResult {
-    let mut names = listable_store(call)?.names("");
-    let mut count = 0;
-    while names.try_next().await?.is_some() {
-        count += 1;
-    }
-    call.reply.count(count);
+    check_listable(call)?;
+    let count = Count::of(call.entities()).await?;
+    call.reply.count(count.keys);
     Ok(())
 }
 
-/// `FLUSHDB [ASYNC|SYNC]`, `FLUSHALL [ASYNC|SYNC]`. Replies after all keys are deleted, even with `ASYNC`.
-async fn flush(call: &mut Call, request: Request) -> CommandResult {
-    match request.as_slice() {
-        [_] => {}
-        [_, mode] if is(mode, "ASYNC") || is(mode, "SYNC") => {}
-        _ => return Err(ErrorReply::syntax()),
-    }
-    let kvs = listable_store(call)?.clone();
-    // Also delete keys that have not been replicated to this node yet.
-    let options = call.options().consistency(Consistency::Linearizable);
+/// `FLUSHALL [ASYNC|SYNC]`
+async fn flushall(call: &mut Call, request: Request) -> CommandResult {
+    let (kvs, options) = (&call.server.kvs, flush_options(call, &request)?);
     if !kvs.flush_buckets(&options).await? {
-        flush_keys(kvs, options).await?;
+        for database in Database::all().filter(|it| it.is_zero() || call.server.is_upgraded()) {
+            flush_keys(kvs.database(database), options.clone()).await?;
+        }
     }
     call.reply.simple("OK");
     Ok(())
 }
 
-/// Deletes the keys one by one, for a cluster that has not been upgraded.
+/// `FLUSHDB [ASYNC|SYNC]`
+async fn flushdb(call: &mut Call, request: Request) -> CommandResult {
+    let options = flush_options(call, &request)?;
+    if call.database.is_zero() {
+        call.server.kvs.flush_unshared_buckets(&options).await?;
+    }
+    flush_keys(call.kvs(), options).await?;
+    call.reply.simple("OK");
+    Ok(())
+}
+
+/// Checks a flush request. The reply follows the deletion of all keys, even with `ASYNC`.
+fn flush_options(call: &Call, request: &Request) -> Result<CallOptions, ErrorReply> {
+    match request.as_slice() {
+        [_] => {}
+        [_, mode] if is(mode, "ASYNC") || is(mode, "SYNC") => {}
+        _ => return Err(ErrorReply::syntax()),
+    }
+    check_listable(call)?;
+    // Also delete keys that have not been replicated to this node yet.
+    Ok(call.options().consistency(Consistency::Linearizable))
+}
+
+/// Deletes the keys of one database, one by one.
 async fn flush_keys(kvs: Kvs, options: CallOptions) -> Result<(), ErrorReply> {
     let mut names = kvs.names("");
     // If the listing fails before the first key, nothing has been deleted, so the error is definite.
@@ -93,9 +109,9 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("DBSIZE", 1, "", "Returns the number of keys.",
             &[ReadOnly, Fast, NoMulti], &[], run!(dbsize)),
-        Command::new("FLUSHALL", -1, "[ASYNC|SYNC]", "Deletes all keys.",
-            &[Write, NoMulti, Audited], &[], run!(flush)),
-        Command::new("FLUSHDB", -1, "[ASYNC|SYNC]", "Deletes all keys.",
-            &[Write, NoMulti, Audited], &[], run!(flush)),
+        Command::new("FLUSHALL", -1, "[ASYNC|SYNC]", "Deletes the keys of all databases.",
+            &[Write, NoMulti, Audited], &[], run!(flushall)),
+        Command::new("FLUSHDB", -1, "[ASYNC|SYNC]", "Deletes the keys of the selected database.",
+            &[Write, NoMulti, Audited], &[], run!(flushdb)),
     ],
 };

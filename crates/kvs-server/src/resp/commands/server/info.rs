@@ -102,16 +102,25 @@ fn sections(server: &Server) -> [(&'static str, Lines); 9] {
     ]
 }
 
-/// Returns the latest background key count, or no lines if there is none.
+/// Returns the latest background key counts, one line per database.
 fn keyspace(server: &Server) -> Lines {
-    let count = match server.strings {
-        RedisStrings::Entity => server.keys.count(&server.kvs, &server.env),
-        RedisStrings::Ring => None,
+    const NAMES: [&str; kvs::Database::COUNT] = [
+        "db0", "db1", "db2", "db3", "db4", "db5", "db6", "db7", "db8", "db9", "db10", "db11",
+        "db12", "db13", "db14", "db15",
+    ];
+    let counts = match server.strings {
+        RedisStrings::Entity => server.keys.counts(&server.kvs, &server.env),
+        RedisStrings::Ring => Vec::new(),
     };
-    let Some(count) = count else { return Lines::new() };
-    let expires = count.expiring.map(|it| format!(",expires={it}")).unwrap_or_default();
-    // In Redis an average TTL of 0 means that it is unknown.
-    vec![("db0", format!("keys={}{expires},avg_ttl=0", count.keys))]
+    let lines = counts.into_iter().filter_map(|(database, count)| {
+        let expires = count.expiring.map(|it| format!(",expires={it}")).unwrap_or_default();
+        // In Redis an average TTL of 0 means that it is unknown.
+        Some((
+            *NAMES.get(usize::from(database.number()))?,
+            format!("keys={}{expires},avg_ttl=0", count.keys),
+        ))
+    });
+    lines.collect()
 }
 
 /// Returns this node's entity counters, or no lines without a cluster.

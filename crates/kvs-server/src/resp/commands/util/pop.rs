@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::resp::client::Call;
 use crate::resp::commands::ErrorReply;
+use crate::resp::server::Server;
 
 /// The maximum number of keys that one command waits for.
 const KEYS_MAX: usize = 1_024;
@@ -103,13 +104,23 @@ pub(crate) async fn blocking<P: Pop + 'static>(
 /// Returns the options of one pop. Between nodes it gets an idempotency key, so that it is retried if its reply is lost, and
 /// then returns the same items. Unlike the result of a command id, the stored reply doesn't stay behind a deleted queue.
 fn options(call: &Call) -> Result<CallOptions, DbaError> {
-    let layout = call.server.kvs.node().and_then(Node::layout);
-    if call.transaction.is_none() && layout.is_some_and(|layout| layout.members().len() > 1) {
-        let key = IdempotencyKey::new(CommandId::new(&call.server.env).as_bytes())?;
-        Ok(call.options().idempotency_key(key.with_window(REPLY_WINDOW)?))
-    } else {
-        Ok(call.options())
+    let mut options = call.options();
+    if call.transaction.is_none()
+        && let Some(key) = retry_key(&call.server)?
+    {
+        options = options.idempotency_key(key);
     }
+    Ok(options)
+}
+
+/// Returns a new idempotency key for a pop, or `None` if there is no other node to lose its reply.
+pub(crate) fn retry_key(server: &Server) -> Result<Option<IdempotencyKey>, DbaError> {
+    let layout = server.kvs.node().and_then(Node::layout);
+    if layout.is_none_or(|layout| layout.members().len() == 1) {
+        return Ok(None);
+    }
+    let key = IdempotencyKey::new(CommandId::new(&server.env).as_bytes())?;
+    Ok(Some(key.with_window(REPLY_WINDOW)?))
 }
 
 /// Joins the queue of `key`. Once first in line, it yields the key whenever the key has items.

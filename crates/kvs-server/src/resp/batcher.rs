@@ -1,0 +1,272 @@
+//! Runs a connection's pipelined commands in databases 1 to 15, in order and in batches.
+//!
+//! There each command waits for the one before it. To save a commit and a round trip per command, the first one takes
+//! those behind it along, as one transaction at the database's owner.
+//!
+//! A transaction must not change any command's result. So if a command fails in it, or its reply is large, the owner
+//! discards the transaction and names that command. The commands before it then form a batch, and it runs individually.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use kvs::CallOptions;
+use kvs::entities::Bytes;
+use tokio::time::Instant;
+
+use super::admission::Cost;
+use super::client::{Call, Client};
+use super::commands::{
+    AsyncHandler, Command, ErrorReply, Handler, ReplyFuture, database, retry_key,
+};
+use super::exec::{Batch, Step};
+use super::key_count::locked;
+use super::reply::{Protocol, Reply};
+use super::request::{Request, decimal};
+use super::server::Server;
+
+/// The maximum total size of a batch's replies.
+const REPLIES_BYTES_MAX: usize = 1 << 20;
+/// The commands of a batch that took this long to fail aren't tried individually, because each might take as long.
+const SLOW_FAILURE: Duration = Duration::from_secs(2);
+/// How often a batch with an idempotency key is sent again after its reply was lost.
+const RETRIES_MAX: usize = 3;
+/// The number of steps that precede the commands of a batch.
+const PREAMBLE_STEPS: usize = 2;
+/// The error with which the owner names the command that must run individually. Clients never see it.
+const SPLIT: &str = "SPLIT ";
+
+/// Collects the consecutive commands of one connection.
+#[derive(Default)]
+pub(super) struct Batcher(Option<Arc<Mutex<Queue>>>);
+
+#[derive(Default)]
+struct Queue {
+    /// The replies of the oldest commands, which have run in a batch.
+    replies: VecDeque<Vec<u8>>,
+    /// The commands after those.
+    waiting: VecDeque<Waiting>,
+}
+
+struct Waiting {
+    command: &'static Command,
+    handler: AsyncHandler,
+    call: Call,
+    request: Request,
+    cost: Cost,
+    runs_individually: bool,
+}
+
+impl Batcher {
+    /// Returns `command` if it can be part of a batch. If not, later commands start a new batch.
+    pub(super) fn accept(
+        &mut self,
+        client: &Client,
+        command: Option<&'static Command>,
+        request: &Request,
+    ) -> Option<&'static Command> {
+        let accepted = command.filter(|command| {
+            !client.database.is_zero()
+                && client.transaction.is_none()
+                && client.session.is_none()
+                && matches!(command.handler, Handler::Async(_))
+                && database::fits_transaction(command)
+                && command.keys(request).next().is_some()
+        });
+        if accepted.is_none() {
+            self.0 = None;
+        }
+        accepted
+    }
+
+    /// Adds an [accepted](Self::accept) command. Its future must not be polled until all earlier ones have finished.
+    pub(super) fn add(
+        &mut self,
+        command: &'static Command,
+        handler: AsyncHandler,
+        call: Call,
+        request: Request,
+        cost: Cost,
+    ) -> ReplyFuture {
+        let queue = self.0.get_or_insert_default().clone();
+        let waiting = Waiting { command, handler, call, request, cost, runs_individually: false };
+        locked(&queue).waiting.push_back(waiting);
+        Box::pin(async move {
+            loop {
+                let work = locked(&queue).next();
+                match work {
+                    Work::Done(reply) => return reply,
+                    Work::Single(running) => return running.await,
+                    Work::Batch(run) => {
+                        let (count, outcome) = (run.count, Box::pin(run.execute()).await);
+                        locked(&queue).finish(count, outcome);
+                    }
+                }
+            }
+        })
+    }
+}
+
+/// What the oldest command has to do next.
+enum Work {
+    Done(Vec<u8>),
+    Single(ReplyFuture),
+    Batch(Run),
+}
+
+/// A batch of the first `count` waiting commands.
+struct Run {
+    server: Arc<Server>,
+    batch: Batch,
+    count: usize,
+    cost: Cost,
+    is_idempotent: bool,
+}
+
+enum Outcome {
+    /// One reply for each command.
+    Replies(Vec<Vec<u8>>),
+    /// Nothing was applied, and the command with this index must run individually.
+    Split(usize),
+    /// Nothing was applied, for a reason that may concern only some commands.
+    Refused,
+}
+
+impl Queue {
+    fn next(&mut self) -> Work {
+        if let Some(reply) = self.replies.pop_front() {
+            return Work::Done(reply);
+        }
+        let count = self.waiting.iter().take_while(|it| !it.runs_individually).count();
+        if count > 1
+            && let Some(run) = Run::of(self.waiting.make_contiguous().split_at(count).0)
+        {
+            return Work::Batch(run);
+        }
+        match self.waiting.pop_front() {
+            Some(Waiting { handler, call, request, cost, .. }) => {
+                let server = call.server.clone();
+                Work::Single(cost.admit(&server, handler(call, request)))
+            }
+            None => Work::Done(b"-UNKNOWN the command has no reply\r\n".to_vec()),
+        }
+    }
+
+    fn finish(&mut self, count: usize, outcome: Outcome) {
+        let individual = match outcome {
+            Outcome::Replies(replies) => {
+                self.waiting.drain(..count);
+                return self.replies.extend(replies);
+            }
+            Outcome::Split(index) => index..index + 1,
+            Outcome::Refused => 0..count,
+        };
+        self.waiting.range_mut(individual).for_each(|it| it.runs_individually = true);
+    }
+}
+
+impl Run {
+    fn of(commands: &[Waiting]) -> Option<Self> {
+        let call = &commands.first()?.call;
+        let mut keys = Vec::from_iter(commands.iter().flat_map(|it| it.command.keys(&it.request)));
+        keys.sort_unstable();
+        keys.dedup();
+        let mut steps = vec![Step::Select(call.database), Step::Pipelined];
+        steps.extend(commands.iter().map(|it| Step::next(it.request.clone())));
+        // Like a single pop, a batch must not lose the items of a reply that is lost between nodes.
+        let has_pops = commands.iter().any(|it| it.command.pops(&it.request));
+        let key = if has_pops { retry_key(&call.server).ok()? } else { None };
+        let is_idempotent = key.is_some();
+        steps.extend(key.map(|key| Step::Once(key.request(b""))));
+        let batch = Batch {
+            is_resp3: call.reply.protocol == Protocol::Resp3,
+            keys: keys.into_iter().map(|key| Bytes(call.database.qualify(key))).collect(),
+            unchanged: Vec::new(),
+            steps,
+        };
+        let cost = commands.iter().fold(Cost::Free, |cost, it| cost.and(it.cost));
+        Some(Self {
+            server: call.server.clone(),
+            batch,
+            count: commands.len(),
+            cost,
+            is_idempotent,
+        })
+    }
+
+    async fn execute(self) -> Outcome {
+        let Self { server, batch, count, cost, is_idempotent } = self;
+        let started = Instant::now();
+        let reply = cost.admit(&server, Box::pin(send(server.clone(), batch, is_idempotent))).await;
+        if let Some(replies) = split_replies(&reply).filter(|replies| replies.len() == count) {
+            return Outcome::Replies(replies);
+        }
+        let Some(error) = reply.strip_prefix(b"-") else {
+            return Outcome::Replies(vec![
+                b"-UNKNOWN the owner's reply is invalid\r\n".to_vec();
+                count
+            ]);
+        };
+        if let Some(index) = error.strip_prefix(SPLIT.as_bytes()) {
+            let index = decimal(index.trim_ascii_end()).and_then(|it| usize::try_from(it).ok());
+            return index.filter(|index| *index < count).map_or(Outcome::Refused, Outcome::Split);
+        }
+        let has_timed_out = error.starts_with(b"UNAVAILABLE") && started.elapsed() >= SLOW_FAILURE;
+        match is_unknown(&reply) || has_timed_out {
+            true => Outcome::Replies(vec![reply; count]),
+            false => Outcome::Refused,
+        }
+    }
+}
+
+/// Runs a batch at its owner, and repeats it if that is safe and its outcome is unknown.
+async fn send(server: Arc<Server>, batch: Batch, is_idempotent: bool) -> Vec<u8> {
+    let (options, again) = (CallOptions::default(), is_idempotent.then(|| batch.clone()));
+    let reply = batch.run(&server, &options).await;
+    if let Some(batch) = again.filter(|_| is_unknown(&reply)) {
+        for _ in 0..RETRIES_MAX {
+            // After an error, the first attempt may still be applied.
+            let retried = batch.clone().run(&server, &options).await;
+            if !retried.starts_with(b"-") {
+                return retried;
+            }
+        }
+    }
+    reply
+}
+
+fn is_unknown(reply: &[u8]) -> bool {
+    reply.starts_with(b"-UNKNOWN")
+}
+
+/// Adds the `result` of the batch's step number `step` to the owner's `reply`, as a bulk string.
+///
+/// # Errors
+/// Fails if the command must run individually. The transaction must then be discarded.
+pub(super) fn add_result(reply: &mut Reply, step: usize, result: &[u8]) -> Result<(), ErrorReply> {
+    // Any other error may be due to the transaction, for example to its size limit.
+    let has_failed = result.starts_with(b"-") && !result.starts_with(b"-WRONGTYPE");
+    if has_failed || reply.len() + result.len() > REPLIES_BYTES_MAX {
+        return Err(ErrorReply::new(format!("{SPLIT}{}", step.saturating_sub(PREAMBLE_STEPS))));
+    }
+    reply.bulk(result);
+    Ok(())
+}
+
+/// Decodes an array of bulk strings.
+fn split_replies(mut rest: &[u8]) -> Option<Vec<Vec<u8>>> {
+    fn length(rest: &mut &[u8], kind: &[u8]) -> Option<usize> {
+        let line = rest.strip_prefix(kind)?;
+        let (digits, after) = line.split_at(line.iter().position(|byte| *byte == b'\r')?);
+        *rest = after.strip_prefix(b"\r\n")?;
+        usize::try_from(decimal(digits)?).ok()
+    }
+    let mut replies = Vec::new();
+    for _ in 0..length(&mut rest, b"*")? {
+        let bytes = length(&mut rest, b"$")?;
+        let (reply, after) = rest.split_at_checked(bytes)?;
+        replies.push(reply.to_vec());
+        rest = after.strip_prefix(b"\r\n")?;
+    }
+    Some(replies)
+}
