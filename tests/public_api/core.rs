@@ -2,10 +2,11 @@
 
 mod root {
     use kvs_core::{
-        Batch, BoxStream, CallOptions, CommandId, Compact, Consistency, Copies, Dba, DbaError,
-        Durability, EntityStore, Iterate, Key, Op, Order, Outcome, Page, Range, Ready, RecordPage,
-        RecordPlace, RecordRow, Result, ResumeToken, Row, RowKind, RowRef, Scan, Schema, Session,
-        Snapshot, SnapshotPage, Store, StoredRow, Value, Versioned, delete_all, prefix_end,
+        Batch, BoxStream, CallOptions, CommandId, Compact, Consistency, Copies, Database, Dba,
+        DbaError, Durability, EntityStore, Iterate, Key, Op, Order, Outcome, Page, Range, Ready,
+        RecordPage, RecordPlace, RecordRow, Result, ResumeToken, Row, RowKind, RowRef, Scan,
+        Schema, Session, Snapshot, SnapshotPage, Store, StoredRow, Value, Versioned, delete_all,
+        prefix_end,
     };
 
     methods! { Batch {
@@ -15,6 +16,7 @@ mod root {
     fields! { CallOptions { deadline, consistency, session, command, lasting, .. } }
     methods! { CallOptions { command, consistency, deadline, expires_at_ms, lasting, session } }
     variants! { Consistency { Linearizable, Session, Eventual, All, .. } }
+    methods! { Database { COUNT, ZERO, all, is_reserved, is_zero, new, number, of, qualify, split } }
     variants! { DbaError {
         Limit, Deadline, WrongType, Encode, Decode, ResumeToken, CommandForgotten, CommandReused,
         CommandAhead, Changed, Apart, DiskFull, Halfway, Folder, LostWrites, Engine, Poisoned,
@@ -177,7 +179,7 @@ mod entity {
     trait_items! { EntityStore {
         begin, submit, rows, try_begin, begin_all, submit_all, resume, neighbour, is_upgraded,
         watch, is_unchanged, check_writable, confirms_reads, view, header, try_header, hold, held,
-        names, count, part, gone, survey, flush, unloaded, ledger, ledgers, settled, rows_of,
+        names, count, part, part_of, gone, survey, flush, unloaded, ledger, ledgers, settled, rows_of,
         header_of,
     } }
     methods! { HeaderCache { forget, forget_all, get, keep, new } }
@@ -189,7 +191,7 @@ mod entity {
     methods! { Names { gone, of } }
     fields! { Part { name, prefix, by, counts, in_turn, options } }
     fields! { Place { part, after } }
-    methods! { Place { part } }
+    methods! { Place { part, skip_databases } }
     trait_items! { Ranks { rank, select, beyond } }
     fields! { Scanned(0) }
     methods! { Scope { add, new(Vec<u8>, _), over(Vec<u8>, _, _), replaced_by, take } }

@@ -41,7 +41,7 @@ async fn flushdb(call: &mut Call, request: Request) -> CommandResult {
     if call.database.is_zero() {
         call.server.kvs.flush_unshared_buckets(&options).await?;
     }
-    flush_keys(call.kvs(), options).await?;
+    flush_keys(call.server.kvs.database(call.database), options).await?;
     call.reply.simple("OK");
     Ok(())
 }
