@@ -24,7 +24,7 @@ mod root {
     } }
     methods! { Command { from_bytes, is_query, to_bytes } }
     variants! { Condition { Always, IfAbsent, IfPresent } }
-    trait_items! { Entities { execute, run, run_elsewhere, begin, ledgers, ledger, rows, env, changes, read_throttle } }
+    trait_items! { Entities { execute, run, run_elsewhere, begin, ledgers, ledger, rows, env, changes, read_throttle, view } }
     methods! { Waiter { changed } }
     methods! { ReadThrottle { new } }
     methods! { EntityHandler { new } }
@@ -179,5 +179,6 @@ mod live {
 mod shapes {
     use kvs_consistency::{Executor, Typed};
 
+    methods! { Executor { all_databases, database, selected } }
     methods! { Executor { as_text, shapes(_, &str, _), with_shapes } }
 }

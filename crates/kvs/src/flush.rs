@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::future::ready;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs_consistency::{Command, Entities, Failure};
 use kvs_core::{CallOptions, Database, DbaError, Iterate, Key, delete_all};
@@ -56,7 +55,9 @@ impl Kvs {
         let has_begun = AtomicBool::new(false);
         // Removing an index also removes its copies on the nodes.
         #[cfg(feature = "search")]
-        for database in Database::all().filter(|it| it.is_zero() || extent == Extent::All) {
+        for database in
+            Database::all().take(if extent == Extent::All { Database::COUNT } else { 1 })
+        {
             let kvs = self.database(database);
             for index in kvs.indexes().await? {
                 has_begun.store(true, Ordering::Relaxed);
@@ -94,10 +95,15 @@ impl Kvs {
             let next = store.part(from).await?;
             Ok::<_, DbaError>(next.map(|(bucket, name)| (name, bucket.saturating_add(1))))
         });
-        let used = used.try_filter(|name| ready(!shared.contains(&store.part_of(name))));
         let flushed = used.try_for_each_concurrent(AT_ONCE, |name| {
-            has_begun.store(true, Ordering::Relaxed);
-            self.flush_bucket(name, options)
+            let is_shared = shared.contains(&store.part_of(&name));
+            async move {
+                if is_shared {
+                    return Ok(());
+                }
+                has_begun.store(true, Ordering::Relaxed);
+                self.flush_bucket(name, options).await
+            }
         });
         flushed.await?;
         let deleted = stream::iter(chunks).chunks(CHUNKS).map(Ok);

@@ -83,6 +83,25 @@ impl Failure {
         matches!(self, Self::Dba(error) if may_be_unsupported(error))
     }
 
+    /// Returns the entity's name in the error of a data type.
+    pub(crate) fn name_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Register(
+                RegisterError::NotAnInteger { name, .. } | RegisterError::Overflow { name, .. },
+            ) => Some(name),
+            Self::Table(
+                TableError::NoTable { name, .. }
+                | TableError::NoIndex { name, .. }
+                | TableError::Building { name, .. }
+                | TableError::Declaration { name, .. }
+                | TableError::Record { name, .. }
+                | TableError::NotUnique { name, .. },
+            ) => Some(name),
+            Self::Leaderboard(LeaderboardError::NotFinite { name, .. }) => Some(name),
+            _ => None,
+        }
+    }
+
     /// Creates the failure for which [`is_unknown_command`](Self::is_unknown_command) is true.
     pub(crate) fn unknown_command() -> Self {
         DbaError::Unsupported { operation: "this command", on: OLDER_OWNER }.into()

@@ -3,13 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs_collections::RegisterError;
 use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::Env;
 use kvs_core::limits::{PARTITION_BYTES_MAX, at_most, check_partition};
 use kvs_core::{CallOptions, Database, DbaError, Result};
-use kvs_sort::LeaderboardError;
-use kvs_sort::table::TableError;
 
 use super::entities::Entities;
 use super::throttle::ReadThrottle;
@@ -84,24 +81,11 @@ impl DatabaseView {
     }
 
     fn without_prefix(&self, answer: Answer) -> Answer {
-        answer.map_failure(|failure| {
-            let name = match failure {
-                Failure::Dba(error) => return remove_prefix(self.database, error),
-                Failure::Register(
-                    RegisterError::NotAnInteger { name, .. } | RegisterError::Overflow { name, .. },
-                ) => name,
-                Failure::Table(
-                    TableError::NoTable { name, .. }
-                    | TableError::NoIndex { name, .. }
-                    | TableError::Building { name, .. }
-                    | TableError::Declaration { name, .. }
-                    | TableError::Record { name, .. }
-                    | TableError::NotUnique { name, .. },
-                ) => name,
-                Failure::Leaderboard(LeaderboardError::NotFinite { name, .. }) => name,
-                _ => return,
-            };
-            remove_from(self.database, name);
+        answer.map_failure(|failure| match failure {
+            Failure::Dba(error) => remove_prefix(self.database, error),
+            failure => {
+                failure.name_mut().into_iter().for_each(|name| remove_from(self.database, name))
+            }
         })
     }
 }

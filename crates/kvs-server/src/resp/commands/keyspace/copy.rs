@@ -68,7 +68,8 @@ impl Transfer {
         let is_done = if call.transaction.is_some() {
             self.within(&entities).await?
         } else {
-            match entities.transaction([&*self.from, &*self.to], &call.options()).await {
+            match entities.transaction([self.from.clone(), self.to.clone()], &call.options()).await
+            {
                 Err(DbaError::Apart { .. }) => self.across_buckets(call, &entities).await?,
                 begun => {
                     let transaction = begun?;
@@ -91,8 +92,8 @@ impl Transfer {
     async fn across_buckets(&self, call: &Call, entities: &Executor) -> Result<bool, ErrorReply> {
         let (from, to, options) = (&*self.from, &*self.to, call.options());
         // Locking in name order prevents deadlocks.
-        let lower = entities.transaction([from.min(to)], &options).await?;
-        let higher = entities.transaction([from.max(to)], &options).await?;
+        let lower = entities.transaction([from.min(to).to_vec()], &options).await?;
+        let higher = entities.transaction([from.max(to).to_vec()], &options).await?;
         let (source, target) = if from < to { (lower, higher) } else { (higher, lower) };
         let (kind, replaced) = (source.type_of(from).await?, target.type_of(to).await?);
         if kind.is_none() || (replaced.is_some() && !self.replaces) {

@@ -27,7 +27,8 @@ async fn dbsize(call: &mut Call, _: Request) -> CommandResult {
 async fn flushall(call: &mut Call, request: Request) -> CommandResult {
     let (kvs, options) = (&call.server.kvs, flush_options(call, &request)?);
     if !kvs.flush_buckets(&options).await? {
-        for database in Database::all().filter(|it| it.is_zero() || call.server.is_upgraded()) {
+        let count = if call.server.is_upgraded() { Database::COUNT } else { 1 };
+        for database in Database::all().take(count) {
             flush_keys(kvs.database(database), options.clone()).await?;
         }
     }
@@ -41,7 +42,7 @@ async fn flushdb(call: &mut Call, request: Request) -> CommandResult {
     if call.database.is_zero() {
         call.server.kvs.flush_unshared_buckets(&options).await?;
     }
-    flush_keys(call.server.kvs.database(call.database), options).await?;
+    flush_keys(call.kvs(), options).await?;
     call.reply.simple("OK");
     Ok(())
 }
