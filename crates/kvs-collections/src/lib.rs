@@ -41,6 +41,7 @@ mod error;
 pub mod hash;
 mod integers;
 pub mod register;
+pub mod stream;
 pub mod string;
 pub mod zset;
 

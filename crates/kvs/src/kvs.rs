@@ -418,6 +418,24 @@ impl Kvs {
         self.entities.zset(id)
     }
 
+    /// Returns a handle to the Redis stream `id`, whose fields and values are returned as `V`.
+    ///
+    /// ```
+    /// # use kvs::Kvs;
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let kvs = Kvs::memory();
+    /// let jobs = kvs.stream::<String>("jobs");
+    /// let workers = jobs.group("workers");
+    /// workers.create(None).await?;
+    /// let id = jobs.add([("send", "invoice")]).await?;
+    /// assert_eq!(workers.read("worker-1", 10).await?[0].id, id);
+    /// workers.acknowledge([id]).await?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn stream<V>(&self, id: impl Into<Vec<u8>>) -> crate::XStream<V> {
+        self.entities.stream(id)
+    }
+
     /// Returns a handle to the register `id`: a single linearizable value of type `T`.
     ///
     /// Registers are entities, not records: [`get`](Self::get) and [`put`](Self::put) with the same name neither read

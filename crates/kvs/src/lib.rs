@@ -34,6 +34,7 @@
 //! | tables | records with a primary key and secondary indexes | [`Kvs::table`] |
 //! | hashes | maps from field names to values, as in Redis | [`Kvs::hash`] |
 //! | Redis sorted sets | members ordered by score, as with `ZADD` | [`Kvs::zset`] |
+//! | Redis streams | entries with ids, and consumer groups, as with `XADD` | [`Kvs::stream`] |
 //! | registers | linearizable values: compare-and-set, counters | [`Kvs::register`], [`Kvs::increment`] |
 //! | transactions | atomic changes to several entities | [`Kvs::transact`], [`Kvs::transaction`] |
 //! | files | large blobs, stored in chunks and grouped in directories | [`Kvs::files`] |
@@ -129,6 +130,7 @@ pub use kvs_consistency::{
     Condition, Counter, Expiry, ExpiryCondition, Feed, Hash, Leaderboard, Lifetime, Register,
     RegisterError, Registers, SortedSet, Table, TableQuery, TableRow, Transaction, ZSet,
 };
+pub use kvs_consistency::{ConsumerGroup, XStream};
 pub use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 pub use kvs_core::codec::{Encoded, Initial, Json, JsonRecord, Raw, Record, Shapes};
 pub use kvs_core::entity::EntityName;

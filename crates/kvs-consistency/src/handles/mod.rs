@@ -10,6 +10,7 @@ pub mod live;
 mod register;
 mod registers;
 mod sorted;
+mod stream;
 mod string;
 mod table;
 #[cfg(test)]
@@ -24,6 +25,7 @@ pub use leaderboard::Leaderboard;
 pub use register::{Counter, Register};
 pub use registers::Registers;
 pub use sorted::SortedSet;
+pub use stream::{ConsumerGroup, XStream};
 pub use table::{Table, TableQuery, TableRow};
 pub use timeline::{Merge, Timeline, TimelineEntry, TimelinePage, UNREAD_MAX};
 pub use zset::ZSet;

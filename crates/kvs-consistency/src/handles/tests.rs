@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use kvs_collections::register::Condition;
+use kvs_collections::stream::StreamId;
 use kvs_collections::zset::ZRange;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::{LocalEntities, header};
@@ -90,6 +91,11 @@ impl Fixture {
                     let members = each().map(|n| (n.to_string(), n as f64));
                     kvs.zset::<String>(name).add_all(members).await.unwrap();
                 }
+                "stream" => {
+                    for n in each() {
+                        kvs.stream::<String>(name).add([("n", n.to_string())]).await.unwrap();
+                    }
+                }
                 "timeline" => {
                     kvs.timeline::<u64>(name).follow(each().map(|n| n.to_string())).await.unwrap();
                 }
@@ -149,6 +155,15 @@ impl Fixture {
                     assert_eq!(set.rank(&**last, Order::Descending).await.unwrap(), Some(0));
                 }
                 members.iter().map(|(member, _)| member.parse().unwrap()).collect()
+            }
+            "stream" => {
+                let all = StreamId::MIN..=StreamId::MAX;
+                let entries = kvs.stream::<String>(name).entries(all, Order::Ascending);
+                entries
+                    .map_ok(|it| it.fields[0].1.parse::<u64>().unwrap())
+                    .try_collect()
+                    .await
+                    .unwrap()
             }
             "timeline" => {
                 let feeds = kvs.timeline::<u64>(name).following().await.unwrap();

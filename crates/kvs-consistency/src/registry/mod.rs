@@ -115,6 +115,8 @@ registry! {
     ZSet: kvs_collections::zset::ZSetCommand { is_replaced_by_set: true },
     /// A command on a timeline's follow set or read marker.
     Timeline: kvs_feed::timeline::TimelineCommand {},
+    /// A command on a Redis stream.
+    Stream: kvs_collections::stream::StreamCommand { is_replaced_by_set: true },
 }
 
 /// The descriptor of a data type, used by type-independent code.
