@@ -26,6 +26,8 @@ use crate::log::entry::Position;
 const WRITTEN_BYTES_MAX: usize = 64 << 20;
 /// The limit on buffered changes in one page. A larger row is sent in a page of its own.
 const WRITTEN_PAGE_BYTES: usize = 4 << 20;
+/// Each page that has been sent lets a snapshot stall this much longer before it counts as idle.
+const PATIENCE_PER_PAGE: Duration = Duration::from_millis(10);
 
 /// The snapshots that are being sent.
 pub(crate) struct FuzzySnapshots {
@@ -104,6 +106,12 @@ impl Snapshot {
         (self.number, self.position, self.page) = (self.number + 1, position, None);
     }
 
+    /// Returns how long the snapshot may go without a read before another takes its slot and its progress is lost.
+    fn patience(&self) -> Duration {
+        let pages = u32::try_from(self.number).unwrap_or(u32::MAX);
+        (IDLE_AFTER + PATIENCE_PER_PAGE * pages).min(IDLE_MAX)
+    }
+
     /// Returns whether this page scans more rows.
     fn reads(&self) -> bool {
         let bytes: usize = self.changes.iter().map(|row| size(&row.key, &row.value)).sum();
@@ -157,7 +165,7 @@ impl FuzzySnapshots {
         if running.len() >= REPLICAS_MAX {
             let idle = running
                 .iter()
-                .filter(|((_, to), it)| it.used.elapsed() >= IDLE_AFTER + backlog(*to));
+                .filter(|((_, to), it)| it.used.elapsed() >= it.patience() + backlog(*to));
             let oldest = idle.min_by_key(|(_, it)| it.used).map(|(of, _)| *of);
             if oldest.and_then(|oldest| running.remove(&oldest)).is_none() {
                 return;
