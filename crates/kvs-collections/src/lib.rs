@@ -1,5 +1,5 @@
-//! Redis-style data types over any `kvs` store: [registers](register), which back Redis strings, [hashes](hash) and
-//! [sorted sets](zset).
+//! Redis-style data types over any `kvs` store: [registers](register), which back Redis strings, [hashes](hash),
+//! [lists](list), [sets](set) and [sorted sets](zset).
 //!
 //! Each type is an enum of commands that implements [`Operation`](kvs_core::entity::operation::Operation), plus the row
 //! layout behind it. Fields and values are plain bytes. The crate depends only on `kvs-core`, so it can be used alone:
@@ -34,13 +34,22 @@
 //! # Ok::<(), kvs_collections::RegisterError>(()) }).unwrap();
 //! ```
 //!
-//! Applications usually use the typed handles `kvs::Register`, `kvs::Hash` and `kvs::ZSet`. They send the same commands,
-//! also work on a cluster, and come with the garbage collector that deletes the rows of expired keys.
+//! Applications usually use the typed handles `kvs::Register`, `kvs::Hash`, `kvs::List` and so on. They send the same
+//! commands, also work on a cluster, and come with the garbage collector that deletes the rows of expired keys.
 
+mod array;
+mod commit;
 mod error;
+#[cfg(test)]
+mod fixture;
 pub mod hash;
 mod integers;
+pub mod list;
+mod member;
 pub mod register;
+mod reply;
+mod sample;
+pub mod set;
 pub mod stream;
 pub mod string;
 pub mod zset;

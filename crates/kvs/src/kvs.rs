@@ -418,6 +418,35 @@ impl Kvs {
         self.entities.zset(id)
     }
 
+    /// Returns a handle to the Redis list `id`, whose elements are returned as `M`.
+    ///
+    /// ```
+    /// # use kvs::{End, Kvs};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let kvs = Kvs::memory();
+    /// let jobs = kvs.list::<String>("jobs");
+    /// jobs.push_all(End::Back, ["resize", "upload"]).await?;
+    /// assert_eq!(jobs.pop(End::Front, 1).await?, ["resize"]);
+    /// # Ok::<(), kvs::Error>(()) }).unwrap();
+    /// ```
+    pub fn list<M>(&self, id: impl Into<Vec<u8>>) -> crate::List<M> {
+        self.entities.list(id)
+    }
+
+    /// Returns a handle to the Redis set `id`, whose members are returned as `M`.
+    ///
+    /// ```
+    /// # use kvs::Kvs;
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let kvs = Kvs::memory();
+    /// let online = kvs.set::<String>("online");
+    /// assert!(online.add("ada").await? && online.contains("ada").await?);
+    /// # Ok::<(), kvs::Error>(()) }).unwrap();
+    /// ```
+    pub fn set<M>(&self, id: impl Into<Vec<u8>>) -> crate::Set<M> {
+        self.entities.set(id)
+    }
+
     /// Returns a handle to the Redis stream `id`, whose fields and values are returned as `V`.
     ///
     /// ```

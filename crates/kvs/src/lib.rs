@@ -34,6 +34,8 @@
 //! | tables | records with a primary key and secondary indexes | [`Kvs::table`] |
 //! | hashes | maps from field names to values, as in Redis | [`Kvs::hash`] |
 //! | Redis sorted sets | members ordered by score, as with `ZADD` | [`Kvs::zset`] |
+//! | lists | queues and stacks, as with `LPUSH` | [`Kvs::list`] |
+//! | sets | distinct members, as with `SADD` | [`Kvs::set`] |
 //! | Redis streams | entries with ids, and consumer groups, as with `XADD` | [`Kvs::stream`] |
 //! | registers | linearizable values: compare-and-set, counters | [`Kvs::register`], [`Kvs::increment`] |
 //! | transactions | atomic changes to several entities | [`Kvs::transact`], [`Kvs::transaction`] |
@@ -123,12 +125,13 @@ pub use crate::kvs::Kvs;
 pub use crate::options::{Backend, Options};
 pub use crate::timeline::Timeline;
 
-/// The commands of registers, hashes and Redis sorted sets, on plain bytes. [`Register`], [`Hash`](struct@Hash) and
+/// The commands of the Redis data types, on plain bytes. [`Register`], [`Hash`](struct@Hash), [`List`], [`Set`] and
 /// [`ZSet`] are their typed handles.
 pub use kvs_collections as collections;
+pub use kvs_collections::list::End;
 pub use kvs_consistency::{
-    Condition, Counter, Expiry, ExpiryCondition, Feed, Hash, Leaderboard, Lifetime, Register,
-    RegisterError, Registers, SortedSet, Table, TableQuery, TableRow, Transaction, ZSet,
+    Condition, Counter, Expiry, ExpiryCondition, Feed, Hash, Leaderboard, Lifetime, List, Register,
+    RegisterError, Registers, Set, SortedSet, Table, TableQuery, TableRow, Transaction, ZSet,
 };
 pub use kvs_consistency::{ConsumerGroup, XStream};
 pub use kvs_core::codec::ordered::{KeyOf, OrderedBytes};

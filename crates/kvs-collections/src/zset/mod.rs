@@ -44,14 +44,14 @@ use kvs_core::entity::{Collection, CollectionState, Ranking, Rows};
 use kvs_core::{DbaError, Result};
 use serde::{Deserialize, Serialize};
 
+pub use crate::member::MEMBER_BYTES_MAX;
+use crate::member::MemberId;
 pub use command::{NotANumber, ZSetCommand};
 pub use range::ZRange;
 pub use read::ZSetPage;
-use rows::{Entry, MemberId, MemberRow};
+use rows::{Entry, MemberRow};
 pub use write::{AddCondition, Added, RemovedRange};
 
-/// The maximum length of a member in bytes.
-pub const MEMBER_BYTES_MAX: usize = 8 << 20;
 /// The maximum number of members that one command adds or removes. Each has two rows, and a commit has up to 100,000.
 pub const MEMBERS_AT_ONCE_MAX: usize = 49_000;
 

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::ZSet;
 use super::label::MORE;
-use super::rows::{entry_prefix, ordered, split_head};
+use super::rows::{entry_prefix, ordered};
+use crate::array::clamp;
+use crate::member::split_head;
 
 /// A range of a sorted set's members.
 ///
@@ -72,12 +74,7 @@ impl ZSet<'_> {
         let (start, end) = match range {
             _ if len == 0 => (0, 0),
             ZRange::Rank(first, last) => {
-                // Counts the members before `rank`, plus `more`.
-                let before = |rank: i64, more: u64| match u64::try_from(rank) {
-                    Ok(rank) => len.min(rank + more),
-                    Err(_) => (len + more).saturating_sub(rank.unsigned_abs()),
-                };
-                let (start, end) = (before(*first, 0), before(*last, 1));
+                let Range { start, end } = clamp(*first, *last, len);
                 if is_reversed { (len - end, len - start) } else { (start, end) }
             }
             ZRange::Score(min, max) => (

@@ -1,23 +1,20 @@
 //! The queries of a sorted set.
 
-use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::PAGE_ITEMS_MAX;
 use kvs_core::entity::within;
-use kvs_core::limits::{PAGE_ROWS_MAX, VALUE_BYTES_MAX, at_most};
+use kvs_core::limits::{PAGE_ROWS_MAX, at_most};
 use kvs_core::{Order, Result, Scan};
 use serde::{Deserialize, Serialize};
 
-use super::rows::{Entry, MemberId, MemberRow, cursor_bytes};
+use super::rows::{Entry, MemberRow, cursor_bytes};
 use super::{MEMBERS, ScoredMember, ZSet};
+use crate::member::MemberId;
+use crate::reply::Reply;
+use crate::sample;
 
-/// The maximum size of a reply, including [`OVERHEAD_BYTES`] per member.
-const REPLY_BYTES_MAX: usize = VALUE_BYTES_MAX;
-/// The memory that a member of a reply needs in addition to its bytes.
-const OVERHEAD_BYTES: usize = 32;
-const REPLY: &str = "size in bytes of a reply with these members";
 /// The number of entries that are read at a time.
 const CHUNK: u64 = 4_096;
 /// A scan returns a set of up to this many members in one page and in order, as Redis does.
@@ -32,25 +29,8 @@ pub struct ZSetPage {
     pub next: Option<u64>,
 }
 
-/// The members of a reply, within the size limit.
-#[derive(Default)]
-struct Reply {
-    members: Vec<ScoredMember>,
-    bytes: usize,
-}
-
-impl Reply {
-    fn has_capacity_for(&self, member: &[u8]) -> bool {
-        self.bytes + member.len() + OVERHEAD_BYTES <= REPLY_BYTES_MAX
-    }
-
-    fn push(&mut self, member: Vec<u8>, score: f64) -> Result<()> {
-        self.bytes += member.len() + OVERHEAD_BYTES;
-        at_most(REPLY, self.bytes, REPLY_BYTES_MAX)?;
-        self.members.push((Bytes(member), score));
-        Ok(())
-    }
-}
+/// The members of a reply. Each needs 32 bytes of memory in addition to its own.
+type Members = Reply<ScoredMember, 32>;
 
 /// Returns the number of ranks.
 pub(super) fn count(ranks: &Range<u64>) -> usize {
@@ -100,15 +80,14 @@ impl ZSet<'_> {
         mut ranks: Range<u64>,
         is_reversed: bool,
     ) -> Result<Vec<ScoredMember>> {
-        at_most(REPLY, count(&ranks).saturating_mul(OVERHEAD_BYTES), REPLY_BYTES_MAX)?;
-        let mut reply = Reply::default();
+        let mut reply = Members::expecting(count(&ranks) as u64)?;
         while !ranks.is_empty() {
             let chunk = split_off(&mut ranks, CHUNK, is_reversed);
             for entry in self.entries(chunk, is_reversed).await? {
-                reply.push(self.member(&entry).await?, entry.score)?;
+                reply.push(self.member(&entry).await?, |member| (member, entry.score))?;
             }
         }
-        Ok(reply.members)
+        Ok(reply.items)
     }
 
     /// Returns random members, each with the same probability.
@@ -119,20 +98,12 @@ impl ZSet<'_> {
         }
         let wanted = usize::try_from(count).unwrap_or(usize::MAX);
         at_most("number of random members", wanted, PAGE_ITEMS_MAX as usize)?;
-        // A Fisher-Yates shuffle of all ranks that stores only the positions that it has changed.
-        let (mut moved, mut reply) = (BTreeMap::new(), Reply::default());
-        for drawn in 0..count {
-            let rank = if is_distinct {
-                let position = drawn + self.rows.random() % (len - drawn);
-                let displaced = moved.get(&drawn).copied().unwrap_or(drawn);
-                moved.insert(position, displaced).unwrap_or(position)
-            } else {
-                self.rows.random() % len
-            };
+        let mut reply = Members::default();
+        for rank in sample::indexes(self.rows, len, count, is_distinct) {
             let entry = self.entry_at(rank).await?;
-            reply.push(self.member(&entry).await?, entry.score)?;
+            reply.push(self.member(&entry).await?, |member| (member, entry.score))?;
         }
-        Ok(reply.members)
+        Ok(reply.items)
     }
 
     /// Returns a page in cursor order. Members with the same cursor stay on one page, so a page may exceed `limit`.
@@ -146,7 +117,7 @@ impl ZSet<'_> {
         let prefix = self.header.key(&[MEMBERS]);
         let range = within(&prefix, (Bound::Included(cursor_bytes(from).into()), Bound::Unbounded));
         let mut next = Some(Scan::range(range).limit(limit.saturating_add(1).min(PAGE_ROWS_MAX)));
-        let (mut reply, mut last) = (Reply::default(), None);
+        let (mut reply, mut last) = (Members::default(), None);
         while let Some(scan) = next {
             let page = self.rows.scan(&scan).await?;
             for row in page.rows() {
@@ -154,15 +125,15 @@ impl ZSet<'_> {
                 let (cursor, id) = MemberId::read_row_key(key)?;
                 let row = MemberRow::decode(row.value.to_vec())?;
                 let member = id.into_member(&row.tail);
-                let is_full = reply.members.len() >= limit || !reply.has_capacity_for(&member);
+                let is_full = reply.items.len() >= limit || !reply.has_capacity_for(&member);
                 if is_full && last.is_some_and(|last| last != cursor) {
-                    return Ok(ZSetPage { members: reply.members, next: Some(cursor) });
+                    return Ok(ZSetPage { members: reply.items, next: Some(cursor) });
                 }
-                reply.push(member, row.score)?;
+                reply.push(member, |member| (member, row.score))?;
                 last = Some(cursor);
             }
             next = page.resume.map(|token| scan.resume(token));
         }
-        Ok(ZSetPage { members: reply.members, next: None })
+        Ok(ZSetPage { members: reply.items, next: None })
     }
 }

@@ -6,7 +6,7 @@
 //! long     cursor │ head │ digest   score │ label │ tail    score │ head │ label │ digest
 //! ```
 //!
-//! A member is *long* if it has more than 128 bytes. Its keys hold those first bytes, the *head*, and its BLAKE3 digest.
+//! The keys of a [long](crate::member) member hold its head and its digest.
 //! The [label](super::label) orders long members whose scores and heads are equal. The *cursor* is 48 bits of a hash, so
 //! that a scan can resume from a single number.
 
@@ -15,9 +15,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::corrupt;
 use super::label::Label;
+use crate::member::{MemberId, split_head};
 
-/// The number of a member's bytes that are stored in keys.
-pub(super) const HEAD_BYTES: usize = 128;
 const SCORE_BYTES: usize = size_of::<u64>();
 const CURSOR_BYTES: usize = 6;
 const SIGN: u64 = 1 << 63;
@@ -40,39 +39,13 @@ pub(super) fn entry_prefix(score: f64, head: &[u8]) -> Vec<u8> {
     [&ordered(score).to_be_bytes()[..], head].concat()
 }
 
-/// Splits a member into its head and its tail, which is empty unless the member is long.
-pub(super) fn split_head(member: &[u8]) -> (&[u8], &[u8]) {
-    member.split_at(member.len().min(HEAD_BYTES))
-}
-
 /// Encodes a cursor for a row key.
 pub(super) fn cursor_bytes(cursor: u64) -> [u8; CURSOR_BYTES] {
     let [_, _, cursor @ ..] = cursor.to_be_bytes();
     cursor
 }
 
-/// The form of a member in keys: the member itself, or the head and digest of a long one.
-pub(super) struct MemberId(Vec<u8>);
-
 impl MemberId {
-    pub(super) fn of(member: &[u8]) -> Self {
-        match split_head(member) {
-            (_, []) => Self(member.to_vec()),
-            (head, _) => Self([head, blake3::hash(member).as_bytes()].concat()),
-        }
-    }
-
-    pub(super) fn is_long(&self) -> bool {
-        self.0.len() > HEAD_BYTES
-    }
-
-    /// Returns the member, given the tail from its row.
-    pub(super) fn into_member(mut self, tail: &[u8]) -> Vec<u8> {
-        self.0.truncate(HEAD_BYTES);
-        self.0.extend_from_slice(tail);
-        self.0
-    }
-
     /// Appends the cursor and the id to `key`.
     pub(super) fn write_row_key(&self, key: &mut Vec<u8>) {
         key.reserve(CURSOR_BYTES + self.0.len());

@@ -1,82 +1,16 @@
 //! Sorted sets, compared with a sorted list, and the work that their commands do.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound::{Excluded, Included, Unbounded};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::ops::Bound::{Included, Unbounded};
+use std::sync::atomic::Ordering::Relaxed;
 
-use async_trait::async_trait;
-use kvs_core::entity::LocalEntities;
-use kvs_core::entity::operation::{self, OperationError};
-use kvs_core::env::Env;
-use kvs_core::{Batch, CallOptions, Dba, Key, Page, RowKind, Scan, Store, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::rows::HEAD_BYTES;
 use super::*;
-
-/// A store that counts its scans and the rows that it reads.
-struct Counting {
-    dba: Arc<dyn Dba>,
-    rows_read: AtomicUsize,
-    /// The number of scans that were not limited to one generation.
-    wide_scans: AtomicUsize,
-}
-
-#[async_trait]
-impl Dba for Counting {
-    async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
-        self.rows_read.fetch_add(1, Relaxed);
-        self.dba.get_with(key, options).await
-    }
-
-    async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
-        self.dba.put_with(key, value, options).await
-    }
-
-    async fn delete_with(&self, key: &Key, options: &CallOptions) -> Result<()> {
-        self.dba.delete_with(key, options).await
-    }
-
-    async fn write_with(&self, name: &[u8], batch: Batch, options: &CallOptions) -> Result<()> {
-        self.dba.write_with(name, batch, options).await
-    }
-
-    async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {
-        let is_narrow = match scan.remaining()? {
-            (Included(start) | Excluded(start), Included(end) | Excluded(end)) => {
-                start.len() > 9 && start.get(..9) == end.get(..9)
-            }
-            _ => false,
-        };
-        self.wide_scans.fetch_add(usize::from(!is_narrow), Relaxed);
-        let page = self.dba.scan_with(name, scan, options).await?;
-        self.rows_read.fetch_add(page.len(), Relaxed);
-        Ok(page)
-    }
-}
-
-struct Fixture {
-    rows: Arc<Counting>,
-    store: LocalEntities,
-    env: Env,
-}
+use crate::fixture::Fixture;
+use crate::member::HEAD_BYTES;
 
 impl Fixture {
-    fn new() -> Self {
-        let dba = Arc::new(Store::memory().rows(RowKind::Entity));
-        let rows = Arc::new(Counting { dba, rows_read: 0.into(), wide_scans: 0.into() });
-        Self { store: LocalEntities::new(rows.clone()), rows, env: Env::manual(0, 7).0 }
-    }
-
-    async fn try_run<T: Value>(&self, command: ZSetCommand) -> Result<T, OperationError> {
-        operation::run(&self.store, b"z", command, &CallOptions::default(), &self.env).await
-    }
-
-    async fn run<T: Value>(&self, command: ZSetCommand) -> T {
-        self.try_run(command).await.unwrap()
-    }
-
     async fn add(&self, members: impl IntoIterator<Item = ScoredMember>) {
         let (members, condition) = (Vec::from_iter(members), AddCondition::default());
         for members in members.chunks(2_000).map(<[_]>::to_vec) {
@@ -86,11 +20,6 @@ impl Fixture {
 
     async fn page(&self, range: ZRange, offset: u64, limit: u64) -> Vec<ScoredMember> {
         self.run(ZSetCommand::Range { range, is_reversed: false, offset, limit }).await
-    }
-
-    async fn stored(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let page = self.rows.dba.scan(b"z", &Scan::all()).await.unwrap();
-        page.rows().map(|row| (row.clustering.to_vec(), row.value.to_vec())).collect()
     }
 }
 

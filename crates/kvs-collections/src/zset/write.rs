@@ -7,14 +7,16 @@ use std::ops::{Bound, Range};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::lifecycle;
 use kvs_core::entity::operation::OperationError;
-use kvs_core::limits::{BATCH_BYTES_MAX, BATCH_OPS_MAX, at_most};
+use kvs_core::limits::at_most;
 use kvs_core::{Batch, Op, Result};
 use serde::{Deserialize, Serialize};
 
 use super::label::Label;
 use super::read::{count, split_off};
-use super::rows::{MemberId, MemberRow, entry_prefix, ordered, split_head};
+use super::rows::{MemberRow, entry_prefix, ordered};
 use super::{MEMBERS_AT_ONCE_MAX, NotANumber, ScoredMember, ZSet};
+use crate::commit;
+use crate::member::{MemberId, split_head};
 
 /// The number of members that one step of a range removal removes.
 const STEP_MEMBERS: u64 = 10_000;
@@ -257,23 +259,13 @@ impl ZSet<'_> {
             if *is_inserted { ranking.insert(key) } else { ranking.remove(key) }
         }
         // A removal must succeed on a nearly full disk, although it rewrites the header and the counts.
-        let mut empty = Batch::new();
         if batch.makes_room() {
-            (batch, empty) = (batch.making_room(), empty.making_room());
+            batch = batch.making_room();
         }
         let len = ranking.finish(&mut batch).await?;
-        // A command may commit more than one write can hold, so a large change is buffered row by row.
-        if batch.len() >= BATCH_OPS_MAX || batch.bytes() > BATCH_BYTES_MAX / 2 {
-            for op in mem::replace(&mut batch, empty.clone()) {
-                let mut single = empty.clone();
-                single.push(op);
-                rows.write(single).await?;
-            }
+        if mem::replace(&mut header.len, len) != len {
+            batch = header.add_to(batch)?;
         }
-        if mem::replace(&mut header.len, len) == len {
-            rows.write(batch).await
-        } else {
-            header.commit(rows, batch).await
-        }
+        commit::write(rows, batch).await
     }
 }

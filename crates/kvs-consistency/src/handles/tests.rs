@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
+use kvs_collections::list::End;
 use kvs_collections::register::Condition;
 use kvs_collections::stream::StreamId;
 use kvs_collections::zset::ZRange;
@@ -96,6 +97,13 @@ impl Fixture {
                         kvs.stream::<String>(name).add([("n", n.to_string())]).await.unwrap();
                     }
                 }
+                "list" => {
+                    let elements = each().map(|n| n.to_string());
+                    kvs.list::<String>(name).push_all(End::Back, elements).await.unwrap();
+                }
+                "set" => {
+                    kvs.set::<String>(name).add_all(each().map(|n| n.to_string())).await.unwrap();
+                }
                 "timeline" => {
                     kvs.timeline::<u64>(name).follow(each().map(|n| n.to_string())).await.unwrap();
                 }
@@ -164,6 +172,10 @@ impl Fixture {
                     .try_collect()
                     .await
                     .unwrap()
+            }
+            "list" | "set" => {
+                let all = if kind == "list" { kvs.list(name).all() } else { kvs.set(name).all() };
+                all.map_ok(|item: String| item.parse::<u64>().unwrap()).try_collect().await.unwrap()
             }
             "timeline" => {
                 let feeds = kvs.timeline::<u64>(name).following().await.unwrap();

@@ -6,14 +6,13 @@ use std::marker::PhantomData;
 use kvs_collections::zset::{
     AddCondition, Added, RemovedRange, ScoredMember, ZRange, ZSetCommand, ZSetPage,
 };
-use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::Operation;
 use kvs_core::{BoxStream, CallOptions, DbaError, Order, Outcome, Result, Value, stream};
 
+use super::members::{bytes, convert, overwrite};
 use crate::executor::{Entity, Executor, Paging};
 use crate::limits::checked_limit;
-use crate::protocol::KeyCommand;
-use crate::registry::{Command, DataType, Failure};
+use crate::registry::{Command, Failure};
 
 /// The number of members in a page of [`ZSet::all`].
 const STREAM_PAGE: u64 = 1_024;
@@ -238,17 +237,7 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> ZSet<M> {
         members: impl IntoIterator<Item = (impl Into<Vec<u8>>, f64)>,
     ) -> Result<()> {
         let add = Command::ZSet(add(members, AddCondition::default()));
-        add.check()?;
-        let entity = self.entity.without_command();
-        if let Some(found) = entity.run::<Option<String>>(Command::TypeOf).await? {
-            if !DataType::is_replaced_by_set(&found) {
-                let name = entity.name().escape_ascii().to_string();
-                return Err(DbaError::WrongType { name, found, expected: Self::TYPE });
-            }
-            let _existed: bool = entity.run(Command::Key(KeyCommand::Delete)).await?;
-        }
-        let _: Added = entity.run(add).await?;
-        Ok(())
+        overwrite::<Added>(&self.entity, Self::TYPE, add).await.map(drop)
     }
 
     /// Removes members atomically, and returns how many existed.
@@ -297,10 +286,6 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> ZSet<M> {
     }
 }
 
-fn bytes(member: impl Into<Vec<u8>>) -> Bytes {
-    Bytes(member.into())
-}
-
 fn add(
     members: impl IntoIterator<Item = (impl Into<Vec<u8>>, f64)>,
     condition: AddCondition,
@@ -310,9 +295,5 @@ fn add(
 }
 
 fn typed<M: TryFrom<Vec<u8>, Error: Display>>(members: Vec<ScoredMember>) -> Result<Vec<(M, f64)>> {
-    let convert = |(Bytes(member), score): ScoredMember| match M::try_from(member) {
-        Ok(member) => Ok((member, score)),
-        Err(error) => Err(DbaError::decode("member", error)),
-    };
-    members.into_iter().map(convert).collect()
+    members.into_iter().map(|(member, score)| Ok((convert(member)?, score))).collect()
 }

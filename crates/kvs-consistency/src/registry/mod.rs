@@ -117,6 +117,10 @@ registry! {
     Timeline: kvs_feed::timeline::TimelineCommand {},
     /// A command on a Redis stream.
     Stream: kvs_collections::stream::StreamCommand { is_replaced_by_set: true },
+    /// A command on a Redis list.
+    List: kvs_collections::list::ListCommand { is_replaced_by_set: true },
+    /// A command on a Redis set.
+    Set: kvs_collections::set::SetCommand { is_replaced_by_set: true },
 }
 
 /// The descriptor of a data type, used by type-independent code.

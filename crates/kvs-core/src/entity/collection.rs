@@ -107,6 +107,32 @@ impl<S: CollectionState> Collection<S> {
         Ok(Self::load(rows).await?.unwrap_or_else(|| Self::new(rows.random())))
     }
 
+    /// Like [`load_or_new`](Self::load_or_new), for a [header-only](super::operation::Operation::is_header_only) command.
+    ///
+    /// ```
+    /// # use kvs_core::entity::{Collection, CollectionState};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)]
+    /// # struct Set;
+    /// # impl CollectionState for Set {
+    /// #     const TYPE: &'static str = "example-set";
+    /// #     const TAG: u8 = 0xE0;
+    /// # }
+    /// let mut set = Collection::<Set>::decode_or_new(b"teams", None, || 7)?;
+    /// set.len += 1;
+    /// let writes = set.add_to(kvs_core::Batch::new().put(set.key(b"Leeds"), []))?;
+    /// assert_eq!(writes.len(), 2);
+    /// # Ok::<(), kvs_core::DbaError>(())
+    /// ```
+    pub fn decode_or_new(
+        name: &[u8],
+        header: Option<&[u8]>,
+        random: impl FnOnce() -> u64,
+    ) -> Result<Self> {
+        let Some(header) = header else { return Ok(Self::new(random())) };
+        let (this, expires_at_ms) = header::read::<Self>(header, name, S::TYPE)?;
+        Ok(Self { expires_at_ms, ..this })
+    }
+
     /// Returns the prefix of all live rows.
     pub fn prefix(&self) -> Vec<u8> {
         self.key(&[])
@@ -122,12 +148,16 @@ impl<S: CollectionState> Collection<S> {
     /// Writes `batch` and the header atomically, and keeps the expiry. An empty collection is deleted instead, unless it
     /// [exists when empty](CollectionState::EXISTS_WHEN_EMPTY).
     pub async fn commit(&self, rows: &Rows, batch: Batch) -> Result<()> {
-        let batch = if self.len == 0 && !S::EXISTS_WHEN_EMPTY {
+        rows.write(self.add_to(batch)?).await
+    }
+
+    /// Returns the batch that [`commit`](Self::commit) writes. See [`decode_or_new`](Self::decode_or_new) for an example.
+    pub fn add_to(&self, batch: Batch) -> Result<Batch> {
+        Ok(if self.len == 0 && !S::EXISTS_WHEN_EMPTY {
             batch.delete(header::CLUSTERING)
         } else {
             let header = header::with_expiry(header::encode(S::TYPE, self)?, self.expires_at_ms);
             batch.put(header::CLUSTERING, header)
-        };
-        rows.write(batch).await
+        })
     }
 }
