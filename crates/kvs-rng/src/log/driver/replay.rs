@@ -44,6 +44,13 @@ impl Driver {
         state: &State,
         to: NodeId,
     ) -> bool {
+        if state.core.missed_after(to).is_some_and(|(after, _)| after >= state.core.log().floor.seq)
+        {
+            // A late reply has shown that the entries in memory are enough.
+            let (driver, bucket) = (self.clone(), bucket.clone());
+            spawn(async move { driver.step(&bucket, Event::GivenUp { to }) });
+            return true;
+        }
         let Some(replay) = state.replay_for(to) else { return false };
         let (driver, bucket) = (Arc::downgrade(self), bucket.clone());
         let (floor, issued) = (state.head.floor.seq, state.issued);
