@@ -180,5 +180,5 @@ mod shapes {
     use kvs_consistency::{Executor, Typed};
 
     methods! { Executor { all_databases, database, selected } }
-    methods! { Executor { as_text, shapes(_, &str, _), with_shapes } }
+    methods! { Executor { as_text, shapes(_, &str, _), stored_size(_, &str, _, _), with_shapes } }
 }

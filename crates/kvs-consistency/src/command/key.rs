@@ -59,6 +59,10 @@ impl KeyCommand {
                 Answer::value(true)
             }
             Self::Shapes => Answer::value(stored.map(typed::shapes_in).transpose()?.flatten()),
+            Self::Size { exact_rows } => Answer::value(match stored {
+                Some(header) => Some(super::size::of(&rows, header, exact_rows).await?),
+                None => None,
+            }),
             Self::Idempotent { .. } => {
                 return Err(DbaError::decode(
                     "command",

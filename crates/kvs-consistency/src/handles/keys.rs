@@ -1,4 +1,4 @@
-//! Deleting and expiring a key of any type.
+//! Deleting, expiring and measuring a key of any type.
 //!
 //! At feature level 2 each call is one [`KeyCommand`]. Older nodes don't know these commands, so below that level each
 //! call falls back to the commands of the key's own type, if that type has any.
@@ -97,6 +97,36 @@ impl Executor {
         options: &CallOptions,
     ) -> Result<Option<Lifetime>> {
         self.entity(name).with(options.clone()).lifetime(None).await
+    }
+
+    /// Returns the size of the entity `name` in bytes, whatever its type, or `None` if it doesn't exist.
+    ///
+    /// This is the size of its rows on one replica, before compression, and without the contents of a directory's files. It
+    /// is exact up to `exact_rows` rows, but at most 100,000 rows or 64 MiB. Beyond that it is estimated from samples.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{CallOptions, RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let (kvs, options) = (Executor::local(Arc::new(store), Env::system()), CallOptions::default());
+    /// kvs.feed::<String>("posts").add(&"a".repeat(500)).await?;
+    /// assert!(kvs.stored_size("posts", 1_000, &options).await?.is_some_and(|bytes| bytes > 500));
+    /// assert_eq!(kvs.stored_size("nothing", 1_000, &options).await?, None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// [`DbaError::Unsupported`] below feature level 2.
+    pub async fn stored_size(
+        &self,
+        name: impl Into<Vec<u8>>,
+        exact_rows: u32,
+        options: &CallOptions,
+    ) -> Result<Option<u64>> {
+        let entity = self.entity(name).with(options.clone());
+        Ok(entity.run(Command::Key(KeyCommand::Size { exact_rows })).await?)
     }
 
     /// Returns whether the store is at feature level 2. Asks the owner of `name`, so it also works through a client.

@@ -62,10 +62,18 @@ pub enum KeyCommand {
     },
     /// Returns the entity's optional [`Shapes`](kvs_core::codec::Shapes).
     Shapes,
+    /// Returns the entity's stored size in bytes (`u64`), or `None` if it doesn't exist.
+    Size {
+        /// The number of rows up to which the size is exact.
+        exact_rows: u32,
+    },
 }
 
 impl KeyCommand {
     pub(crate) fn is_query(&self) -> bool {
-        matches!(self, Self::Lifetime { .. } | Self::FindReply { .. } | Self::Shapes)
+        matches!(
+            self,
+            Self::Lifetime { .. } | Self::FindReply { .. } | Self::Shapes | Self::Size { .. }
+        )
     }
 }

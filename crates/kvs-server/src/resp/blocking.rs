@@ -57,7 +57,7 @@ impl Blocking {
 impl Server {
     /// Returns the number of clients with a blocked command.
     pub(crate) fn blocked_clients(&self) -> u64 {
-        self.counters.blocked_clients.load(Ordering::Relaxed)
+        self.blocked_clients.load(Ordering::Relaxed)
     }
 }
 
@@ -88,7 +88,7 @@ struct Blocked<'a>(&'a Server, &'a Blocking);
 impl<'a> Blocked<'a> {
     fn new(server: &'a Server, client: &'a Blocking) -> Self {
         if client.blocked.fetch_add(1, Ordering::Relaxed) == 0 {
-            server.counters.blocked_clients.fetch_add(1, Ordering::Relaxed);
+            server.blocked_clients.fetch_add(1, Ordering::Relaxed);
         }
         Self(server, client)
     }
@@ -98,7 +98,7 @@ impl Drop for Blocked<'_> {
     fn drop(&mut self) {
         let Self(server, client) = self;
         if client.blocked.fetch_sub(1, Ordering::Relaxed) == 1 {
-            server.counters.blocked_clients.fetch_sub(1, Ordering::Relaxed);
+            server.blocked_clients.fetch_sub(1, Ordering::Relaxed);
         }
     }
 }

@@ -22,6 +22,7 @@ pub(crate) struct Client {
     pub(crate) info: Arc<ClientInfo>,
     /// The reply buffer of synchronous handlers.
     pub(crate) reply: Reply,
+    pub(crate) reply_mode: ReplyMode,
     pub(crate) authenticated: bool,
     /// Whether the client authenticated with the read-only password.
     pub(crate) is_read_only: bool,
@@ -53,6 +54,7 @@ impl Client {
             server,
             info,
             reply: Reply::default(),
+            reply_mode: ReplyMode::On,
             authenticated,
             is_read_only: false,
             auth_failed: false,
@@ -75,6 +77,7 @@ impl Client {
     /// Restores the state of a new connection.
     pub(crate) fn reset(&mut self) {
         self.set_protocol(Protocol::Resp2);
+        self.reply_mode = ReplyMode::On;
         self.authenticated = !self.server.passwords.are_required();
         self.is_read_only = false;
         self.info.activity().name.clear();
@@ -111,6 +114,28 @@ impl Client {
     pub(crate) fn set_protocol(&mut self, protocol: Protocol) {
         self.reply.protocol = protocol;
         self.info.activity().protocol = protocol;
+    }
+}
+
+/// The setting of `CLIENT REPLY`. That command runs in an empty pipeline, so the next reply is its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReplyMode {
+    On,
+    Off,
+    /// Drops this many replies.
+    Skip(u8),
+}
+
+impl ReplyMode {
+    /// Returns whether to drop the next reply, and counts it.
+    pub(super) fn skips_next(&mut self) -> bool {
+        let skips = *self != Self::On;
+        *self = match *self {
+            Self::Skip(..=1) => Self::On,
+            Self::Skip(count) => Self::Skip(count - 1),
+            mode => mode,
+        };
+        skips
     }
 }
 

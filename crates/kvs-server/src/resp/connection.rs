@@ -28,6 +28,7 @@ use super::memory::reply_or_oom;
 use super::pipeline::{Keys, Pipeline};
 use super::pubsub::Mailbox;
 use super::request::{Limits, Request};
+use super::stats::Meter;
 use crate::frontend::shutdown::stopped;
 
 /// Buffered replies are sent once they exceed this size, even if more requests are queued.
@@ -65,6 +66,7 @@ where
         pipeline: Pipeline::new(&client.server.memory),
         admission: Admission::default(),
         batcher: Batcher::default(),
+        meter: Meter::default(),
         replies: Vec::new(),
         writer,
         may_block: false,
@@ -105,6 +107,7 @@ struct Connection<S> {
     pipeline: Pipeline,
     admission: Admission,
     batcher: Batcher,
+    meter: Meter,
     /// The buffered replies.
     replies: Vec<u8>,
     writer: WriteHalf<S>,
@@ -182,6 +185,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
         }
         let timer = Timer::start(command);
+        self.meter.begin(command, &request);
         let cost = self.admission.begin(&self.client, command, &request, bytes);
         let future =
             commands::begin(&mut self.client, command, request, |handler, call, request| {
@@ -217,7 +221,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let has_messages = self.client.subscriber.is_some() && self.forward_messages().await?;
         while let Some((bytes, reply)) = self.pipeline.next_reply() {
             self.admission.finish(&reply);
+            self.meter.finish(&self.client.server.stats, &reply);
             self.client.confirm_subscriptions();
+            let reply = if self.client.reply_mode.skips_next() { Vec::new() } else { reply };
             let fits = self.inbox.settle(bytes, self.replies.len() + reply.len());
             let mut reply = reply_or_oom(reply, fits);
             if self.replies.is_empty() && reply.len() > self.replies.capacity() {
@@ -247,6 +253,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 self.send().await?;
             }
             if payload.len() > REPLIES_BYTES_MAX {
+                self.client.server.stats.bytes_sent.add(payload.len() as u64);
                 let limits = self.client.limits();
                 let sending = send(&mut self.writer, &mut self.inbox, payload, limits, None);
                 self.pipeline.run_while(sending).await?;
@@ -311,6 +318,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Sends the buffered replies. Running commands continue, because other clients may be waiting for them.
     async fn send(&mut self) -> io::Result<()> {
+        let stats = &self.client.server.stats;
+        stats.bytes_received.add(mem::take(&mut self.inbox.uncounted_bytes));
+        stats.bytes_sent.add(self.replies.len() as u64);
         if self.replies.is_empty() {
             return Ok(());
         }

@@ -34,6 +34,8 @@ pub(super) struct Inbox<S> {
     /// The last bytes read. Those in `unparsed` have not been parsed yet.
     input: Vec<u8>,
     unparsed: Range<usize>,
+    /// The number of bytes read that the statistics lack.
+    pub(super) uncounted_bytes: u64,
     parser: Parser,
     /// Requests that were read ahead.
     ahead: VecDeque<Request>,
@@ -57,6 +59,7 @@ impl<S: AsyncRead> Inbox<S> {
             reader,
             input: vec![0; INPUT_BYTES],
             unparsed: 0..0,
+            uncounted_bytes: 0,
             parser: Parser::default(),
             ahead: VecDeque::new(),
             ahead_bytes: 0,
@@ -72,6 +75,7 @@ impl<S: AsyncRead> Inbox<S> {
     pub(super) async fn read(&mut self) -> io::Result<usize> {
         let length = self.reader.read(&mut self.input).await?;
         self.unparsed = 0..length;
+        self.uncounted_bytes += length as u64;
         Ok(length)
     }
 

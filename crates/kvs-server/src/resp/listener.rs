@@ -23,7 +23,7 @@ const DRAIN_MAX: Duration = Duration::from_secs(10);
 const KEEP_ALIVE: Duration = Duration::from_secs(300);
 /// The pause after `accept` fails, for example because of too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How often the gauges are set. A gauge that is not set regularly expires.
+/// How often the gauges and the command rate are set. A gauge that is not set regularly expires.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A running listener. Dropping it without calling [`stop`](Self::stop) aborts its connections.
@@ -86,6 +86,7 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
                 }
             }
             _ = gauge_ticks.tick() => {
+                server.stats.tick();
                 metrics::gauge!("kvs_redis_blocked_clients").set(server.blocked_clients() as f64);
                 let broker = &server.pubsub.broker;
                 metrics::gauge!("kvs_redis_subscribers").set(broker.subscribers() as f64);

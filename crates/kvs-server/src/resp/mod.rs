@@ -5,7 +5,7 @@
 //! - [`commands`] has the command tables and handlers.
 //! - [`store`] defines the record interface that handlers use, and maps storage errors to error replies.
 //! - [`client`] holds per-connection state, and [`server`] the state that connections share. [`key_count`] counts keys
-//!   for `INFO`.
+//!   for `INFO`, and [`stats`] counts requests.
 //! - [`memory`] limits buffered requests and replies, and [`admission`] limits the commands in flight.
 //! - [`exec`] runs a transaction on the node that owns its keys.
 //! - [`pubsub`] delivers published messages to the subscribers on all nodes.
@@ -50,6 +50,7 @@ mod pubsub;
 mod reply;
 mod request;
 mod server;
+mod stats;
 mod store;
 #[cfg(test)]
 mod tests;

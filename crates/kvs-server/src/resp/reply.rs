@@ -13,6 +13,7 @@
 
 use std::mem;
 
+use super::request::decimal;
 use crate::common::codec::to_text;
 use crate::common::tree::Tree;
 
@@ -220,6 +221,42 @@ impl Reply {
     fn end(&mut self) {
         self.bytes.extend_from_slice(b"\r\n");
     }
+}
+
+/// Iterates over the encoded elements of an encoded array. Any other reply has none.
+pub(crate) fn elements(reply: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut rest = match split_line(reply) {
+        Some(([b'*', ..], rest)) => rest,
+        _ => &[][..],
+    };
+    std::iter::from_fn(move || {
+        let length = rest.len() - skip_value(rest)?.len();
+        rest.split_off(..length)
+    })
+}
+
+/// Returns what follows the first value in `bytes`.
+fn skip_value(mut bytes: &[u8]) -> Option<&[u8]> {
+    let mut values_left = 1_usize;
+    while values_left > 0 {
+        let (line, rest) = split_line(bytes)?;
+        let (kind, number) = line.split_first()?;
+        (bytes, values_left) = (rest, values_left - 1);
+        match (kind, decimal(number).and_then(|it| usize::try_from(it).ok())) {
+            (b'$' | b'=', Some(length)) => bytes = bytes.get(length..)?.get(2..)?,
+            (b'*' | b'~' | b'>', Some(length)) => values_left = values_left.checked_add(length)?,
+            (b'%', Some(length)) => {
+                values_left = values_left.checked_add(length.checked_mul(2)?)?
+            }
+            _ => {}
+        }
+    }
+    Some(bytes)
+}
+
+fn split_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (line, rest) = bytes.split_at(bytes.iter().position(|byte| *byte == b'\r')?);
+    Some((line, rest.get(2..)?))
 }
 
 #[cfg(test)]

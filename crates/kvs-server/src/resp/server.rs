@@ -18,6 +18,7 @@ use super::exec::ExecRouter;
 use super::key_count::KeyCounter;
 use super::memory::Memory;
 use super::pubsub::PubSub;
+use super::stats::Stats;
 use super::store::Records;
 use super::topology::Topology;
 use crate::common::id_window::IdWindow;
@@ -45,7 +46,9 @@ pub(crate) struct Server {
     pub(crate) env: Env,
     /// Forty random hex digits that identify this process in `INFO`.
     pub(crate) run_id: String,
-    pub(crate) counters: Counters,
+    pub(crate) stats: Stats,
+    /// The number of clients that have a blocked command.
+    pub(super) blocked_clients: AtomicU64,
     pub(crate) keys: KeyCounter,
     pub(crate) cursors: Cursors,
     /// The memory budget for buffered requests and replies.
@@ -68,22 +71,8 @@ pub(crate) struct Server {
     /// The view of each database, by number.
     databases: Vec<Executor>,
     started: Duration,
+    last_client_id: AtomicU64,
     clients: Mutex<BTreeMap<u64, Arc<ClientInfo>>>,
-}
-
-/// Totals since the server started.
-#[derive(Debug, Default)]
-pub(crate) struct Counters {
-    /// Connections received, including rejected ones.
-    pub(crate) connections: AtomicU64,
-    /// Connections rejected because of the connection limit.
-    pub(crate) refused: AtomicU64,
-    /// Commands received, including rejected ones.
-    pub(crate) commands: AtomicU64,
-    /// Error replies.
-    pub(crate) errors: AtomicU64,
-    /// Clients that currently have a blocked command.
-    pub(crate) blocked_clients: AtomicU64,
 }
 
 impl Server {
@@ -109,7 +98,9 @@ impl Server {
             passwords: passwords.into(),
             tls: Tls::default(),
             run_id,
-            counters: Counters::default(),
+            stats: Stats::default(),
+            blocked_clients: AtomicU64::new(0),
+            last_client_id: AtomicU64::new(0),
             keys: KeyCounter::default(),
             cursors: Cursors::new(&env),
             memory: Memory::default(),
@@ -180,14 +171,15 @@ impl Server {
         from: SocketAddr,
         at: SocketAddr,
     ) -> Option<(Client, Registration)> {
-        let id = self.counters.connections.fetch_add(1, Ordering::Relaxed) + 1;
+        self.stats.connections.add(1);
+        let id = self.last_client_id.fetch_add(1, Ordering::Relaxed) + 1;
         let info = Arc::new(ClientInfo::new(id, from, at, self.env.clock.monotonic()));
         let mut clients = self.clients();
         let is_refused = clients.len() >= self.clients_max;
         let outcome = if is_refused { "refused" } else { "accepted" };
         metrics::counter!("kvs_redis_connections_total", "outcome" => outcome).increment(1);
         if is_refused {
-            self.counters.refused.fetch_add(1, Ordering::Relaxed);
+            self.stats.refused.add(1);
             return None;
         }
         clients.insert(id, info.clone());

@@ -13,7 +13,6 @@ mod budget;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs::cluster::Node;
@@ -96,8 +95,7 @@ impl Cost {
         Box::pin(async move {
             let budget = if is_write { &server.budgets.writes } else { &server.budgets.reads };
             let Some(reservation) = budget.reserve(bytes).await else {
-                server.counters.errors.fetch_add(1, Ordering::Relaxed);
-                metrics::counter!("kvs_redis_errors_total").increment(1);
+                server.stats.count_error("UNAVAILABLE");
                 metrics::counter!("kvs_redis_commands_shed_total").increment(1);
                 return OVERLOADED.to_vec();
             };

@@ -21,7 +21,7 @@ mod leaderboard;
 mod ordering;
 mod pubsub;
 
-mod registry;
+pub(crate) mod registry;
 mod ring;
 #[cfg(feature = "search")]
 mod search;
@@ -35,11 +35,11 @@ mod table;
 mod tests;
 mod timeline;
 mod transaction;
+mod unsupported;
 mod util;
 mod zset;
 
 use std::future::ready;
-use std::sync::atomic::Ordering;
 
 use futures_util::future::BoxFuture;
 use kvs::collections::string::FloatError;
@@ -88,6 +88,15 @@ impl ErrorReply {
     fn subcommand(command: &str, subcommand: &[u8]) -> Self {
         let subcommand = shown(subcommand);
         Self(format!("ERR unknown subcommand '{subcommand}'. Try {command} HELP."))
+    }
+
+    /// Returns the error for a request that matches no form of `command`, whose subcommands are `known` and `HELP`.
+    fn misused(command: &str, known: &[&str], request: &[Vec<u8>]) -> Self {
+        let Some(subcommand) = request.get(1) else { return Self::arity(command) };
+        match known.iter().chain(&["HELP"]).find(|known| is(subcommand, known)) {
+            Some(known) => Self::arity(&format!("{command}|{known}")),
+            None => Self::subcommand(command, subcommand),
+        }
     }
 }
 
@@ -151,8 +160,11 @@ pub(crate) fn begin(
     request: Request,
     start: impl FnOnce(AsyncHandler, Call, Request) -> ReplyFuture,
 ) -> ReplyFuture {
-    client.server.counters.commands.fetch_add(1, Ordering::Relaxed);
+    client.server.stats.commands.add(1);
     let checked = check(client, command, &request);
+    if let (Some(command), Err(_)) = (command, &checked) {
+        client.server.stats.count_rejection(command);
+    }
     let request = match transaction::queue(client, command, &checked, request) {
         Ok(queued) => {
             return Box::pin(ready(finish_reply(&client.server, &mut client.reply, queued)));
@@ -174,8 +186,7 @@ pub(crate) fn begin(
 /// Returns the encoded reply of a finished handler, and counts errors.
 pub(crate) fn finish_reply(server: &Server, reply: &mut Reply, result: CommandResult) -> Vec<u8> {
     if let Err(ErrorReply(text)) = result {
-        server.counters.errors.fetch_add(1, Ordering::Relaxed);
-        metrics::counter!("kvs_redis_errors_total").increment(1);
+        server.stats.count_error(&text);
         reply.error(&text);
     }
     reply.take()
@@ -236,12 +247,7 @@ fn unknown(client: &mut Client, request: &[Vec<u8>]) -> ErrorReply {
              read replies while sending, or use shorter pipelines",
         );
     };
-    if is(name, "SWAPDB") {
-        return ErrorReply::new(
-            "ERR SWAPDB is not supported, because it would move every key; nothing was changed",
-        );
-    }
-    if let Some(error) = ordering::unimplemented(name, client.server.strings) {
+    if let Some(error) = unsupported::command(name) {
         return error;
     }
     // This is an HTTP request, probably from a web page that makes a browser attack this port.

@@ -64,6 +64,9 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
             "COMMAND" => "COMMAND INFO",
             "CONFIG" => "CONFIG GET",
             "MEMORY" => "MEMORY USAGE",
+            "LATENCY" => "LATENCY RESET",
+            "OBJECT" => "OBJECT ENCODING",
+            "SLOWLOG" => "SLOWLOG GET",
             "PUBSUB" => "PUBSUB NUMSUB",
             _ => name,
         };

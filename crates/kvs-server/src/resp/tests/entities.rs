@@ -84,7 +84,7 @@ async fn conditional_sets_and_counters() {
     assert_eq!(query::<Option<i64>>(redis, "MEMORY USAGE k SAMPLES 0").await, Some(2));
     assert_eq!(query::<Option<i64>>(redis, "MEMORY USAGE none").await, None);
     assert_eq!(query::<i64>(redis, "HSET h a 1").await, 1);
-    assert_eq!(query::<Option<i64>>(redis, "MEMORY USAGE h").await, None);
+    assert!(query::<i64>(redis, "MEMORY USAGE h").await > 3);
     assert_eq!(query::<Option<String>>(redis, "SET h v NX").await, None);
     assert_eq!(query::<i64>(redis, "DEL h").await, 1);
     assert_errors(redis, &["INCR n"], "ERR increment or decrement would overflow").await;
@@ -105,7 +105,6 @@ async fn conditional_sets_and_counters() {
     assert_errors(redis, &["SET k v NX XX", "SET k v GET GET", "SET k v 7"], "ERR syntax error")
         .await;
     assert_errors(redis, &["SET k v EX 9 PX 9", "SET k v KEEPTTL EX 9"], "ERR syntax error").await;
-    assert_errors(redis, &["SADD k a"], "ERR SADD is not supported; nothing was changed").await;
     assert_errors(redis, &["INCR", "INCRBY n", "DECR a b"], "ERR wrong number of arguments").await;
 }
 

@@ -22,6 +22,7 @@ mod limits;
 mod multi_key;
 mod nodes;
 mod pipelines;
+mod pubsub;
 mod remote;
 mod remote_transactions;
 #[cfg(feature = "search")]
@@ -29,6 +30,7 @@ mod search;
 mod shapes;
 mod shutdown;
 mod timelines;
+mod tools;
 mod transactions;
 mod wire;
 mod zset;

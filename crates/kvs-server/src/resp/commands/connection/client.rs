@@ -1,6 +1,7 @@
-//! `CLIENT`: naming and listing connections.
+//! `CLIENT`: the settings of a connection.
 
-use crate::resp::client::Client;
+use super::filter;
+use crate::resp::client::{Client, ReplyMode};
 use crate::resp::commands::server::command::help;
 use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, Handler};
@@ -9,7 +10,10 @@ use crate::resp::commands::{CommandResult, ErrorReply, is, shown};
 /// Maximum length of a client or library name.
 const NAME_BYTES_MAX: usize = 256;
 
-/// `CLIENT SETNAME|GETNAME|SETINFO|ID|INFO|LIST …`
+const SUBCOMMANDS: &[&str] =
+    &["GETNAME", "ID", "INFO", "KILL", "NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO", "SETNAME"];
+
+/// `CLIENT subcommand [argument …]`
 fn client(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     match request {
         [_, sub, name] if is(sub, "SETNAME") => {
@@ -28,20 +32,20 @@ fn client(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
             let line = client.info.line(client.server.env.clock.monotonic());
             client.reply.verbatim(&line);
         }
-        [_, sub] if is(sub, "LIST") => list(client),
-        [_, sub, option, kind] if is(sub, "LIST") && is(option, "TYPE") && is(kind, "NORMAL") => {
-            list(client);
+        [_, sub, options @ ..] if is(sub, "LIST") => filter::list(client, options)?,
+        [_, sub, options @ ..] if is(sub, "KILL") && !options.is_empty() => {
+            filter::kill(client, options)?;
         }
-        [_, sub, ..] if is(sub, "LIST") => return Err(ErrorReply::syntax()),
+        [_, sub, mode] if is(sub, "REPLY") => set_reply_mode(client, mode)?,
+        // Nothing is evicted, and access times aren't recorded.
+        [_, sub, mode] if is(sub, "NO-EVICT") || is(sub, "NO-TOUCH") => {
+            if !is(mode, "ON") && !is(mode, "OFF") {
+                return Err(ErrorReply::syntax());
+            }
+            client.reply.simple("OK");
+        }
         [_, sub] if is(sub, "HELP") => help("CLIENT", &mut client.reply),
-        [_, sub, ..] => {
-            let known = ["SETNAME", "GETNAME", "SETINFO", "ID", "INFO"];
-            return Err(match known.into_iter().find(|known| is(sub, known)) {
-                Some(known) => ErrorReply::arity(&format!("client|{known}")),
-                None => ErrorReply::subcommand("CLIENT", sub),
-            });
-        }
-        _ => return Err(ErrorReply::arity("client")),
+        _ => return Err(ErrorReply::misused("CLIENT", SUBCOMMANDS, request)),
     }
     Ok(())
 }
@@ -59,11 +63,17 @@ fn set_info(client: &mut Client, attribute: &[u8], value: &[u8]) -> CommandResul
     Ok(())
 }
 
-fn list(client: &mut Client) {
-    let now = client.server.env.clock.monotonic();
-    let clients: Vec<_> = client.server.clients().values().cloned().collect();
-    let lines: String = clients.iter().map(|info| info.line(now)).collect();
-    client.reply.verbatim(&lines);
+fn set_reply_mode(client: &mut Client, mode: &[u8]) -> CommandResult {
+    client.reply_mode = match client.reply_mode {
+        _ if is(mode, "ON") => ReplyMode::On,
+        _ if is(mode, "OFF") => ReplyMode::Off,
+        ReplyMode::Off if is(mode, "SKIP") => ReplyMode::Off,
+        // This reply, and the next.
+        _ if is(mode, "SKIP") => ReplyMode::Skip(2),
+        _ => return Err(ErrorReply::syntax()),
+    };
+    client.reply.simple("OK");
+    Ok(())
 }
 
 /// Validates a name that `CLIENT LIST` will show. An empty name clears the previous one.
@@ -84,8 +94,8 @@ pub(crate) fn validate_name(what: &str, text: &[u8]) -> Result<String, ErrorRepl
 pub(crate) const COMMANDS: Group = Group {
     name: "connection",
     commands: &[
-        Command::new("CLIENT", -2, "GETNAME|ID|INFO|LIST [TYPE NORMAL]|SETINFO attribute value|SETNAME name",
-            "Names this connection, or lists all connections.",
+        Command::new("CLIENT", -2, "GETNAME|ID|INFO|KILL filter…|LIST [TYPE type] [ID id…]|NO-EVICT mode|NO-TOUCH mode|REPLY mode|SETINFO attribute value|SETNAME name",
+            "Configures this connection, or lists or closes the node's connections.",
             &[NoScript, Loading, Stale], &[], Handler::Sync(client)),
     ],
 };

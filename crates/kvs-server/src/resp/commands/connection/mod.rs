@@ -1,6 +1,7 @@
 //! Connection commands: authentication, protocol negotiation and connection state.
 
 pub(super) mod client;
+mod filter;
 
 use super::spec::Flag::*;
 use super::spec::{Command, Group, Handler};

@@ -3,6 +3,7 @@
 pub(super) mod copy;
 mod cursor;
 pub(super) mod expiry;
+pub(super) mod object;
 pub(super) mod rename;
 pub(super) mod scan;
 
@@ -48,7 +49,16 @@ async fn exists(call: &mut Call, request: Request) -> CommandResult {
 /// `TYPE key`
 async fn type_of(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "type")?;
-    let found = match call.server.strings {
+    match find_type(call, key).await?.as_deref() {
+        None => call.reply.simple("none"),
+        Some(kind) => call.reply.simple(type_name(kind)),
+    }
+    Ok(())
+}
+
+/// Returns the entity type of `key`, if it exists.
+async fn find_type(call: &Call, key: Vec<u8>) -> Result<Option<String>, DbaError> {
+    Ok(match call.server.strings {
         RedisStrings::Ring => call.server.records.exists(&key).await?.then(|| "string".to_owned()),
         RedisStrings::Entity => {
             let output = call
@@ -57,12 +67,7 @@ async fn type_of(call: &mut Call, request: Request) -> CommandResult {
                 .await?;
             output.take::<Option<String>>().map_err(DbaError::from)?
         }
-    };
-    match found.as_deref() {
-        None => call.reply.simple("none"),
-        Some(kind) => call.reply.simple(type_name(kind)),
-    }
-    Ok(())
+    })
 }
 
 /// Maps an entity type to the name that `TYPE` returns.

@@ -32,12 +32,9 @@ fn command(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
             }
         }
         [_, sub] if is(sub, "HELP") => help("COMMAND", reply),
-        [_, sub, ..] => {
-            let known = ["COUNT", "GETKEYS", "GETKEYSANDFLAGS", "HELP"];
-            return Err(match known.into_iter().find(|known| is(sub, known)) {
-                Some(known) => ErrorReply::arity(&format!("command|{known}")),
-                None => ErrorReply::subcommand("COMMAND", sub),
-            });
+        _ => {
+            let known = ["COUNT", "GETKEYS", "GETKEYSANDFLAGS"];
+            return Err(ErrorReply::misused("COMMAND", &known, request));
         }
     }
     Ok(())

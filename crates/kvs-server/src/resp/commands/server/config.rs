@@ -1,4 +1,4 @@
-//! `CONFIG GET`, for the few settings that clients and tools query.
+//! `CONFIG`, for the few settings that clients and tools query. None can be changed at run time.
 
 use kvs::Database;
 
@@ -8,49 +8,84 @@ use crate::resp::client::Client;
 use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, Handler};
 use crate::resp::commands::util::glob;
-use crate::resp::commands::{CommandResult, ErrorReply, is};
+use crate::resp::commands::{CommandResult, ErrorReply, Request, is, shown, unsupported};
 use crate::resp::request::Limits;
+use crate::resp::server::Server;
 
-/// `CONFIG GET pattern [pattern …]`
-fn config(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
-    let patterns = match request {
-        [_, sub, patterns @ ..] if is(sub, "GET") => patterns,
-        [_, sub] if is(sub, "HELP") => {
-            help("CONFIG", &mut client.reply);
-            return Ok(());
-        }
-        [_, sub, ..] => return Err(ErrorReply::subcommand("CONFIG", sub)),
-        _ => return Err(ErrorReply::arity("config")),
-    };
-    if patterns.is_empty() {
-        return Err(ErrorReply::arity("config|get"));
-    }
-    let settings = [
+const NOTIFICATIONS: &str = "notify-keyspace-events";
+
+fn settings(server: &Server) -> Vec<(&'static str, String)> {
+    vec![
         ("appendonly", "no".to_owned()),
         ("databases", Database::COUNT.to_string()),
-        ("maxclients", client.server.clients_max.to_string()),
+        ("latency-monitor-threshold", "0".to_owned()),
+        ("maxclients", server.clients_max.to_string()),
         ("maxmemory", "0".to_owned()),
         ("maxmemory-policy", EVICTION_POLICY.to_owned()),
+        (NOTIFICATIONS, String::new()),
         ("proto-max-bulk-len", Limits::FULL.argument_bytes.to_string()),
         ("save", String::new()),
+        ("slowlog-log-slower-than", "-1".to_owned()),
         ("timeout", "0".to_owned()),
-    ];
-    let is_requested =
-        |name: &str| patterns.iter().any(|pattern| glob::matches(pattern, name.as_bytes(), true));
-    let found: Vec<_> = settings.into_iter().filter(|(name, _)| is_requested(name)).collect();
+    ]
+}
+
+/// `CONFIG GET pattern…|RESETSTAT|SET parameter value…`
+fn config(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+    match request {
+        [_, sub, patterns @ ..] if is(sub, "GET") && !patterns.is_empty() => get(client, patterns),
+        [_, sub, pairs @ ..] if is(sub, "SET") && pairs.len() >= 2 => set(client, pairs)?,
+        [_, sub] if is(sub, "RESETSTAT") => {
+            client.server.stats.reset();
+            client.reply.simple("OK");
+        }
+        [_, sub] if is(sub, "HELP") => help("CONFIG", &mut client.reply),
+        _ => return Err(ErrorReply::misused("CONFIG", &["GET", "RESETSTAT", "SET"], request)),
+    }
+    Ok(())
+}
+
+fn get(client: &mut Client, patterns: &[Vec<u8>]) {
+    let mut found = settings(&client.server);
+    found.retain(|(name, _)| patterns.iter().any(|it| glob::matches(it, name.as_bytes(), true)));
     client.reply.map(found.len());
     for (name, value) in found {
         client.reply.bulk(name);
         client.reply.bulk(value);
     }
+}
+
+/// Accepts only the values that the settings already have.
+fn set(client: &mut Client, pairs: &[Vec<u8>]) -> CommandResult {
+    let (pairs, []) = pairs.as_chunks::<2>() else { return Err(ErrorReply::syntax()) };
+    let settings = settings(&client.server);
+    for [name, value] in pairs {
+        return Err(match settings.iter().find(|(known, _)| is(name, known)) {
+            Some((_, current)) if is(value, current) => continue,
+            Some((NOTIFICATIONS, _)) => unsupported::keyspace_notifications(),
+            Some((name, _)) => ErrorReply(format!(
+                "ERR CONFIG SET failed (possibly related to argument '{name}') - can't set immutable config"
+            )),
+            None => ErrorReply(format!(
+                "ERR Unknown option or number of arguments for CONFIG SET - '{}'",
+                shown(name)
+            )),
+        });
+    }
+    client.reply.simple("OK");
     Ok(())
+}
+
+fn changes_nothing(request: &Request) -> bool {
+    !request.get(1).is_some_and(|sub| is(sub, "RESETSTAT"))
 }
 
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "server",
     commands: &[
-        Command::new("CONFIG", -2, "GET pattern…", "Returns configuration parameters.",
-            &[Admin, NoScript, Loading, Stale], &[], Handler::Sync(config)).read_only_if(|_| true),
+        Command::new("CONFIG", -2, "GET pattern…|RESETSTAT|SET parameter value",
+            "Returns configuration parameters, or resets the statistics.",
+            &[Admin, NoScript, Loading, Stale], &[], Handler::Sync(config)).read_only_if(changes_nothing),
     ],
 };

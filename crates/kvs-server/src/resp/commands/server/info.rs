@@ -1,7 +1,5 @@
 //! `INFO` and `TIME`.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-
 use crate::frontend::RedisStrings;
 use crate::frontend::ring_status::EntityStatus;
 use crate::resp::client::Client;
@@ -11,24 +9,20 @@ use crate::resp::commands::spec::{Command, Group, Handler};
 use crate::resp::commands::{CommandResult, is};
 use crate::resp::pubsub::Kind;
 use crate::resp::server::Server;
+use crate::telemetry::process::Usage;
 
 /// `INFO [section …]`
 fn info(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     let requested = request.get(1..).unwrap_or_default();
-    let everything = requested
-        .iter()
-        .any(|requested| ["all", "default", "everything"].iter().any(|all| is(requested, all)));
-    let wanted = |section: &str| {
-        requested.is_empty()
-            || everything
-            || requested.iter().any(|requested| is(requested, section))
-    };
+    let asks_for = |word: &str| requested.iter().any(|requested| is(requested, word));
+    let (wants_all, wants_default) =
+        (asks_for("all") || asks_for("everything"), requested.is_empty() || asks_for("default"));
     let mut text = String::new();
-    for (section, lines) in sections(&client.server) {
-        if wanted(section) {
+    for (section, lines) in SECTIONS {
+        if wants_all || asks_for(section) || (wants_default && *section != "Commandstats") {
             let gap = if text.is_empty() { "" } else { "\r\n" };
             text.push_str(&format!("{gap}# {section}\r\n"));
-            for (name, value) in lines {
+            for (name, value) in lines(client) {
                 text.push_str(&format!("{name}:{value}\r\n"));
             }
         }
@@ -40,85 +34,125 @@ fn info(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
 /// The `maxmemory-policy`. Some libraries refuse to run with any other.
 pub(crate) const EVICTION_POLICY: &str = "noeviction";
 
-type Lines = Vec<(&'static str, String)>;
+type Lines = Vec<(String, String)>;
+type Section = (&'static str, fn(&Client) -> Lines);
 
-fn sections(server: &Server) -> [(&'static str, Lines); 9] {
-    let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed).to_string();
-    let counters = &server.counters;
+/// Makes [`Lines`] from names and values.
+macro_rules! lines {
+    ($($name:literal: $value:expr),* $(,)?) => { vec![$(($name.to_owned(), $value.to_string())),*] };
+}
+
+const SECTIONS: &[Section] = &[
+    ("Server", general),
+    ("Clients", |client| clients(&client.server)),
+    ("Memory", |_| memory()),
+    // Tools expect these fields, although no such work ever runs.
+    (
+        "Persistence",
+        |_| lines!["loading": 0, "rdb_bgsave_in_progress": 0, "aof_rewrite_in_progress": 0],
+    ),
+    ("Stats", |client| stats(&client.server)),
+    ("Entities", |client| entities(&client.server)),
+    ("Replication", |_| lines!["role": "master", "connected_slaves": 0]),
+    ("CPU", |_| cpu()),
+    ("Commandstats", |client| client.server.stats.command_lines()),
+    ("Errorstats", |client| client.server.stats.error_lines()),
+    ("Cluster", |client| lines!["cluster_enabled": u8::from(client.server.topology.is_some())]),
+    ("Keyspace", |client| keyspace(&client.server)),
+];
+
+fn general(client: &Client) -> Lines {
+    let server = &client.server;
     let uptime = server.uptime().as_secs();
-    [
-        (
-            "Server",
-            vec![
-                ("redis_version", REDIS_VERSION.to_owned()),
-                ("kvs_version", env!("CARGO_PKG_VERSION").to_owned()),
-                ("redis_mode", server.mode().to_owned()),
-                ("os", std::env::consts::OS.to_owned()),
-                ("arch_bits", usize::BITS.to_string()),
-                ("process_id", std::process::id().to_string()),
-                ("run_id", server.run_id.clone()),
-                ("uptime_in_seconds", uptime.to_string()),
-                ("uptime_in_days", (uptime / 86_400).to_string()),
-            ],
-        ),
-        (
-            "Clients",
-            vec![
-                ("connected_clients", server.clients().len().to_string()),
-                ("maxclients", server.clients_max.to_string()),
-                ("blocked_clients", server.blocked_clients().to_string()),
-            ],
-        ),
-        (
-            "Memory",
-            vec![
-                ("used_memory", used_memory().to_string()),
-                ("maxmemory", "0".to_owned()),
-                ("maxmemory_policy", EVICTION_POLICY.to_owned()),
-            ],
-        ),
-        // Tools expect these fields, although no such work ever runs.
-        (
-            "Persistence",
-            ["loading", "rdb_bgsave_in_progress", "aof_rewrite_in_progress"]
-                .map(|work| (work, "0".to_owned()))
-                .into(),
-        ),
-        (
-            "Stats",
-            vec![
-                ("total_connections_received", count(&counters.connections)),
-                ("rejected_connections", count(&counters.refused)),
-                ("total_commands_processed", count(&counters.commands)),
-                ("total_error_replies", count(&counters.errors)),
-                ("pubsub_channels", server.pubsub.broker.names(Kind::Channel).to_string()),
-                ("pubsub_patterns", server.pubsub.broker.names(Kind::Pattern).to_string()),
-            ],
-        ),
-        ("Entities", entities(server)),
-        ("Replication", vec![("role", "master".to_owned()), ("connected_slaves", "0".to_owned())]),
-        ("Cluster", vec![("cluster_enabled", u8::from(server.topology.is_some()).to_string())]),
-        ("Keyspace", keyspace(server)),
+    lines![
+        "redis_version": REDIS_VERSION,
+        "kvs_version": env!("CARGO_PKG_VERSION"),
+        "redis_mode": server.mode(),
+        "os": std::env::consts::OS,
+        "arch_bits": usize::BITS,
+        "process_id": std::process::id(),
+        "run_id": server.run_id,
+        "tcp_port": client.info.local_address.port(),
+        "server_time_usec": server.env.clock.now_ms() * 1_000,
+        "uptime_in_seconds": uptime,
+        "uptime_in_days": uptime / 86_400,
+    ]
+}
+
+fn clients(server: &Server) -> Lines {
+    let connected = server.clients().len();
+    lines![
+        "connected_clients": connected,
+        "maxclients": server.clients_max,
+        "blocked_clients": server.blocked_clients(),
+        "pubsub_clients": server.pubsub.broker.subscribers(),
+    ]
+}
+
+/// The data is on disk, so the used memory is the resident set.
+fn memory() -> Lines {
+    let usage = Usage::now().unwrap_or_default();
+    lines![
+        "used_memory": usage.resident_bytes,
+        "used_memory_human": human(usage.resident_bytes),
+        "used_memory_rss": usage.resident_bytes,
+        "used_memory_rss_human": human(usage.resident_bytes),
+        "used_memory_peak": usage.peak_resident_bytes,
+        "used_memory_peak_human": human(usage.peak_resident_bytes),
+        "total_system_memory": usage.machine_bytes,
+        "maxmemory": 0,
+        "maxmemory_human": human(0),
+        "maxmemory_policy": EVICTION_POLICY,
+    ]
+}
+
+/// Formats a size as Redis does.
+fn human(bytes: u64) -> String {
+    let units = [("T", 1_u64 << 40), ("G", 1 << 30), ("M", 1 << 20), ("K", 1 << 10)];
+    match units.into_iter().find(|(_, size)| bytes >= *size) {
+        Some((unit, size)) => format!("{:.2}{unit}", bytes as f64 / size as f64),
+        None => format!("{bytes}B"),
+    }
+}
+
+/// There is no `expired_keys`, because a key expires without any event that could be counted.
+fn stats(server: &Server) -> Lines {
+    let (stats, broker) = (&server.stats, &server.pubsub.broker);
+    lines![
+        "total_connections_received": stats.connections.get(),
+        "total_commands_processed": stats.commands.get(),
+        "instantaneous_ops_per_sec": stats.commands_per_second.get(),
+        "total_net_input_bytes": stats.bytes_received.get(),
+        "total_net_output_bytes": stats.bytes_sent.get(),
+        "rejected_connections": stats.refused.get(),
+        "evicted_keys": 0,
+        "keyspace_hits": stats.hits.get(),
+        "keyspace_misses": stats.misses.get(),
+        "pubsub_channels": broker.names(Kind::Channel),
+        "pubsub_patterns": broker.names(Kind::Pattern),
+        "pubsubshard_channels": broker.names(Kind::Shard),
+        "total_error_replies": stats.errors.get(),
+    ]
+}
+
+fn cpu() -> Lines {
+    let Some(usage) = Usage::now() else { return Lines::new() };
+    lines![
+        "used_cpu_sys": format!("{:.6}", usage.system_seconds),
+        "used_cpu_user": format!("{:.6}", usage.user_seconds),
     ]
 }
 
 /// Returns the latest background key counts, one line per database.
 fn keyspace(server: &Server) -> Lines {
-    const NAMES: [&str; kvs::Database::COUNT] = [
-        "db0", "db1", "db2", "db3", "db4", "db5", "db6", "db7", "db8", "db9", "db10", "db11",
-        "db12", "db13", "db14", "db15",
-    ];
     let counts = match server.strings {
         RedisStrings::Entity => server.keys.counts(&server.kvs, &server.env),
         RedisStrings::Ring => Vec::new(),
     };
-    let lines = counts.into_iter().filter_map(|(database, count)| {
+    let lines = counts.into_iter().map(|(database, count)| {
         let expires = count.expiring.map(|it| format!(",expires={it}")).unwrap_or_default();
         // In Redis an average TTL of 0 means that it is unknown.
-        Some((
-            *NAMES.get(usize::from(database.number()))?,
-            format!("keys={}{expires},avg_ttl=0", count.keys),
-        ))
+        (format!("db{database}"), format!("keys={}{expires},avg_ttl=0", count.keys))
     });
     lines.collect()
 }
@@ -127,15 +161,7 @@ fn keyspace(server: &Server) -> Lines {
 fn entities(server: &Server) -> Lines {
     let status = server.kvs.node().map(|node| EntityStatus::from(node.logs()));
     let counters = status.into_iter().flat_map(EntityStatus::counters);
-    counters.map(|(name, count)| (name, count.to_string())).collect()
-}
-
-/// Returns the resident set size in bytes on Linux, and 0 elsewhere.
-fn used_memory() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kilobytes = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-    kilobytes.unwrap_or_default() * 1_024
+    counters.map(|(name, count)| (name.to_owned(), count.to_string())).collect()
 }
 
 /// `TIME`

@@ -2,33 +2,56 @@
 
 use kvs::DbaError;
 
+use super::command::help;
 use crate::resp::client::Call;
 use crate::resp::commands::key_spec::KeyFlag::*;
 use crate::resp::commands::key_spec::key;
 use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, run};
 use crate::resp::commands::string;
-use crate::resp::commands::util::args::{args_and_options, number};
+use crate::resp::commands::util::args::args_and_options;
 use crate::resp::commands::{CommandResult, ErrorReply, Request, is};
+use crate::resp::request::decimal;
 
-/// `MEMORY USAGE key [SAMPLES count]`: the length of a string plus that of its key.
+/// Redis' default for `SAMPLES`.
+const SAMPLES_DEFAULT: u32 = 5;
+/// The number of rows that each sample stands for.
+const ROWS_PER_SAMPLE: u32 = 200;
+
+/// `MEMORY USAGE key [SAMPLES count]`: the length of a string plus that of its key, or the size of another type's rows.
 async fn memory(call: &mut Call, request: Request) -> CommandResult {
-    match request.get(1) {
-        Some(sub) if is(sub, "USAGE") => {}
-        Some(sub) => return Err(ErrorReply::subcommand("MEMORY", sub)),
-        None => return Err(ErrorReply::arity("memory")),
+    match request.as_slice() {
+        [_, sub, _, ..] if is(sub, "USAGE") => {}
+        [_, sub] if is(sub, "HELP") => {
+            help("MEMORY", &mut call.reply);
+            return Ok(());
+        }
+        _ => return Err(ErrorReply::misused("MEMORY", &["USAGE"], &request)),
     }
     let ([_, _, key], mut options) = args_and_options(request, "memory|usage")?;
-    if options.next_is("SAMPLES") {
-        // The size is exact, so the count is validated and ignored.
-        number(&options.value()?)?;
+    let mut samples = SAMPLES_DEFAULT;
+    while options.next_is("SAMPLES") {
+        samples = match decimal(&options.value()?).ok_or_else(ErrorReply::integer)? {
+            ..0 => return Err(ErrorReply::syntax()),
+            0 => u32::MAX,
+            count => u32::try_from(count).unwrap_or(u32::MAX),
+        };
     }
     options.end()?;
-    let key_bytes = key.len();
-    match string::value(call, key).await {
-        Ok(Some(value)) => call.reply.count((key_bytes + value.len()) as u64),
-        Ok(None) | Err(DbaError::WrongType { .. }) => call.reply.null(),
-        Err(error) => return Err(error.into()),
+    let size = match string::value(call, key.clone()).await {
+        Err(DbaError::WrongType { .. }) => {
+            let exact_rows = samples.saturating_mul(ROWS_PER_SAMPLE);
+            match call.entities().stored_size(key, exact_rows, &call.options()).await {
+                // Below feature level 2, only strings have a size.
+                Err(DbaError::Unsupported { .. }) => None,
+                size => size?,
+            }
+        }
+        value => value?.map(|value| (key.len() + value.len()) as u64),
+    };
+    match size {
+        Some(size) => call.reply.count(size),
+        None => call.reply.null(),
     }
     Ok(())
 }
@@ -37,7 +60,7 @@ async fn memory(call: &mut Call, request: Request) -> CommandResult {
 pub(crate) const COMMANDS: Group = Group {
     name: "server",
     commands: &[
-        Command::new("MEMORY", -2, "USAGE key [SAMPLES count]", "Returns the size of a string and its key in bytes.",
+        Command::new("MEMORY", -2, "USAGE key [SAMPLES count]", "Returns the size of a key and its value in bytes.",
             &[ReadOnly], &[key(2, &[RO])], run!(memory)),
     ],
 };

@@ -1,0 +1,103 @@
+//! `CLIENT LIST` and `CLIENT KILL`, which select among the connections of this node.
+
+use std::sync::Arc;
+
+use crate::resp::client::{Client, ClientInfo};
+use crate::resp::commands::{CommandResult, ErrorReply, is, shown};
+use crate::resp::request::decimal;
+
+/// The number of different filters in `CLIENT KILL`.
+const FILTERS_MAX: usize = 5;
+
+/// `CLIENT LIST [TYPE type|ID id…]`
+pub(super) fn list(client: &mut Client, options: &[Vec<u8>]) -> CommandResult {
+    let mut clients = all(client);
+    match options {
+        [] => {}
+        [option, kind] if is(option, "TYPE") => retain_type(&mut clients, kind)?,
+        [option, ids @ ..] if is(option, "ID") && !ids.is_empty() => {
+            let ids: Option<Vec<_>> = ids.iter().map(|id| decimal(id)).collect();
+            let mut ids = ids.ok_or_else(|| ErrorReply::new("ERR Invalid client ID"))?;
+            ids.sort_unstable();
+            clients.retain(|it| ids.binary_search(&it.id.cast_signed()).is_ok());
+        }
+        _ => return Err(ErrorReply::syntax()),
+    }
+    let now = client.server.env.clock.monotonic();
+    let lines: String = clients.iter().map(|info| info.line(now)).collect();
+    client.reply.verbatim(&lines);
+    Ok(())
+}
+
+/// `CLIENT KILL address`, `CLIENT KILL [ID id] [TYPE type] [ADDR address] [LADDR address] [SKIPME YES|NO]`
+pub(super) fn kill(client: &mut Client, options: &[Vec<u8>]) -> CommandResult {
+    if client.is_read_only {
+        return Err(ErrorReply::new("NOPERM this password is read-only; nothing was changed"));
+    }
+    let mut clients = all(client);
+    if let [address] = options {
+        clients.retain(|it| is(address, &it.from.to_string()));
+        if clients.is_empty() {
+            return Err(ErrorReply::new("ERR No such client"));
+        }
+        client.reply.simple("OK");
+    } else {
+        retain_matching(&mut clients, options, client.info.id)?;
+        client.reply.count(clients.len() as u64);
+    }
+    for other in clients {
+        if other.id == client.info.id {
+            client.closing = true;
+        } else {
+            other.kill();
+        }
+    }
+    Ok(())
+}
+
+fn all(client: &Client) -> Vec<Arc<ClientInfo>> {
+    client.server.clients().values().cloned().collect()
+}
+
+/// Applies the filters of `CLIENT KILL`, for the client `own_id`.
+fn retain_matching(
+    clients: &mut Vec<Arc<ClientInfo>>,
+    options: &[Vec<u8>],
+    own_id: u64,
+) -> CommandResult {
+    let (filters, rest) = options.as_chunks::<2>();
+    if !rest.is_empty() || filters.len() > FILTERS_MAX {
+        return Err(ErrorReply::syntax());
+    }
+    let mut skips_self = true;
+    for [filter, value] in filters {
+        if is(filter, "ID") {
+            let id = decimal(value).filter(|id| *id > 0);
+            let id = id.ok_or_else(|| ErrorReply::new("ERR client-id should be greater than 0"))?;
+            clients.retain(|it| it.id == id.unsigned_abs());
+        } else if is(filter, "TYPE") {
+            retain_type(clients, value)?;
+        } else if is(filter, "ADDR") {
+            clients.retain(|it| is(value, &it.from.to_string()));
+        } else if is(filter, "LADDR") {
+            clients.retain(|it| is(value, &it.local_address.to_string()));
+        } else if is(filter, "SKIPME") && (is(value, "YES") || is(value, "NO")) {
+            skips_self = is(value, "YES");
+        } else {
+            return Err(ErrorReply::syntax());
+        }
+    }
+    clients.retain(|it| !skips_self || it.id != own_id);
+    Ok(())
+}
+
+fn retain_type(clients: &mut Vec<Arc<ClientInfo>>, kind: &[u8]) -> CommandResult {
+    if is(kind, "NORMAL") || is(kind, "PUBSUB") {
+        clients.retain(|it| it.activity().is_subscriber() == is(kind, "PUBSUB"));
+    } else if ["MASTER", "REPLICA", "SLAVE"].iter().any(|known| is(kind, known)) {
+        clients.clear();
+    } else {
+        return Err(ErrorReply(format!("ERR Unknown client type '{}'", shown(kind))));
+    }
+    Ok(())
+}

@@ -1,0 +1,112 @@
+//! What monitoring tools, key browsers and libraries ask besides data.
+
+use super::*;
+
+/// Returns the value of a field in the reply to `INFO`.
+fn field<'a>(info: &'a str, name: &str) -> &'a str {
+    let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    value.unwrap_or_else(|| panic!("no {name} in {info}"))
+}
+
+#[tokio::test]
+async fn info_counts_hits_commands_errors_and_bytes() {
+    let listening = start(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    let requests = "SET k v\r\nGET k\r\nGET none\r\nMGET k none none\r\nEXISTS k k none\r\nHLEN none\r\n\
+        HGET k f\r\nGET\r\nMULTI\r\nINCR k\r\nGET k\r\nHGETALL none\r\nEXEC\r\n";
+    let replies = raw.replies_to(requests).await;
+    let info = raw.replies_to("INFO ALL\r\n").await;
+    assert_eq!((field(&info, "keyspace_hits"), field(&info, "keyspace_misses")), ("5", "6"));
+    assert_eq!(field(&info, "errorstat_ERR"), "count=2");
+    assert_eq!(field(&info, "errorstat_WRONGTYPE"), "count=1");
+    for (command, calls, failures) in [
+        ("cmdstat_get", "calls=3,", ",rejected_calls=1,failed_calls=0"),
+        ("cmdstat_incr", "calls=1,", ",rejected_calls=0,failed_calls=1"),
+    ] {
+        let line = field(&info, command);
+        assert!(line.starts_with(calls) && line.ends_with(failures), "{command}: {line}");
+    }
+    assert!(field(&info, "total_net_input_bytes").parse::<usize>().unwrap() > requests.len());
+    assert!(field(&info, "total_net_output_bytes").parse::<usize>().unwrap() > replies.len());
+    assert!(!raw.replies_to("INFO\r\n").await.contains("cmdstat"));
+
+    let info = raw.replies_to("CONFIG RESETSTAT\r\nINFO ALL\r\n").await;
+    assert_eq!(field(&info, "keyspace_hits"), "0");
+    assert!(!info.contains("cmdstat_get") && !info.contains("errorstat_"), "{info}");
+    Raw::connect(&listening).await.assert_reply("CLIENT ID\r\n", ":2\r\n").await;
+}
+
+#[tokio::test]
+async fn introspection_replies_match_redis() {
+    let Some(redis) = Redis::start().await else { return };
+    let listening = start(server(None)).await;
+    let mut ours = Raw::connect(&listening).await;
+    let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
+    let long = "x".repeat(65);
+    for request in [
+        "SET k 12345678\r\nOBJECT ENCODING k\r\nSET k v\r\nOBJECT ENCODING k\r\nOBJECT REFCOUNT k",
+        format!("SET k {long}\r\nOBJECT ENCODING k").as_str(),
+        format!("HSET h a b\r\nOBJECT ENCODING h\r\nHSET h a {long}\r\nOBJECT ENCODING h").as_str(),
+        format!("ZADD z 1 a\r\nOBJECT ENCODING z\r\nZADD z 2 {long}\r\nOBJECT ENCODING z").as_str(),
+        "SADD s 1\r\nOBJECT ENCODING s\r\nSADD s a\r\nOBJECT ENCODING s\r\nRPUSH l a\r\nOBJECT ENCODING l",
+        "OBJECT FREQ k\r\nOBJECT ENCODING none\r\nOBJECT ENCODING\r\nOBJECT NOPE k",
+        "MEMORY USAGE\r\nMEMORY USAGE none\r\nMEMORY USAGE k SAMPLES -1\r\nMEMORY USAGE k SAMPLES x",
+        "CLIENT REPLY SKIP\r\nECHO a\r\nECHO b\r\nCLIENT REPLY OFF\r\nNOPE\r\nCLIENT REPLY SKIP\r\nCLIENT REPLY ON",
+        "CLIENT REPLY x\r\nCLIENT NO-EVICT on\r\nCLIENT LIST TYPE x\r\nCLIENT LIST TYPE pubsub",
+        "CLIENT KILL ID 999\r\nCLIENT KILL ID 0\r\nCLIENT KILL a b\r\nCLIENT KILL nobody",
+        "CONFIG SET slowlog-log-slower-than -1\r\nSLOWLOG RESET\r\nSLOWLOG LEN\r\nSLOWLOG GET 1\r\nLATENCY LATEST",
+        "CONFIG SET maxmemory 0\r\nCONFIG SET nope 1\r\nCONFIG GET notify-keyspace-events",
+    ] {
+        let request = format!("{request}\r\n");
+        assert_eq!(ours.replies_to(&request).await, theirs.replies_to(&request).await, "{request}");
+    }
+}
+
+#[tokio::test]
+async fn memory_usage_sizes_every_type() {
+    let listening = start(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    let value = "x".repeat(500);
+    for write in [
+        "SET k $",
+        "HSET k f $",
+        "ZADD k 1 $",
+        "SADD k $",
+        "RPUSH k $",
+        "FEED.ADD k $",
+        "SORTED.INSERT k $",
+        "LEADERBOARD.SET k $ 1",
+    ] {
+        raw.replies_to(&format!("DEL k\r\n{}\r\n", write.replace('$', &value))).await;
+        let reply = raw.replies_to("MEMORY USAGE k\r\n").await;
+        let size = reply.strip_prefix(':').and_then(|size| size.trim().parse().ok());
+        assert!(size.is_some_and(|size: usize| (500..5_000).contains(&size)), "{write}: {reply}");
+    }
+}
+
+#[tokio::test]
+async fn client_kill_closes_the_selected_connections() {
+    let listening = start(server(None)).await;
+    let (mut raw, mut other) = (Raw::connect(&listening).await, Raw::connect(&listening).await);
+    other.assert_reply("SUBSCRIBE c\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n").await;
+    let list = raw.replies_to("CLIENT LIST TYPE pubsub\r\n").await;
+    assert!(list.contains(" flags=P ") && list.contains(" sub=1 psub=0 "), "{list}");
+    raw.assert_reply("CLIENT KILL TYPE pubsub\r\n", ":1\r\n").await;
+    other.expect_end().await;
+}
+
+#[tokio::test]
+async fn missing_features_are_refused_by_name() {
+    let listening = start(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    for (request, expected) in [
+        ("geoadd k 1 2 m", "-ERR GEOADD is not supported: kvs has no geospatial indexes"),
+        ("PFADD k a", "-ERR PFADD is not supported: kvs has no HyperLogLog"),
+        ("FCALL f 0", "-ERR FCALL is not supported: kvs has no functions"),
+        ("CONFIG SET notify-keyspace-events Ex", "-ERR notify-keyspace-events is not supported"),
+        ("CONFIG SET notify-keyspace-events ''", "+OK"),
+    ] {
+        let reply = raw.replies_to(&format!("{request}\r\n")).await;
+        assert!(reply.starts_with(expected), "{request}: {reply}");
+    }
+}
