@@ -134,7 +134,8 @@ mod root {
     } }
     fields! { TableRow<String, String> { key, record } }
     methods! { Transaction { commit, copy(_, &str, &str), rename(_, &str, &str) } }
-    variants! { WholeCommand { Read, Clear, Write, Put, Begin, Add, .. } }
+    variants! { WholeCommand { Read, Clear, Write, Put, Begin, Add, Replace, .. } }
+    methods! { Executor { load_all } }
 }
 
 mod timelines {

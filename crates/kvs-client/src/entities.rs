@@ -1,4 +1,4 @@
-//! Remote entities, over `ENTITY.EXEC`, `ENTITY.READ` and `ENTITY.WAIT`.
+//! Remote entities, over `ENTITY.EXEC`, `ENTITY.READ`, `ENTITY.LOAD` and `ENTITY.WAIT`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -15,7 +15,7 @@ use crate::{Connection, Servers};
 
 /// The maximum number of reads that waiters have in flight: half of the pool's connections.
 const WAITER_READS_MAX: u16 = 8;
-/// The size limit of a batch of queries.
+/// The size limit of a batch.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
 /// The entities of a cluster, for [`Executor::remote`](kvs_consistency::Executor::remote).
@@ -69,29 +69,36 @@ impl Entities for RemoteEntities {
         self.subscriber.changes(&self.servers)
     }
 
-    /// Sends queries in one request. Writes run individually, because each needs its own command id.
+    /// Sends queries, or loads of whole entities, in one request. Other writes run individually, because each needs its own command id.
     async fn run_elsewhere(
         &self,
         commands: &[(Arc<[u8]>, Command)],
         options: &CallOptions,
     ) -> Vec<Option<Answer>> {
-        if commands.len() < 2 || !commands.iter().all(|(_, command)| command.is_query()) {
+        let all = |test: fn(&Command) -> bool| {
+            commands.len() > 1 && commands.iter().all(|(_, command)| test(command))
+        };
+        let (mut request, policy, is_write) = if all(Command::is_query) {
+            (cmd("ENTITY.READ"), RetryPolicy::ReadOnly, false)
+        } else if all(Command::is_load) {
+            (cmd("ENTITY.LOAD"), RetryPolicy::Idempotent, true)
+        } else {
             return Vec::new();
-        }
-        let (mut request, mut bytes) = (cmd("ENTITY.READ"), 0);
-        for (name, query) in commands {
-            let Ok(query) = query.to_bytes() else { break };
-            bytes += name.len() + query.len();
+        };
+        let mut bytes = 0;
+        for (name, command) in commands {
+            let Ok(command) = command.to_bytes() else { break };
+            bytes += name.len() + command.len();
             if bytes > BATCH_BYTES_MAX {
                 break;
             }
-            request.arg(&**name).arg(query);
+            request.arg(&**name).arg(command);
         }
         let request = &request;
         let attempt = |server: Connection| async move {
-            Ok(server.query::<Vec<Vec<u8>>>(request, false).await?)
+            Ok(server.query::<Vec<Vec<u8>>>(request, is_write).await?)
         };
-        match self.servers.retry(options, RetryPolicy::ReadOnly, attempt).await {
+        match self.servers.retry(options, policy, attempt).await {
             Ok(replies) => {
                 let is_final =
                     |answer: &Answer| answer.failure().is_none_or(|it| !it.is_retryable());
@@ -100,7 +107,7 @@ impl Entities for RemoteEntities {
                     .map(|it| Some(Answer::from_bytes(it)).filter(is_final))
                     .collect()
             }
-            // The deadline has passed, and each query would wait for it again.
+            // The deadline has passed, and each command would wait for it again.
             Err(error) if error.is_retryable() => {
                 vec![Some(Answer::failed(&error.into())); commands.len()]
             }

@@ -36,6 +36,7 @@ impl WholeCommand {
                 None => (new, is_vacant(&*rows, name).await?),
             },
             Self::Put { rows: new } => (new, is_vacant(&*rows, name).await?),
+            Self::Replace { rows: new } => (new, clear_if_small(&*rows, name).await?),
             Self::Add { load, rows: new } => {
                 (new, loading(&*rows, name).await? == Some(Some(load)))
             }
@@ -73,6 +74,16 @@ async fn clear(rows: &dyn Dba, name: &[u8], load: Option<u64>) -> Result<bool> {
     let batch = page.rows().fold(Batch::new(), |batch, row| batch.delete(row.clustering));
     rows.write(name, batch.put(header::CLUSTERING, header::encode(LOADING, &load)?)).await?;
     Ok(page.resume.is_some())
+}
+
+/// Deletes all rows but the header if they fit on one page. Returns whether they did.
+async fn clear_if_small(rows: &dyn Dba, name: &[u8]) -> Result<bool> {
+    let page = rows.scan(name, &scan_after(None)).await?;
+    if page.resume.is_none() && !page.is_empty() {
+        rows.write(name, page.rows().fold(Batch::new(), |batch, row| batch.delete(row.clustering)))
+            .await?;
+    }
+    Ok(page.resume.is_none())
 }
 
 fn scan_after(after: Option<Bytes>) -> Scan {

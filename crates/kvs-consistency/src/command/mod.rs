@@ -30,7 +30,7 @@ use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Result}
 use postcard::ser_flavors;
 
 use crate::limits::COMMAND_BYTES_MAX;
-use crate::protocol::KeyCommand;
+use crate::protocol::{KeyCommand, WholeCommand};
 use crate::registry::{Command, Failure, typed};
 use crate::reply::Answer;
 
@@ -90,6 +90,12 @@ impl Command {
         self.access() != Access::Write
     }
 
+    /// Returns whether the command writes a whole entity, so that it can be repeated without a command id.
+    #[doc(hidden)]
+    pub fn is_load(&self) -> bool {
+        matches!(self, Self::Whole(WholeCommand::Replace { .. }))
+    }
+
     /// Returns the isolation that the command needs.
     pub(crate) fn access(&self) -> Access {
         let write_unless = |is_query, read| if is_query { read } else { Access::Write };
@@ -116,6 +122,7 @@ impl Command {
             Self::TypeOf | Self::Hold | Self::At { .. } | Self::Vacate { .. } => {
                 Since::FirstRelease
             }
+            Self::Whole(WholeCommand::Replace { .. }) => Since::Level2,
             Self::Watch
             | Self::Together(_)
             | Self::Become { .. }

@@ -293,6 +293,10 @@ fn fixture() -> Vec<(Command, Vec<u8>)> {
             whole(WholeCommand::Add { load: 300, rows: vec![(field(), entry())] }),
             vec![1, 17, 5, 0xAC, 2, 1, 1, b'f', 3, 1, 1, 7],
         ),
+        (
+            whole(WholeCommand::Replace { rows: vec![(field(), entry())] }),
+            vec![1, 17, 6, 1, 1, b'f', 3, 1, 1, 7],
+        ),
         (Command::Lease(LeaseCommand::Acquire(Together::default())), vec![1, 18, 0, 0, 0, 0, 0]),
         (
             Command::Lease(LeaseCommand::Step { id: 300, step: Together::default() }),

@@ -1,5 +1,6 @@
 //! Dump and restore of entities of any type.
 
+use futures_util::TryStreamExt;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Lifetime;
 use kvs_core::entity::header;
@@ -65,6 +66,55 @@ impl Executor {
     pub fn load(&self, name: impl Into<Vec<u8>>) -> EntityLoader {
         let (entity, rows) = (self.entity(name), Vec::new());
         EntityLoader { entity, header: None, rows, bytes: 0, load: None }
+    }
+
+    /// Like [`load`](Self::load) for many entities, each with all its rows. Small ones are written in batches, and each
+    /// replaces its predecessor atomically. Needs feature level 2.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use futures_util::TryStreamExt;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let entities = Executor::local(Arc::new(store), Env::system());
+    /// entities.hash::<u32>("template").put("goals", &0).await?;
+    /// let rows = entities.rows_of("template").try_concat().await?;
+    /// entities.load_all(vec![(b"ada".to_vec(), rows.clone()), (b"bob".to_vec(), rows)]).await?;
+    /// assert_eq!(entities.hash::<u32>("bob").get("goals").await?, Some(0));
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// Any of the entities may have been written. It is safe to load all of them again.
+    pub async fn load_all(&self, entities: Vec<(Vec<u8>, Vec<Row>)>) -> Result<()> {
+        let (small, mut rest): (Vec<_>, Vec<_>) = entities.into_iter().partition(|(_, rows)| {
+            let bytes: usize =
+                rows.iter().map(|(clustering, value)| clustering.len() + value.len()).sum();
+            (1..=ROWS_AT_ONCE).contains(&rows.len()) && bytes <= BYTES_AT_ONCE
+        });
+        let commands = small.iter().map(|(name, rows)| {
+            let rows =
+                rows.iter().cloned().map(|(clustering, value)| (Bytes(clustering), Bytes(value)));
+            (name.as_slice().into(), Command::Whole(WholeCommand::Replace { rows: rows.collect() }))
+        });
+        let replies = self.run_all::<bool>(commands.collect());
+        let written: Vec<bool> = replies.try_collect().await?;
+        rest.extend(
+            small
+                .into_iter()
+                .zip(written)
+                .filter_map(|(entity, is_written)| (!is_written).then_some(entity)),
+        );
+        for (name, rows) in rest {
+            let mut loader = self.load(name);
+            for (clustering, value) in rows {
+                loader.add(clustering, value).await?;
+            }
+            loader.finish().await?;
+        }
+        Ok(())
     }
 }
 
@@ -184,7 +234,6 @@ impl EntityLoader {
 mod tests {
     use std::sync::Arc;
 
-    use futures_util::TryStreamExt;
     use kvs_core::entity::LocalEntities;
     use kvs_core::env::Env;
     use kvs_core::{CallOptions, RowKind, Store};
@@ -222,6 +271,19 @@ mod tests {
         }
         copy.finish().await.unwrap();
         assert_eq!(rows(&entities, "copy").await, small);
+    }
+
+    #[tokio::test]
+    async fn load_all_replaces_entities_of_any_size() {
+        let entities = local();
+        for (name, fields) in [("new", 0..1_u32), ("small", 1..3), ("large", 1..1_100)] {
+            entities.hash(name).put_all(fields.map(|n| (n.to_string(), n))).await.unwrap();
+        }
+        let (new, names) = (rows(&entities, "new").await, ["free", "small", "large"]);
+        entities.load_all(names.map(|name| (name.into(), new.clone())).into()).await.unwrap();
+        for name in names {
+            assert_eq!(rows(&entities, name).await, new, "{name}");
+        }
     }
 
     #[tokio::test]

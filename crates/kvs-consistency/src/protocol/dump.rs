@@ -39,6 +39,12 @@ pub enum WholeCommand {
         /// Clustering keys and values.
         rows: Vec<(Bytes, Bytes)>,
     },
+    /// Replaces the entity with a complete one, unless the name has more than a page of rows. Returns whether it did. Safe
+    /// to repeat. Needs feature level 2.
+    Replace {
+        /// Clustering keys and values, including the header.
+        rows: Vec<(Bytes, Bytes)>,
+    },
 }
 
 /// A page of an entity's rows.

@@ -5,7 +5,7 @@
 //! - [`board`], [`feed`]: the arguments and replies of their commands. [`tree`]: replies, independent of the protocol.
 //! - [`records`]: JSON and CSV files. [`columns`]: column types. [`documents`]: typed records.
 //! - [`table`]: loading a table. [`coverage`]: records that an index leaves out.
-//! - [`export`]: export and import, with a plug-in per data type.
+//! - [`export`]: export and import, with a plug-in per data type. [`rdb`]: Redis' files and `DUMP` payloads.
 //! - [`search_request`]: the options of a search.
 //! - [`codec`]: the values of any Rust type as text. [`leaderboard`], [`sorted`]: handles that use it.
 //! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
@@ -28,6 +28,7 @@ pub(crate) mod limits;
 pub(crate) mod output;
 pub(crate) mod paths;
 pub(crate) mod period;
+pub(crate) mod rdb;
 pub(crate) mod records;
 pub(crate) mod score;
 #[cfg(feature = "search")]

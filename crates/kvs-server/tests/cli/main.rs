@@ -24,6 +24,7 @@ mod leaderboard;
 mod names;
 mod output;
 mod parity;
+mod rdb;
 mod record;
 mod search;
 mod serve;

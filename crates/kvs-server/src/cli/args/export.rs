@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use kvs::board::Period;
 
 use super::columns::ReadArgs;
@@ -45,12 +45,16 @@ pub(crate) struct ExportArgs {
 
 /// The file to import, and how to read one that is not an export.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("of_records").multiple(true).requires("path").args([
+    "kind", "member", "score", "key", "value", "time", "append", "types", "date_order", "decimal", "nulls", "records",
+]))]
 pub(crate) struct ImportArgs {
-    /// Name to import into; it is created if it doesn't exist
+    /// Name to import into; it is created if it doesn't exist. Without PATH: an RDB file, or - for stdin
+    #[arg(value_name = "NAME|RDB_FILE")]
     pub(crate) name: String,
     /// An export, or any CSV, JSON or JSON Lines file; - for stdin
     #[arg(value_parser = paths::parser())]
-    pub(crate) path: PathBuf,
+    pub(crate) path: Option<PathBuf>,
     /// Type to create: table, feed, leaderboard, board, sorted, zset, hash, timeline or index [default: the export's, or
     /// that of NAME]
     #[arg(long = "as", value_name = "TYPE")]
@@ -76,4 +80,26 @@ pub(crate) struct ImportArgs {
     pub(crate) append: bool,
     #[command(flatten)]
     pub(crate) read: ReadArgs,
+    #[command(flatten)]
+    pub(crate) rdb: RdbArgs,
+}
+
+/// How to import an RDB file.
+#[derive(Debug, Args)]
+pub(crate) struct RdbArgs {
+    /// RDB file: import only this database of the file, into the one that --db names [default: all, each with its own number]
+    #[arg(long, value_name = "N", conflicts_with = "path")]
+    pub(crate) source_db: Option<u64>,
+    /// RDB file: replace keys that exist already [default: import nothing if any key exists]
+    #[arg(long, conflicts_with = "path")]
+    pub(crate) replace: bool,
+    /// RDB file: leave existing keys as they are, e.g. to resume an interrupted import
+    #[arg(long, conflicts_with_all = ["path", "replace"])]
+    pub(crate) keep_existing: bool,
+    /// RDB file: import it although kvs can't keep all of it, such as module types, functions or the TTLs of hash fields
+    #[arg(long, conflicts_with = "path")]
+    pub(crate) skip_unsupported: bool,
+    /// RDB file: check it and print the summary, but change nothing
+    #[arg(long, conflicts_with = "path")]
+    pub(crate) dry_run: bool,
 }

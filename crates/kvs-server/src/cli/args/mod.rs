@@ -36,7 +36,7 @@ use ring::RingCommand;
 
 pub(crate) use demo::DemoArgs;
 pub(crate) use dump::DumpCommand;
-pub(crate) use export::{ExportArgs, ImportArgs};
+pub(crate) use export::{ExportArgs, ImportArgs, RdbArgs};
 pub(crate) use feed::FeedCommand;
 pub(crate) use file::FileCommand;
 pub(crate) use idempotency::IdArgs;
@@ -163,7 +163,10 @@ pub(crate) enum Command {
     /// `kvs import` reads the file back unchanged. In CSV, an apostrophe goes before text that a spreadsheet would evaluate.
     /// To back up a whole store, use `kvs dump save`.
     Export(ExportArgs),
-    /// Import an export, or any CSV, JSON or JSON Lines file, and print the number of records
+    /// Import an export, any CSV, JSON or JSON Lines file, or an RDB file of Redis or Valkey
+    ///
+    /// `kvs import NAME PATH` loads records into NAME, and prints their number. `kvs import dump.rdb` loads all keys of a Redis
+    /// snapshot with their TTLs; add --connect to load them into a server.
     ///
     /// The whole file is parsed before anything is written. A record replaces the one with the same key or member. To
     /// restore a backup, use `kvs dump load`.

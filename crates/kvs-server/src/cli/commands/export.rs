@@ -8,6 +8,7 @@ use futures_util::TryStreamExt;
 use kvs::BoxStream;
 use serde_json::json;
 
+use super::import_rdb;
 use crate::cli::args::{ExportArgs, ImportArgs};
 use crate::cli::input;
 use crate::cli::progress::{self, Unit};
@@ -15,6 +16,8 @@ use crate::cli::target::Target;
 use crate::common::error::{self, Failure, Result};
 use crate::common::export::{self, Chunk, Format, ImportOptions, Selection};
 use crate::common::output::Output;
+use crate::common::paths;
+use crate::common::rdb::is_rdb_file;
 
 type Chunks = BoxStream<'static, Chunk, Failure>;
 
@@ -74,7 +77,16 @@ async fn write(mut chunks: Chunks, mut file: &File, path: &Path, no_progress: bo
 }
 
 pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) -> Result {
-    let ImportArgs { name, path, kind, member, score, key, value, time, append, read } = args;
+    let ImportArgs { name, path, kind, member, score, key, value, time, append, read, rdb } = args;
+    let Some(path) = path else {
+        return import_rdb::run(&paths::expand_tilde(Path::new(&name)), &rdb, target, out).await;
+    };
+    if is_rdb_file(&path) {
+        let path = path.display();
+        return Err(Failure::Usage(format!(
+            "{path} is an RDB file, whose keys have their own names; run `kvs import {path}`"
+        )));
+    }
     let options =
         ImportOptions { kind, member, score, key, value, time, append, read: read.into() };
     let source = input::source(&path)?;

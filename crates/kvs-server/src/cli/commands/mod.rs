@@ -5,6 +5,7 @@ mod dump;
 mod export;
 mod feed;
 mod file;
+mod import_rdb;
 #[cfg(feature = "search")]
 mod index;
 #[cfg(feature = "search")]

@@ -4,7 +4,8 @@
 //! is its version. The reply is encoded too, and includes the command's own failures. An error reply means that the
 //! command could not be delivered to its entity.
 //!
-//! `ENTITY.READ` runs many queries with one request, and with one request from this node to each owner.
+//! `ENTITY.READ` runs many queries with one request, and with one request from this node to each owner. `ENTITY.LOAD`
+//! does the same for commands that write whole entities.
 //!
 //! `ENTITY.WAIT` is a long poll for commits. One connection serves all waiting readers of a client.
 
@@ -25,7 +26,7 @@ use crate::resp::blocking::Input;
 use crate::resp::client::Call;
 use crate::resp::memory::Share;
 
-/// The size from which `ENTITY.READ` adds no more replies.
+/// The size from which a batch adds no more replies.
 const READ_BYTES_MAX: usize = 4 << 20;
 /// The maximum timeout of `ENTITY.WAIT`.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -86,22 +87,39 @@ async fn exec(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `ENTITY.READ name query [name query…]`
+async fn read(call: &mut Call, request: Request) -> CommandResult {
+    run_batch(call, &request, "ENTITY.READ", ("queries", only_reads)).await
+}
+
+/// `ENTITY.LOAD name command [name command…]`
+async fn load(call: &mut Call, request: Request) -> CommandResult {
+    run_batch(call, &request, "ENTITY.LOAD", ("whole entities", entities::Command::is_load)).await
+}
+
+/// Runs independent commands, which must all be of the `accepted` kind.
 ///
 /// Returns the replies in order. The list ends early if it gets too large, or after a retryable failure, because the
-/// following queries might take as long to fail.
-async fn read(call: &mut Call, request: Request) -> CommandResult {
+/// following commands might take as long to fail.
+async fn run_batch(
+    call: &mut Call,
+    request: &Request,
+    request_name: &str,
+    (accepted, is_accepted): (&str, fn(&entities::Command) -> bool),
+) -> CommandResult {
     let (pairs, []) = request.get(1..).unwrap_or_default().as_chunks() else {
-        return Err(ErrorReply::arity("entity.read"));
+        return Err(ErrorReply::arity(request_name));
     };
-    let mut queries = Vec::new();
-    for [name, query] in pairs.iter().take(LIMIT_MAX) {
-        let query = entities::Command::from_bytes(query)?;
-        if !only_reads(&query) {
-            return Err(ErrorReply::new("ERR ENTITY.READ takes only queries; nothing was changed"));
+    let mut commands = Vec::new();
+    for [name, command] in pairs.iter().take(LIMIT_MAX) {
+        let command = entities::Command::from_bytes(command)?;
+        if !is_accepted(&command) {
+            return Err(ErrorReply::new(format!(
+                "ERR {request_name} takes only {accepted}; nothing was changed"
+            )));
         }
-        queries.push((name.as_slice().into(), query));
+        commands.push((name.as_slice().into(), command));
     }
-    let mut running = call.entities().run_all::<Raw>(queries);
+    let mut running = call.entities().run_all::<Raw>(commands);
     let (mut replies, mut bytes) = (Vec::new(), 0);
     while let Some(result) = running.next().await {
         let is_retryable = result.as_ref().is_err_and(entities::Failure::is_retryable);
@@ -173,6 +191,9 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("ENTITY.EXEC", -3, "name command [ID id]",
             "Executes an encoded entity command from a typed client.",
             &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(exec)).read_only_if(is_query),
+        Command::new("ENTITY.LOAD", -3, "name command [name command…]",
+            "Writes whole entities from a typed client.",
+            &[Write, DenyOom, NoMulti], &[key(1, &[OW, Update]).range(-1, 2)], run!(load)),
         Command::new("ENTITY.READ", -3, "name query [name query…]",
             "Executes encoded entity queries from a typed client.",
             &[ReadOnly, NoMulti], &[key(1, &[RO, Access]).range(-1, 2)], run!(read)),

@@ -17,6 +17,7 @@ const GROUPS: &[Group] = &[
     super::ft::COMMANDS,
     super::hash::COMMANDS,
     super::keyspace::COMMANDS,
+    super::keyspace::dump::COMMANDS,
     super::keyspace::expiry::COMMANDS,
     super::keyspace::copy::COMMANDS,
     super::keyspace::object::COMMANDS,

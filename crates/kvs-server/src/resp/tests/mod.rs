@@ -8,6 +8,7 @@ mod clients;
 mod cluster;
 mod databases;
 mod differential;
+mod dump;
 mod entities;
 mod feed_entries;
 mod files;

@@ -2,6 +2,7 @@
 
 pub(super) mod copy;
 mod cursor;
+pub(super) mod dump;
 pub(super) mod expiry;
 pub(super) mod object;
 pub(super) mod rename;
