@@ -44,8 +44,8 @@ impl Driver {
         state: &State,
         to: NodeId,
     ) -> bool {
-        if state.core.missed_after(to).is_some_and(|(after, _)| after >= state.core.log().floor.seq)
-        {
+        let needed = state.core.missed_after(to);
+        if needed.and_then(|(after, _)| state.core.log().position(after)).is_some() {
             // A late reply has shown that the entries in memory are enough.
             let (driver, bucket) = (self.clone(), bucket.clone());
             spawn(async move { driver.step(&bucket, Event::GivenUp { to }) });
