@@ -10,11 +10,11 @@ mod root {
         FeedChange, FeedCommand, FeedEntry, FeedEvent, FeedInfo, FeedItem, FeedPage, FeedPosition,
         FeedRange, FeedStart, Follower, Hash, HashCleared, HashCommand, HashPage, Integers,
         ItemPage, KeyCommand, Leaderboard, LeaderboardCommand, LeaseCommand, LedgerCommand,
-        Lifetime, Mark, Marks, NodeEntities, OpenTransaction, PAGE_ITEMS_MAX, REGION, ReadThrottle,
-        Register, RegisterChange, RegisterCommand, RegisterError, Registers, ResetReason,
-        Retention, Several, SortedCommand, SortedPage, SortedSet, Table, TableCommand, TableQuery,
-        TableRow, Together, Transaction, Unchanged, Waiter, Watched, WholeCommand, Written, ZSet,
-        apply, collect_garbage, execute, start,
+        Lifetime, LockSet, Mark, Marks, NodeEntities, OpenTransaction, PAGE_ITEMS_MAX, REGION,
+        ReadThrottle, Register, RegisterChange, RegisterCommand, RegisterError, Registers,
+        ResetReason, Retention, Several, SortedCommand, SortedPage, SortedSet, Table, TableCommand,
+        TableQuery, TableRow, Together, Transaction, Unchanged, Waiter, Watched, WholeCommand,
+        Written, ZSet, apply, collect_garbage, execute, start,
     };
 
     methods! { Answer { failed, failure, from_bytes, into_bytes, read::<String>, take::<String> } }
@@ -39,7 +39,7 @@ mod root {
         table::<String, String>(_, &str, _),
         transact::<(), kvs::Error, Done<_>>(_, Vec<&str>, _, _, fn(_) -> _),
         transaction(_, Vec<&str>, _), transaction_if(_, Vec<&str>, _, _), type_of(_, &str),
-        watch(_, &str, _),
+        transaction_on_demand(_, Vec<&str>, _, _), watch(_, &str, _),
     } }
     variants! { Expiry { Never, Kept, After, AtMs, .. } }
     variants! { ExpiryCondition { Always, IfNone, IfAny, IfLater, IfEarlier, IfAnyEarlier, .. } }
@@ -90,7 +90,8 @@ mod root {
     fields! { Mark { stamp, name } }
     fields! { Marks { marks, more } }
     methods! { NodeEntities { new } }
-    trait_items! { OpenTransaction { run, commit, has_conflict } }
+    trait_items! { OpenTransaction { run, try_lock, freeze_time, commit, has_conflict } }
+    methods! { LockSet { contains, has_failed, names } }
     methods! { Register<String> {
         compare_and_set, delete, exists, expire, get, get_and_expire, lifetime, replace, replace_if,
         replace_until, set, set_if, set_until, take, with,

@@ -180,7 +180,7 @@ mod entity {
         begin, submit, rows, try_begin, begin_all, submit_all, resume, neighbour, is_upgraded,
         watch, is_unchanged, check_writable, confirms_reads, view, header, try_header, hold, held,
         names, count, part, part_of, gone, survey, flush, unloaded, ledger, ledgers, settled, rows_of,
-        header_of,
+        header_of, try_extend, rows_at,
     } }
     methods! { HeaderCache { forget, forget_all, get, keep, new } }
     fields! { KeyCount { keys, expiring, next, .. } }
@@ -197,7 +197,7 @@ mod entity {
     methods! { Scope { add, new(Vec<u8>, _), over(Vec<u8>, _, _), replaced_by, take } }
     fields! { Survey { live, gone, next, .. } }
     methods! { Survey { of } }
-    methods! { Turn { command, hold, into_parts, name, new(_, _, u8) } }
+    methods! { Turn { command, hold, hold_mut, into_parts, name, new(_, _, u8) } }
     methods! { View { end, new(_, fn() -> _), rows } }
     methods! { Watches { all_changed, changed, is_unchanged, starting_at, watch } }
 }

@@ -81,7 +81,7 @@ mod cluster {
 
 mod entities {
     use kvs::entities::{
-        Answer, Bytes, Changed, Changes, Command, Entities, Executor, Failure, Names,
+        Answer, Bytes, Changed, Changes, Command, Entities, Executor, Failure, LockSet, Names,
         PAGE_ITEMS_MAX, Place, Unchanged, Waiter, Watched, operation,
     };
 }

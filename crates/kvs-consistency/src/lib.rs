@@ -78,7 +78,7 @@ mod routing;
 mod transaction;
 
 pub use execute::{apply, execute, start};
-pub use executor::{Executor, Transaction, Waiter};
+pub use executor::{Executor, LockSet, Transaction, Waiter};
 pub use gc::collect_garbage;
 pub use handles::*;
 pub use keyspace::EntityLoader;

@@ -96,7 +96,8 @@ pub mod entities {
     //! ```
 
     pub use kvs_consistency::{
-        Answer, Command, Entities, Executor, Failure, PAGE_ITEMS_MAX, Unchanged, Waiter, Watched,
+        Answer, Command, Entities, Executor, Failure, LockSet, PAGE_ITEMS_MAX, Unchanged, Waiter,
+        Watched,
     };
     pub use kvs_core::codec::Bytes;
     pub use kvs_core::entity::idempotency::IdempotentRequest;
@@ -155,6 +156,10 @@ pub use kvs_sort::table::{
     TableInfo,
 };
 pub use kvs_sort::{LeaderboardError, Standing};
+
+/// The partition in which Redis servers store their Lua scripts. A ring doesn't list it among its records.
+#[doc(hidden)]
+pub const SCRIPTS_PARTITION: &[u8] = b"\xffkvs/scripts";
 
 #[cfg(doctest)]
 #[doc = include_str!("../../../README.md")]

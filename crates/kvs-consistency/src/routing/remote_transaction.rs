@@ -142,6 +142,18 @@ impl OpenTransaction for Remote {
         ran
     }
 
+    /// The owner ends the lease, which covers other entities, so the transaction continues optimistically.
+    async fn try_lock(&self, name: &Arc<[u8]>) -> Result<bool> {
+        let sent = &mut self.state.lock().await.sent;
+        let mut names = sent.names.clone();
+        names.push(bytes(name));
+        let unchanged = sent.unchanged.clone();
+        let step = Together { names: names.clone(), unchanged, ..Together::default() };
+        let seen: StepReply = self.send(step).await?;
+        (sent.names, sent.unchanged) = (names, seen.watched);
+        Ok(true)
+    }
+
     async fn commit(&self) -> Result<()> {
         let mut state = self.state.lock().await;
         if let Some(error) = state.failed.replace(refused("the transaction has ended")) {

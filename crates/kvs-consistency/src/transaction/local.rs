@@ -1,9 +1,10 @@
 //! Transactions on entities that this process owns.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use async_trait::async_trait;
-use kvs_core::env::Env;
+use kvs_core::env::{Clock, Env};
 use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use tokio::sync::Mutex;
 
@@ -27,13 +28,35 @@ pub(crate) async fn begin(
         return Err(refused("the transaction was already applied"));
     };
     let state = Mutex::new(State::Open(open));
-    Ok(Arc::new(Local { store, env, state }))
+    Ok(Arc::new(Local { store, env, frozen: OnceLock::new(), state }))
 }
 
 struct Local {
     store: Arc<dyn EntityStore>,
     env: Env,
+    /// Replaces `env` once the time is frozen.
+    frozen: OnceLock<Env>,
     state: Mutex<State>,
+}
+
+/// A clock whose wall time stands still.
+struct FrozenClock {
+    now_ms: u64,
+    running: Arc<dyn Clock>,
+}
+
+impl Clock for FrozenClock {
+    fn now_ms(&self) -> u64 {
+        self.now_ms
+    }
+
+    fn confirmed_ms(&self) -> u64 {
+        self.running.confirmed_ms().min(self.now_ms)
+    }
+
+    fn monotonic(&self) -> Duration {
+        self.running.monotonic()
+    }
 }
 
 enum State {
@@ -53,11 +76,27 @@ impl OpenTransaction for Local {
         if let Err(error) = command.check_level(&*self.store, name) {
             return Ok(Failure::from(error).into());
         }
-        let ran = open.run(name, command, &self.env).await;
+        let ran = open.run(name, command, self.frozen.get().unwrap_or(&self.env)).await;
         if let Err(error) = &ran {
             *state = State::Failed(failed(error));
         }
         ran
+    }
+
+    async fn try_lock(&self, name: &Arc<[u8]>) -> Result<bool> {
+        match &mut *self.state.lock().await {
+            State::Open(open) => open.try_lock(&*self.store, name).await,
+            _ => Err(refused("the transaction has ended")),
+        }
+    }
+
+    async fn freeze_time(&self) {
+        let State::Open(open) = &mut *self.state.lock().await else { return };
+        self.frozen.get_or_init(|| {
+            let (now_ms, running) = (self.env.clock.now_ms(), self.env.clock.clone());
+            open.read_from(self.store.rows_at(now_ms));
+            Env { clock: Arc::new(FrozenClock { now_ms, running }), ..self.env.clone() }
+        });
     }
 
     async fn commit(&self) -> Result<()> {

@@ -30,6 +30,15 @@ pub trait OpenTransaction: Send + Sync + 'static {
     /// an error, the transaction must fail to commit.
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer>;
 
+    /// Adds the entity `name` to the transaction. Returns `false` if that isn't possible now, for example because its
+    /// lock is taken.
+    async fn try_lock(&self, _name: &Arc<[u8]>) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Makes all later commands see the current time, if they run in this process.
+    async fn freeze_time(&self) {}
+
     /// Applies the writes of all commands atomically.
     async fn commit(&self) -> Result<()>;
 

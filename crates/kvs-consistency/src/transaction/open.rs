@@ -21,6 +21,8 @@ use crate::reply::Answer;
 /// An open transaction.
 pub(crate) struct Open {
     turn: Turn,
+    /// The rows below the scopes.
+    rows: Arc<dyn Dba>,
     scopes: BTreeMap<Arc<[u8]>, Arc<Scope>>,
     /// The entities whose changes must be recorded in the change log.
     logged: Names,
@@ -67,7 +69,7 @@ impl Open {
         let (rows, is_upgraded) = (store.rows(), store.supports(turn.name(), Since::Level2));
         let scope = |name: Arc<[u8]>| (name.clone(), Arc::new(Scope::new(name, rows.clone())));
         let scopes = names.into_iter().map(scope).collect();
-        let open = Self { turn, scopes, logged: Names::new(), ops: 0, bytes: 0, is_upgraded };
+        let open = Self { turn, rows, scopes, logged: Names::new(), ops: 0, bytes: 0, is_upgraded };
         for (name, watched) in unchanged {
             let scope = open.scope(name)?.clone();
             if !store.is_unchanged(name, watched.number)
@@ -77,6 +79,31 @@ impl Open {
             }
         }
         Ok(Opened::Open(open))
+    }
+
+    /// Adds the entity `name` if its lock is free.
+    pub(super) async fn try_lock(
+        &mut self,
+        store: &dyn EntityStore,
+        name: &Arc<[u8]>,
+    ) -> Result<bool> {
+        if !self.scopes.contains_key(name) {
+            if !store.try_extend(&mut self.turn, name).await? {
+                return Ok(false);
+            }
+            self.scopes.insert(name.clone(), Arc::new(Scope::new(name.clone(), self.rows.clone())));
+        }
+        Ok(true)
+    }
+
+    /// Replaces the rows below the scopes.
+    pub(super) fn read_from(&mut self, rows: Arc<dyn Dba>) {
+        for (name, scope) in &mut self.scopes {
+            let writes = scope.take();
+            *scope = Arc::new(Scope::new(name.clone(), rows.clone()));
+            scope.add(writes);
+        }
+        self.rows = rows;
     }
 
     fn scope(&self, name: &[u8]) -> Result<&Arc<Scope>> {

@@ -11,7 +11,7 @@ use super::{Changes, HeaderCache, header};
 use crate::batch::Batch;
 use crate::codec::SHAPES_BYTES_MAX;
 use crate::dba::Dba;
-use crate::env::Clock;
+use crate::env::{Clock, ManualClock};
 use crate::error::Result;
 use crate::format::typed;
 use crate::heads::Heads;
@@ -28,9 +28,10 @@ const BYTES_MAX: u64 = 1 << 20;
 const LONGEST: usize = 256;
 
 /// A wrapper around entity rows that caches recently written headers, because every command starts by reading one.
+#[derive(Clone)]
 pub(super) struct CachedRows {
     rows: Arc<dyn Dba>,
-    headers: HeaderCache,
+    headers: Arc<HeaderCache>,
     counts: Arc<Counts>,
     locks: Arc<Locks>,
     changes: Arc<Changes>,
@@ -41,13 +42,18 @@ impl CachedRows {
     /// Wraps `rows`. Writers must hold the entity's lock in `locks`.
     pub(super) fn new(rows: Arc<dyn Dba>, locks: Arc<Locks>, clock: Arc<dyn Clock>) -> Self {
         let counts = Counts::new(Arc::default());
-        let headers = HeaderCache::new(BYTES_MAX, LONGEST + SHAPES_BYTES_MAX);
+        let headers = Arc::new(HeaderCache::new(BYTES_MAX, LONGEST + SHAPES_BYTES_MAX));
         Self { rows, headers, counts, locks, changes: Arc::default(), clock }
     }
 
     /// Returns a wrapper around the same rows that uses another clock.
     pub(super) fn by_clock(&self, clock: Arc<dyn Clock>) -> Self {
         Self::new(self.rows.clone(), self.locks.clone(), clock)
+    }
+
+    /// Returns a view with the same caches, in which expiry sees the fixed time `now_ms`.
+    pub(super) fn at(&self, now_ms: u64) -> Self {
+        Self { clock: Arc::new(ManualClock::new(now_ms)), ..self.clone() }
     }
 
     /// Returns the cached header of `name`, unless it has expired.

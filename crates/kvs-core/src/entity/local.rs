@@ -142,6 +142,16 @@ impl EntityStore for LocalEntities {
         self.begun(first, options, held).await
     }
 
+    async fn try_extend(&self, turn: &mut Turn, name: &Arc<[u8]>) -> Result<bool> {
+        limits::check_partition(name)?;
+        let held = turn.hold_mut().downcast_mut::<Vec<super::Held>>();
+        Ok(held.zip(self.locks.try_lock(name)).map(|(held, lock)| held.push(lock)).is_some())
+    }
+
+    fn rows_at(&self, now_ms: u64) -> Arc<dyn Dba> {
+        Arc::new(self.rows.at(now_ms))
+    }
+
     fn submit_all(
         &self,
         turn: Turn,

@@ -133,6 +133,12 @@ pub trait EntityStore: Send + Sync + 'static {
         Err(DbaError::Unsupported { operation: "a transaction", on: "in this store" })
     }
 
+    /// Adds the lock of the entity `name` to a `turn` from [`begin_all`](Self::begin_all). Returns `false` if the lock
+    /// is taken, because waiting for it could deadlock, or if this store can't add locks.
+    async fn try_extend(&self, _turn: &mut Turn, _name: &Arc<[u8]>) -> Result<bool> {
+        Ok(false)
+    }
+
     /// Like [`submit`](Self::submit), but writes to several entities atomically.
     fn submit_all(
         &self,
@@ -317,6 +323,11 @@ pub trait EntityStore: Send + Sync + 'static {
     /// Returns the rows of all entities, as a command that holds the lock sees them.
     fn rows(&self) -> Arc<dyn Dba>;
 
+    /// Like [`rows`](Self::rows), but an entity has expired only if it had at the Unix time `now_ms`.
+    fn rows_at(&self, _now_ms: u64) -> Arc<dyn Dba> {
+        self.rows()
+    }
+
     /// Returns the rows of the entities that `turn` has locked. Defaults to [all rows](Self::rows).
     fn rows_of(&self, _turn: &Turn) -> Arc<dyn Dba> {
         self.rows()
@@ -358,6 +369,11 @@ impl Turn {
     /// Returns the store's guard.
     pub fn hold(&self) -> &(dyn Any + Send) {
         &*self.hold
+    }
+
+    /// Returns the store's guard, for [adding a lock](EntityStore::try_extend).
+    pub fn hold_mut(&mut self) -> &mut (dyn Any + Send) {
+        &mut *self.hold
     }
 
     /// Returns the entity's name.

@@ -5,15 +5,21 @@
 //!
 //! A node embedded in an application owns keys but has no Redis server. A transaction on its keys runs on the node that
 //! the client is connected to, with one round trip per command.
+//!
+//! A script or a `SORT` may use keys that it doesn't declare, so the transaction locks keys on demand. If such a lock is
+//! taken, the batch starts again with all keys that it has reached.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use kvs::cluster::sharding::{Call as Sent, Cause, Region, SendError, stateless};
+use async_trait::async_trait;
+use kvs::cluster::sharding::{self, Call as Sent, Cause, Handled, Region, SendError};
 use kvs::entities::{
-    Bytes, Command, Entities as _, Executor, Failure, IdempotentRequest, Unchanged, Watched,
+    Bytes, Command, Entities as _, Executor, Failure, IdempotentRequest, LockSet, Unchanged,
+    Watched,
 };
+use kvs::env::uncancelled;
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs::{CallOptions, Consistency, Database, DbaError, Outcome, Raw};
 use serde::{Deserialize, Serialize};
@@ -21,10 +27,11 @@ use tokio::time::{Instant, sleep};
 
 use super::batcher;
 use super::client::Call;
-use super::commands::{ErrorReply, Handler, find, finish_reply};
+use super::commands::{ErrorReply, Flag, Handler, find, finish_reply};
 use super::pubsub::Deferred;
 use super::reply::{Protocol, Reply};
 use super::request::Request;
+use super::script;
 use super::server::Server;
 use super::store::error_text;
 
@@ -37,6 +44,8 @@ const UNKNOWN_TO_OWNER: &[u8] = b"-ERR another node has sent an unknown command\
 
 /// How long to remember that a node has no Redis server. Finding that out takes a second.
 const NO_SERVER_TTL: Duration = Duration::from_secs(60);
+/// How long a batch may keep restarting because of undeclared keys.
+const RESTARTS_MAX: Duration = Duration::from_secs(3);
 /// The initial backoff before a transaction is retried.
 const BACKOFF_MIN: Duration = Duration::from_millis(1);
 /// The maximum backoff.
@@ -84,6 +93,13 @@ impl Step {
     pub(crate) fn next(request: Request) -> Self {
         Self::Next(request.into_iter().map(Bytes).collect())
     }
+
+    /// Returns the command's name and its script or digest, if the step runs a script.
+    fn script(&self) -> Option<(&[u8], &[u8])> {
+        let Self::Next(request) = self else { return None };
+        let [Bytes(name), Bytes(script), ..] = request.as_slice() else { return None };
+        find(name)?.has(Flag::RunsScript).then_some((name, script))
+    }
 }
 
 /// Iterates over the keys that a request names.
@@ -92,7 +108,7 @@ pub(crate) fn keys(request: &Request) -> impl Iterator<Item = &Vec<u8>> {
     command.into_iter().flat_map(|command| command.keys(request))
 }
 
-/// Executes one command in its own transaction, and returns its reply. The request must name a key.
+/// Executes one command in its own transaction, and returns its reply.
 pub(crate) async fn single(call: &Call, request: Request) -> Vec<u8> {
     let select = Step::select(call.database);
     let batch = Batch {
@@ -115,17 +131,7 @@ impl Server {
     /// Joins the region, so that this server can forward batches and receive them.
     pub(super) fn start_exec_router(self: &Arc<Self>) {
         let Some(sharding) = self.kvs.sharding() else { return };
-        let server = Arc::downgrade(self);
-        let execute = stateless(move |sent: Sent, batch: Batch| {
-            let server = server.upgrade();
-            async move {
-                let Some(server) = server else {
-                    return Raw(b"-UNAVAILABLE not applied: the node is stopping\r\n".to_vec());
-                };
-                Raw(batch.execute(&server, &sent.options()).await)
-            }
-        });
-        match sharding.start(REGION, execute) {
+        match sharding.start(REGION, Receiver(Arc::downgrade(self))) {
             Ok(region) => {
                 drop(self.exec_router.set(ExecRouter { region, no_server: Mutex::default() }))
             }
@@ -134,6 +140,34 @@ impl Server {
                 tracing::debug!(%error, "this server will not receive forwarded transactions")
             }
         }
+    }
+}
+
+/// Executes the batches that other nodes forward.
+struct Receiver(Weak<Server>);
+
+#[async_trait]
+impl sharding::Handler for Receiver {
+    type Message = Batch;
+    type Reply = Raw;
+    type State = ();
+
+    async fn activate(&self, _key: &[u8]) {}
+
+    /// The locks order the batches, so the next one needn't wait for this one's commit.
+    async fn handle(&self, (): &mut (), batch: Batch, sent: &Sent) -> Handled<Raw> {
+        let Some(server) = self.0.upgrade() else {
+            return Handled::Now(Raw(
+                b"-UNAVAILABLE not applied: the node is stopping\r\n".to_vec()
+            ));
+        };
+        let options = sent.options();
+        let execute = async move { Ok(Raw(batch.execute(&server, &options).await)) };
+        Handled::Later(Box::pin(uncancelled(execute)))
+    }
+
+    fn keep(&self) -> Duration {
+        Duration::ZERO
     }
 }
 
@@ -196,8 +230,22 @@ async fn advance_session(
 
 impl Batch {
     /// Executes the batch atomically, locally or on the owner of its keys, and returns the reply.
-    pub(crate) async fn run(self, server: &Arc<Server>, options: &CallOptions) -> Vec<u8> {
-        let route = server.exec_router.get().zip(self.keys.iter().min());
+    pub(crate) async fn run(mut self, server: &Arc<Server>, options: &CallOptions) -> Vec<u8> {
+        // Scripts get an empty key in place of one that they won't use.
+        if self.keys.iter().any(|key| key.0.is_empty()) && self.scripts().next().is_some() {
+            self.keys.retain(|key| !key.0.is_empty());
+        }
+        if self.keys.is_empty() && self.unchanged.is_empty() {
+            // The first key that a script uses decides where it runs.
+            let (mut reply, mut reached) = (self.reply(), BTreeSet::new());
+            let committed = Box::pin(self.attempt(server, options, &mut reached, &mut reply)).await;
+            if reached.is_empty() {
+                return finish_reply(server, &mut reply, committed.and_then(|it| Ok(it?)));
+            }
+            self.keys = reached.into_iter().map(Bytes).collect();
+        }
+        let first = self.keys.iter().min().or(self.unchanged.first().map(|(key, _)| key));
+        let route = server.exec_router.get().zip(first);
         match route.filter(|(router, Bytes(first))| !router.region.is_here(first)) {
             None => self.execute(server, options).await,
             Some((router, Bytes(first))) => {
@@ -228,11 +276,9 @@ impl Batch {
         let (deadline, mut backoff) = (Instant::now() + retry_for, BACKOFF_MIN);
         loop {
             let mut reply = self.reply();
-            let committed = self.clone().write(server, options, &mut reply).await;
+            let committed = self.write(server, options, &mut reply).await;
             if let Ok(Err(error)) = &committed
-                && error.outcome() == Outcome::NotApplied
-                && error.is_retryable()
-                && !matches!(error, DbaError::WritesBlocked { .. })
+                && may_retry(error)
                 && Instant::now() < deadline
             {
                 // Back off, because the owner may be refusing all writes.
@@ -249,60 +295,95 @@ impl Batch {
         Reply::new(if self.is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 })
     }
 
+    fn scripts(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.steps.iter().filter_map(Step::script)
+    }
+
     /// Executes the commands and writes their replies. The inner result is that of the commit.
     async fn write(
-        mut self,
+        &self,
         server: &Arc<Server>,
         options: &CallOptions,
         reply: &mut Reply,
     ) -> Result<Result<(), DbaError>, ErrorReply> {
-        let once = match self.steps.pop_if(|step| matches!(step, Step::Once(_))) {
-            Some(Step::Once(request)) => Some(request),
-            _ => None,
-        };
-        let keys: BTreeSet<_> = self.keys.into_iter().map(|Bytes(key)| key).collect();
-        let unchanged = self.unchanged.into_iter();
-        let unchanged: Unchanged =
-            unchanged.map(|(Bytes(key), watched)| (key.into(), watched)).collect();
-        let transaction = if keys.is_empty() && unchanged.is_empty() {
-            None
-        } else {
-            let entities = server.kvs.entities();
-            match entities.transaction_if(keys.iter().map(Vec::as_slice), &unchanged, options).await
-            {
-                Err(DbaError::Changed { .. }) => {
-                    // The change may be an earlier attempt of this transaction.
-                    let first_reply = match &once {
-                        Some(request) => entities.stored_reply(&keys, request).await?,
-                        None => None,
-                    };
-                    match first_reply {
-                        Some(first_reply) => reply.append(&first_reply),
-                        None => reply.null_array(),
-                    }
-                    return Ok(Ok(()));
+        let (mut undeclared, deadline) = (BTreeSet::new(), Instant::now() + RESTARTS_MAX);
+        loop {
+            let known = undeclared.len();
+            match self.attempt(server, options, &mut undeclared, reply).await? {
+                Err(error)
+                    if undeclared.len() > known
+                        && may_retry(&error)
+                        && Instant::now() < deadline =>
+                {
+                    *reply = self.reply();
                 }
-                begun => Some(begun.map_err(begin_error)?),
+                committed => return Ok(committed),
             }
+        }
+    }
+
+    /// Executes the commands in one transaction, which locks the `undeclared` keys too. If the commit fails, it adds the keys
+    /// that the commands have reached to them.
+    async fn attempt(
+        &self,
+        server: &Arc<Server>,
+        options: &CallOptions,
+        undeclared: &mut BTreeSet<Vec<u8>>,
+        reply: &mut Reply,
+    ) -> Result<Result<(), DbaError>, ErrorReply> {
+        for step in &self.steps {
+            if let Some((name, script)) = step.script() {
+                Box::pin(script::prepare(server, name, script)).await;
+            }
+        }
+        let (steps, once) = match self.steps.split_last() {
+            Some((Step::Once(request), steps)) => (steps, Some(request)),
+            _ => (self.steps.as_slice(), None),
+        };
+        let keys: BTreeSet<_> = self.keys.iter().map(|Bytes(key)| key.clone()).collect();
+        let unchanged = self.unchanged.iter();
+        let unchanged: Unchanged =
+            unchanged.map(|(Bytes(key), watched)| (key.as_slice().into(), *watched)).collect();
+        let entities = server.kvs.entities();
+        let names: Vec<_> = keys.union(undeclared).cloned().collect();
+        let begun = entities.transaction_on_demand(names, &unchanged, options).await;
+        if let Err(DbaError::Changed { .. }) = begun {
+            // The change may be an earlier attempt of this transaction.
+            let first_reply = match once {
+                Some(request) => entities.stored_reply(&keys, request).await?,
+                None => None,
+            };
+            match first_reply {
+                Some(first_reply) => reply.append(&first_reply),
+                None => reply.null_array(),
+            }
+            return Ok(Ok(()));
+        }
+        let (transaction, locks) = begun.map_err(begin_error)?;
+        let first_reply = match once {
+            Some(request) => transaction.stored_reply(&keys, request).await,
+            None => Ok(None),
         };
         let deferred = Deferred::default();
-        match transaction.as_ref().zip(once) {
-            None => run_steps(self.steps, server, transaction.as_deref(), &deferred, reply).await?,
-            Some((transaction, request)) => match transaction.stored_reply(&keys, &request).await {
-                Err(error) => return Ok(Err(error)),
-                // The commit below confirms that the earlier attempt was committed.
-                Ok(Some(first_reply)) => reply.append(&first_reply),
-                Ok(None) => {
-                    run_steps(self.steps, server, Some(&**transaction), &deferred, reply).await?;
+        match first_reply {
+            Err(error) => return Ok(Err(error)),
+            // The commit below confirms that the earlier attempt was committed.
+            Ok(Some(first_reply)) => reply.append(&first_reply),
+            Ok(None) => {
+                let ran = run_steps(steps, server, &transaction, &locks, &deferred, reply).await;
+                // The commit of a failed transaction reports the cause.
+                if !locks.has_failed() {
+                    ran?;
+                }
+                if let Some(request) = once {
                     let replies = reply.take();
                     reply.append(&replies);
-                    transaction.store_reply(&keys, &request, replies).await?;
+                    transaction.store_reply(&keys, request, replies).await?;
                 }
-            },
+            }
         }
-        if let Some(transaction) = transaction
-            && let Err(error) = transaction.commit().await
-        {
+        if let Err(error) = transaction.commit().await {
+            undeclared.extend(locks.names().into_iter().filter(|name| !keys.contains(name)));
             return Ok(Err(error));
         }
         deferred.publish(server).await;
@@ -310,11 +391,19 @@ impl Batch {
     }
 }
 
+/// Returns whether a transaction that has failed with `error` should run again.
+fn may_retry(error: &DbaError) -> bool {
+    error.outcome() == Outcome::NotApplied
+        && error.is_retryable()
+        && !matches!(error, DbaError::WritesBlocked { .. })
+}
+
 /// Executes the commands of a batch in `transaction`, and writes the array of their replies.
 async fn run_steps(
-    steps: Vec<Step>,
+    steps: &[Step],
     server: &Arc<Server>,
-    transaction: Option<&Executor>,
+    transaction: &Executor,
+    locks: &LockSet,
     deferred: &Deferred,
     reply: &mut Reply,
 ) -> Result<(), ErrorReply> {
@@ -326,26 +415,30 @@ async fn run_steps(
     reply.array(
         steps.iter().filter(|step| !matches!(step, Step::Select(_) | Step::Pipelined)).count(),
     );
-    let (mut database, mut transaction) = (Database::ZERO, transaction.cloned());
-    let mut is_pipelined = false;
-    for (index, step) in steps.into_iter().enumerate() {
+    let (mut database, mut transaction) = (Database::ZERO, transaction.clone());
+    let (mut is_pipelined, started) = (false, Instant::now());
+    for (index, step) in steps.iter().enumerate() {
         match step {
             Step::Pipelined => is_pipelined = true,
             Step::Select(selected) => {
-                database = selected;
-                transaction = transaction.map(|it| it.database(selected));
+                database = *selected;
+                transaction = transaction.database(database);
             }
-            Step::Done(Bytes(result)) => reply.append(&result),
+            Step::Done(Bytes(result)) => reply.append(result),
             Step::Next(request) => {
-                let request: Vec<_> = request.into_iter().map(|Bytes(argument)| argument).collect();
+                let request: Vec<_> =
+                    request.iter().map(|Bytes(argument)| argument.clone()).collect();
                 let command = request.first().and_then(|name| find(name));
                 let Some(Handler::Async(handler)) = command.map(|command| command.handler) else {
                     return Err(unsupported());
                 };
                 let mut call =
-                    Call::new(server.clone(), transaction.clone(), reply.protocol, database);
+                    Call::new(server.clone(), Some(transaction.clone()), reply.protocol, database);
                 call.deferred = Some(deferred.clone());
-                let result = handler(call, request).await;
+                let result = match command.is_some_and(|command| command.has(Flag::RunsScript)) {
+                    true => Box::pin(script::run(call, request, locks, started)).await?,
+                    false => handler(call, request).await,
+                };
                 match is_pipelined {
                     true => batcher::add_result(reply, index, &result)?,
                     false => reply.append(&result),

@@ -7,7 +7,7 @@
 //! - [`client`] holds per-connection state, and [`server`] the state that connections share. [`key_count`] counts keys
 //!   for `INFO`, and [`stats`] counts requests.
 //! - [`memory`] limits buffered requests and replies, and [`admission`] limits the commands in flight.
-//! - [`exec`] runs a transaction on the node that owns its keys.
+//! - [`exec`] runs a transaction on the node that owns its keys, and [`script`] runs Lua scripts in such a transaction.
 //! - [`pubsub`] delivers published messages to the subscribers on all nodes.
 //! - [`topology`] tracks the servers that Redis Cluster clients see.
 //!
@@ -49,6 +49,7 @@ mod pipeline;
 mod pubsub;
 mod reply;
 mod request;
+mod script;
 mod server;
 mod stats;
 mod store;

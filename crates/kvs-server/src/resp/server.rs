@@ -18,6 +18,7 @@ use super::exec::ExecRouter;
 use super::key_count::KeyCounter;
 use super::memory::Memory;
 use super::pubsub::PubSub;
+use super::script::Scripts;
 use super::stats::Stats;
 use super::store::Records;
 use super::topology::Topology;
@@ -64,6 +65,7 @@ pub(crate) struct Server {
     pub(crate) pubsub: PubSub,
     /// The servers that cluster clients see. `None` without `--redis-cluster`.
     pub(crate) topology: Option<Topology>,
+    pub(crate) scripts: Scripts,
     /// For each key, the clients that are blocked in a pop, in order.
     pub(crate) pop_queues: Arc<Locks>,
     /// Becomes `true` at shutdown, which interrupts blocking commands.
@@ -110,6 +112,7 @@ impl Server {
             exec_router: OnceLock::new(),
             pubsub: PubSub::default(),
             topology: None,
+            scripts: Scripts::default(),
             pop_queues: Arc::default(),
             stop: watch::Sender::new(false),
             started: env.clock.monotonic(),
@@ -131,6 +134,12 @@ impl Server {
     /// Enables or disables the support for Redis Cluster clients.
     pub(crate) fn with_topology(self, topology: Option<Topology>) -> Self {
         Self { topology, ..self }
+    }
+
+    /// Allows or refuses scripts.
+    pub(crate) fn with_scripts(mut self, is_enabled: bool) -> Self {
+        self.scripts.is_enabled = is_enabled;
+        self
     }
 
     /// Sets the connection limit.

@@ -127,6 +127,7 @@ pub(crate) async fn run_with(
     );
 
     let resp_addr = settings.resp_addr;
+    let server = server.with_scripts(settings.scripts);
     let server = server.secured(tls).with_id_window(settings.id_window);
     let advertised = settings.advertise_resp_addr.as_deref().and_then(resp::Endpoint::parse);
     let server =

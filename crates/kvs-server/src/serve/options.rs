@@ -166,6 +166,10 @@ pub(crate) struct ServeOptions {
     /// that other nodes use]
     #[arg(long, env = "KVS_ADVERTISE_RESP_ADDR", hide_env_values = true, value_name = "HOST:PORT")]
     pub(crate) advertise_resp_addr: Option<String>,
+    /// Run Lua scripts (EVAL) on the Redis port [default: true]
+    #[arg(long, env = "KVS_SCRIPTS", hide_env_values = true, value_name = "BOOL")]
+    #[arg(value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub(crate) scripts: Option<bool>,
     /// How long an idempotency key (ID on the Redis port, Idempotency-Key over HTTP) is remembered at least, up to 30d
     /// [default: 1h]
     #[arg(long, env = "KVS_ID_WINDOW", hide_env_values = true, value_name = "TIME")]
@@ -262,6 +266,7 @@ impl ServeOptions {
             redis_strings: self.redis_strings.or(fallback.redis_strings),
             redis_cluster: self.redis_cluster.or(fallback.redis_cluster),
             advertise_resp_addr: self.advertise_resp_addr.or(fallback.advertise_resp_addr),
+            scripts: self.scripts.or(fallback.scripts),
             id_window: self.id_window.or(fallback.id_window),
         }
     }

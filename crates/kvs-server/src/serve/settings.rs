@@ -64,6 +64,7 @@ pub(super) struct Settings {
     pub(super) redis_strings: RedisStrings,
     pub(super) redis_cluster: bool,
     pub(super) advertise_resp_addr: Option<String>,
+    pub(super) scripts: bool,
     pub(super) id_window: IdWindow,
 }
 
@@ -117,6 +118,7 @@ impl Settings {
             redis_strings: options.redis_strings.unwrap_or_default(),
             redis_cluster: options.redis_cluster.unwrap_or(false),
             advertise_resp_addr: options.advertise_resp_addr,
+            scripts: options.scripts.unwrap_or(true),
             id_window: options.id_window.unwrap_or_default(),
         };
         settings

@@ -79,6 +79,19 @@ impl Entities {
         Ok(participants)
     }
 
+    /// Adds the buckets of `names` to an open transaction, unless they already take part.
+    pub(super) async fn add_participants(
+        &self,
+        guard: &mut CommandGuard,
+        names: &BTreeSet<Arc<[u8]>>,
+    ) -> Result<()> {
+        let mut others = self.other_buckets(&guard.bucket, names)?;
+        others.retain(|id, _| guard.participants.iter().all(|part| part.bucket.id != *id));
+        let added = self.acquire_buckets(others, guard.until).await?;
+        guard.participants.extend(added);
+        Ok(())
+    }
+
     /// Appends the entries of all buckets in one disk write, and waits for the commit.
     pub(super) async fn append_cross_bucket(
         self,

@@ -151,7 +151,7 @@ impl Entities {
     }
 
     fn tail(&self) -> TailRows {
-        TailRows { driver: self.driver.clone(), bucket: None }
+        TailRows { driver: self.driver.clone(), bucket: None, frozen_ms: None }
     }
 
     /// Submits a command that has an id, and stores its result with its writes.
@@ -442,6 +442,14 @@ impl EntityStore for Entities {
         self.start_command(name, guard, options).await
     }
 
+    async fn try_extend(&self, turn: &mut Turn, name: &Arc<[u8]>) -> Result<bool> {
+        check_partition(name)?;
+        let names = BTreeSet::from([turn.name().into(), name.clone()]);
+        let Some(guard) = turn.hold_mut().downcast_mut::<CommandGuard>() else { return Ok(false) };
+        self.add_participants(guard, &names).await?;
+        Ok(self.locks.try_lock(name).map(|lock| guard.other_locks.push(lock)).is_some())
+    }
+
     fn submit_all(
         &self,
         turn: Turn,
@@ -605,6 +613,10 @@ impl EntityStore for Entities {
 
     fn rows(&self) -> Arc<dyn Dba> {
         Arc::new(self.tail())
+    }
+
+    fn rows_at(&self, now_ms: u64) -> Arc<dyn Dba> {
+        Arc::new(TailRows { frozen_ms: Some(now_ms), ..self.tail() })
     }
 
     fn rows_of(&self, turn: &Turn) -> Arc<dyn Dba> {

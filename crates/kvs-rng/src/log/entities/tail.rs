@@ -24,6 +24,8 @@ pub(crate) struct TailRows {
     pub(crate) driver: Arc<Driver>,
     /// The bucket of all keys that will be read, if known.
     pub(crate) bucket: Option<Arc<BucketLog>>,
+    /// The time that expiry sees, instead of the node's clock.
+    pub(crate) frozen_ms: Option<u64>,
 }
 
 /// Reads a stored row of a bucket.
@@ -49,16 +51,25 @@ pub(crate) fn refused<T>() -> Result<T> {
 
 /// Returns an entity's header as the next command sees it, if it is in memory.
 pub(super) fn header(driver: &Driver, bucket: &BucketLog, name: &[u8]) -> Option<Option<Vec<u8>>> {
-    // A cached header is never shadowed by the overlay.
-    let over = || bucket.lock().overlay.get(name, &header::CLUSTERING);
-    let header = driver.buckets.headers.get(name).or_else(over)?;
+    let header = header_in_memory(driver, bucket, name)?;
     Some(header::unless_expired(header, || driver.env.clock.now_ms()))
 }
 
-/// Returns `row`, unless it is the header of an entity that has expired by this node's clock.
-fn unless_expired(driver: &Driver, key: &Key, row: Option<Vec<u8>>) -> Option<Vec<u8>> {
+/// Like [`header()`], but also returns an expired header.
+fn header_in_memory(driver: &Driver, bucket: &BucketLog, name: &[u8]) -> Option<Option<Vec<u8>>> {
+    // A cached header is never shadowed by the overlay.
+    let over = || bucket.lock().overlay.get(name, &header::CLUSTERING);
+    driver.buckets.headers.get(name).or_else(over)
+}
+
+/// Returns `row`, unless it is the header of an entity that has expired at `now_ms`.
+fn unless_expired(
+    key: &Key,
+    row: Option<Vec<u8>>,
+    now_ms: impl FnOnce() -> u64,
+) -> Option<Vec<u8>> {
     match *key.clustering() == header::CLUSTERING {
-        true => header::unless_expired(row, || driver.env.clock.now_ms()),
+        true => header::unless_expired(row, now_ms),
         false => row,
     }
 }
@@ -69,7 +80,7 @@ impl Dba for CommittedRows {
         key.check()?;
         let bucket = self.driver.bucket_of(key.partition()).await?;
         let found = stored(&self.driver, &bucket, key).await?;
-        Ok(unless_expired(&self.driver, key, found))
+        Ok(unless_expired(key, found, || self.driver.env.clock.now_ms()))
     }
 
     async fn put_with(&self, _: &Key, _: Vec<u8>, _: &CallOptions) -> Result<()> {
@@ -126,16 +137,15 @@ impl Dba for TailRows {
         let bucket = self.bucket_of(key.partition()).await?;
         // Check the overlay first: a write leaves it only after it is stored.
         let over = match *key.clustering() == header::CLUSTERING {
-            true => header(&self.driver, &bucket, key.partition()),
+            true => header_in_memory(&self.driver, &bucket, key.partition()),
             false => bucket.lock().overlay.get(key.partition(), key.clustering()),
         };
-        match over {
-            Some(value) => Ok(value),
-            None => {
-                let found = Box::pin(stored(&self.driver, &bucket, key)).await?;
-                Ok(unless_expired(&self.driver, key, found))
-            }
-        }
+        let found = match over {
+            Some(value) => value,
+            None => Box::pin(stored(&self.driver, &bucket, key)).await?,
+        };
+        let now_ms = || self.frozen_ms.unwrap_or_else(|| self.driver.env.clock.now_ms());
+        Ok(unless_expired(key, found, now_ms))
     }
 
     async fn put_with(&self, _: &Key, _: Vec<u8>, _: &CallOptions) -> Result<()> {

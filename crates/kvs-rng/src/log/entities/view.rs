@@ -117,7 +117,11 @@ fn of_tail(
         (is_committed && log.doubt.is_none() && log.commit >= at_least)
             .then_some((epoch, log.commit))?
     };
-    let rows = Arc::new(TailRows { driver: driver.clone(), bucket: Some(bucket.clone()) });
+    let rows = Arc::new(TailRows {
+        driver: driver.clone(),
+        bucket: Some(bucket.clone()),
+        frozen_ms: None,
+    });
     let (bucket, name, session) = (bucket.clone(), name.to_vec(), options.session.clone());
     Some(View::new(rows, move || {
         let is_unchanged = {

@@ -142,6 +142,7 @@ impl Admission {
             (Some(command), None) if command.has(Flag::ReadOnly) => {
                 return self.begin_read(command, request);
             }
+            (Some(command), None) if command.has(Flag::RunsScript) => Some(bytes),
             _ => None,
         };
         self.pending.push_back(None);

@@ -23,6 +23,7 @@ mod pubsub;
 
 pub(crate) mod registry;
 mod ring;
+mod script;
 #[cfg(feature = "search")]
 mod search;
 mod server;
@@ -52,13 +53,14 @@ use super::server::Server;
 use super::store;
 use crate::frontend::RedisStrings;
 
+pub(crate) use connection::REDIS_VERSION;
 pub(crate) use entity::Subscription;
 pub(crate) use latency::Timer;
 pub(crate) use registry::find;
 pub(crate) use spec::{AsyncHandler, Command, Flag, Handler};
 pub(crate) use transaction::{Queue, Watching};
-pub(crate) use util::glob;
 pub(crate) use util::pop::retry_key;
+pub(crate) use util::{float, glob};
 
 /// The result of a handler. On success, the handler has written its complete reply.
 type CommandResult = Result<(), ErrorReply>;
@@ -81,7 +83,7 @@ impl ErrorReply {
         Self(format!("ERR wrong number of arguments for '{name}' command"))
     }
 
-    fn integer() -> Self {
+    pub(crate) fn integer() -> Self {
         Self::new("ERR value is not an integer or out of range")
     }
 
@@ -157,10 +159,13 @@ pub(crate) type ReplyFuture = BoxFuture<'static, Vec<u8>>;
 pub(crate) fn begin(
     client: &mut Client,
     command: Option<&'static Command>,
-    request: Request,
+    mut request: Request,
     start: impl FnOnce(AsyncHandler, Call, Request) -> ReplyFuture,
 ) -> ReplyFuture {
     client.server.stats.commands.add(1);
+    if client.is_read_only && command.is_some_and(|command| command.has(Flag::RunsScript)) {
+        super::script::make_read_only(&mut request);
+    }
     let checked = check(client, command, &request);
     if let (Some(command), Err(_)) = (command, &checked) {
         client.server.stats.count_rejection(command);
@@ -215,6 +220,9 @@ fn check(
     }
     if client.server.strings == RedisStrings::Ring && command.has(Flag::Ordered) {
         return Err(ordering::unavailable(command.name));
+    }
+    if command.has(Flag::RunsScript) {
+        client.server.scripts.check_enabled()?;
     }
     if client.selected_invalid_db && command.accesses_data() {
         return Err(ErrorReply::new(
@@ -271,13 +279,13 @@ const LOGGED_ARGUMENTS_MAX: usize = 8;
 const QUOTED_BYTES_MAX: usize = 128;
 
 /// Truncates an argument and replaces its control characters, so that an error or log line can quote it.
-fn shown(argument: &[u8]) -> String {
+pub(crate) fn shown(argument: &[u8]) -> String {
     let prefix = argument.get(..QUOTED_BYTES_MAX).unwrap_or(argument);
     let text = String::from_utf8_lossy(prefix);
     text.replace(|c: char| c.is_control(), " ")
 }
 
 /// Compares an argument with a keyword, ignoring case.
-fn is(argument: &[u8], word: &str) -> bool {
+pub(crate) fn is(argument: &[u8], word: &str) -> bool {
     argument.eq_ignore_ascii_case(word.as_bytes())
 }

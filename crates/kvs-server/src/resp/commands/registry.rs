@@ -27,6 +27,7 @@ const GROUPS: &[Group] = &[
     super::pubsub::COMMANDS,
     super::ring::COMMANDS,
     super::ring::rows::COMMANDS,
+    super::script::COMMANDS,
     #[cfg(feature = "search")]
     super::search::COMMANDS,
     super::server::cluster::COMMANDS,
@@ -110,7 +111,9 @@ mod tests {
             let writes_a_key =
                 command.key_specs.iter().any(|spec| spec.is_key() && !spec.flags.contains(&RO));
             assert!(
-                command.key_specs.is_empty() || writes_a_key == command.has(Flag::Write),
+                command.key_specs.is_empty()
+                    || writes_a_key == command.has(Flag::Write)
+                    || command.has(Flag::RunsScript),
                 "{name}"
             );
         }

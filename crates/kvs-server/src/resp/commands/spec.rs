@@ -69,6 +69,8 @@ pub(crate) enum Flag {
     NotQueued,
     /// Needs totally ordered writes, and is therefore rejected with `redis_strings = ring`.
     Ordered,
+    /// Runs a script, which may read and write any key.
+    RunsScript,
     /// Is logged with its arguments and the client's address.
     Audited,
     /// Also reads keys that the request doesn't name, so a pipeline orders it with all other commands.
@@ -98,6 +100,7 @@ impl Flag {
             Self::NoMulti => "no_multi",
             Self::NotQueued
             | Self::Ordered
+            | Self::RunsScript
             | Self::Audited
             | Self::ReadsOtherKeys
             | Self::CrossDatabase => return None,
@@ -173,7 +176,7 @@ impl Command {
         }
     }
 
-    /// Lets read-only clients send the requests that `predicate` accepts, despite [`Flag::Write`] or [`Flag::Admin`].
+    /// Lets read-only clients send exactly the requests that `predicate` accepts, whatever the command's flags.
     pub(crate) const fn read_only_if(self, predicate: fn(&Request) -> bool) -> Self {
         Self { read_only_if: Some(predicate), ..self }
     }
@@ -200,14 +203,14 @@ impl Command {
 
     /// Returns whether the command reads or writes stored data.
     pub(crate) fn accesses_data(&self) -> bool {
-        self.has(Flag::ReadOnly) || self.has(Flag::Write)
+        self.has(Flag::ReadOnly) || self.has(Flag::Write) || self.has(Flag::RunsScript)
     }
 
     /// Returns whether `request` is certain to change nothing, so that a read-only client may send it.
     pub(crate) fn is_read_only(&self, request: &Request) -> bool {
         let may_change =
             self.has(Flag::Write) || self.has(Flag::Admin) || self.has(Flag::MayReplicate);
-        !may_change || self.read_only_if.is_some_and(|predicate| predicate(request))
+        self.read_only_if.map_or(!may_change, |predicate| predicate(request))
     }
 
     /// Returns whether `count` arguments, including the name, satisfy the arity.

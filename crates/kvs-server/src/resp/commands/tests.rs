@@ -62,6 +62,7 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
             "CLIENT" => "CLIENT ID",
             "CLUSTER" => "CLUSTER INFO",
             "COMMAND" => "COMMAND INFO",
+            "SCRIPT" => "SCRIPT EXISTS",
             "CONFIG" => "CONFIG GET",
             "MEMORY" => "MEMORY USAGE",
             "LATENCY" => "LATENCY RESET",

@@ -26,6 +26,7 @@ mod pipelines;
 mod pubsub;
 mod remote;
 mod remote_transactions;
+mod scripts;
 #[cfg(feature = "search")]
 mod search;
 mod shapes;

@@ -11,7 +11,7 @@ use crate::resp::client::Client;
 use crate::resp::reply::Protocol;
 
 /// The announced Redis version. Clients choose commands by it, and 7.4 would promise TTLs on hash fields.
-pub(super) const REDIS_VERSION: &str = "7.2.0";
+pub(crate) const REDIS_VERSION: &str = "7.2.0";
 
 /// `PING [message]`
 fn ping(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {

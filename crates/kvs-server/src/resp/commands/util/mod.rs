@@ -2,7 +2,7 @@
 
 pub(super) mod args;
 pub(super) mod collect;
-pub(super) mod float;
+pub(crate) mod float;
 pub(crate) mod glob;
 pub(super) mod multi_key;
 pub(super) mod pop;

@@ -4,6 +4,8 @@ use std::fmt::Display;
 
 use mlua::{Error, IntoLuaMulti, Lua, LuaString, MultiValue, Result, Table, Value};
 
+use crate::resp::script::stop;
+
 /// The maximum size of an encoded result.
 const OUTPUT_BYTES_MAX: usize = 32 << 20;
 /// The maximum number of table entries that one call reads. A table counts again for each reference to it.
@@ -12,42 +14,45 @@ const ENTRIES_MAX: usize = 4_000_000;
 const RESULTS_MAX: usize = 7_000;
 
 /// Adds the function `name` to `library`.
-pub(super) fn define<R: IntoLuaMulti>(
+pub(crate) fn define<R: IntoLuaMulti>(
     lua: &Lua,
     library: &Table,
     name: &'static str,
     function: impl Fn(&Arguments<'_>) -> Result<R> + 'static,
 ) -> Result<()> {
-    let call = move |lua: &Lua, values| function(&Arguments { lua, name, values });
+    let call = move |lua: &Lua, values| {
+        stop::check(lua)?;
+        function(&Arguments { lua, name, values })
+    };
     library.raw_set(name, lua.create_function(call)?)
 }
 
 /// The arguments of a call. Positions start at 1, as in Lua.
-pub(super) struct Arguments<'a> {
-    pub(super) lua: &'a Lua,
+pub(crate) struct Arguments<'a> {
+    pub(crate) lua: &'a Lua,
     name: &'static str,
-    pub(super) values: MultiValue,
+    pub(crate) values: MultiValue,
 }
 
 impl Arguments<'_> {
     /// Returns an argument, unless it is missing or `nil`.
-    pub(super) fn get(&self, position: usize) -> Option<&Value> {
+    pub(crate) fn get(&self, position: usize) -> Option<&Value> {
         self.values.get(position - 1).filter(|value| !value.is_nil())
     }
 
     /// Returns an argument that is a number, or a string that holds one.
-    pub(super) fn number(&self, position: usize) -> Result<f64> {
+    pub(crate) fn number(&self, position: usize) -> Result<f64> {
         let number = self.lua.coerce_number(self.get(position).cloned().unwrap_or_default())?;
         number.ok_or_else(|| self.wrong_type(position, "number"))
     }
 
     /// Returns a number without its fraction, or `default` if the argument is missing.
-    pub(super) fn integer_or(&self, position: usize, default: i64) -> Result<i64> {
+    pub(crate) fn integer_or(&self, position: usize, default: i64) -> Result<i64> {
         self.get(position).map_or(Ok(default), |_| Ok(self.number(position)? as i64))
     }
 
     /// Returns an argument that is a string or a number.
-    pub(super) fn string(&self, position: usize) -> Result<LuaString> {
+    pub(crate) fn string(&self, position: usize) -> Result<LuaString> {
         let string = self.lua.coerce_string(self.get(position).cloned().unwrap_or_default())?;
         string.ok_or_else(|| self.wrong_type(position, "string"))
     }
@@ -73,7 +78,7 @@ pub(super) fn type_name(value: &Value) -> &'static str {
 }
 
 /// Returns the value if it is a number. Lua 5.1 has only floats, but `mlua` reports whole ones as integers.
-pub(super) fn as_number(value: &Value) -> Option<f64> {
+pub(crate) fn as_number(value: &Value) -> Option<f64> {
     value.as_number().or_else(|| Some(value.as_integer()? as f64))
 }
 

@@ -1,4 +1,4 @@
-//! The libraries that Redis gives its scripts: `bit`, `cjson`, `cmsgpack` and `struct`.
+//! The libraries that Redis gives its scripts: `bit`, `cjson`, `cmsgpack` and `struct`, and parts of `string` and `math`.
 //!
 //! They are written in safe Rust, and have the results and error messages of Redis 7.0. The interpreter's limits don't
 //! reach into them, so each call has [limits](function) of its own.
@@ -6,12 +6,17 @@
 mod bit;
 mod cjson;
 mod cmsgpack;
-mod function;
+pub(super) mod function;
+mod pattern;
+mod random;
+mod string;
 mod structs;
 #[cfg(test)]
 mod tests;
 
 use mlua::{Lua, Result};
+
+pub(super) use random::seed;
 
 /// Sets the libraries' globals.
 pub(super) fn open(lua: &Lua) -> Result<()> {
@@ -20,6 +25,12 @@ pub(super) fn open(lua: &Lua) -> Result<()> {
     globals.raw_set("cjson", cjson::global_library(lua)?)?;
     globals.raw_set("cmsgpack", cmsgpack::library(lua)?)?;
     globals.raw_set("struct", structs::library(lua)?)
+}
+
+/// Replaces the pattern matching and the random numbers of Lua's own libraries.
+pub(super) fn replace_builtins(lua: &Lua) -> Result<()> {
+    string::replace(lua, &lua.globals().raw_get("string")?)?;
+    random::replace(lua, &lua.globals().raw_get("math")?)
 }
 
 /// Restores the settings that a script may have changed.

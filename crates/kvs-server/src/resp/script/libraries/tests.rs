@@ -2,7 +2,7 @@
 
 use mlua::{Error, Function, Lua, LuaString, Value};
 
-use crate::resp::tests::differential::Redis;
+use crate::resp::tests::Redis;
 
 /// One list of expressions per line.
 const CASES: &str = r#"
