@@ -108,6 +108,18 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("cell", { name: "61.5" }).waitFor({ state: "detached" });
   await fits();
 
+  // Edit a stream, and look at its group.
+  await fetch(`${address}v1/streams/orders%2F${width}/groups/packers`, { method: "PUT" });
+  await find(`orders/${width}`);
+  await page.getByRole("heading", { name: `orders/${width}: a stream` }).waitFor();
+  await page.locator("input[name=field]").fill("item");
+  await page.locator("form:has(input[name=field]) input[name=value]").fill("<b>scarf</b>");
+  await page.getByRole("button", { name: "Add", exact: true }).click();
+  await page.getByRole("cell", { name: "item: <b>scarf</b>" }).waitFor();
+  await page.getByRole("button", { name: "Consumers of packers" }).click();
+  await page.getByText("packers has no consumers.").waitFor();
+  await fits();
+
   // Follow a feed in a timeline, and mark its entries as read.
   await fetch(`${address}v1/feeds/derby%2F${width}`, { method: "POST", body: "<b>Goal</b>" });
   await fetch(`${address}v1/timelines/home%2F${width}/following/other`, { method: "PUT" });

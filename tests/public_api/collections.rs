@@ -12,6 +12,15 @@ mod register {
     use kvs_collections::register::{Condition, RegisterChange, RegisterCommand};
 }
 
+mod stream {
+    use kvs_collections::stream::{
+        Appended, AutoClaimed, ClaimOptions, ConsumerInfo, DeliveryTime, DumpCursor, DumpPage,
+        ENTRIES_AT_ONCE_MAX, ENTRY_BYTES_MAX, EntryPage, GroupCommand, GroupInfo, InvalidId, Keep,
+        NAME_BYTES_MAX, NewId, PendingEntry, PendingFilter, PendingPage, PendingSummary, Removed,
+        StreamCommand, StreamEntry, StreamError, StreamId, StreamInfo, StreamItem, Trim,
+    };
+}
+
 mod string {
     use kvs_collections::string::{
         BitField, BitFieldOp, BitRange, FloatError, Overflow, RangeUnit, StringCommand, add_floats,

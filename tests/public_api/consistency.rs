@@ -155,6 +155,22 @@ mod timelines {
     fields! { TimelinePage<String> { entries, next, .. } }
 }
 
+mod streams {
+    use kvs_collections::stream::StreamId;
+    use kvs_consistency::{ConsumerGroup, Executor, XStream};
+
+    methods! { Executor { stream::<String>(_, &str) } }
+    methods! { XStream<String> {
+        add(_, Vec<(&str, &str)>), add_with(_, _, Vec<(&str, &str)>, _, _), delete(_, Vec<StreamId>), dump, entries,
+        group(_, &str), groups, info, is_empty, len, page, restore, set_last_id, trim, with,
+    } }
+    methods! { ConsumerGroup<String> {
+        acknowledge(_, Vec<StreamId>), auto_claim(_, &str, _, _, _), claim(_, &str, Vec<StreamId>, _), consumers, create,
+        create_consumer(_, &str), create_with, delete_consumer(_, &str), destroy, has_unread, pending, pending_summary,
+        read(_, &str, _), read_pending(_, &str, _, _), seek, take(_, &str, _),
+    } }
+}
+
 mod live {
     use kvs_consistency::live::{
         Decoder, Encoder, EventId, FEEDS_MAX, Hub, NEWEST_MAX, SharedEvent, Source, Start,

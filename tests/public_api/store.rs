@@ -144,3 +144,9 @@ mod timeline {
 
     methods! { kvs::Kvs { merge::<String>(_, Vec<&str>), timeline::<String>(_, &str) } }
 }
+
+mod streams {
+    use kvs::{ConsumerGroup, Kvs, XStream};
+
+    methods! { Kvs { stream::<String>(_, &str) } }
+}

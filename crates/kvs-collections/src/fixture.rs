@@ -1,8 +1,8 @@
 //! A store for the tests of collections, which measures the work that their commands do.
 
 use std::ops::Bound::{Excluded, Included};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use kvs_core::entity::LocalEntities;
@@ -18,6 +18,8 @@ pub(crate) struct Counting {
     pub(crate) scans: AtomicUsize,
     /// The number of scans that were not limited to one generation.
     pub(crate) wide_scans: AtomicUsize,
+    /// The lower bounds of the scans.
+    pub(crate) scan_starts: Mutex<Vec<Vec<u8>>>,
 }
 
 #[async_trait]
@@ -52,6 +54,7 @@ impl Dba for Counting {
     async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {
         let is_narrow = match scan.remaining()? {
             (Included(start) | Excluded(start), Included(end) | Excluded(end)) => {
+                self.scan_starts.lock().unwrap().push(start.clone());
                 start.len() > 9 && start.get(..9) == end.get(..9)
             }
             _ => false,
@@ -80,6 +83,7 @@ impl Fixture {
             rows_written: 0.into(),
             scans: 0.into(),
             wide_scans: 0.into(),
+            scan_starts: Mutex::default(),
         });
         Self { store: LocalEntities::new(rows.clone()), rows, env: Env::manual(0, 7).0 }
     }

@@ -239,9 +239,7 @@ impl Operation for StreamCommand {
         env: &Env,
     ) -> Result<(Output, Batch), OperationError> {
         self.check()?;
-        let found = stored.map(|it| header::read::<Header>(it, name, State::TYPE)).transpose()?;
-        let (mut header, expiry) =
-            found.unwrap_or_else(|| (Header::new(env.random.next_u64()), None));
+        let mut header = Header::decode_or_new(name, stored, || env.random.next_u64())?;
         // A trim that needs rows is left to a further step.
         let postpone = |trim: &Trim, header: &Header| Removed {
             entries: 0,
@@ -261,13 +259,7 @@ impl Operation for StreamCommand {
                     entries::clear(&mut header);
                     (batch, trimmed) = (Batch::new(), Removed { entries: 1, has_more: false });
                 }
-                return Ok((
-                    Output::new(Some(Appended { id, trimmed })),
-                    batch.put(
-                        header::CLUSTERING,
-                        header::with_expiry(header::encode(State::TYPE, &header)?, expiry),
-                    ),
-                ));
+                return Ok((Output::new(Some(Appended { id, trimmed })), header.add_to(batch)?));
             }
             _ => {
                 return Err(

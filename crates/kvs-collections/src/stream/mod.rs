@@ -35,6 +35,8 @@ mod group;
 mod id;
 mod inspect;
 mod rows;
+#[cfg(test)]
+mod tests;
 mod trim;
 
 use std::ops::Range;

@@ -452,6 +452,72 @@ fn timeline_fixture() -> [(Command, Vec<u8>); 5] {
     commands.map(|(command, bytes)| (Command::Timeline(command), [&[1, 24], bytes].concat()))
 }
 
+fn stream_fixture() -> [(Command, Vec<u8>); 24] {
+    use kvs_collections::stream::{GroupCommand as G, StreamCommand as S, *};
+
+    let (id, text) = (StreamId::new(4, 5), || Bytes(vec![b't']));
+    let (ids, after, entries_read) = (|| vec![id], Some(id), Some(6));
+    let group = |command| S::Group { name: text(), command };
+    let trim = Some(Trim::exact(Keep::Newest(9)));
+    let time = Some(DeliveryTime::AtMs(3));
+    let options = || {
+        Box::new(ClaimOptions { min_idle_ms: 2, time, is_id_only: true, ..ClaimOptions::default() })
+    };
+    let filter = Box::new(PendingFilter { end: id, limit: 9, ..PendingFilter::default() });
+    let entry = PendingEntry { id, consumer: text(), delivered_ms: 3, deliveries: 2 };
+    let commands: [(_, &[u8]); 24] = [
+        (S::Info, &[0]),
+        (S::Range { start: id, end: id, is_reversed: true, limit: 9 }, &[1, 4, 5, 4, 5, 1, 9]),
+        (
+            S::Add { id: NewId::AtMs(4), fields: vec![(text(), text())], may_create: true, trim },
+            &[2, 1, 4, 1, 1, b't', 1, b't', 1, 1, 0, 9, 0, 0],
+        ),
+        (S::Trim(Trim::approximate(Keep::From(id))), &[3, 1, 4, 5, 1, 1, 0x90, 0x4E]),
+        (S::Delete { ids: ids() }, &[4, 1, 4, 5]),
+        (
+            S::SetLastId { last_id: id, entries_added: Some(6), max_deleted_id: None },
+            &[5, 4, 5, 1, 6, 0],
+        ),
+        (S::Groups, &[6]),
+        (
+            S::CreateGroup { name: text(), after, entries_read, may_create: false },
+            &[7, 1, b't', 1, 4, 5, 1, 6, 0],
+        ),
+        (S::DestroyGroup { name: text() }, &[8, 1, b't']),
+        (group(G::HasUnread), &[9, 1, b't', 0]),
+        (group(G::Consumers), &[9, 1, b't', 1]),
+        (group(G::PendingSummary), &[9, 1, b't', 2]),
+        (group(G::Pending(filter)), &[9, 1, b't', 3, 0, 0, 4, 5, 0, 0, 9]),
+        (
+            group(G::Deliver { consumer: text(), limit: 9, needs_ack: true }),
+            &[9, 1, b't', 4, 1, b't', 9, 1],
+        ),
+        (
+            group(G::Redeliver { consumer: text(), after: id, limit: 9 }),
+            &[9, 1, b't', 5, 1, b't', 4, 5, 9],
+        ),
+        (group(G::Acknowledge { ids: ids() }), &[9, 1, b't', 6, 1, 4, 5]),
+        (
+            group(G::Claim { consumer: text(), ids: ids(), options: options() }),
+            &[9, 1, b't', 7, 1, b't', 1, 4, 5, 2, 1, 1, 3, 0, 0, 1, 0, 0],
+        ),
+        (
+            group(G::AutoClaim { consumer: text(), start: id, limit: 9, options: options() }),
+            &[9, 1, b't', 8, 1, b't', 4, 5, 9, 2, 1, 1, 3, 0, 0, 1, 0, 0],
+        ),
+        (group(G::Seek { after, entries_read }), &[9, 1, b't', 9, 1, 4, 5, 1, 6]),
+        (group(G::CreateConsumer { consumer: text() }), &[9, 1, b't', 10, 1, b't']),
+        (group(G::DeleteConsumer { consumer: text() }), &[9, 1, b't', 11, 1, b't']),
+        (S::Dump(DumpCursor::default()), &[10, 0, 0, 0]),
+        (
+            S::Restore { items: vec![StreamItem::Pending { group: text(), entry }] },
+            &[11, 1, 4, 1, b't', 4, 5, 1, b't', 3, 2],
+        ),
+        (S::Cleanup, &[12]),
+    ];
+    commands.map(|(command, bytes)| (Command::Stream(command), [&[1, 25], bytes].concat()))
+}
+
 /// The feed commands of feature level 2.
 fn feed_fixture() -> [(Command, Vec<u8>); 12] {
     let (entry, key) = (|| Bytes(vec![1, 1, 7]), || "k".to_owned());
@@ -490,6 +556,7 @@ fn wire_format_is_stable() {
         .chain(string_fixture())
         .chain(board_fixture())
         .chain(zset_fixture())
+        .chain(stream_fixture())
         .chain(timeline_fixture())
         .chain(feed_fixture())
     {

@@ -4,7 +4,7 @@
 use super::api::indexes;
 use super::api::{
     archives, boards, export, feed_entries, feeds, files, hashes, jobs, leaderboards, names,
-    records, registers, ring, sorted, tables, timelines, zsets,
+    records, registers, ring, sorted, streams, tables, timelines, zsets,
 };
 use super::events;
 use super::route::{Parameter, Route};
@@ -153,6 +153,27 @@ fn entity_routes() -> Vec<Route> {
             .example_response(200, r#"{"members":[{"rank":0,"member":"ann","score":61.5}],"next":null}"#),
         Route::delete("/v1/zsets/{zset}/{member}", "Removes a member", zsets::remove)
             .example_url("/v1/zsets/sprints/ann"),
+        Route::post("/v1/streams/{stream}", "Appends an entry to a Redis stream and returns its ID", streams::add)
+            .with(&[("id", "string", "the entry's ID, which must exceed the stream's last one; by default it is taken from the clock")])
+            .example_url("/v1/streams/orders?id=1-0")
+            .example_body(r#"{"fields":[["item","scarf"]]}"#)
+            .example_response(201, r#"{"id":"1-0"}"#),
+        Route::get("/v1/streams/{stream}", "Returns a page of entries, newest first", streams::list)
+            .with(&[("from", "string", "the ID to start at"), LIMIT])
+            .example_url("/v1/streams/orders")
+            .example_response(200, r#"{"entries":[{"id":"1-0","fields":[["item","scarf"]]}],"next":null}"#),
+        Route::put("/v1/streams/{stream}/groups/{group}", "Creates a consumer group and returns whether it is new", streams::create_group)
+            .with(&[("after", "string", "the ID after which the group starts reading; by default the stream's last one")])
+            .example_url("/v1/streams/orders/groups/packers?after=0")
+            .example_response(200, r#"{"added":true}"#),
+        Route::get("/v1/streams/{stream}/groups/{group}", "Returns the consumers of a group", streams::group)
+            .example_url("/v1/streams/orders/groups/packers")
+            .example_response(200, r#"{"consumers":[]}"#),
+        Route::get("/v1/streams/{stream}/info", "Returns a stream's length and consumer groups", streams::info)
+            .example_url("/v1/streams/orders/info")
+            .example_response(200, r#"{"len":1,"last_id":"1-0","entries_added":1,"groups":[{"name":"packers","consumers":0,"pending":0,"last_delivered_id":"0-0","lag":1}]}"#),
+        Route::delete("/v1/streams/{stream}/entries/{id}", "Deletes an entry", streams::remove)
+            .example_url("/v1/streams/orders/entries/1-0"),
         Route::post("/v1/feeds/{feed}", "Appends an entry and returns its ID", feeds::add)
             .with(&[
                 ("key", "string", "the entry's key; if an entry has it, the status is 200 and nothing changes"),

@@ -40,6 +40,7 @@ const NAMED_IN_PATH: &[&str] = &[
     "records",
     "registers",
     "sorted",
+    "streams",
     "tables",
     "timelines",
     "zsets",

@@ -12,7 +12,7 @@ use crate::common::paths;
 /// What to export, and where to.
 #[derive(Debug, Args)]
 pub(crate) struct ExportArgs {
-    /// Name of a table, feed, leaderboard, board, sorted set, hash, timeline or search index
+    /// Name of a table, feed, leaderboard, board, sorted set, hash, stream, timeline or search index
     pub(crate) name: String,
     /// File format: csv or jsonl [default: csv if the output file ends in .csv, otherwise jsonl]
     #[arg(long)]
@@ -55,7 +55,7 @@ pub(crate) struct ImportArgs {
     /// An export, or any CSV, JSON or JSON Lines file; - for stdin
     #[arg(value_parser = paths::parser())]
     pub(crate) path: Option<PathBuf>,
-    /// Type to create: table, feed, leaderboard, board, sorted, zset, hash, timeline or index [default: the export's, or
+    /// Type to create: table, feed, leaderboard, board, sorted, zset, hash, stream, timeline or index [default: the export's, or
     /// that of NAME]
     #[arg(long = "as", value_name = "TYPE")]
     pub(crate) kind: Option<String>,

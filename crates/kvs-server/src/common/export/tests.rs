@@ -202,6 +202,38 @@ async fn feeds_keep_numbers_times_keys_and_revisions() {
 }
 
 #[tokio::test]
+async fn a_stream_keeps_its_ids_groups_and_pending_entries() {
+    use kvs::collections::stream::StreamId;
+
+    let kvs = Kvs::memory();
+    let stream = kvs.stream::<Vec<u8>>("x");
+    let deleted = stream.add([("a", "b")]).await.unwrap();
+    stream.add(STRINGS.into_iter().zip(STRINGS).chain([("7", "again")])).await.unwrap();
+    stream.add([([0xFF_u8], [0xFE_u8])]).await.unwrap();
+    for group in ["", "=1", "\0"].map(|name| stream.group(name)) {
+        group.create(Some(StreamId::MIN)).await.unwrap();
+        group.read("7", 2).await.unwrap();
+        group.create_consumer([0xFF_u8]).await.unwrap();
+    }
+    stream.delete([deleted]).await.unwrap();
+    let items =
+        async |kvs: &Kvs| kvs.stream::<Vec<u8>>("x").dump().try_collect::<Vec<_>>().await.unwrap();
+    for copy in copies(&kvs, "x").await {
+        assert_eq!(items(&copy).await, items(&kvs).await);
+    }
+
+    assert_eq!(
+        read(&kvs, "x", "team,goals\nLeeds,007\nHull,2\n", of_type("stream")).await.unwrap(),
+        2
+    );
+    let newest =
+        stream.page(StreamId::MIN..=StreamId::MAX, kvs::Order::Descending, 2).await.unwrap();
+    let expected = [("team", "Leeds"), ("goals", "007")]
+        .map(|(field, value)| (Vec::from(field), Vec::from(value)));
+    assert_eq!(newest.entries[1].fields, expected);
+}
+
+#[tokio::test]
 async fn sets_and_hashes_keep_bytes_and_floats() {
     let kvs = Kvs::memory();
     let bytes = || STRINGS.map(Vec::from).into_iter().chain([vec![0xFF, 0]]);

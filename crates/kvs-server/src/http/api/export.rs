@@ -32,7 +32,7 @@ pub(in crate::http) fn routes() -> Vec<Route> {
         Route::post("/v1/import/{name}", "Imports the body: an export, or any CSV, JSON or JSON Lines file", import)
             .transfer()
             .with(&[
-                ("as", "string", "the type to create: table, feed, leaderboard, board, sorted, zset, hash, timeline or index; by default the export's, or that of the name"),
+                ("as", "string", "the type to create: table, feed, leaderboard, board, sorted, zset, hash, stream, timeline or index; by default the export's, or that of the name"),
                 ("member", "string", "the column with the members"),
                 ("score", "string", "the column with the scores; for a board, one for each of its columns, separated by commas"),
                 ("key", "string", "the columns that form a key, separated by commas"),

@@ -17,6 +17,7 @@ pub(super) mod records;
 pub(super) mod registers;
 pub(super) mod ring;
 pub(super) mod sorted;
+pub(super) mod streams;
 pub(super) mod tables;
 pub(super) mod timelines;
 pub(super) mod zsets;

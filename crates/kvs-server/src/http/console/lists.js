@@ -151,6 +151,35 @@ async function zset(name) {
   return [set, list.element];
 }
 
+async function stream(name) {
+  const url = (...rest) => path("streams", name, ...rest);
+  const text = (value) => value === null ? binaryPreview() : short(value);
+  const [summary, groups, consumers] = [make("p", { class: "quiet" }), make("div", {}, make("div")), make("div")];
+  const showConsumers = (group) => button("Consumers", async () => {
+    const found = (await get(url("groups", group))).consumers;
+    consumers.replaceChildren(found.length
+      ? table([`Consumer of ${group}`, "#Pending", "#Idle"], found.map((it) => [text(it.name), String(it.pending), duration(it.idle_ms / 1000)]))
+      : make("p", { class: "quiet" }, `${group} has no consumers.`));
+  }, { "aria-label": `Consumers of ${group}` });
+  const list = pages(["#ID", "Fields", ""], async (query) => {
+    const [info, { entries, next }] = await Promise.all([get(url("info")), get(url() + query)]);
+    summary.textContent = `${info.len.toLocaleString()} ${info.len === 1 ? "entry" : "entries"}. The last ID is ${info.last_id}.`;
+    update(groups.firstChild, make("div", {}, info.groups.length ? table(["Group", "#Consumers", "#Pending", "#Lag", "#Last delivered", ""],
+      info.groups.map((it) => [text(it.name), String(it.consumers), String(it.pending), String(it.lag ?? "unknown"), it.last_delivered_id,
+        it.name ? showConsumers(it.name) : ""])) : null));
+    return { items: entries, next: from(next) };
+  }, ({ id, fields }) => [id, short(fields.map((pair) => pair.map((it) => it ?? "(binary)").join(": ")).join(", ")),
+    removeButton(`entry ${id}`, () => remove(url("entries", id)), list.reload)]);
+  const field_input = make("input", { name: "field", required: true });
+  const value_input = make("input", { name: "value" });
+  const add = form(async () => {
+    await post(url(), JSON.stringify({ fields: [[field_input.value, value_input.value]] }));
+    await list.load();
+  }, field("Field", field_input), field("Value", value_input), make("button", { class: "main" }, "Add"));
+  await list.load();
+  return [summary, groups, consumers, add, list.element];
+}
+
 async function records(name) {
   const list = pages(["Key", "Record"], async (query) => {
     const { records, more } = await get(`${path("tables", name)}/records${query}`);
@@ -199,6 +228,7 @@ export const LISTS = {
   board: ["a board", board],
   sorted: ["a sorted set", sorted],
   zset: ["a Redis sorted set", zset],
+  stream: ["a stream", stream],
   table: ["a table", records],
   directory: ["a directory of files", directory],
 };

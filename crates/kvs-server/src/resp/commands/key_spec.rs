@@ -138,7 +138,6 @@ impl KeySpec {
     }
 }
 
-#[cfg_attr(not(test), expect(dead_code, reason = "no command has keys in these positions yet"))]
 impl KeySpec {
     /// Creates a spec for the single key after `keyword`; see [`BeginSearch::Keyword`].
     pub(crate) const fn after_keyword(
@@ -150,6 +149,7 @@ impl KeySpec {
     }
 
     /// Creates a spec for a single key that only parsing the options can find.
+    #[cfg_attr(not(test), expect(dead_code, reason = "no command has keys in these positions yet"))]
     pub(crate) const fn custom(
         index: fn(&[Vec<u8>]) -> Option<usize>,
         flags: &'static [KeyFlag],

@@ -29,6 +29,7 @@ mod search;
 mod server;
 mod sorted_set;
 mod spec;
+mod stream;
 mod string;
 mod syntax;
 mod table;

@@ -39,6 +39,11 @@ const GROUPS: &[Group] = &[
     super::server::memory::COMMANDS,
     super::server::replication::COMMANDS,
     super::sorted_set::COMMANDS,
+    super::stream::COMMANDS,
+    super::stream::group::COMMANDS,
+    super::stream::info::COMMANDS,
+    super::stream::pending::COMMANDS,
+    super::stream::read::COMMANDS,
     super::string::COMMANDS,
     super::string::bitmap::COMMANDS,
     super::string::lcs::COMMANDS,
@@ -108,8 +113,9 @@ mod tests {
                     [RO, RW, OW, RM, NotKey].iter().filter(|mode| spec.flags.contains(mode));
                 assert_eq!(modes.count(), 1, "{name}");
             }
-            let writes_a_key =
-                command.key_specs.iter().any(|spec| spec.is_key() && !spec.flags.contains(&RO));
+            // Redis marks the keys of `XREADGROUP` as read-only.
+            let writes_a_key = name == "XREADGROUP"
+                || command.key_specs.iter().any(|spec| spec.is_key() && !spec.flags.contains(&RO));
             assert!(
                 command.key_specs.is_empty()
                     || writes_a_key == command.has(Flag::Write)

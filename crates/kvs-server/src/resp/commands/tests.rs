@@ -69,6 +69,8 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
             "OBJECT" => "OBJECT ENCODING",
             "SLOWLOG" => "SLOWLOG GET",
             "PUBSUB" => "PUBSUB NUMSUB",
+            "XGROUP" => "XGROUP CREATE",
+            "XINFO" => "XINFO STREAM",
             _ => name,
         };
         if subcommand != name {
@@ -76,6 +78,10 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
         }
         assert_eq!(comparable(&found), comparable(&expected), "{name}");
         for arguments in ["a", "a b", "a b c", "a b get", "a b c d", "a b c d e"] {
+            if name == "XGROUP" && arguments.len() < "a b c".len() {
+                // Redis checks the arity of the subcommand.
+                continue;
+            }
             for question in ["GETKEYS", "GETKEYSANDFLAGS"] {
                 let request = format!("COMMAND {question} {subcommand} {arguments}");
                 assert_eq!(send(ours, &request).await, send(theirs, &request).await, "{request}");

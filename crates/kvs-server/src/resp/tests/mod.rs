@@ -31,6 +31,7 @@ mod scripts;
 mod search;
 mod shapes;
 mod shutdown;
+mod stream;
 mod timelines;
 mod tools;
 mod transactions;

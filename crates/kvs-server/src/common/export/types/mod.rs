@@ -7,6 +7,7 @@ mod leaderboard;
 #[cfg(feature = "search")]
 mod search;
 mod sorted;
+mod stream;
 mod table;
 mod timeline;
 mod zset;
@@ -30,6 +31,7 @@ const ALL: &[&dyn DataType] = &[
     &sorted::SortedSets,
     &zset::ZSets,
     &hash::Hashes,
+    &stream::Streams,
     &timeline::Timelines,
     #[cfg(feature = "search")]
     &search::Indexes,

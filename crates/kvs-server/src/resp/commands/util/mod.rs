@@ -6,3 +6,4 @@ pub(crate) mod float;
 pub(crate) mod glob;
 pub(super) mod multi_key;
 pub(super) mod pop;
+pub(super) mod watch;

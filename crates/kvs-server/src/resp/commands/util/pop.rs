@@ -103,7 +103,7 @@ pub(crate) async fn blocking<P: Pop + 'static>(
 
 /// Returns the options of one pop. Between nodes it gets an idempotency key, so that it is retried if its reply is lost, and
 /// then returns the same items. Unlike the result of a command id, the stored reply doesn't stay behind a deleted queue.
-fn options(call: &Call) -> Result<CallOptions, DbaError> {
+pub(crate) fn options(call: &Call) -> Result<CallOptions, DbaError> {
     let mut options = call.options();
     if call.transaction.is_none()
         && let Some(key) = retry_key(&call.server)?

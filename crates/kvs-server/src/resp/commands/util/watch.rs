@@ -1,0 +1,94 @@
+//! Waits until one of a blocked command's keys is ready.
+//!
+//! The wait only reads, so a client that disconnects takes nothing. Clients that compete for the same items queue up, and only
+//! the first one watches the key: they are served in order, and a write costs the same however many are waiting.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
+use kvs::DbaError;
+use kvs::entities::Executor;
+use kvs::limits::at_most;
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep};
+
+use crate::resp::client::Call;
+
+/// The maximum number of keys that one command waits for.
+const KEYS_MAX: usize = 1_024;
+/// The delay before a key is read again after a failure.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// The keys that a command waits for, and its timeout.
+pub(crate) struct Watch {
+    started: Instant,
+    timeout: Duration,
+    /// Each stream yields the index of its key whenever the key is ready.
+    keys: SelectAll<BoxStream<'static, usize>>,
+}
+
+impl Watch {
+    /// Starts the timeout of a command with this number of keys.
+    pub(crate) fn new(keys: usize, timeout: Duration) -> Result<Self, DbaError> {
+        at_most("number of keys of a blocking command", keys, KEYS_MAX)?;
+        Ok(Self { started: Instant::now(), timeout, keys: SelectAll::new() })
+    }
+
+    /// Adds the next key. It is ready whenever `is_ready` returns true while this client is first in the key's queue named
+    /// `queue`, if any. The wait outlasts failovers, and a key of another type is not ready.
+    pub(crate) fn add<F>(
+        &mut self,
+        call: &Call,
+        key: &[u8],
+        queue: Option<&[u8]>,
+        is_ready: impl Fn(Executor, Arc<[u8]>) -> F + Send + 'static,
+    ) where
+        F: Future<Output = Result<bool, DbaError>> + Send + 'static,
+    {
+        let (index, server, key) = (self.keys.len(), call.server.clone(), Arc::<[u8]>::from(key));
+        let entities = server.database(call.database).clone();
+        let queue: Option<Arc<[u8]>> = queue.map(|queue| {
+            [&key.len().to_be_bytes()[..], &call.database.qualify(&key)[..], queue].concat().into()
+        });
+        let joined = async move {
+            let first_in_line = match &queue {
+                Some(queue) => Some(server.pop_queues.lock(queue).await),
+                None => None,
+            };
+            let waiter = entities.waiter([key.to_vec()]);
+            let read = move || is_ready(entities.clone(), key.clone());
+            stream::unfold(
+                (waiter, read, first_in_line),
+                move |(mut waiter, read, guard)| async move {
+                    loop {
+                        let is_ready = read();
+                        match waiter.read(is_ready).await {
+                            Ok(true) => return Some((index, (waiter, read, guard))),
+                            Ok(false) | Err(DbaError::WrongType { .. }) => waiter.changed().await,
+                            Err(_) => Self::back_off().await,
+                        }
+                    }
+                },
+            )
+        };
+        self.keys.push(stream::once(joined).flatten().boxed());
+    }
+
+    /// Waits before a command repeats a call that has failed.
+    pub(crate) async fn back_off() {
+        sleep(RETRY_DELAY).await;
+    }
+
+    /// Returns the index of the next key that is ready, or `None` when the [wait ends](Call::block).
+    pub(crate) async fn next(&mut self, call: &Call) -> Option<usize> {
+        let left = self.timeout.saturating_sub(self.started.elapsed());
+        let next_key = async {
+            let index = self.keys.next().await;
+            // Let the connection read its socket, in case the client has disconnected just before the write.
+            yield_now().await;
+            index
+        };
+        call.block(left, next_key).await.flatten()
+    }
+}

@@ -1,0 +1,306 @@
+//! Redis streams: random commands compared with a real Redis server, and blocking reads.
+
+use kvs::cluster::Quorum;
+use kvs::collections::stream::{StreamEntry, StreamId, StreamItem};
+use kvs::entities::Bytes;
+use kvs::env::Random;
+
+use super::blocking::{listening, until_blocked};
+use super::differential::as_in_redis;
+use super::nodes::{GROUPS, start_two_nodes, wait_for_owners};
+use super::*;
+
+/// Builds random requests. The keys `a` and `b` are streams that stay shorter than a node of Redis, and `text` is a string.
+struct Requests(Arc<dyn Random>);
+
+impl Requests {
+    fn below(&self, limit: u64) -> u64 {
+        self.0.next_u64() % limit
+    }
+
+    /// Picks one of the alternatives, which are separated by `|`.
+    fn one_of(&self, alternatives: &str) -> String {
+        let all: Vec<_> = alternatives.split('|').collect();
+        all[self.below(all.len() as u64) as usize].to_owned()
+    }
+
+    fn id(&self, now: u64) -> String {
+        let ms = (now + 1).saturating_sub(self.below(6));
+        match self.below(20) {
+            0 => self.one_of("x|1-|-|+|$|>|1-2-3|0|0-0|''"),
+            1..4 => format!("{ms}-{}", self.below(2)),
+            _ => ms.to_string(),
+        }
+    }
+
+    fn bound(&self, now: u64, default: &str) -> String {
+        let id = self.id(now).replace("''", "0");
+        self.one_of(&format!("{default}|{default}|{id}|({id}"))
+    }
+
+    fn next(&self, now: u64) -> String {
+        let (key, group) = (self.one_of("a|a|a|a|a|a|b|b|b|text"), self.one_of("g|g|g|g|h"));
+        let (consumer, [id, other]) = (self.one_of("c|d|e"), [(); 2].map(|()| self.id(now)));
+        let (start, end) = (self.bound(now, "-"), self.bound(now, "+"));
+        let count = self.one_of("|||COUNT 1|COUNT 2|count 0|COUNT -1|COUNT x");
+        let trim = self.one_of(&format!(
+            "MAXLEN 9|MAXLEN = 3|MAXLEN ~ 0|maxlen ~ 2|MAXLEN -1|MINID {id}|MINID ~ 1|MINID ~ 99|MAXLEN 1 LIMIT 1|MAXLEN ~ 0 LIMIT 2|LIMIT 1"
+        ));
+        let (read, after) = (
+            self.one_of("||ENTRIESREAD 2|ENTRIESREAD -1|ENTRIESREAD -2|x"),
+            self.one_of(&format!("0|$|{id}")),
+        );
+        let (reader, position) =
+            (format!("GROUP {group} {consumer} {count}"), self.one_of(&format!(">|>|0|{id}")));
+        // An idle time of an hour or of nothing gives the same result at any speed.
+        let idle = self.one_of("0|0|0|3600000|-1|x");
+        let claim = self.one_of(&format!(
+            "||FORCE|JUSTID|FORCE JUSTID|RETRYCOUNT 7|IDLE 7200000|TIME 5|LASTID {id}|IDLE|TIME x"
+        ));
+        match self.below(34) {
+            0..6 => format!("XADD {key} {now}-* f {now} f ''"),
+            6 => format!(
+                "XADD {key} {} {id} f v {}",
+                self.one_of("|NOMKSTREAM"),
+                self.one_of("|||odd")
+            ),
+            7 => format!("XADD {key} {trim} {now}-* f v"),
+            8 => format!("XTRIM {key} {trim}"),
+            9 => format!("XDEL {key} {id} {other} {id}"),
+            10 => format!(
+                "XRANGE {key} {start} {end} {count}\r\nXREVRANGE {key} {end} {start} {count}"
+            ),
+            11 => format!(
+                "XSETID {key} {} {}",
+                self.one_of(&format!("{now}-50|{now}-50|0-1|x")),
+                self.one_of(&format!("|ENTRIESADDED 1|ENTRIESADDED 90|MAXDELETEDID {other}|x"))
+            ),
+            12 => format!("XREAD {count} STREAMS {key} b {id} {other}"),
+            13..15 => {
+                format!("XGROUP CREATE {key} {group} {after} {} {read}", self.one_of("|MKSTREAM"))
+            }
+            15 => format!("XGROUP SETID {key} {group} {after} {read}"),
+            16 => format!(
+                "XGROUP {} {key} {group} {consumer}",
+                self.one_of("CREATECONSUMER|DELCONSUMER|DESTROY|x")
+            ),
+            17 => self.one_of(&format!(
+                "XGROUP DESTROY {key} {group}|XLEN {key}|TYPE {key}|DEL b|COPY a b REPLACE"
+            )),
+            18..22 => {
+                format!("XREADGROUP {reader} {} STREAMS {key} {position}", self.one_of("||||NOACK"))
+            }
+            22 => format!("XREADGROUP {reader} STREAMS {key} b {position} >"),
+            23 => format!("XACK {key} {group} {id} {other} {id}"),
+            24..26 => format!("XCLAIM {key} {group} {consumer} {idle} {id} {other} {claim}"),
+            26 => format!(
+                "XAUTOCLAIM {key} {group} {consumer} {idle} {start} {count} {}",
+                self.one_of("|JUSTID")
+            ),
+            27 => format!("XPENDING {key} {group}"),
+            28 => format!(
+                "XPENDING {key} {group} {} {start} {end} 3 {}",
+                self.one_of("|IDLE 3600000"),
+                self.one_of("|c")
+            ),
+            29 => format!("XINFO STREAM {key} {}", self.one_of("||x|FULL|FULL COUNT 2")),
+            30 => format!("XINFO CONSUMERS {key} {group}"),
+            31 => format!(
+                "MULTI\r\nXREAD BLOCK 0 STREAMS {key} $\r\nXREADGROUP {reader} BLOCK 0 STREAMS {key} >\r\nEXEC"
+            ),
+            32 => format!(
+                "MULTI\r\nXADD {key} {now}-* f v\r\nXTRIM {key} {trim}\r\nXRANGE {key} - +\r\nEXEC"
+            ),
+            _ => format!("XINFO GROUPS {key}"),
+        }
+    }
+}
+
+/// Blanks the integers that depend on the clock, and Redis' figures about its radix tree.
+fn comparable(request: &str, replies: String) -> Vec<String> {
+    let mut lines: Vec<_> = as_in_redis(replies).lines().map(str::to_owned).collect();
+    for index in 1..lines.len() {
+        let is_integer = |index: usize| lines.get(index).is_some_and(|line| line.starts_with(':'));
+        let is_named = ["idle", "seen-time", "radix-tree-keys", "radix-tree-nodes"]
+            .contains(&&*lines[index - 1]);
+        // The time of a pending entry precedes its number of deliveries.
+        let lists_pending = request.starts_with("XPENDING") || request.contains("FULL");
+        if is_integer(index) && (is_named || (lists_pending && is_integer(index + 1))) {
+            lines[index] = ":_".to_owned();
+        }
+    }
+    lines
+}
+
+/// Sends the same random requests to `kvs` and to Redis 7.0. The seed is `BOLERO_RANDOM_SEED`, as for the other such tests.
+async fn compare_with_redis(kvs: Kvs, rounds: usize) {
+    let Some(redis) = Redis::start().await else { return };
+    let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
+    let mut ours = Raw::connect(&listening).await;
+    let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
+    if !theirs.replies_to("INFO server\r\n").await.contains("redis_version:7.0.") {
+        return;
+    }
+    let seed = std::env::var("BOLERO_RANDOM_SEED").ok().and_then(|seed| seed.parse().ok());
+    let seed = seed.unwrap_or_else(|| Env::system().random.next_u64());
+    let requests = Requests(Env::manual(0, seed).0.random);
+    for round in 0..rounds {
+        let reset = format!(
+            "HELLO {}\r\nSET text 1\r\nDEL a b\r\nXGROUP CREATE a g 0 MKSTREAM\r\n",
+            2 + round % 2
+        );
+        for raw in [&mut ours, &mut theirs] {
+            raw.replies_to(&reset).await;
+        }
+        for step in 0..150 {
+            let request = requests.next(1 + step / 8);
+            for request in [request.as_str(), "XINFO STREAM a FULL COUNT 0"]
+                .into_iter()
+                .take(1 + usize::from(step % 3 == 0))
+            {
+                let line = format!("{request}\r\n");
+                let (found, expected) =
+                    (ours.replies_to(&line).await, theirs.replies_to(&line).await);
+                let context = format!("seed {seed}, round {round}, step {step}: {request}");
+                assert_eq!(comparable(request, found), comparable(request, expected), "{context}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn streams_match_redis() {
+    compare_with_redis(Kvs::memory(), 12).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn streams_on_a_cluster_node_match_redis() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_in(directory.path()).await;
+    compare_with_redis(node.clone(), 2).await;
+    node.shutdown().await;
+}
+
+/// Returns the reply of a read that found the entry `ms-0` with the field `f` and the value `v`.
+fn found(key: &str, ms: u8) -> String {
+    let entry = format!("*2\r\n$3\r\n{ms}-0\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
+    format!("*1\r\n*2\r\n${}\r\n{key}\r\n*1\r\n{entry}", key.len())
+}
+
+/// Opens a connection for each request, and waits until it is blocked before sending the next.
+async fn block_all(server: &Server, listening: &Listening, requests: &[&str]) -> Vec<Raw> {
+    let mut blocked = Vec::new();
+    for request in requests {
+        let mut raw = Raw::connect(listening).await;
+        raw.send(format!("{request}\r\n")).await;
+        blocked.push(raw);
+        until_blocked(server, blocked.len() as u64).await;
+    }
+    blocked
+}
+
+#[tokio::test]
+async fn an_entry_reaches_every_reader_and_one_connected_consumer_of_each_group() {
+    let (server, listening) = listening(server(None)).await;
+    let mut writer = Raw::connect(&listening).await;
+    writer.replies_to("XADD s 1 f v\r\nXGROUP CREATE s g $\r\nXGROUP CREATE s h $\r\n").await;
+    let requests = [
+        "XREADGROUP GROUP g gone BLOCK 0 STREAMS s >",
+        "XREADGROUP GROUP g second BLOCK 0 STREAMS s >",
+        "XREADGROUP GROUP g third BLOCK 0 STREAMS s >",
+        "XREADGROUP GROUP h other BLOCK 0 NOACK STREAMS s >",
+        "XREAD BLOCK 0 STREAMS missing s $ $",
+        "XREAD BLOCK 0 STREAMS s 1",
+    ];
+    let mut blocked = block_all(&server, &listening, &requests).await;
+    drop(blocked.remove(0));
+    until_blocked(&server, 5).await;
+    writer.replies_to("XADD s 2 f v\r\n").await;
+    for index in [0, 2, 3, 4] {
+        blocked[index].expect(found("s", 2)).await;
+    }
+    writer.replies_to("XADD s 3 f v\r\n").await;
+    blocked[1].expect(found("s", 3)).await;
+    let pending = writer.replies_to("XPENDING s g\r\nXPENDING s h\r\n").await;
+    assert!(pending.starts_with("*4\r\n:2\r\n") && pending.contains("*4\r\n:0\r\n"), "{pending}");
+    writer.assert_reply("XREADGROUP GROUP g c BLOCK 1 STREAMS s >\r\n", "*-1\r\n").await;
+}
+
+#[tokio::test]
+async fn consumers_are_unblocked_when_their_group_goes_away_and_readers_keep_waiting() {
+    let (server, listening) = listening(server(None)).await;
+    let mut writer = Raw::connect(&listening).await;
+    let key_is_gone = "-UNBLOCKED the stream key no longer exists\r\n";
+    for (change, expected) in [
+        (
+            "XGROUP DESTROY s g",
+            "-NOGROUP the consumer group this client was blocked on no longer exists\r\n",
+        ),
+        ("DEL s", key_is_gone),
+        ("SET s 1", key_is_gone),
+    ] {
+        writer.replies_to("DEL s\r\nXGROUP CREATE s g $ MKSTREAM\r\n").await;
+        let consumer = "XREADGROUP GROUP g c BLOCK 0 STREAMS s >";
+        let mut blocked =
+            block_all(&server, &listening, &[consumer, consumer, "XREAD BLOCK 0 STREAMS s $"])
+                .await;
+        writer.replies_to(&format!("{change}\r\n")).await;
+        blocked[0].expect(expected).await;
+        blocked[1].expect(expected).await;
+        writer.replies_to("DEL s\r\nXADD s 1 f v\r\n").await;
+        blocked[2].expect(found("s", 1)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_add_on_another_node_wakes_a_blocked_consumer() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let (server, here) = listening(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await;
+    let there = start(server_of(nodes[1].clone(), RedisStrings::Entity, None)).await;
+    let (mut blocked, mut writer) = (Raw::connect(&here).await, Raw::connect(&there).await);
+    wait_for_owners(&mut blocked).await;
+    for key in (0..GROUPS).map(|n| format!("{{{n}}}")) {
+        writer.assert_reply(format!("XGROUP CREATE {key} g $ MKSTREAM\r\n"), "+OK\r\n").await;
+        blocked.send(format!("XREADGROUP GROUP g c BLOCK 0 STREAMS {key} >\r\n")).await;
+        until_blocked(&server, 1).await;
+        writer.assert_reply(format!("XADD {key} 1 f v\r\n"), "$3\r\n1-0\r\n").await;
+        blocked.expect(found(&key, 1)).await;
+        writer
+            .assert_reply(format!("XREADGROUP GROUP g c STREAMS {key} 0\r\n"), found(&key, 1))
+            .await;
+        writer.assert_reply(format!("XACK {key} g 1\r\n"), ":1\r\n").await;
+        assert!(
+            blocked.replies_to(&format!("XINFO STREAM {key}\r\n")).await.starts_with("*20\r\n")
+        );
+    }
+    for node in nodes {
+        node.shutdown().await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "writes 400,000 rows"]
+async fn large_removals_continue_in_steps() {
+    let kvs = Kvs::memory();
+    let stream = kvs.stream::<Vec<u8>>("s");
+    let fields = vec![(Bytes::default(), Bytes::default())];
+    let entry =
+        |ms| StreamItem::Entry(StreamEntry { id: StreamId::new(ms, 0), fields: fields.clone() });
+    for start in (1..130_000).step_by(10_000) {
+        stream.restore((start..start + 10_000).map(entry).collect()).await.unwrap();
+    }
+    stream.group("g").create(Some(StreamId::MIN)).await.unwrap();
+    while !stream.group("g").read("c", u64::MAX).await.unwrap().is_empty() {}
+    let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    raw.assert_reply("XPENDING s g IDLE 999999999 - + 1\r\n", "*0\r\n").await;
+    assert!(raw.replies_to("XRANGE s - +\r\n").await.starts_with("*130000\r\n"));
+    raw.assert_reply("XGROUP DELCONSUMER s g c\r\n", ":130000\r\n").await;
+    raw.assert_reply(
+        "MULTI\r\nXTRIM s MINID 120001\r\nEXEC\r\n",
+        "+OK\r\n+QUEUED\r\n*1\r\n:120000\r\n",
+    )
+    .await;
+    raw.assert_reply("XLEN s\r\n", ":10000\r\n").await;
+}
