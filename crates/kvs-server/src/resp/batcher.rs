@@ -21,7 +21,7 @@ use super::commands::{
 };
 use super::exec::{Batch, Step};
 use super::key_count::locked;
-use super::reply::{Protocol, Reply};
+use super::reply::{Protocol, Reply, elements};
 use super::request::{Request, decimal};
 use super::server::Server;
 
@@ -34,7 +34,7 @@ const RETRIES_MAX: usize = 3;
 /// The number of steps that precede the commands of a batch.
 const PREAMBLE_STEPS: usize = 2;
 /// The error with which the owner names the command that must run individually. Clients never see it.
-const SPLIT: &str = "SPLIT ";
+pub(super) const SPLIT: &str = "SPLIT ";
 
 /// Collects the consecutive commands of one connection.
 #[derive(Default)]
@@ -198,7 +198,8 @@ impl Run {
         let Self { server, batch, count, cost, is_idempotent } = self;
         let started = Instant::now();
         let reply = cost.admit(&server, Box::pin(send(server.clone(), batch, is_idempotent))).await;
-        if let Some(replies) = split_replies(&reply).filter(|replies| replies.len() == count) {
+        let replies = Vec::from_iter(elements(&reply).map(<[u8]>::to_vec));
+        if replies.len() == count {
             return Outcome::Replies(replies);
         }
         let Some(error) = reply.strip_prefix(b"-") else {
@@ -239,7 +240,7 @@ fn is_unknown(reply: &[u8]) -> bool {
     reply.starts_with(b"-UNKNOWN")
 }
 
-/// Adds the `result` of the batch's step number `step` to the owner's `reply`, as a bulk string.
+/// Adds the `result` of the batch's step number `step` to the owner's `reply`.
 ///
 /// # Errors
 /// Fails if the command must run individually. The transaction must then be discarded.
@@ -249,24 +250,6 @@ pub(super) fn add_result(reply: &mut Reply, step: usize, result: &[u8]) -> Resul
     if has_failed || reply.len() + result.len() > REPLIES_BYTES_MAX {
         return Err(ErrorReply::new(format!("{SPLIT}{}", step.saturating_sub(PREAMBLE_STEPS))));
     }
-    reply.bulk(result);
+    reply.append(result);
     Ok(())
-}
-
-/// Decodes an array of bulk strings.
-fn split_replies(mut rest: &[u8]) -> Option<Vec<Vec<u8>>> {
-    fn length(rest: &mut &[u8], kind: &[u8]) -> Option<usize> {
-        let line = rest.strip_prefix(kind)?;
-        let (digits, after) = line.split_at(line.iter().position(|byte| *byte == b'\r')?);
-        *rest = after.strip_prefix(b"\r\n")?;
-        usize::try_from(decimal(digits)?).ok()
-    }
-    let mut replies = Vec::new();
-    for _ in 0..length(&mut rest, b"*")? {
-        let bytes = length(&mut rest, b"$")?;
-        let (reply, after) = rest.split_at_checked(bytes)?;
-        replies.push(reply.to_vec());
-        rest = after.strip_prefix(b"\r\n")?;
-    }
-    Some(replies)
 }

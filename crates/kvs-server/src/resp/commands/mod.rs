@@ -47,6 +47,7 @@ use futures_util::future::BoxFuture;
 use kvs::collections::string::FloatError;
 use kvs::{DbaError, LeaderboardError, RegisterError, TableError};
 
+use super::batcher;
 use super::client::{Call, Client};
 use super::reply::Reply;
 use super::request::Request;
@@ -192,7 +193,9 @@ pub(crate) fn begin(
 /// Returns the encoded reply of a finished handler, and counts errors.
 pub(crate) fn finish_reply(server: &Server, reply: &mut Reply, result: CommandResult) -> Vec<u8> {
     if let Err(ErrorReply(text)) = result {
-        server.stats.count_error(&text);
+        if !text.starts_with(batcher::SPLIT) {
+            server.stats.count_error(&text);
+        }
         reply.error(&text);
     }
     reply.take()
