@@ -45,13 +45,16 @@ pub(crate) async fn load(
         scratch.kvs.shutdown().await;
     }
     loaded.map(|()| loader.written).map_err(|failure| {
-        let what = format!(
-            "the import stopped after {} keys; run it again with --keep-existing to resume, or with --replace",
-            loader.written
-        );
+        // Resuming would keep the old keys that haven't been replaced yet.
+        let flag = if plan.existing == Existing::Replace { "--replace" } else { "--keep-existing" };
+        let what =
+            format!("the import stopped after {} keys; run it again with {flag}", loader.written);
         match failure {
             Failure::Store(error) => Failure::Incomplete { what, source: Some(error) },
-            failure => Failure::Incomplete { what: format!("{what}: {}", one_line(&failure)), source: None },
+            failure => Failure::Incomplete {
+                what: format!("{what}: {}", one_line(&failure)),
+                source: None,
+            },
         }
     })
 }
