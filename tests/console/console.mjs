@@ -96,6 +96,20 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("row", { name: /^2 bob 9007199254740992/ }).waitFor();
   await fits();
 
+  // Edit a Redis list and a set.
+  for (const [kind, method, url, label, add] of [
+    ["list", "POST", `lists/list%2F${width}`, "New element", "Append"], ["set", "PUT", `sets/set%2F${width}/ann`, "New member", "Add"],
+  ]) {
+    await fetch(`${address}v1/${url}`, { method, body: kind === "list" ? "ann" : undefined });
+    await find(`${kind}/${width}`);
+    await page.getByRole("heading", { name: `${kind}/${width}: a ${kind}` }).waitFor();
+    await page.getByLabel(label).fill("bob");
+    await page.getByRole("button", { name: add, exact: true }).click();
+    await page.getByRole("cell", { name: "bob", exact: true }).waitFor();
+    await page.getByRole("button", { name: "Remove ann" }).click();
+    await page.getByRole("cell", { name: "ann", exact: true }).waitFor({ state: "detached" });
+  }
+
   // Edit a Redis sorted set.
   await fetch(`${address}v1/zsets/sprints%2F${width}/ann`, { method: "PUT", body: JSON.stringify({ score: 61.5 }) });
   await find(`sprints/${width}`);

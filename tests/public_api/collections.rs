@@ -8,6 +8,18 @@ mod hash {
     use kvs_collections::hash::{HashCleared, HashCommand, HashPage};
 }
 
+mod list {
+    use kvs_collections::list::{
+        ELEMENT_BYTES_MAX, ELEMENTS_AT_ONCE_MAX, End, IndexError, Inserted, ListCommand, Search,
+    };
+}
+
+mod set {
+    use kvs_collections::set::{
+        MEMBER_BYTES_MAX, MEMBERS_AT_ONCE_MAX, SAMPLE_MEMBERS_MAX, SetCommand,
+    };
+}
+
 mod register {
     use kvs_collections::register::{Condition, RegisterChange, RegisterCommand};
 }

@@ -150,3 +150,20 @@ mod streams {
 
     methods! { Kvs { stream::<String>(_, &str) } }
 }
+
+mod lists_and_sets {
+    use kvs::{End, Kvs, List, Set};
+
+    variants! { End { Front, Back } }
+    methods! { Kvs { list::<String>(_, &str), set::<String>(_, &str) } }
+    methods! { List<String> {
+        all, find(_, &str, _), get, insert(_, _, &str, &str), is_empty, len, overwrite(_, Vec<&str>),
+        pop, push(_, _, &str), push_all(_, _, Vec<&str>), push_if_exists(_, _, Vec<&str>), range,
+        remove(_, &str, _, _), set(_, _, &str), trim, with,
+    } }
+    methods! { Set<String> {
+        add(_, &str), add_all(_, Vec<&str>), all, contains(_, &str), contains_each(_, Vec<&str>),
+        is_empty, len, members, overwrite(_, Vec<&str>), pop, remove_all(_, Vec<&str>), sample, scan,
+        with,
+    } }
+}

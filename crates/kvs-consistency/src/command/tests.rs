@@ -437,6 +437,50 @@ fn zset_fixture() -> [(Command, Vec<u8>); 13] {
     commands.map(|(command, bytes)| (Command::ZSet(command), [&[1, 23], bytes].concat()))
 }
 
+fn list_fixture() -> [(Command, Vec<u8>); 11] {
+    use kvs_collections::list::{End, ListCommand, Search};
+
+    let (element, end) = (|| Bytes(b"e".to_vec()), End::Back);
+    let search = Search { from: end, skip: 2, count: 3, within: 300 };
+    let commands: [(_, &[u8]); 11] = [
+        (ListCommand::Len, &[0]),
+        (ListCommand::Range { first: 1, last: -1 }, &[1, 2, 1]),
+        (ListCommand::Page { from: 300, limit: 16 }, &[2, 0xAC, 2, 16]),
+        (ListCommand::Find { element: element(), search }, &[3, 1, b'e', 1, 2, 3, 0xAC, 2]),
+        (
+            ListCommand::Push { end, elements: vec![element()], must_exist: false },
+            &[4, 1, 1, 1, b'e', 0],
+        ),
+        (ListCommand::Pop { end: End::Front, count: 16 }, &[5, 0, 16]),
+        (ListCommand::Set { index: -1, element: element() }, &[6, 1, 1, b'e']),
+        (
+            ListCommand::Insert { pivot: Bytes(b"p".to_vec()), side: end, element: element() },
+            &[7, 1, b'p', 1, 1, b'e'],
+        ),
+        (ListCommand::Remove { element: element(), from: end, count: 16 }, &[8, 1, b'e', 1, 16]),
+        (ListCommand::Trim { first: 1, last: -1 }, &[9, 2, 1]),
+        (ListCommand::Cleanup, &[10]),
+    ];
+    commands.map(|(command, bytes)| (Command::List(command), [&[1, 26], bytes].concat()))
+}
+
+fn set_fixture() -> [(Command, Vec<u8>); 8] {
+    use kvs_collections::set::SetCommand;
+
+    let members = || vec![Bytes(b"m".to_vec())];
+    let commands: [(_, &[u8]); 8] = [
+        (SetCommand::Len, &[0]),
+        (SetCommand::Contains { members: members() }, &[1, 1, 1, b'm']),
+        (SetCommand::Members, &[2]),
+        (SetCommand::Scan { from: 300, limit: 16 }, &[3, 0xAC, 2, 16]),
+        (SetCommand::Sample { count: 16, is_distinct: true }, &[4, 16, 1]),
+        (SetCommand::Add { members: members() }, &[5, 1, 1, b'm']),
+        (SetCommand::Remove { members: members() }, &[6, 1, 1, b'm']),
+        (SetCommand::Pop { count: 16 }, &[7, 16]),
+    ];
+    commands.map(|(command, bytes)| (Command::Set(command), [&[1, 27], bytes].concat()))
+}
+
 fn timeline_fixture() -> [(Command, Vec<u8>); 5] {
     use kvs_feed::timeline::{TimelineCommand, TimelineCursor};
 
@@ -557,6 +601,8 @@ fn wire_format_is_stable() {
         .chain(board_fixture())
         .chain(zset_fixture())
         .chain(stream_fixture())
+        .chain(list_fixture())
+        .chain(set_fixture())
         .chain(timeline_fixture())
         .chain(feed_fixture())
     {

@@ -3,8 +3,8 @@
 #[cfg(feature = "search")]
 use super::api::indexes;
 use super::api::{
-    archives, boards, export, feed_entries, feeds, files, hashes, jobs, leaderboards, names,
-    records, registers, ring, sorted, streams, tables, timelines, zsets,
+    archives, boards, export, feed_entries, feeds, files, hashes, jobs, leaderboards, lists, names,
+    records, registers, ring, sets, sorted, streams, tables, timelines, zsets,
 };
 use super::events;
 use super::route::{Parameter, Route};
@@ -143,6 +143,27 @@ fn entity_routes() -> Vec<Route> {
             .example_response(200, r#"{"fields":[{"field":"name","value":"Saka"}],"next":null}"#),
         Route::delete("/v1/hashes/{hash}", "Deletes a hash", hashes::clear)
             .example_url("/v1/hashes/player%2F7"),
+        Route::post("/v1/lists/{list}", "Appends an element to a Redis list and returns the new length", lists::push)
+            .with(&[("front", "boolean", "prepends the element instead")])
+            .idempotent()
+            .example_url("/v1/lists/jobs")
+            .example_body("resize")
+            .example_response(200, r#"{"len":1}"#),
+        Route::get("/v1/lists/{list}", "Returns a page of elements, from the front", lists::list)
+            .with(&[("from", "integer", "the index to start at; the first is 0"), LIMIT])
+            .example_url("/v1/lists/jobs")
+            .example_response(200, r#"{"elements":[{"index":0,"element":"resize"}],"next":null}"#),
+        Route::delete("/v1/lists/{list}/{element}", "Removes the first occurrence of an element", lists::remove)
+            .example_url("/v1/lists/jobs/resize"),
+        Route::put("/v1/sets/{set}/{member}", "Adds a member to a Redis set and returns whether it is new", sets::put)
+            .example_url("/v1/sets/online/ann")
+            .example_response(200, r#"{"added":true}"#),
+        Route::get("/v1/sets/{set}", "Returns a page of members, in no particular order", sets::list)
+            .with(&[("from", "integer", "the `next` cursor of the previous page"), LIMIT])
+            .example_url("/v1/sets/online")
+            .example_response(200, r#"{"members":["ann"],"next":null}"#),
+        Route::delete("/v1/sets/{set}/{member}", "Removes a member", sets::remove)
+            .example_url("/v1/sets/online/ann"),
         Route::put("/v1/zsets/{zset}/{member}", "Sets a score in a Redis sorted set and returns whether the member is new", zsets::put)
             .example_url("/v1/zsets/sprints/ann")
             .example_body(r#"{"score":61.5}"#)

@@ -62,6 +62,12 @@ impl Server {
 }
 
 impl Call {
+    /// Returns whether the server is stopping, or a blocking command has seen its client disconnect.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        *self.server.stop.borrow()
+            || self.blocking.as_ref().is_some_and(|it| *it.input.borrow() == Input::Closed)
+    }
+
     /// Waits for `event`, and counts the client as blocked during that time. Drops `event` and returns `None` after `timeout`,
     /// when the client disconnects, and when the server stops. Inside a transaction it returns `None` immediately.
     pub(crate) async fn block<T>(

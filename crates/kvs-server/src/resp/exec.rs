@@ -110,12 +110,21 @@ pub(crate) fn keys(request: &Request) -> impl Iterator<Item = &Vec<u8>> {
 
 /// Executes one command in its own transaction, and returns its reply.
 pub(crate) async fn single(call: &Call, request: Request) -> Vec<u8> {
-    let select = Step::select(call.database);
+    single_once(call, request, None).await
+}
+
+/// Like [`single`]. A repeated call with the same `once` returns the first reply instead of executing the command again.
+pub(crate) async fn single_once(
+    call: &Call,
+    request: Request,
+    once: Option<IdempotentRequest>,
+) -> Vec<u8> {
+    let (select, once) = (Step::select(call.database), once.map(Step::Once));
     let batch = Batch {
         is_resp3: call.reply.protocol == Protocol::Resp3,
         keys: keys(&request).map(|key| Bytes(call.database.qualify(key))).collect(),
         unchanged: Vec::new(),
-        steps: select.into_iter().chain([Step::next(request)]).collect(),
+        steps: select.into_iter().chain([Step::next(request)]).chain(once).collect(),
     };
     let mut reply = batch.run(&call.server, &call.options()).await;
     if reply.starts_with(SINGLE_REPLY_HEADER) {

@@ -139,6 +139,12 @@ impl Reply {
         }
     }
 
+    /// Writes an array of bulk strings.
+    pub(crate) fn strings(&mut self, strings: Vec<Vec<u8>>) {
+        self.array(strings.len());
+        strings.into_iter().for_each(|string| self.bulk(string));
+    }
+
     /// Writes a map header, which `length` key-value pairs must follow.
     pub(crate) fn map(&mut self, length: usize) {
         match self.protocol {

@@ -12,7 +12,7 @@ use crate::common::paths;
 /// What to export, and where to.
 #[derive(Debug, Args)]
 pub(crate) struct ExportArgs {
-    /// Name of a table, feed, leaderboard, board, sorted set, hash, stream, timeline or search index
+    /// Name of a table, feed, leaderboard, board, list, set, sorted set, hash, stream, timeline or search index
     pub(crate) name: String,
     /// File format: csv or jsonl [default: csv if the output file ends in .csv, otherwise jsonl]
     #[arg(long)]
@@ -55,11 +55,11 @@ pub(crate) struct ImportArgs {
     /// An export, or any CSV, JSON or JSON Lines file; - for stdin
     #[arg(value_parser = paths::parser())]
     pub(crate) path: Option<PathBuf>,
-    /// Type to create: table, feed, leaderboard, board, sorted, zset, hash, stream, timeline or index [default: the export's, or
+    /// Type to create: table, feed, leaderboard, board, sorted, list, set, zset, hash, stream, timeline or index [default: the export's, or
     /// that of NAME]
     #[arg(long = "as", value_name = "TYPE")]
     pub(crate) kind: Option<String>,
-    /// Column with the members of a leaderboard, board or zset [default: member]
+    /// Column with the members of a leaderboard, board, set or zset [default: member]
     #[arg(long, value_name = "COLUMN")]
     pub(crate) member: Option<String>,
     /// Column with the scores; for a board, one for each of its columns [default: score, or the board's column names]
@@ -75,7 +75,7 @@ pub(crate) struct ImportArgs {
     /// Column with the times of a feed's entries, oldest first [default: the time of the import]
     #[arg(long, value_name = "COLUMN")]
     pub(crate) time: Option<String>,
-    /// Add the entries of a feed's export with new numbers and times
+    /// Add the entries of a feed's export with new numbers and times, or add to a list that exists
     #[arg(long)]
     pub(crate) append: bool,
     #[command(flatten)]

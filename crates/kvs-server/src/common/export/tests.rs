@@ -263,6 +263,29 @@ async fn sets_and_hashes_keep_bytes_and_floats() {
     }
 }
 
+#[tokio::test]
+async fn redis_lists_and_sets_keep_their_bytes() {
+    let kvs = Kvs::memory();
+    let mut bytes = Vec::from_iter(STRINGS.map(Vec::from).into_iter().chain([vec![0xFF, 0]]));
+    kvs.list::<Vec<u8>>("l").push_all(kvs::End::Back, bytes.clone()).await.unwrap();
+    kvs.set::<Vec<u8>>("s").add_all(bytes.clone()).await.unwrap();
+    for format in [Format::Csv, Format::JsonLines] {
+        let (text, copy) = (write(&kvs, &all("l"), format).await, Kvs::memory());
+        read(&copy, "l", &text, ImportOptions::default()).await.unwrap();
+        assert!(read(&copy, "l", &text, ImportOptions::default()).await.is_err());
+        let append = ImportOptions { append: true, ..ImportOptions::default() };
+        read(&copy, "l", &text, append).await.unwrap();
+        let elements = copy.list::<Vec<u8>>("l").range(0, -1).await.unwrap();
+        assert_eq!(elements, [bytes.clone(), bytes.clone()].concat());
+    }
+    bytes.sort();
+    for copy in copies(&kvs, "s").await {
+        let mut members = copy.set::<Vec<u8>>("s").members().await.unwrap();
+        members.sort();
+        assert_eq!(members, bytes);
+    }
+}
+
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 enum Event {
     Goal { minute: u8, speed: f64 },

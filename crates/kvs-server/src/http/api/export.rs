@@ -32,13 +32,13 @@ pub(in crate::http) fn routes() -> Vec<Route> {
         Route::post("/v1/import/{name}", "Imports the body: an export, or any CSV, JSON or JSON Lines file", import)
             .transfer()
             .with(&[
-                ("as", "string", "the type to create: table, feed, leaderboard, board, sorted, zset, hash, stream, timeline or index; by default the export's, or that of the name"),
+                ("as", "string", "the type to create: table, feed, leaderboard, board, sorted, list, set, zset, hash, stream, timeline or index; by default the export's, or that of the name"),
                 ("member", "string", "the column with the members"),
                 ("score", "string", "the column with the scores; for a board, one for each of its columns, separated by commas"),
                 ("key", "string", "the columns that form a key, separated by commas"),
                 ("value", "string", "the column with the values"),
                 ("time", "string", "the column with the times of a feed's entries"),
-                ("append", "boolean", "adds the entries of a feed's export with new numbers and times"),
+                ("append", "boolean", "adds the entries of a feed's export with new numbers and times, or adds to a list that exists"),
                 ("type", "string", "declares a column's type, e.g. zip=string; repeatable"),
                 ("date_order", "string", "dmy, mdy or ymd; inferred by default"),
                 ("decimal", "string", "point or comma; inferred by default"),

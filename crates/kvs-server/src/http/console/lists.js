@@ -135,6 +135,32 @@ async function hash(name) {
   return [set, list.element];
 }
 
+async function redisList(name) {
+  const list = pages(["#Index", "Element", ""], async (query) => {
+    const { elements, next } = await get(path("lists", name) + query);
+    return { items: elements, next: from(next) };
+  }, ({ index, element }) => [String(index), element === null ? binaryPreview() : short(element),
+    element ? removeButton(element, () => remove(path("lists", name, element)), list.reload) : ""]);
+  const element = make("input", { name: "element", required: true });
+  const add = form(async () => { await post(path("lists", name), element.value); element.value = ""; await list.reload(); },
+    field("New element", element), make("button", { class: "main" }, "Append"));
+  await list.load();
+  return [add, list.element];
+}
+
+async function redisSet(name) {
+  const list = pages(["Member", ""], async (query) => {
+    const { members, next } = await get(path("sets", name) + query);
+    return { items: members, next: from(next) };
+  }, (member) => [member === null ? binaryPreview() : short(member),
+    member ? removeButton(member, () => remove(path("sets", name, member)), () => list.load()) : ""]);
+  const member = make("input", { name: "member", required: true });
+  const add = form(async () => { await put(path("sets", name, member.value)); member.value = ""; await list.load(); },
+    field("New member", member), make("button", { class: "main" }, "Add"));
+  await list.load();
+  return [add, list.element];
+}
+
 async function zset(name) {
   const list = pages(["#Rank", "Member", "#Score", ""], async (query) => {
     const { members, next } = await get(path("zsets", name) + query);
@@ -227,6 +253,8 @@ export const LISTS = {
   leaderboard: ["a leaderboard", leaderboard],
   board: ["a board", board],
   sorted: ["a sorted set", sorted],
+  list: ["a list", redisList],
+  set: ["a set", redisSet],
   zset: ["a Redis sorted set", zset],
   stream: ["a stream", stream],
   table: ["a table", records],

@@ -5,6 +5,7 @@ use kvs::{Database, DbaError};
 use super::{AsyncHandler, Command, CommandResult, ErrorReply, Flag, Request, ordering};
 use crate::frontend::RedisStrings;
 use crate::resp::exec;
+use crate::resp::reply::Reply;
 use crate::resp::request::decimal;
 use crate::resp::server::Server;
 
@@ -74,6 +75,16 @@ pub(super) fn atomic(
 ) -> Option<AsyncHandler> {
     if database.is_zero() || command.keys(request).nth(1).is_none() || !fits_transaction(command) {
         return None;
+    }
+    if command.pops(request) {
+        return Some(|call, request| {
+            Box::pin(async move {
+                let reply = super::util::pop::atomically(&call, request).await;
+                reply.unwrap_or_else(|error| {
+                    super::finish_reply(&call.server, &mut Reply::default(), Err(error.into()))
+                })
+            })
+        });
     }
     Some(|call, request| Box::pin(async move { exec::single(&call, request).await }))
 }

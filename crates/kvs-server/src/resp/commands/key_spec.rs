@@ -99,6 +99,14 @@ impl KeySpec {
         Self { begin_search, find_keys, flags, variable_flags: None }
     }
 
+    /// Creates a spec for a single key that only parsing the options can find.
+    pub(crate) const fn custom(
+        index: fn(&[Vec<u8>]) -> Option<usize>,
+        flags: &'static [KeyFlag],
+    ) -> Self {
+        Self::new(BeginSearch::Custom(index), flags)
+    }
+
     /// Extends the spec to every `step`th argument up to `last_key`; see [`FindKeys::Range`].
     pub(crate) const fn range(self, last_key: isize, step: usize) -> Self {
         Self { find_keys: FindKeys::Range { last_key, step, limit: 0 }, ..self }
@@ -146,15 +154,6 @@ impl KeySpec {
         flags: &'static [KeyFlag],
     ) -> Self {
         Self::new(BeginSearch::Keyword { keyword, start_from }, flags)
-    }
-
-    /// Creates a spec for a single key that only parsing the options can find.
-    #[cfg_attr(not(test), expect(dead_code, reason = "no command has keys in these positions yet"))]
-    pub(crate) const fn custom(
-        index: fn(&[Vec<u8>]) -> Option<usize>,
-        flags: &'static [KeyFlag],
-    ) -> Self {
-        Self::new(BeginSearch::Custom(index), flags)
     }
 
     /// Splits the remaining arguments into `parts` equal parts, and extends the spec to the first.

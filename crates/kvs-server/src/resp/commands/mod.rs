@@ -18,6 +18,7 @@ mod key_spec;
 mod keyspace;
 mod latency;
 mod leaderboard;
+mod list;
 mod ordering;
 mod pubsub;
 
@@ -27,6 +28,8 @@ mod script;
 #[cfg(feature = "search")]
 mod search;
 mod server;
+mod set;
+mod sort;
 mod sorted_set;
 mod spec;
 mod stream;

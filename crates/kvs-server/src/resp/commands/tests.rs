@@ -4,7 +4,7 @@ use super::key_spec::KeyFlag::*;
 use super::key_spec::{KeySpec, key};
 use super::server::command::write_info;
 use super::spec::Flag::*;
-use super::{Command, Flag, Handler, is, registry};
+use super::{Command, Flag, Handler, registry};
 use crate::resp::reply::Reply;
 use crate::resp::tests::{Redis, client, server, start};
 use redis::aio::MultiplexedConnection;
@@ -111,19 +111,6 @@ const fn row(name: &'static str, flags: &'static [Flag], specs: &'static [KeySpe
     Command::new(name, -1, "", "", flags, specs, Handler::Sync(|_, _| Ok(())))
 }
 
-/// Returns the index of the destination in `SORT key … STORE destination`, skipping the values of other options.
-fn sort_destination(request: &[Vec<u8>]) -> Option<usize> {
-    let (mut index, mut destination) = (2, None);
-    while let Some(option) = request.get(index) {
-        if is(option, "STORE") {
-            destination = Some(index + 1);
-        }
-        let has_value = ["BY", "GET", "STORE"].iter().any(|keyword| is(option, keyword));
-        index += 1 + usize::from(has_value);
-    }
-    destination
-}
-
 /// Requests, each with its keys.
 type Examples = &'static [(&'static str, &'static str)];
 
@@ -134,8 +121,6 @@ const IRREGULAR: &[(Command, Examples)] = &[
         &[("a b 0", "a b"), ("a 0", "a"), ("0", "")]),
     (row("EVAL", &[NoMandatoryKeys], &[key(2, &[RW, Access, Update]).counted()]),
         &[("s 2 a b c", "a b"), ("s 0 a", ""), ("s 2 a", ""), ("s -1 a", ""), ("s x a", ""), ("s", "")]),
-    (row("SORT", &[Write], &[key(1, &[RO, Access]), KeySpec::custom(|_| None, &[RO, Access]), KeySpec::custom(sort_destination, &[OW, Update])]),
-        &[("a", "a"), ("a BY store ALPHA", "a"), ("a GET # STORE b", "a b"), ("a STORE", "a")]),
     (row("XREAD", &[ReadOnly, Blocking], &[KeySpec::after_keyword("STREAMS", 1, &[RO, Access]).first_part(2)]),
         &[("COUNT 1 streams a b 0 0", "a b"), ("STREAMS streams 0", "streams"), ("STREAMS a", ""), ("COUNT 1", "")]),
     (row("ZMPOP", &[Write], &[key(1, &[RW, Access, Delete]).counted()]),

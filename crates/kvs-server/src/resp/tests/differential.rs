@@ -26,6 +26,8 @@ impl Redis {
             .args(["--bind", "127.0.0.1", "--port", &address.port().to_string(), "--save", ""])
             .arg("--dir")
             .arg(directory.path())
+            // `SORT … ALPHA` compares text in this locale.
+            .env("LC_ALL", "C")
             .stdout(Stdio::null())
             .spawn();
         let process = match started {

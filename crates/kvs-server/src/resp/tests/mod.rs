@@ -20,6 +20,7 @@ mod idempotency;
 mod keyspace;
 mod lifecycle;
 mod limits;
+mod lists_and_sets;
 mod multi_key;
 mod nodes;
 mod pipelines;

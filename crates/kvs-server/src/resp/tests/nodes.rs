@@ -11,16 +11,22 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// With this many hash tags, both nodes own some, except for one chance in a million.
 pub(super) const GROUPS: usize = 20;
 
-/// Starts two nodes, and waits until they are connected and the rebalance has finished.
 pub(super) async fn start_two_nodes(directory: &Path, quorum: Quorum) -> [Kvs; 2] {
-    let config =
-        |name: &str| ClusterConfig::new(directory.join(name), "127.0.0.1:0".parse().unwrap());
-    let mut founding = config("founder");
-    founding.node.quorum = Some(quorum);
-    let founder = Kvs::cluster(founding).await.unwrap();
-    let mut joining = config("other");
-    joining.node.join = vec![founder.node().unwrap().address().to_string()];
-    let nodes = [founder, Kvs::cluster(joining).await.unwrap()];
+    start_nodes(directory, quorum).await
+}
+
+/// Starts `N` nodes, and waits until they are connected and the rebalance has finished.
+pub(super) async fn start_nodes<const N: usize>(directory: &Path, quorum: Quorum) -> [Kvs; N] {
+    let mut nodes = Vec::<Kvs>::new();
+    for n in 0..N {
+        let mut config =
+            ClusterConfig::new(directory.join(n.to_string()), "127.0.0.1:0".parse().unwrap());
+        match nodes.first() {
+            None => config.node.quorum = Some(quorum),
+            Some(founder) => config.node.join = vec![founder.node().unwrap().address().to_string()],
+        }
+        nodes.push(Kvs::cluster(config).await.unwrap());
+    }
     let converged = async {
         for kvs in &nodes {
             let has_converged = async || {
@@ -34,7 +40,7 @@ pub(super) async fn start_two_nodes(directory: &Path, quorum: Quorum) -> [Kvs; 2
         }
     };
     timeout(SOON, converged).await.unwrap();
-    nodes
+    std::array::from_fn(|n| nodes[n].clone())
 }
 
 /// Waits until the bucket of every hash tag has an owner.

@@ -4,8 +4,10 @@ mod board;
 mod feed;
 mod hash;
 mod leaderboard;
+mod list;
 #[cfg(feature = "search")]
 mod search;
+mod set;
 mod sorted;
 mod stream;
 mod table;
@@ -29,6 +31,8 @@ const ALL: &[&dyn DataType] = &[
     &leaderboard::Leaderboards,
     &board::Boards,
     &sorted::SortedSets,
+    &list::Lists,
+    &set::Sets,
     &zset::ZSets,
     &hash::Hashes,
     &stream::Streams,
@@ -144,8 +148,10 @@ pub(super) async fn for_import(
             )));
         }
     }
-    if options.append && kind != feed::Feeds.name() {
-        return Err(Failure::Usage("the option `append` applies only to a feed".to_owned()));
+    if options.append && kind != feed::Feeds.name() && kind != list::Lists.name() {
+        return Err(Failure::Usage(
+            "the option `append` applies only to a feed or a list".to_owned(),
+        ));
     }
     Ok(data_type)
 }

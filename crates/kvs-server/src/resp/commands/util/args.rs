@@ -7,6 +7,7 @@ use kvs::entities::PAGE_ITEMS_MAX;
 
 use crate::resp::client::Call;
 use crate::resp::commands::{ErrorReply, Request, is};
+use crate::resp::request::decimal;
 
 /// Maximum number of items in a page, which is read from one snapshot.
 pub(crate) const LIMIT_MAX: usize = PAGE_ITEMS_MAX as usize;
@@ -19,13 +20,22 @@ pub(crate) fn args<const N: usize>(
     request.try_into().map_err(|_request: Request| ErrorReply::arity(name))
 }
 
-/// Splits a request into its first `N` arguments and the options that follow.
-pub(crate) fn args_and_options<const N: usize>(
+/// Splits a request into its first `N` arguments and all others.
+pub(crate) fn args_and_values<const N: usize>(
     mut request: Request,
     name: &str,
+) -> Result<([Vec<u8>; N], Request), ErrorReply> {
+    let values = request.split_off(request.len().min(N));
+    Ok((args(request, name)?, values))
+}
+
+/// Splits a request into its first `N` arguments and the options that follow.
+pub(crate) fn args_and_options<const N: usize>(
+    request: Request,
+    name: &str,
 ) -> Result<([Vec<u8>; N], Options), ErrorReply> {
-    let options = request.split_off(request.len().min(N));
-    Ok((args(request, name)?, Options(options.into_iter())))
+    let (first, options) = args_and_values(request, name)?;
+    Ok((first, Options(options.into_iter())))
 }
 
 /// The options that have not been parsed yet.
@@ -94,6 +104,17 @@ pub(crate) fn limit(word: &[u8]) -> Result<usize, ErrorReply> {
         Ok(limit) if limit <= LIMIT_MAX => Ok(limit),
         _ => Err(ErrorReply::new(format!("ERR {limit} exceeds the limit of {LIMIT_MAX}"))),
     }
+}
+
+/// Parses a signed integer.
+pub(crate) fn integer(word: &[u8]) -> Result<i64, ErrorReply> {
+    decimal(word).ok_or_else(ErrorReply::integer)
+}
+
+/// Parses an integer of at least `min`. Anything else fails with `error`.
+pub(crate) fn at_least(min: u64, word: &[u8], error: &str) -> Result<u64, ErrorReply> {
+    let number = decimal(word).and_then(|number| u64::try_from(number).ok());
+    number.filter(|number| *number >= min).ok_or_else(|| ErrorReply::new(error))
 }
 
 /// Parses an unsigned integer.

@@ -1,9 +1,11 @@
 //! Helpers that several command groups share.
 
+pub(super) mod algebra;
 pub(super) mod args;
 pub(super) mod collect;
 pub(crate) mod float;
 pub(crate) mod glob;
 pub(super) mod multi_key;
 pub(super) mod pop;
+pub(super) mod scan;
 pub(super) mod watch;

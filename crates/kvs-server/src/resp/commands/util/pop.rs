@@ -1,9 +1,12 @@
 //! Pops from the first non-empty key, with or without blocking, for any data type.
 //!
-//! A blocked client only watches the lengths of its keys, and pops once one of them has items. So a client that disconnects
-//! while it waits takes nothing. The blocked clients of a node queue up for each key, and only the first one watches it: they
-//! are served in order, and a push costs the same however many are waiting.
+//! A blocked client only watches its keys, and pops once one of them may have items. So a client that disconnects while it
+//! waits takes nothing. The blocked clients of a node queue up for each key, and only the first one watches it: they are
+//! served in order, and a push costs the same however many are waiting.
+//!
+//! Between nodes, a push reaches a blocked client in its own commit, one notification and one forwarded pop.
 
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,23 +14,31 @@ use futures_util::stream::{self, BoxStream, StreamExt};
 use kvs::cluster::Node;
 use kvs::entities::{Executor, Held, Waiter};
 use kvs::limits::at_most;
-use kvs::{CallOptions, CommandId, DbaError, IdempotencyKey};
+use kvs::{CallOptions, CommandId, DbaError, IdempotencyKey, Outcome};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
+use super::args::{Options, at_least};
 use crate::resp::client::Call;
-use crate::resp::commands::ErrorReply;
+use crate::resp::commands::{ErrorReply, Request};
+use crate::resp::exec;
 use crate::resp::server::Server;
 
 /// The maximum number of keys that one command waits for.
 const KEYS_MAX: usize = 1_024;
-/// The delay before a length is read again after a failure.
+/// The delay before a read or a pop is repeated after a failure.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// How long the reply of a pop is stored for a retry: a call's deadline, plus the clock skew that a ring allows.
+/// How long a pop with an unknown outcome is repeated. Its client may give up, which goes unnoticed unless it is blocked.
+const RETRY_MAX: Duration = Duration::from_secs(5);
+const BLOCKED_RETRY_MAX: Duration = Duration::from_secs(50);
+/// How long the reply of a pop is stored for a retry: the time of all attempts, plus the clock skew that a ring allows.
 const REPLY_WINDOW: Duration = Duration::from_secs(180);
 
 /// A request to remove items from a key of one data type.
 pub(crate) trait Pop: Sync {
+    /// The name of the data type.
+    const TYPE: &'static str;
+
     /// The removed items.
     type Items: Send;
 
@@ -40,7 +51,7 @@ pub(crate) trait Pop: Sync {
     /// Removes items from `key`. Returns `None` if it has none.
     fn pop(
         &self,
-        entities: &Executor,
+        call: &Call,
         key: &[u8],
         options: CallOptions,
     ) -> impl Future<Output = Result<Option<Self::Items>, DbaError>> + Send;
@@ -49,6 +60,20 @@ pub(crate) trait Pop: Sync {
 /// A key and the items that were removed from it, unless all keys were empty.
 pub(crate) type Popped<P> = Option<(Vec<u8>, <P as Pop>::Items)>;
 
+/// Pops from `key`. Returns `None` if it has no items.
+pub(crate) async fn one<P: Pop>(
+    call: &Call,
+    key: &[u8],
+    pop: &P,
+) -> Result<Option<P::Items>, DbaError> {
+    let options = options(call)?;
+    // A pop with an idempotency key writes its reply, and polling an empty key shouldn't.
+    if options.idempotency_key.is_some() && P::is_empty(call.entities(), key).await? {
+        return Ok(None);
+    }
+    until_resolved(call, RETRY_MAX, options, |options| pop.pop(call, key, options)).await
+}
+
 /// Pops from the first of `keys` that has items. The keys are tried one by one, so they may be in different buckets.
 pub(crate) async fn first<P: Pop>(
     call: &Call,
@@ -56,12 +81,7 @@ pub(crate) async fn first<P: Pop>(
     pop: &P,
 ) -> Result<Popped<P>, DbaError> {
     for key in keys {
-        let options = options(call)?;
-        // A pop with an idempotency key writes its reply, and polling an empty key shouldn't.
-        if options.idempotency_key.is_some() && P::is_empty(call.entities(), key).await? {
-            continue;
-        }
-        if let Some(items) = pop.pop(call.entities(), key, options).await? {
+        if let Some(items) = one(call, key, pop).await? {
             return Ok(Some((key.clone(), items)));
         }
     }
@@ -92,13 +112,69 @@ pub(crate) async fn blocking<P: Pop + 'static>(
         let left = timeout.saturating_sub(started.elapsed());
         let Some(key) = call.block(left, next_key).await.flatten() else { return Ok(None) };
         // A pop is never cancelled, because it may already have removed its items.
-        match pop.pop(call.entities(), &key, options(call)?).await {
+        let attempt = |options| pop.pop(call, &key, options);
+        match until_resolved(call, BLOCKED_RETRY_MAX, options(call)?, attempt).await {
             Ok(Some(items)) => return Ok(Some((key.to_vec(), items))),
-            // Another client was faster.
+            // Another client was faster, or the change was no push.
             Ok(None) | Err(DbaError::WrongType { .. }) => {}
+            // The key is probably getting a new owner.
+            Err(error) if error.outcome() == Outcome::NotApplied && error.is_retryable() => {
+                sleep(RETRY_DELAY).await;
+            }
             Err(error) => return Err(error),
         }
     }
+}
+
+/// Runs `attempt` with the [`options`] of one pop. If its outcome is unknown, repeats it for up to `limit` to get its reply.
+pub(crate) async fn until_resolved<T, F: Future<Output = Result<T, DbaError>>>(
+    call: &Call,
+    limit: Duration,
+    options: CallOptions,
+    attempt: impl Fn(CallOptions) -> F,
+) -> Result<T, DbaError> {
+    if options.idempotency_key.is_none() {
+        return attempt(options).await;
+    }
+    let started = Instant::now();
+    let unknown = match attempt(options.clone()).await {
+        Err(error) if error.outcome() == Outcome::Unknown => error,
+        result => return result,
+    };
+    while started.elapsed() < limit && !call.is_abandoned() {
+        match attempt(options.clone()).await {
+            Err(error) if error.is_retryable() || error.outcome() == Outcome::Unknown => {}
+            // Only a reply of the data type shows what the earlier attempts did.
+            result @ (Ok(_) | Err(DbaError::WrongType { .. })) => return result,
+            Err(_) => break,
+        }
+        sleep(RETRY_DELAY).await;
+    }
+    Err(unknown)
+}
+
+/// Runs a pop with several keys as one transaction at their owner, and returns its encoded reply.
+pub(crate) async fn atomically(call: &Call, request: Request) -> Result<Vec<u8>, DbaError> {
+    let attempt = |options| at_owner(call, request.clone(), options);
+    until_resolved(call, RETRY_MAX, options(call)?, attempt).await
+}
+
+/// Makes one attempt at [`atomically`]. Only a failure that is worth a retry is an error, and any other is a reply.
+pub(crate) async fn at_owner(
+    call: &Call,
+    request: Request,
+    options: CallOptions,
+) -> Result<Vec<u8>, DbaError> {
+    let once = options.idempotency_key.map(|key| key.request(b""));
+    let reply = exec::single_once(call, request, once).await;
+    let outcome = match &reply {
+        reply if reply.starts_with(b"-UNKNOWN") => Outcome::Unknown,
+        reply if reply.starts_with(b"-UNAVAILABLE") => Outcome::NotApplied,
+        _ => return Ok(reply),
+    };
+    let error = String::from_utf8_lossy(&reply);
+    let reason = error.split_once(": ").map_or(&*error, |(_, reason)| reason).trim_end().to_owned();
+    Err(DbaError::Ring { operation: "pop", reason, outcome, is_retryable: true })
 }
 
 /// Returns the options of one pop. Between nodes it gets an idempotency key, so that it is retried if its reply is lost, and
@@ -123,14 +199,16 @@ pub(crate) fn retry_key(server: &Server) -> Result<Option<IdempotencyKey>, DbaEr
     Ok(Some(key.with_window(REPLY_WINDOW)?))
 }
 
-/// Joins the queue of `key`. Once first in line, it yields the key whenever the key has items.
+/// Joins the queue of `key`. Once first in line, it yields the key whenever the key may have items.
 fn watch<P: Pop + 'static>(call: &Call, key: &[u8]) -> BoxStream<'static, Arc<[u8]>> {
     let (server, database, key) = (call.server.clone(), call.database, Arc::<[u8]>::from(key));
     let joined = async move {
-        let _first_in_line = server.pop_queues.lock(&database.qualify(&key).into()).await;
+        let queue = [P::TYPE.as_bytes(), b":", &database.qualify(&key)].concat();
+        let _first_in_line = server.pop_queues.lock(&queue.into()).await;
         let entities = server.database(database).clone();
         let waiter = entities.waiter([key.to_vec()]);
-        stream::unfold(Watch { entities, key, waiter, _first_in_line }, |mut watch| async move {
+        let watch = Watch { entities, key, waiter, is_eager: true, _first_in_line };
+        stream::unfold(watch, |mut watch| async move {
             watch.until_ready::<P>().await;
             Some((watch.key.clone(), watch))
         })
@@ -143,22 +221,50 @@ struct Watch {
     entities: Executor,
     key: Arc<[u8]>,
     waiter: Waiter,
+    /// Whether to take the next change for a push, which saves reading the length. A pop that finds nothing stores its reply, and
+    /// that is a change too. So each client guesses only once.
+    is_eager: bool,
     _first_in_line: Held,
 }
 
 impl Watch {
-    /// Waits until the key has items. It outlasts failovers, and a key of another type counts as empty, as in Redis.
+    /// Waits until the key may have items. It outlasts failovers, and a key of another type counts as empty, as in Redis.
     async fn until_ready<P: Pop + 'static>(&mut self) {
         loop {
             let (entities, key) = (self.entities.clone(), self.key.clone());
             let is_empty = async move { P::is_empty(&entities, &key).await };
             match self.waiter.read(is_empty).await {
                 Ok(false) => return,
-                Ok(true) | Err(DbaError::WrongType { .. }) => self.waiter.changed().await,
+                Ok(true) | Err(DbaError::WrongType { .. }) => {
+                    self.waiter.changed().await;
+                    if mem::take(&mut self.is_eager) {
+                        return;
+                    }
+                }
                 Err(_) => sleep(RETRY_DELAY).await,
             }
         }
     }
+}
+
+/// Parses the count of a command such as `LPOP`.
+pub(crate) fn count(word: &[u8]) -> Result<u64, ErrorReply> {
+    at_least(0, word, "ERR value is out of range, must be positive")
+}
+
+/// Parses `numkeys key [key …] end [COUNT count]`, as in `LMPOP`.
+pub(crate) fn keys_end_and_count<E>(
+    mut arguments: Options,
+    parse_end: impl FnOnce(&[u8]) -> Result<E, ErrorReply>,
+) -> Result<(Vec<Vec<u8>>, E, u64), ErrorReply> {
+    let keys = at_least(1, &arguments.value()?, "ERR numkeys should be greater than 0")?;
+    let keys = (0..keys).map(|_| arguments.value()).collect::<Result<_, _>>()?;
+    let (end, mut count) = (parse_end(&arguments.value()?)?, 1);
+    if arguments.next_is("COUNT") {
+        count = at_least(1, &arguments.value()?, "ERR count should be greater than 0")?;
+    }
+    arguments.end()?;
+    Ok((keys, end, count))
 }
 
 /// Parses a timeout in seconds, where 0 means forever.
@@ -169,5 +275,52 @@ pub(crate) fn timeout(word: &[u8]) -> Result<Duration, ErrorReply> {
         ..0.0 => Err(ErrorReply::new("ERR timeout is negative")),
         seconds => Duration::try_from_secs_f64(seconds)
             .map_err(|_too_long| ErrorReply::new("ERR timeout is out of range")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use kvs::{Database, End};
+
+    use super::*;
+    use crate::resp::reply::Protocol;
+    use crate::resp::tests::server;
+
+    /// Runs `attempt` as between nodes, and loses its first reply.
+    async fn with_lost_reply<T>(
+        call: &Call,
+        attempt: impl AsyncFn(CallOptions) -> Result<T, DbaError>,
+    ) -> T {
+        let key = IdempotencyKey::new(CommandId::new(&call.server.env).as_bytes()).unwrap();
+        let is_first = AtomicBool::new(true);
+        let lossy = |options| async {
+            let reply = attempt(options).await?;
+            let (reason, outcome) = ("no reply".to_owned(), Outcome::Unknown);
+            let lost = DbaError::Ring { operation: "pop", reason, outcome, is_retryable: true };
+            if is_first.swap(false, Ordering::Relaxed) { Err(lost) } else { Ok(reply) }
+        };
+        let options = call.options().idempotency_key(key);
+        until_resolved(call, Duration::MAX, options, lossy).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_lost_reply_loses_no_element() {
+        let call = Call::new(Arc::new(server(None)), None, Protocol::Resp2, Database::ZERO);
+        let list = |name| call.entities().list::<String>(name);
+        let set = || call.entities().set::<String>("set");
+        list("jobs").push_all(End::Back, ["a", "b", "c"]).await.unwrap();
+        set().add("last").await.unwrap();
+
+        let lpop = async |options| list("jobs").with(options).pop(End::Front, 1).await;
+        assert_eq!(with_lost_reply(&call, lpop).await, ["a"]);
+        let spop = async |options| set().with(options).pop(1).await;
+        assert_eq!(with_lost_reply(&call, spop).await, ["last"]);
+        let request = Vec::from(["RPOPLPUSH", "jobs", "active"].map(Vec::from));
+        let lmove = async |options| at_owner(&call, request.clone(), options).await;
+        assert_eq!(with_lost_reply(&call, lmove).await, b"$1\r\nc\r\n");
+        assert_eq!(list("jobs").range(0, -1).await.unwrap(), ["b"]);
+        assert_eq!(list("active").range(0, -1).await.unwrap(), ["c"]);
     }
 }

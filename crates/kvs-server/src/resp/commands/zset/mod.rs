@@ -12,12 +12,12 @@ use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
-use super::util::args::{LIMIT_MAX, Options, args, args_and_options};
-use super::util::{float, glob};
+use super::util::args::{Options, args, args_and_options, args_and_values, integer};
+use super::util::float;
+use super::util::scan::{self, ScanOptions};
 use super::{CommandResult, ErrorReply, Request};
 use crate::resp::client::Call;
 use crate::resp::reply::{Protocol, Reply};
-use crate::resp::request::decimal;
 
 /// The group name in `COMMAND DOCS`.
 const GROUP: &str = "sorted-set";
@@ -29,16 +29,6 @@ type Members = Vec<(Vec<u8>, f64)>;
 
 fn zset(call: &Call, key: impl Into<Vec<u8>>) -> ZSet<Vec<u8>> {
     call.entities().zset(key).with(call.options())
-}
-
-fn integer(word: &[u8]) -> Result<i64, ErrorReply> {
-    decimal(word).ok_or_else(ErrorReply::integer)
-}
-
-/// Parses an integer of at least `min`. Anything else fails with `error`.
-fn at_least(min: u64, word: &[u8], error: &str) -> Result<u64, ErrorReply> {
-    let number = decimal(word).and_then(|number| u64::try_from(number).ok());
-    number.filter(|number| *number >= min).ok_or_else(|| ErrorReply::new(error))
 }
 
 fn write_score(reply: &mut Reply, score: Option<f64>) {
@@ -154,9 +144,8 @@ async fn add(call: &mut Call, request: Request, mut options: AddOptions) -> Comm
 }
 
 /// `ZREM key member [member …]`
-async fn zrem(call: &mut Call, mut request: Request) -> CommandResult {
-    let members = request.split_off(request.len().min(2));
-    let [_, key] = args(request, "zrem")?;
+async fn zrem(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], members) = args_and_values(request, "zrem")?;
     let removed = zset(call, key).remove_all(members).await?;
     call.reply.count(removed);
     Ok(())
@@ -179,9 +168,8 @@ async fn zscore(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `ZMSCORE key member [member …]`
-async fn zmscore(call: &mut Call, mut request: Request) -> CommandResult {
-    let members = request.split_off(request.len().min(2));
-    let [_, key] = args(request, "zmscore")?;
+async fn zmscore(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], members) = args_and_values(request, "zmscore")?;
     let scores = zset(call, key).scores(members).await?;
     call.reply.array(scores.len());
     scores.into_iter().for_each(|score| write_score(&mut call.reply, score));
@@ -228,25 +216,10 @@ async fn zrandmember(call: &mut Call, request: Request) -> CommandResult {
 
 /// `ZSCAN key cursor [MATCH pattern] [COUNT count]`
 async fn zscan(call: &mut Call, request: Request) -> CommandResult {
-    let ([_, key, cursor], mut options) = args_and_options(request, "zscan")?;
-    let from = str::from_utf8(&cursor).ok().and_then(|text| text.parse().ok());
-    let from: u64 = from.ok_or_else(|| ErrorReply::new("ERR invalid cursor"))?;
-    let (mut pattern, mut count) = (None, SCAN_PAGE_MIN);
-    while !options.is_empty() {
-        if options.next_is("MATCH") {
-            pattern = Some(options.value()?);
-        } else if options.next_is("COUNT") {
-            let wanted = usize::try_from(integer(&options.value()?)?).ok();
-            count = wanted.filter(|count| *count > 0).ok_or_else(ErrorReply::syntax)?;
-        } else {
-            return Err(ErrorReply::syntax());
-        }
-    }
-    let (mut members, next) =
-        zset(call, key).scan(from, count.clamp(SCAN_PAGE_MIN, LIMIT_MAX)).await?;
-    if let Some(pattern) = pattern.filter(|pattern| pattern != b"*") {
-        members.retain(|(member, _)| glob::matches(&pattern, member, false));
-    }
+    let ([_, key, cursor], options) = args_and_options(request, "zscan")?;
+    let (from, options) = (scan::cursor(&cursor)?, ScanOptions::parse(options)?);
+    let (mut members, next) = zset(call, key).scan(from, options.limit(SCAN_PAGE_MIN)).await?;
+    members.retain(|(member, _)| options.matches(member));
     call.reply.array(2);
     call.reply.bulk(next.unwrap_or_default().to_string());
     call.reply.array(2 * members.len());

@@ -1,9 +1,9 @@
 //! Popping the lowest or highest scores of sorted sets.
 
 use kvs::entities::Executor;
-use kvs::{CallOptions, DbaError, Order};
+use kvs::{CallOptions, DbaError, Order, ZSet};
 
-use super::{GROUP, Members, at_least, write_member, write_members, write_pairs};
+use super::{GROUP, Members, write_member, write_members, write_pairs};
 use crate::resp::client::Call;
 use crate::resp::commands::key_spec::KeyFlag::*;
 use crate::resp::commands::key_spec::key;
@@ -28,24 +28,18 @@ impl ZPop {
     }
 
     /// Parses `numkeys key [key …] MIN|MAX [COUNT count]`.
-    fn parse(mut arguments: Options) -> Result<(Vec<Vec<u8>>, Self), ErrorReply> {
-        let keys = at_least(1, &arguments.value()?, "ERR numkeys should be greater than 0")?;
-        let keys = (0..keys).map(|_| arguments.value()).collect::<Result<_, _>>()?;
-        let order = match arguments.value()? {
-            end if is(&end, "MIN") => Order::Ascending,
-            end if is(&end, "MAX") => Order::Descending,
-            _ => return Err(ErrorReply::syntax()),
-        };
-        let mut count = 1;
-        if arguments.next_is("COUNT") {
-            count = at_least(1, &arguments.value()?, "ERR count should be greater than 0")?;
-        }
-        arguments.end()?;
+    fn parse(arguments: Options) -> Result<(Vec<Vec<u8>>, Self), ErrorReply> {
+        let (keys, order, count) = pop::keys_end_and_count(arguments, |end| match end {
+            _ if is(end, "MIN") => Ok(Order::Ascending),
+            _ if is(end, "MAX") => Ok(Order::Descending),
+            _ => Err(ErrorReply::syntax()),
+        })?;
         Ok((keys, Self { count, order }))
     }
 }
 
 impl Pop for ZPop {
+    const TYPE: &'static str = ZSet::<Vec<u8>>::TYPE;
     type Items = Members;
 
     async fn is_empty(entities: &Executor, key: &[u8]) -> Result<bool, DbaError> {
@@ -54,11 +48,12 @@ impl Pop for ZPop {
 
     async fn pop(
         &self,
-        entities: &Executor,
+        call: &Call,
         key: &[u8],
         options: CallOptions,
     ) -> Result<Option<Members>, DbaError> {
-        let members: Members = entities.zset(key).with(options).pop(self.count, self.order).await?;
+        let zset = call.entities().zset(key).with(options);
+        let members: Members = zset.pop(self.count, self.order).await?;
         Ok((!members.is_empty()).then_some(members))
     }
 }
@@ -68,11 +63,9 @@ async fn zpop(call: &mut Call, request: Request) -> CommandResult {
     let ([name, key], mut arguments) = args_and_options(request, "zpopmin")?;
     let count = arguments.value().ok();
     arguments.end()?;
-    let count =
-        count.map(|count| at_least(0, &count, "ERR value is out of range, must be positive"));
-    let count = count.transpose()?;
-    let popped = pop::first(call, &[key], &ZPop::of_command(&name, count.unwrap_or(1))).await?;
-    let members = popped.map(|(_, members)| members).unwrap_or_default();
+    let count = count.map(|count| pop::count(&count)).transpose()?;
+    let zpop = ZPop::of_command(&name, count.unwrap_or(1));
+    let members = pop::one(call, &key, &zpop).await?.unwrap_or_default();
     if count.is_some() {
         write_members(&mut call.reply, members, true);
     } else {

@@ -1,0 +1,214 @@
+//! Lists, sets and `SORT`: random commands compared with a real Redis server, and blocking pops.
+
+use kvs::cluster::Quorum;
+use kvs::env::Random;
+
+use super::blocking::{listening, until_blocked};
+use super::differential::as_in_redis;
+use super::nodes::{GROUPS, start_nodes, wait_for_owners};
+use super::*;
+
+/// The keys that `BY` and `GET` read, and one of each type.
+const SETUP: &str =
+    "SET text 1\r\nZADD z 2 1 1 7\r\nMSET w1 9 w2 -1.5 w3 9 w7 x\r\nHSET h1 f 3\r\nHSET h2 f 2\r\n";
+
+/// Builds random requests. Members of sets are integers, which Redis returns in a defined order.
+struct Requests(Arc<dyn Random>);
+
+impl Requests {
+    fn below(&self, limit: usize) -> usize {
+        self.0.next_u64() as usize % limit
+    }
+
+    /// Picks one of the alternatives, which are separated by `|`.
+    fn one_of(&self, alternatives: &str) -> String {
+        let all: Vec<_> = alternatives.split('|').collect();
+        all[self.below(all.len())].to_owned()
+    }
+
+    /// Replaces each placeholder in `template` with a random word.
+    fn fill(&self, template: &str) -> String {
+        let word = |word| match word {
+            "list" => self.one_of("a|a|a|a|b|b|c|c|s"),
+            "set" => self.one_of("s|s|s|s|t|t|u|u|text"),
+            "any" => self.one_of("a|b|s|t|z|text|none"),
+            "item" => self.one_of("1|2|3|4|7|-5|10"),
+            "items" => self.fill(&vec!["item"; 1 + self.below(5)].join(" ")),
+            "int" => self.one_of("0|0|1|1|2|3|7|-1|-1|-2|-5|100|-100|x|9223372036854775807"),
+            "end" => self.one_of("LEFT|left|RIGHT|RIGHT|x"),
+            "limit" => self.one_of("||LIMIT 1 2|LIMIT -1 -1|LIMIT 2 0|LIMIT 50 1|LIMIT 0 x"),
+            word => self.one_of(word),
+        };
+        template.split(' ').map(word).collect::<Vec<_>>().join(" ")
+    }
+
+    fn next(&self) -> String {
+        let templates = [
+            "LPUSH|RPUSH list items",
+            "LPUSH|RPUSH list items",
+            "LPUSH|RPUSH|LPUSHX|RPUSHX list items",
+            "LPOP|RPOP list |||0|2|-1|x",
+            "LINDEX list int",
+            "LRANGE list int int",
+            "LSET list int item",
+            "LINSERT list BEFORE|after|x item item",
+            "LREM list int item",
+            "LTRIM list 0|1|-3|x -1|-2|7",
+            "LPOS list item RANK 1|2|-1|-2|0 COUNT|MAXLEN int",
+            "LPOS list item",
+            "LMOVE list list end end",
+            "RPOPLPUSH list list",
+            "LMPOP 2|2|0|3 list list end COUNT 1|3|0",
+            "MULTI \r\n BLPOP|BRPOP list list 0 \r\n BLMOVE list list end end 0 \r\n EXEC",
+            "MULTI \r\n BLMPOP 0 1 list end \r\n BRPOPLPUSH list list 0 \r\n EXEC",
+            "SADD set items",
+            "SADD set items",
+            "SREM set items",
+            "SISMEMBER|SMISMEMBER set item",
+            "SCARD|LLEN|TYPE|SMEMBERS any",
+            "SPOP set 0|0|-1|x",
+            "SRANDMEMBER set 0|100|x",
+            "SSCAN set 0 MATCH|MATCH|x *|1*",
+            "SMOVE set set item",
+            "SUNION|SINTER|SDIFF set set |t",
+            "SUNIONSTORE|SINTERSTORE|SDIFFSTORE u set set",
+            "SINTERCARD 2|2|0|5 set set LIMIT 0|1|-1",
+            "ZUNION|ZINTER|ZDIFF 2 any any WITHSCORES",
+            "SORT|SORT_RO any limit |DESC |ALPHA",
+            "SORT any BY w*|h*->f|none limit |DESC GET #|w*|h*->f|h*->|none",
+            "SORT any BY none|h*->f limit |DESC GET w* GET # STORE c",
+        ];
+        self.fill(templates[self.below(templates.len())])
+    }
+}
+
+/// Sends the same random requests to `kvs` and to Redis. The seed is `BOLERO_RANDOM_SEED`, as for the other such tests.
+async fn compare_with_redis(kvs: Kvs, count: usize) {
+    let Some(redis) = Redis::start().await else { return };
+    let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
+    let mut ours = Raw::connect(&listening).await;
+    let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
+    let seed = std::env::var("BOLERO_RANDOM_SEED").ok().and_then(|seed| seed.parse().ok());
+    let seed = seed.unwrap_or_else(|| Env::system().random.next_u64());
+    let requests = Requests(Env::manual(0, seed).0.random);
+    for protocol in [2, 3] {
+        for raw in [&mut ours, &mut theirs] {
+            raw.replies_to(&format!("HELLO {protocol}\r\n{SETUP}")).await;
+        }
+        for step in 0..count {
+            let request = requests.next();
+            let check = requests.fill("LRANGE list 0 -1 \r\n SMEMBERS set \r\n EXISTS a b c s t u");
+            let all = format!("{request}\r\n{check}\r\n");
+            let (found, expected) = (ours.replies_to(&all).await, theirs.replies_to(&all).await);
+            assert_eq!(as_in_redis(found), expected, "seed {seed}, step {step}: {all}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn lists_and_sets_match_redis() {
+    compare_with_redis(Kvs::memory(), 700).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lists_and_sets_on_a_cluster_node_match_redis() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_in(directory.path()).await;
+    compare_with_redis(node.clone(), 150).await;
+    node.shutdown().await;
+}
+
+/// Returns the reply of a `BLPOP` that popped `element`.
+fn popped(key: &str, element: char) -> String {
+    format!("*2\r\n${}\r\n{key}\r\n$1\r\n{element}\r\n", key.len())
+}
+
+/// Connects a client for each request, one after another, and waits until all are blocked.
+async fn block(server: &Server, listening: &Listening, requests: &[impl AsRef<str>]) -> Vec<Raw> {
+    let mut clients = Vec::new();
+    for request in requests {
+        let mut raw = Raw::connect(listening).await;
+        raw.send(format!("{}\r\n", request.as_ref())).await;
+        clients.push(raw);
+        until_blocked(server, clients.len() as u64).await;
+    }
+    clients
+}
+
+#[tokio::test]
+async fn blocked_clients_are_served_in_order_and_a_disconnected_one_takes_nothing() {
+    let (server, listening) = listening(server(None)).await;
+    let requests = [
+        "BLMOVE jobs lost LEFT LEFT 0",
+        "BZPOPMIN jobs 0",
+        "BLMOVE jobs text LEFT LEFT 0",
+        "BLPOP other jobs 0",
+        "BRPOPLPUSH jobs active 0",
+    ];
+    let mut blocked = block(&server, &listening, &requests).await;
+    drop(blocked.remove(0));
+    until_blocked(&server, 4).await;
+
+    let mut writer = Raw::connect(&listening).await;
+    // The clients outlast a key of another type.
+    writer.replies_to("SET text 1\r\nSET jobs 1\r\nPING\r\nDEL jobs\r\n").await;
+    writer.assert_reply("RPUSH jobs a b c\r\n", ":3\r\n").await;
+    blocked[1].expect("-WRONGTYPE").await;
+    blocked[2].expect(popped("jobs", 'a')).await;
+    blocked[3].expect("$1\r\nc\r\n").await;
+    writer.assert_reply("LLEN jobs\r\nLLEN active\r\nEXISTS lost\r\n", ":1\r\n:1\r\n:0\r\n").await;
+    writer.assert_reply("BLMOVE none jobs LEFT LEFT 0.01\r\n", "*-1\r\n").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn blocked_clients_outlast_a_failover() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes: [Kvs; 3] = start_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
+    let (server, here) = listening(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await;
+    let there = start(server_of(nodes[1].clone(), RedisStrings::Entity, None)).await;
+    let mut writer = Raw::connect(&there).await;
+    wait_for_owners(&mut writer).await;
+    let request = |n: usize| match n % 2 {
+        0 => format!("BLPOP {{{n}}} 0"),
+        _ => format!("BLMOVE {{{n}}} {{{n}}}active LEFT LEFT 0"),
+    };
+    let blocked = block(&server, &here, &Vec::from_iter((0..GROUPS).map(request))).await;
+
+    nodes[2].shutdown().await;
+    wait_for_owners(&mut writer).await;
+    for (n, mut client) in blocked.into_iter().enumerate() {
+        let key = format!("{{{n}}}");
+        writer.assert_reply(format!("RPUSH {key} a\r\n"), ":1\r\n").await;
+        client.expect(if n % 2 == 0 { popped(&key, 'a') } else { "$1\r\na\r\n".to_owned() }).await;
+        let lengths = format!(":0\r\n:{}\r\n", n % 2);
+        writer.assert_reply(format!("LLEN {key}\r\nLLEN {key}active\r\n"), lengths).await;
+    }
+    for node in &nodes[..2] {
+        node.shutdown().await;
+    }
+}
+
+#[tokio::test]
+async fn huge_counts_are_served_or_refused_at_once() {
+    let listening = start(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    let (huge, many) = (i64::MAX, " x".repeat(12_000));
+    for (request, start) in [
+        ("SADD s 2 1".to_owned(), ":2\r\n"),
+        (format!("SRANDMEMBER s -{huge}"), "-ERR number of random members"),
+        ("SRANDMEMBER s -5".to_owned(), "*5\r\n"),
+        (format!("SSCAN s 0 COUNT {huge}"), "*2\r\n$1\r\n0\r\n*2\r\n$1\r\n1\r\n"),
+        (format!("SINTERCARD {huge} s"), "-ERR Number of keys"),
+        (format!("SPOP s {huge}"), "*2\r\n$1\r\n1\r\n"),
+        (format!("RPUSH l a{many}"), ":12001\r\n"),
+        (format!("SORT l BY none DESC LIMIT 12000 {huge}"), "*1\r\n$1\r\na\r\n"),
+        (
+            "MULTI\r\nLTRIM l 0 6000\r\nLREM l 0 x\r\nEXEC".to_owned(),
+            "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:6000\r\n",
+        ),
+        (format!("RPOP l {huge}"), "*1\r\n$1\r\na\r\n"),
+    ] {
+        let reply = raw.replies_to(&format!("{request}\r\n")).await;
+        assert!(reply.starts_with(start), "{request:.50}: {reply}");
+    }
+}
