@@ -155,12 +155,13 @@ impl OpenTransaction for OnDemand {
 mod tests {
     use std::time::Duration;
 
+    use kvs_collections::register::Condition;
     use kvs_core::entity::LocalEntities;
+    use kvs_core::entity::expiry::Expiry;
     use kvs_core::env::Env;
     use kvs_core::{RowKind, Store};
 
     use super::*;
-    use crate::{Condition, Expiry};
 
     fn executor(env: Env) -> Executor {
         let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
