@@ -6,7 +6,7 @@ use std::process::Command;
 use clap::Subcommand;
 
 use crate::cargo::{Metadata, Profile};
-use crate::setup;
+use crate::setup::{self, libraries};
 use crate::sh::{self, Result};
 
 /// A benchmark suite.
@@ -30,9 +30,9 @@ pub(crate) enum Suite {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
-    /// One server with and without pipelining, compared with Redis if it is installed.
+    /// Commands and job queues on one server, compared with Redis and Kvrocks if they are installed.
     Server {
-        /// Arguments for `kvs-bench server`, such as `--json`.
+        /// Arguments for `kvs-bench server`, such as `--only` and `--jobs`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
@@ -93,5 +93,9 @@ pub(crate) fn run(suite: Suite) -> Result {
     // The benchmarks start servers from the `kvs` binary in the same directory.
     let packages = ["-p", "kvs-bench", "-p", "kvs-server", "--bin", "kvs"];
     let bench = metadata.build(Profile::Dist, "kvs-bench", &packages)?;
-    sh::hand_over_to(Command::new(bench).arg(name).args(args))
+    let mut command = Command::new(bench);
+    if name == "server" {
+        command.env(libraries::DIR_VARIABLE, libraries::ready(&metadata)?);
+    }
+    sh::hand_over_to(command.arg(name).args(args))
 }

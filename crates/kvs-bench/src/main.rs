@@ -8,7 +8,7 @@
 //! | `embedded` | the embedded store | each raw engine |
 //! | `cluster` | records on three nodes | etcd and Redis, if installed |
 //! | `entities` | feeds on three nodes | etcd puts and Redis streams |
-//! | `server` | one server, command by command | Redis |
+//! | `server` | one server, command by command and as a job queue | Redis and Kvrocks |
 //! | `scale` | one server with 1, 10 and 50 million keys | Kvrocks |
 //! | `boards` | scores and ranks, on one node and on three | Kvrocks and Valkey |
 //! | `live` | server-sent events, timelines and retention | Redis `PUBLISH`, and other commands |
@@ -48,7 +48,7 @@ enum Command {
     Cluster(cluster::Settings),
     /// Feeds on three nodes, compared with etcd and Redis.
     Entities(cluster::entities::Settings),
-    /// One server with and without pipelining, compared with Redis.
+    /// Commands and job queues on one server, compared with Redis and Kvrocks.
     Server(cluster::server::Settings),
     /// One server with millions of keys, compared with Kvrocks.
     Scale(cluster::scale::Settings),

@@ -52,7 +52,7 @@ pub(crate) fn run(settings: &Settings) -> Result {
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
     let interval = kvs::Processes::start(kvs::Durability::Interval).await?;
-    wakeup::measure(&interval, report).await?;
+    wakeup::measure(&interval, &wakeup::FEED, report).await?;
     if settings.only_wakeup {
         return Ok(());
     }

@@ -20,12 +20,14 @@ mod node;
 mod peers;
 mod pipeline;
 mod process;
+mod queues;
 pub(crate) mod rebalance;
 mod redis_benchmark;
 mod resp;
 mod results;
 pub(crate) mod scale;
 pub(crate) mod server;
+mod slices;
 mod wakeup;
 
 use std::time::Duration;

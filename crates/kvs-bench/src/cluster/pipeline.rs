@@ -111,6 +111,15 @@ impl Connection {
         })
     }
 
+    /// Switches to a database, unless it is 0.
+    async fn select(mut self, database: u8) -> Result<Self> {
+        if database > 0 {
+            self.stream.write_all(format!("SELECT {database}\r\n").as_bytes()).await?;
+            self.receive(1).await?;
+        }
+        Ok(self)
+    }
+
     /// Sends the pipeline once and waits for the replies.
     pub(super) async fn round(&mut self) -> Result {
         let sequence = self.sequence.clone();
@@ -142,7 +151,12 @@ impl Connection {
             write_digits(&mut self.requests, *end, mix(NUMBERS.fetch_add(1, Ordering::Relaxed)));
         }
         self.stream.write_all(&self.requests).await?;
-        let (mut missing, mut reply_bytes) = (self.commands, 0);
+        self.receive(self.commands).await
+    }
+
+    /// Waits for `missing` replies, and returns their total size.
+    async fn receive(&mut self, mut missing: u64) -> Result<u64> {
+        let mut reply_bytes = 0;
         while missing > 0 {
             if self.stream.read_buf(&mut self.replies).await? == 0 {
                 return Err("the server closed the connection".into());
@@ -247,7 +261,20 @@ pub(super) async fn send(
     numbers: Range<u64>,
     key: impl Fn(u64) -> u64,
 ) -> Result<(Speed, u64)> {
-    let open = |_| Connection::open(address, words, PIPELINE, Arc::default());
+    send_in(address, 0, words, numbers, key).await
+}
+
+/// Like [`send`], in a database.
+pub(super) async fn send_in(
+    address: SocketAddr,
+    database: u8,
+    words: &[&str],
+    numbers: Range<u64>,
+    key: impl Fn(u64) -> u64,
+) -> Result<(Speed, u64)> {
+    let open = async |_| {
+        Connection::open(address, words, PIPELINE, Arc::default()).await?.select(database).await
+    };
     let mut connections = try_join_all((0..CLIENTS).map(open)).await?;
     let (next, start) = (AtomicU64::new(numbers.start), now());
     let client = async |connection: &mut Connection| -> Result<u64> {

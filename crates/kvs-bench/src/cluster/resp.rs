@@ -1,8 +1,10 @@
 //! Redis protocol clients.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use async_trait::async_trait;
+use redis::AsyncConnectionConfig;
 use redis::aio::MultiplexedConnection;
 
 use super::load::{Client, Target};
@@ -91,4 +93,11 @@ impl Client for RespClient {
             _ => Ok(()),
         }
     }
+}
+
+/// Connects to a database with the `redis` crate, and waits up to 30 seconds for each reply.
+pub(super) async fn connect_to(address: SocketAddr, database: u8) -> Result<MultiplexedConnection> {
+    let config = AsyncConnectionConfig::new().set_response_timeout(Some(Duration::from_secs(30)));
+    let client = redis::Client::open(format!("redis://{address}/{database}"))?;
+    Ok(client.get_multiplexed_async_connection_with_config(&config).await?)
 }

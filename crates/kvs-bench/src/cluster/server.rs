@@ -1,4 +1,4 @@
-//! One node against one Redis server, command by command. Both sync once a second.
+//! One node against one Redis server, command by command and as a job queue. Both sync once a second.
 //!
 //! Redis keeps all data in memory. The clients share the cores with the server under test, as they do in a typical
 //! local trial.
@@ -6,12 +6,14 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::{Args, ValueEnum, value_parser};
 use tokio::runtime::Builder;
 
 use super::bare::BareServer;
 use super::pipeline::{self, Connection, KEY, KEYS, Load, NUMBER, VALUE, Words};
-use super::{kvs, peers, redis_benchmark};
+use super::queues::churn::{self, Queue};
+use super::queues::{bullmq, collections};
+use super::{kvs, peers, redis_benchmark, wakeup};
 use crate::Result;
 use crate::measure::Speed;
 use crate::report::Report;
@@ -31,6 +33,30 @@ pub(crate) struct Settings {
     /// The load generator.
     #[arg(long, default_value = "built-in")]
     client: Client,
+    /// The measurements to run. Default: all.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Part>,
+    /// The number of jobs through each kind of queue.
+    #[arg(long, default_value = "10000000", value_parser = value_parser!(u64).range(10_000..))]
+    jobs: u64,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Part {
+    /// Strings, feeds and leaderboards, against Redis.
+    Commands,
+    /// The CPU time of writes to lists, sets, hashes and streams, against Kvrocks.
+    Collections,
+    /// BullMQ, against Redis.
+    Bullmq,
+    /// The latency of a blocked pop on three nodes.
+    Pop,
+    /// Jobs through a nearly empty list.
+    List,
+    /// Jobs through a nearly empty sorted set.
+    Zset,
+    /// Jobs through a nearly empty stream with a consumer group.
+    Group,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -113,6 +139,25 @@ pub(crate) fn run(settings: &Settings) -> Result {
 }
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
+    let parts = if settings.only.is_empty() { Part::value_variants() } else { &settings.only };
+    for part in parts {
+        match part {
+            Part::Commands => commands(settings, report).await,
+            Part::Collections => collections::measure(report).await,
+            Part::Bullmq => bullmq::measure(report).await,
+            Part::Pop => {
+                let nodes = kvs::Processes::start(kvs::Durability::Interval).await?;
+                wakeup::measure(&nodes, &wakeup::LIST, report).await
+            }
+            Part::List => churn::measure(Queue::List, settings.jobs, report).await,
+            Part::Zset => churn::measure(Queue::SortedSet, settings.jobs, report).await,
+            Part::Group => churn::measure(Queue::ConsumerGroup, settings.jobs, report).await,
+        }?;
+    }
+    Ok(())
+}
+
+async fn commands(settings: &Settings, report: &mut Report) -> Result {
     let time = Duration::from_secs(settings.seconds);
     for case in CASES {
         // A fresh server for each case, because feeds and strings can't share keys.

@@ -3,24 +3,31 @@
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 
+use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::until;
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/libraries");
 
-#[test]
-fn programs_of_other_languages_run_unchanged() {
-    let Some(libraries) = std::env::var_os("TEST_LIBRARIES") else {
+/// Returns the directory of the installed libraries, or reports that the test is skipped.
+fn libraries() -> Option<PathBuf> {
+    let libraries = std::env::var_os("TEST_LIBRARIES");
+    if libraries.is_none() {
         // The test harness would capture the output of `eprintln!`.
         writeln!(io::stderr(), "SKIPPED {PROGRAMS}: `cargo xtask test` installs its dependencies")
             .unwrap();
-        return;
-    };
+    }
+    libraries.map(PathBuf::from)
+}
+
+#[test]
+fn programs_of_other_languages_run_unchanged() {
+    let Some(libraries) = libraries() else { return };
     let directory = TempDir::new().unwrap();
     let password = directory.path().join("password");
     fs::write(&password, "secret").unwrap();
@@ -28,21 +35,34 @@ fn programs_of_other_languages_run_unchanged() {
         Node::new(directory.path(), "n", &["--password-file", password.to_str().unwrap()]);
     node.start();
     let url = format!("redis://:secret@{}", node.addresses().resp);
+    assert_eq!(run_all(Path::new(PROGRAMS), &libraries, &[url]), 9);
+}
 
-    let files = fs::read_dir(PROGRAMS).unwrap().map(|file| file.unwrap().path());
+#[test]
+fn job_queues_and_locks_run_unchanged_in_a_database_of_three_nodes() {
+    let Some(libraries) = libraries() else { return };
+    let cluster = Cluster::start(3, &[]);
+    let urls: Vec<_> =
+        cluster.resp_addrs().iter().map(|node| format!("redis://{node}/1")).collect();
+    assert_eq!(run_all(&Path::new(PROGRAMS).join("databases"), &libraries, &urls), 3);
+}
+
+/// Runs each program in `directory` against one of `urls`, and returns how many there are.
+fn run_all(directory: &Path, libraries: &Path, urls: &[String]) -> usize {
+    let files = fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
+    let commands = files.filter_map(|program| Some((command(&program, libraries)?, program)));
     let mut count = 0;
-    for program in files {
-        let Some(mut command) = command(&program, Path::new(&libraries)) else { continue };
-        let output = directory.path().join("output");
-        let file = File::create(&output).unwrap();
-        command.env("REDIS_URL", &url).stdout(file.try_clone().unwrap()).stderr(file);
+    for ((mut command, program), url) in commands.zip(urls.iter().cycle()) {
+        let output = NamedTempFile::new().unwrap();
+        let file = output.reopen().unwrap();
+        command.env("REDIS_URL", url).stdout(file.try_clone().unwrap()).stderr(file);
         let mut child = command.spawn().unwrap();
         let shown = || format!("{}:\n{}", program.display(), fs::read_to_string(&output).unwrap());
         let status = until(shown, || child.try_wait().unwrap());
         assert!(status.success(), "{}", shown());
         count += 1;
     }
-    assert_eq!(count, 9);
+    count
 }
 
 /// Returns the command that runs a Python or JavaScript program with the installed libraries, or `None` for other

@@ -36,6 +36,7 @@ mod football;
 mod history;
 mod idempotency;
 mod interrupted;
+mod job_queue;
 mod join_errors;
 mod libraries;
 mod links;

@@ -1,6 +1,5 @@
 //! The rate of adds on one node, without retention and with it.
 
-use std::fs;
 use std::path::Path;
 
 use redis::cmd;
@@ -9,10 +8,11 @@ use super::connect;
 use crate::Result;
 use crate::cluster::kvs::Processes;
 use crate::cluster::pipeline::{self, KEY, VALUE};
+use crate::cluster::slices::Slices;
 use crate::measure::Speed;
 use crate::report::Report;
 
-/// The number of alternating rounds per server, and of slices of the capped feed's adds.
+/// The number of alternating rounds per server.
 const ROUNDS: u64 = 10;
 const ADDS_PER_ROUND: u64 = 100_000;
 const FEEDS: u64 = 1_000;
@@ -46,37 +46,14 @@ pub(super) async fn capped(adds: u64, report: &mut Report) -> Result {
     let mut connection = connect(node.addresses.resp).await?;
     let (feed, mut retain) = (pipeline::key_text(0), cmd("FEED.RETAIN"));
     retain.arg(&feed).arg("MAXLEN").arg(ENTRIES_MAX).exec_async(&mut connection).await?;
-    let (mut speeds, mut sizes) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
+    let slices = Slices::run(node, adds, async |numbers| {
         let add = ["FEED.ADD", KEY, VALUE];
-        speeds.push(pipeline::send(node.addresses.resp, &add, 0..adds / ROUNDS, |_| 0).await?.0);
-        sizes.push(bytes_in(node.directory.path()) as f64 / f64::from(1 << 20));
-    }
+        pipeline::send(node.addresses.resp, &add, numbers, |_| 0).await.map(drop)
+    });
+    let slices = slices.await?;
     let len: u64 = cmd("FEED.LEN").arg(&feed).query_async(&mut connection).await?;
     if len != ENTRIES_MAX {
         return Err(format!("the capped feed has {len} entries").into());
     }
-    let what = format!("feed capped at {ENTRIES_MAX}, {adds} adds");
-    let (first, last) = speeds.first().zip(speeds.last()).ok_or("no rounds")?;
-    report.compare(&format!("{what}, last tenth"), ("first tenth", *first), *last, Some(1.0));
-    let (early, late) = sizes.split_at(sizes.len() / 2);
-    let peak = |sizes: &[f64]| sizes.iter().copied().fold(0.0, f64::max);
-    let early = Some(("first half".to_owned(), peak(early)));
-    report.add(
-        &format!("{what}, peak disk space of the second half"),
-        "MiB",
-        early,
-        peak(late),
-        None,
-    );
-    Ok(())
-}
-
-/// Returns the total size of the files in a directory. Skips files that the server deletes concurrently.
-fn bytes_in(directory: &Path) -> u64 {
-    let size = |entry: fs::DirEntry| match entry.metadata() {
-        Ok(file) if file.is_file() => file.len(),
-        _ => bytes_in(&entry.path()),
-    };
-    fs::read_dir(directory).into_iter().flatten().flatten().map(size).sum()
+    slices.report(&format!("feed capped at {ENTRIES_MAX}, {adds} adds"), 1.0, report)
 }

@@ -11,11 +11,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, value_parser};
+use redis::Cmd;
 use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, Client, Cmd};
 use tokio::runtime::Builder;
 
 use super::kvs::{Durability, Processes};
+use super::resp::connect_to;
 use super::results::Results;
 use crate::Result;
 use crate::measure::now;
@@ -50,7 +51,7 @@ enum Part {
     Capped,
 }
 
-/// The longest wait for a reply or an event.
+/// The longest wait for an event.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Runs the benchmark.
@@ -79,9 +80,7 @@ async fn three_nodes() -> Result<Processes> {
 }
 
 async fn connect(address: SocketAddr) -> Result<MultiplexedConnection> {
-    let config = AsyncConnectionConfig::new().set_response_timeout(Some(WAIT_MAX));
-    let client = Client::open(format!("redis://{address}/"))?;
-    Ok(client.get_multiplexed_async_connection_with_config(&config).await?)
+    connect_to(address, 0).await
 }
 
 /// Runs a command and returns its latency.

@@ -1,0 +1,59 @@
+//! The CPU time of pipelined writes to collections, against Kvrocks.
+
+use std::net::SocketAddr;
+
+use super::DATABASE;
+use crate::Result;
+use crate::cluster::kvs::Processes;
+use crate::cluster::peers;
+use crate::cluster::pipeline::{self, KEY, VALUE, Words};
+use crate::report::Report;
+
+/// The number of alternating rounds per server.
+const ROUNDS: u64 = 4;
+const COMMANDS_PER_ROUND: u64 = 100_000;
+/// The highest acceptable ratio to Kvrocks' CPU time.
+const GOAL: f64 = 1.2;
+
+/// Each command works on one collection, as in `redis-benchmark`. `RPOP` drains what `LPUSH` has added.
+const CASES: [Words; 5] = [
+    &["LPUSH", "list", VALUE],
+    &["RPOP", "list"],
+    &["SADD", "set", KEY],
+    &["HSET", "hash", KEY, VALUE],
+    &["XADD", "stream", "*", "value", VALUE],
+];
+
+pub(in crate::cluster) async fn measure(report: &mut Report) -> Result {
+    let (node, kvrocks) = (Processes::single().await?, peers::kvrocks().await?);
+    node.wait_until_ready().await?;
+    let address = node.first()?.addresses.resp;
+    for words in CASES {
+        let (mut ours, mut theirs) = (0.0, None);
+        for round in 0..ROUNDS {
+            ours += cost(address, words, round, || node.cpu_seconds()).await?;
+            if let Some(kvrocks) = &kvrocks {
+                let cost = cost(kvrocks.address()?, words, round, || kvrocks.cpu_seconds()).await?;
+                *theirs.get_or_insert(0.0) += cost;
+            }
+        }
+        let what = format!("{}, pipelined, CPU time", words.first().unwrap_or(&""));
+        let reference = theirs.map(|cost| ("kvrocks".to_owned(), cost));
+        report.add(&what, "µs", reference, ours, theirs.and(Some(GOAL)));
+    }
+    Ok(())
+}
+
+/// Runs one round, and returns its share of the mean CPU time per command, in microseconds.
+async fn cost(
+    address: SocketAddr,
+    words: Words,
+    round: u64,
+    cpu_seconds: impl Fn() -> Result<f64>,
+) -> Result<f64> {
+    let numbers = round * COMMANDS_PER_ROUND..(round + 1) * COMMANDS_PER_ROUND;
+    let before = cpu_seconds()?;
+    let (speed, _) =
+        pipeline::send_in(address, DATABASE, words, numbers, pipeline::scattered).await?;
+    Ok(1e6 * (cpu_seconds()? - before) / (speed.operations() * ROUNDS) as f64)
+}
