@@ -1,5 +1,6 @@
 //! `INFO` and `TIME`.
 
+use super::usage::Usage;
 use crate::frontend::RedisStrings;
 use crate::frontend::ring_status::EntityStatus;
 use crate::resp::client::Client;
@@ -9,7 +10,6 @@ use crate::resp::commands::spec::{Command, Group, Handler};
 use crate::resp::commands::{CommandResult, is};
 use crate::resp::pubsub::Kind;
 use crate::resp::server::Server;
-use crate::telemetry::process::Usage;
 
 /// `INFO [section …]`
 fn info(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {

@@ -1,0 +1,35 @@
+//! The resource usage that `INFO` reports. It is read from `/proc`, and unknown on systems other than Linux.
+
+/// The memory and processor time that the process uses.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Usage {
+    pub(super) resident_bytes: u64,
+    pub(super) peak_resident_bytes: u64,
+    /// The memory of the whole machine.
+    pub(super) machine_bytes: u64,
+    pub(super) user_seconds: f64,
+    pub(super) system_seconds: f64,
+}
+
+impl Usage {
+    #[cfg(target_os = "linux")]
+    pub(super) fn now() -> Option<Self> {
+        use procfs::Current as _;
+
+        let process = procfs::process::Process::myself().ok()?;
+        let (stat, status) = (process.stat().ok()?, process.status().ok()?);
+        let seconds = |ticks: u64| ticks as f64 / procfs::ticks_per_second() as f64;
+        Some(Self {
+            resident_bytes: status.vmrss? << 10,
+            peak_resident_bytes: status.vmhwm? << 10,
+            machine_bytes: procfs::Meminfo::current().map_or(0, |memory| memory.mem_total),
+            user_seconds: seconds(stat.utime),
+            system_seconds: seconds(stat.stime),
+        })
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub(super) fn now() -> Option<Self> {
+        None
+    }
+}
