@@ -14,10 +14,9 @@ use crate::resp::commands::key_spec::key;
 use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, run_atomic};
 use crate::resp::commands::string::rendered;
-use crate::resp::commands::util::args::{Options, args, args_and_options};
+use crate::resp::commands::util::args::{Options, args, args_and_options, integer};
 use crate::resp::commands::util::collect::streamed;
 use crate::resp::commands::{CommandResult, ErrorReply, Request};
-use crate::resp::request::decimal;
 
 /// A payload of up to this size is decoded inline. It decompresses to less than 400 KiB.
 const INLINE_BYTES_MAX: usize = 4 << 10;
@@ -111,10 +110,6 @@ impl RestoreOptions {
         }
         Ok(parsed)
     }
-}
-
-fn integer(word: &[u8]) -> Result<i64, ErrorReply> {
-    decimal(word).ok_or_else(ErrorReply::integer)
 }
 
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`

@@ -20,12 +20,11 @@ use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
-use super::util::args::{args, args_and_options};
+use super::util::args::{args, args_and_options, integer};
 use super::util::collect;
 use super::{CommandResult, ErrorReply, Request, is, shown};
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
-use crate::resp::request::decimal;
 
 /// The group name in `COMMAND DOCS`.
 const GROUP: &str = "stream";
@@ -87,10 +86,6 @@ fn subcommand_syntax(command: &str, subcommand: &[u8]) -> ErrorReply {
     ErrorReply(format!(
         "ERR unknown subcommand or wrong number of arguments for '{subcommand}'. Try {command} HELP."
     ))
-}
-
-fn integer(word: &[u8]) -> Result<i64, ErrorReply> {
-    decimal(word).ok_or_else(ErrorReply::integer)
 }
 
 /// Parses an integer. A negative one counts as 0.

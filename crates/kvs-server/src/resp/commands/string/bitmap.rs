@@ -10,7 +10,7 @@ use crate::resp::commands::key_spec::KeyFlag::{self, *};
 use crate::resp::commands::key_spec::key;
 use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, run, run_atomic};
-use crate::resp::commands::util::args::args;
+use crate::resp::commands::util::args::{args, integer};
 use crate::resp::commands::{CommandResult, ErrorReply, Request, is};
 use crate::resp::request::decimal;
 
@@ -18,10 +18,6 @@ use crate::resp::request::decimal;
 const OFFSET_MAX: u64 = u32::MAX as u64;
 /// The maximum total length of the sources of `BITOP`, which holds their locks while it reads them.
 const SOURCE_BYTES_MAX: usize = 1 << 30;
-
-fn integer(word: &[u8]) -> Result<i64, ErrorReply> {
-    decimal(word).ok_or_else(ErrorReply::integer)
-}
 
 /// Parses an offset in units of `unit_bits` bits, and returns it in bits.
 fn bit_offset(word: &[u8], unit_bits: u8) -> Result<u64, ErrorReply> {

@@ -1,36 +1,25 @@
 //! Pops from the first non-empty key, with or without blocking, for any data type.
 //!
-//! A blocked client only watches its keys, and pops once one of them may have items. So a client that disconnects while it
-//! waits takes nothing. The blocked clients of a node queue up for each key, and only the first one watches it: they are
-//! served in order, and a push costs the same however many are waiting.
-//!
+//! A blocked client only [watches](Watch) its keys, and pops once one of them may have items.
 //! Between nodes, a push reaches a blocked client in its own commit, one notification and one forwarded pop.
 
-use std::mem;
-use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::{self, BoxStream, StreamExt};
 use kvs::cluster::Node;
-use kvs::entities::{Executor, Held, Waiter};
-use kvs::limits::at_most;
+use kvs::entities::Executor;
 use kvs::{CallOptions, CommandId, DbaError, IdempotencyKey, Outcome};
-use tokio::task::yield_now;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::args::{Options, at_least};
+use super::watch::Watch;
 use crate::resp::client::Call;
 use crate::resp::commands::{ErrorReply, Request};
 use crate::resp::exec;
 use crate::resp::server::Server;
 
-/// The maximum number of keys that one command waits for.
-const KEYS_MAX: usize = 1_024;
-/// The delay before a read or a pop is repeated after a failure.
-const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// How long a pop with an unknown outcome is repeated. Its client may give up, which goes unnoticed unless it is blocked.
-const RETRY_MAX: Duration = Duration::from_secs(5);
-const BLOCKED_RETRY_MAX: Duration = Duration::from_secs(50);
+pub(crate) const RETRY_MAX: Duration = Duration::from_secs(5);
+pub(crate) const BLOCKED_RETRY_MAX: Duration = Duration::from_secs(50);
 /// How long the reply of a pop is stored for a retry: the time of all attempts, plus the clock skew that a ring allows.
 const REPLY_WINDOW: Duration = Duration::from_secs(180);
 
@@ -95,31 +84,29 @@ pub(crate) async fn blocking<P: Pop + 'static>(
     timeout: Duration,
     pop: &P,
 ) -> Result<Popped<P>, DbaError> {
-    at_most("number of keys of a blocking command", keys.len(), KEYS_MAX)?;
-    let started = Instant::now();
+    let mut watch = Watch::new(keys.len(), timeout)?.eager();
     let popped = first(call, keys, pop).await?;
     if popped.is_some() || call.blocking.is_none() {
         return Ok(popped);
     }
-    let mut ready = stream::select_all(keys.iter().map(|key| watch::<P>(call, key)));
+    for key in keys {
+        watch.add(call, key, Some(P::TYPE.as_bytes()), |entities, key| async move {
+            Ok(!P::is_empty(&entities, &key).await?)
+        });
+    }
     loop {
-        let next_key = async {
-            let key = ready.next().await;
-            // Let the connection read its socket, in case the client has disconnected just before the push.
-            yield_now().await;
-            key
+        let Some(key) = watch.next(call).await.and_then(|index| keys.get(index)) else {
+            return Ok(None);
         };
-        let left = timeout.saturating_sub(started.elapsed());
-        let Some(key) = call.block(left, next_key).await.flatten() else { return Ok(None) };
         // A pop is never cancelled, because it may already have removed its items.
-        let attempt = |options| pop.pop(call, &key, options);
+        let attempt = |options| pop.pop(call, key, options);
         match until_resolved(call, BLOCKED_RETRY_MAX, options(call)?, attempt).await {
-            Ok(Some(items)) => return Ok(Some((key.to_vec(), items))),
+            Ok(Some(items)) => return Ok(Some((key.clone(), items))),
             // Another client was faster, or the change was no push.
             Ok(None) | Err(DbaError::WrongType { .. }) => {}
             // The key is probably getting a new owner.
             Err(error) if error.outcome() == Outcome::NotApplied && error.is_retryable() => {
-                sleep(RETRY_DELAY).await;
+                Watch::back_off().await;
             }
             Err(error) => return Err(error),
         }
@@ -148,7 +135,7 @@ pub(crate) async fn until_resolved<T, F: Future<Output = Result<T, DbaError>>>(
             result @ (Ok(_) | Err(DbaError::WrongType { .. })) => return result,
             Err(_) => break,
         }
-        sleep(RETRY_DELAY).await;
+        Watch::back_off().await;
     }
     Err(unknown)
 }
@@ -199,54 +186,6 @@ pub(crate) fn retry_key(server: &Server) -> Result<Option<IdempotencyKey>, DbaEr
     Ok(Some(key.with_window(REPLY_WINDOW)?))
 }
 
-/// Joins the queue of `key`. Once first in line, it yields the key whenever the key may have items.
-fn watch<P: Pop + 'static>(call: &Call, key: &[u8]) -> BoxStream<'static, Arc<[u8]>> {
-    let (server, database, key) = (call.server.clone(), call.database, Arc::<[u8]>::from(key));
-    let joined = async move {
-        let queue = [P::TYPE.as_bytes(), b":", &database.qualify(&key)].concat();
-        let _first_in_line = server.pop_queues.lock(&queue.into()).await;
-        let entities = server.database(database).clone();
-        let waiter = entities.waiter([key.to_vec()]);
-        let watch = Watch { entities, key, waiter, is_eager: true, _first_in_line };
-        stream::unfold(watch, |mut watch| async move {
-            watch.until_ready::<P>().await;
-            Some((watch.key.clone(), watch))
-        })
-    };
-    stream::once(joined).flatten().boxed()
-}
-
-/// The state of the first client that is blocked on a key.
-struct Watch {
-    entities: Executor,
-    key: Arc<[u8]>,
-    waiter: Waiter,
-    /// Whether to take the next change for a push, which saves reading the length. A pop that finds nothing stores its reply, and
-    /// that is a change too. So each client guesses only once.
-    is_eager: bool,
-    _first_in_line: Held,
-}
-
-impl Watch {
-    /// Waits until the key may have items. It outlasts failovers, and a key of another type counts as empty, as in Redis.
-    async fn until_ready<P: Pop + 'static>(&mut self) {
-        loop {
-            let (entities, key) = (self.entities.clone(), self.key.clone());
-            let is_empty = async move { P::is_empty(&entities, &key).await };
-            match self.waiter.read(is_empty).await {
-                Ok(false) => return,
-                Ok(true) | Err(DbaError::WrongType { .. }) => {
-                    self.waiter.changed().await;
-                    if mem::take(&mut self.is_eager) {
-                        return;
-                    }
-                }
-                Err(_) => sleep(RETRY_DELAY).await,
-            }
-        }
-    }
-}
-
 /// Parses the count of a command such as `LPOP`.
 pub(crate) fn count(word: &[u8]) -> Result<u64, ErrorReply> {
     at_least(0, word, "ERR value is out of range, must be positive")
@@ -280,6 +219,7 @@ pub(crate) fn timeout(word: &[u8]) -> Result<Duration, ErrorReply> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use kvs::{Database, End};

@@ -3,6 +3,7 @@
 //! The wait only reads, so a client that disconnects takes nothing. Clients that compete for the same items queue up, and only
 //! the first one watches the key: they are served in order, and a write costs the same however many are waiting.
 
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 pub(crate) struct Watch {
     started: Instant,
     timeout: Duration,
+    is_eager: bool,
     /// Each stream yields the index of its key whenever the key is ready.
     keys: SelectAll<BoxStream<'static, usize>>,
 }
@@ -32,7 +34,13 @@ impl Watch {
     /// Starts the timeout of a command with this number of keys.
     pub(crate) fn new(keys: usize, timeout: Duration) -> Result<Self, DbaError> {
         at_most("number of keys of a blocking command", keys, KEYS_MAX)?;
-        Ok(Self { started: Instant::now(), timeout, keys: SelectAll::new() })
+        Ok(Self { started: Instant::now(), timeout, is_eager: false, keys: SelectAll::new() })
+    }
+
+    /// Takes the first change of each key for a sign that it is ready, which saves a read between nodes. Later changes are checked,
+    /// because a pop that finds nothing stores its reply, and that is a change too.
+    pub(crate) fn eager(self) -> Self {
+        Self { is_eager: true, ..self }
     }
 
     /// Adds the next key. It is ready whenever `is_ready` returns true while this client is first in the key's queue named
@@ -51,6 +59,7 @@ impl Watch {
         let queue: Option<Arc<[u8]>> = queue.map(|queue| {
             [&key.len().to_be_bytes()[..], &call.database.qualify(&key)[..], queue].concat().into()
         });
+        let is_eager = self.is_eager;
         let joined = async move {
             let first_in_line = match &queue {
                 Some(queue) => Some(server.pop_queues.lock(queue).await),
@@ -58,19 +67,23 @@ impl Watch {
             };
             let waiter = entities.waiter([key.to_vec()]);
             let read = move || is_ready(entities.clone(), key.clone());
-            stream::unfold(
-                (waiter, read, first_in_line),
-                move |(mut waiter, read, guard)| async move {
-                    loop {
-                        let is_ready = read();
-                        match waiter.read(is_ready).await {
-                            Ok(true) => return Some((index, (waiter, read, guard))),
-                            Ok(false) | Err(DbaError::WrongType { .. }) => waiter.changed().await,
-                            Err(_) => Self::back_off().await,
+            let state = (waiter, read, is_eager, first_in_line);
+            stream::unfold(state, move |(mut waiter, read, mut is_eager, guard)| async move {
+                loop {
+                    let is_ready = read();
+                    match waiter.read(is_ready).await {
+                        Ok(true) => break,
+                        Ok(false) | Err(DbaError::WrongType { .. }) => {
+                            waiter.changed().await;
+                            if mem::take(&mut is_eager) {
+                                break;
+                            }
                         }
+                        Err(_) => Self::back_off().await,
                     }
-                },
-            )
+                }
+                Some((index, (waiter, read, is_eager, guard)))
+            })
         };
         self.keys.push(stream::once(joined).flatten().boxed());
     }
