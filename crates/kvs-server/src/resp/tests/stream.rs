@@ -7,7 +7,7 @@ use kvs::env::Random;
 
 use super::blocking::{listening, until_blocked};
 use super::differential::as_in_redis;
-use super::nodes::{GROUPS, start_two_nodes, wait_for_owners};
+use super::nodes::{GROUPS, start_nodes, start_two_nodes, wait_for_owners};
 use super::*;
 
 /// Builds random requests. The keys `a` and `b` are streams that stay shorter than a node of Redis, and `text` is a string.
@@ -275,6 +275,39 @@ async fn an_add_on_another_node_wakes_a_blocked_consumer() {
         );
     }
     for node in nodes {
+        node.shutdown().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for a failover"]
+async fn blocked_readers_outlast_a_failover() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes: [Kvs; 3] = start_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
+    let (server, here) = listening(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await;
+    let there = start(server_of(nodes[1].clone(), RedisStrings::Entity, None)).await;
+    let mut writer = Raw::connect(&there).await;
+    wait_for_owners(&mut writer).await;
+    let (keys, mut requests) =
+        (Vec::from_iter((0..GROUPS).map(|n| format!("{{{n}}}s"))), Vec::new());
+    for key in &keys {
+        writer.assert_reply(format!("XGROUP CREATE {key} g $ MKSTREAM\r\n"), "+OK\r\n").await;
+        requests.push(format!("XREAD BLOCK 0 STREAMS {key} $"));
+        requests.push(format!("XREADGROUP GROUP g c BLOCK 0 STREAMS {key} >"));
+    }
+    let mut blocked =
+        block_all(&server, &here, &Vec::from_iter(requests.iter().map(String::as_str))).await;
+
+    nodes[2].shutdown().await;
+    wait_for_owners(&mut writer).await;
+    for (key, readers) in keys.iter().zip(blocked.chunks_mut(2)) {
+        writer.assert_reply(format!("XADD {key} 1 f v\r\n"), "$3\r\n1-0\r\n").await;
+        for reader in readers {
+            reader.expect(found(key, 1)).await;
+        }
+        writer.assert_reply(format!("XACK {key} g 1\r\n"), ":1\r\n").await;
+    }
+    for node in &nodes[..2] {
         node.shutdown().await;
     }
 }

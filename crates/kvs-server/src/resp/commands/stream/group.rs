@@ -106,10 +106,13 @@ async fn xgroup(call: &mut Call, request: Request) -> CommandResult {
             call.reply.count(of_group(pending, key, name)?);
         }
         ("help", []) => help("XGROUP", &mut call.reply),
-        ("create" | "setid" | "destroy" | "createconsumer" | "delconsumer" | "help", _) => {
-            return Err(ErrorReply::arity(&format!("xgroup|{subcommand}")));
+        _ => {
+            return Err(ErrorReply::misused(
+                "XGROUP",
+                &["CREATE", "CREATECONSUMER", "DELCONSUMER", "DESTROY", "SETID"],
+                &request,
+            ));
         }
-        _ => return Err(ErrorReply::subcommand("XGROUP", given)),
     }
     Ok(())
 }

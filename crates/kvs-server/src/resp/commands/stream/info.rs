@@ -189,10 +189,9 @@ async fn xinfo(call: &mut Call, request: Request) -> CommandResult {
             }
         }
         ("help", []) => help("XINFO", reply),
-        ("stream" | "groups" | "consumers" | "help", _) => {
-            return Err(ErrorReply::arity(&format!("xinfo|{subcommand}")));
+        _ => {
+            return Err(ErrorReply::misused("XINFO", &["CONSUMERS", "GROUPS", "STREAM"], &request));
         }
-        _ => return Err(ErrorReply::subcommand("XINFO", given)),
     }
     Ok(())
 }

@@ -205,11 +205,13 @@ impl Consumer<'_> {
         refusal(has_unread)?.map_err(|_missing| self.missing(key))
     }
 
-    /// Delivers unread entries. A delivery whose reply is lost between nodes is repeated, and returns the same entries.
+    /// Delivers unread entries. A delivery whose reply is lost between nodes is repeated for up to `retry_max`, and
+    /// returns the same entries.
     async fn deliver(
         &self,
         key: &[u8],
         limit: u64,
+        retry_max: Duration,
     ) -> Result<Result<Vec<Entry>, StreamError>, DbaError> {
         let attempt = |options| async move {
             let group = stream(self.call, key).with(options).group(self.group);
@@ -218,7 +220,7 @@ impl Consumer<'_> {
                 false => group.read(self.name, limit).await,
             })
         };
-        attempt(pop::options(self.call)?).await
+        pop::until_resolved(self.call, retry_max, pop::options(self.call)?, attempt).await
     }
 
     /// Reads the pending entries after an id, or else unread entries. Returns `None` if the reply omits the stream.
@@ -233,7 +235,7 @@ impl Consumer<'_> {
                 let group = stream(self.call, key).group(self.group);
                 refusal(group.read_pending(self.name, after, limit).await)?
             }
-            None => self.deliver(key, limit).await?,
+            None => self.deliver(key, limit, pop::RETRY_MAX).await?,
         };
         let entries = entries.map_err(|_missing| self.missing(key))?;
         Ok((after.is_some() || !entries.is_empty()).then_some(entries))
@@ -294,7 +296,8 @@ impl Consumer<'_> {
             watch.next(self.call).await.and_then(|index| arguments.streams.get(index))
         {
             // A delivery is never cancelled, because it may already have been applied.
-            match self.deliver(key, arguments.count.unwrap_or(WOKEN_COUNT)).await {
+            let limit = arguments.count.unwrap_or(WOKEN_COUNT);
+            match self.deliver(key, limit, pop::BLOCKED_RETRY_MAX).await {
                 Ok(Ok(entries)) if entries.is_empty() => {}
                 Ok(Ok(entries)) => return Ok(vec![(key, entries)]),
                 Ok(Err(StreamError::NoGroup)) => {
