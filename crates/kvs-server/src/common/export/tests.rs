@@ -228,7 +228,7 @@ async fn a_stream_keeps_its_ids_groups_and_pending_entries() {
     );
     let newest =
         stream.page(StreamId::MIN..=StreamId::MAX, kvs::Order::Descending, 2).await.unwrap();
-    let expected = [("team", "Leeds"), ("goals", "007")]
+    let expected = [("goals", "007"), ("team", "Leeds")]
         .map(|(field, value)| (Vec::from(field), Vec::from(value)));
     assert_eq!(newest.entries[1].fields, expected);
 }

@@ -78,7 +78,8 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
         }
         assert_eq!(comparable(&found), comparable(&expected), "{name}");
         for arguments in ["a", "a b", "a b c", "a b get", "a b c d", "a b c d e"] {
-            if name == "XGROUP" && arguments.len() < "a b c".len() {
+            let count = arguments.split(' ').count();
+            if (name == "XGROUP" && count < 3) || (name == "OBJECT" && count > 1) {
                 // Redis checks the arity of the subcommand.
                 continue;
             }

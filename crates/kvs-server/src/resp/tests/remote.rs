@@ -253,7 +253,8 @@ async fn puts_fail_over_after_their_server_stops() {
 
 #[tokio::test]
 async fn a_client_reaches_a_database() {
-    let (kvs, one) = (Kvs::memory(), "1".parse().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let (kvs, one) = (node_in(directory.path()).await, "1".parse().unwrap());
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let client = Kvs::connect([at(&listening)], None).await.unwrap().database(one);
     let transaction = client.transaction(["a", "b"]).await.unwrap();

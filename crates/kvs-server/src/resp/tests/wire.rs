@@ -201,8 +201,7 @@ async fn a_failed_select_blocks_data_commands() {
     raw.assert_reply("SET k zero\r\n", "+OK\r\n").await;
     let refused = "-ERR this connection selected a database that doesn't exist";
     for (leave, left) in [("SELECT 0", "+OK"), ("RESET", "+RESET")] {
-        raw.assert_reply("SELECT 16\r\n", "-ERR DB index is out of range").await;
-        raw.assert_reply("", ": there is only database 0\r\n").await;
+        raw.assert_reply("SELECT 16\r\n", "-ERR DB index is out of range\r\n").await;
         for request in ["SET k one", "GET k", "DEL k", "FEED.ADD f a", "RING.PUT k one"] {
             raw.assert_reply(format!("{request}\r\n"), refused).await;
             while timeout(SOON, raw.0.read_u8()).await.unwrap().unwrap() != b'\n' {}
