@@ -10,7 +10,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::sleep;
 
 use super::client::Call;
-use super::commands::Subscription;
+use super::commands::{ErrorReply, Subscription};
 use super::server::Server;
 use crate::frontend::shutdown::stopped;
 
@@ -31,6 +31,8 @@ pub(crate) struct Blocking {
     input: watch::Sender<Input>,
     /// The number of the connection's commands that are blocked. A pipeline can have several.
     blocked: AtomicUsize,
+    /// Signals `CLIENT UNBLOCK` to the blocked commands, with `true` if they must fail.
+    unblock: watch::Sender<bool>,
     /// The names that the client has added with `ENTITY.WAIT`.
     pub(crate) subscription: Mutex<Option<Subscription>>,
 }
@@ -45,6 +47,16 @@ impl Blocking {
             }
             is_new
         });
+    }
+
+    /// Returns whether a command of the client is blocked.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.blocked.load(Ordering::Relaxed) > 0
+    }
+
+    /// Ends the waits of the client's commands, like a timeout or with an error. Returns whether there were any.
+    pub(crate) fn unblock(&self, is_error: bool) -> bool {
+        self.unblock.send(is_error).is_ok()
     }
 
     /// Waits until the client has done at least `input`.
@@ -68,20 +80,34 @@ impl Call {
             || self.blocking.as_ref().is_some_and(|it| *it.input.borrow() == Input::Closed)
     }
 
+    /// Fails if `CLIENT UNBLOCK … ERROR` has ended the command's wait.
+    pub(crate) fn check_uninterrupted(&self) -> Result<(), ErrorReply> {
+        match self.is_interrupted.load(Ordering::Relaxed) {
+            true => Err(ErrorReply::new("UNBLOCKED client unblocked via CLIENT UNBLOCK")),
+            false => Ok(()),
+        }
+    }
+
     /// Waits for `event`, and counts the client as blocked during that time. Drops `event` and returns `None` after `timeout`,
-    /// when the client disconnects, and when the server stops. Inside a transaction it returns `None` immediately.
+    /// when the client disconnects or is unblocked, and when the server stops. Inside a transaction it returns `None` immediately.
     pub(crate) async fn block<T>(
         &self,
         timeout: Duration,
         event: impl Future<Output = T>,
     ) -> Option<T> {
         let blocking = self.blocking.as_deref()?;
+        let mut unblock = blocking.unblock.subscribe();
+        let unblocked = async { unblock.changed().await.is_ok() && *unblock.borrow() };
         let _blocked = Blocked::new(&self.server, blocking);
         let mut stop = self.server.stop.subscribe();
         tokio::select! {
             biased;
             () = blocking.until(Input::Closed) => None,
             () = stopped(&mut stop) => None,
+            is_error = unblocked => {
+                self.is_interrupted.store(is_error, Ordering::Relaxed);
+                None
+            }
             value = event => Some(value),
             () = sleep(timeout) => None,
         }

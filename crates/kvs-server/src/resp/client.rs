@@ -1,7 +1,8 @@
 //! Per-connection state.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use kvs::entities::Executor;
@@ -100,6 +101,7 @@ impl Client {
             transaction: None,
             idempotency_key: None,
             deferred: None,
+            is_interrupted: AtomicBool::new(false),
             reply: Reply::new(self.reply.protocol),
         }
     }
@@ -157,6 +159,8 @@ pub(crate) struct Call {
     pub(crate) idempotency_key: Option<IdempotencyKey>,
     /// The buffer for messages that are published inside a transaction or script.
     pub(crate) deferred: Option<Deferred>,
+    /// Whether `CLIENT UNBLOCK … ERROR` has ended the command's wait.
+    pub(super) is_interrupted: AtomicBool,
     pub(crate) reply: Reply,
 }
 
@@ -178,6 +182,7 @@ impl Call {
             transaction,
             idempotency_key: None,
             deferred: None,
+            is_interrupted: AtomicBool::new(false),
             reply,
         }
     }
@@ -232,6 +237,8 @@ pub(crate) struct Activity {
     pub(crate) active: Duration,
     /// The number of subscriptions.
     pub(crate) subscriptions: PerKind<usize>,
+    /// See [`Client::blocking`].
+    pub(crate) blocking: Weak<Blocking>,
 }
 
 impl Activity {
@@ -277,7 +284,11 @@ impl ClientInfo {
         let (library, version) = (&activity.library, &activity.library_version);
         let (protocol, database) = (activity.protocol.number(), activity.database);
         let [channels, patterns, shards] = Kind::ALL.map(|kind| activity.subscriptions[kind]);
-        let flags = if activity.is_subscriber() { 'P' } else { 'N' };
+        let flags = match activity.blocking.upgrade() {
+            Some(blocking) if blocking.is_blocked() => 'b',
+            _ if activity.is_subscriber() => 'P',
+            _ => 'N',
+        };
         format!(
             "id={id} addr={from} laddr={local_address} name={name} age={age} idle={idle} flags={flags} db={database} \
              sub={channels} psub={patterns} ssub={shards} \

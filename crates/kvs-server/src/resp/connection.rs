@@ -22,7 +22,7 @@ use super::admission::Admission;
 use super::batcher::Batcher;
 use super::blocking::Input;
 use super::client::Client;
-use super::commands::{self, Command, Timer};
+use super::commands::{self, BlockedPops, Command, Timer};
 use super::inbox::Inbox;
 use super::memory::reply_or_oom;
 use super::pipeline::{Keys, Pipeline};
@@ -161,7 +161,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Starts a request of `bytes` once the pipeline accepts it.
     async fn begin(&mut self, request: Request, bytes: usize) -> io::Result<()> {
         let command = request.first().and_then(|name| commands::find(name));
-        let batched = self.batcher.accept(&self.client, command, &request);
+        let pops = command.and_then(|it| BlockedPops::before(&self.client, it, &request));
+        // A command that waits for blocked pops can't share a transaction with the push that wakes them.
+        let batched =
+            self.batcher.accept(&self.client, command.filter(|_| pops.is_none()), &request);
         let keys = match self.client.session {
             None if self.client.database.is_zero() => Keys::of(command, &request),
             None if batched.is_some() => Keys::Ordered,
@@ -182,6 +185,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             let blocking = self.client.blocking.get_or_insert_default();
             if !mem::replace(&mut self.may_block, true) {
                 blocking.report(Input::Nothing);
+                self.client.info.activity().blocking = Arc::downgrade(blocking);
             }
         }
         let timer = Timer::start(command);
@@ -197,6 +201,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         // A batch is admitted as a whole.
         let future =
             if batched.is_some() { future } else { cost.admit(&self.client.server, future) };
+        let future = match pops {
+            Some(pops) => pops.then(future),
+            None => future,
+        };
         if mem::take(&mut self.client.auth_failed) {
             sleep(AUTH_FAILURE_DELAY).await;
         }
@@ -222,8 +230,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         while let Some((bytes, reply)) = self.pipeline.next_reply() {
             self.admission.finish(&reply);
             self.meter.finish(&self.client.server.stats, &reply);
-            self.client.confirm_subscriptions();
-            let reply = if self.client.reply_mode.skips_next() { Vec::new() } else { reply };
+            // Like messages, confirmations are sent whatever `CLIENT REPLY` says.
+            let is_confirmation = self.client.confirm_subscriptions();
+            let is_skipped = self.client.reply_mode.skips_next() && !is_confirmation;
+            let reply = if is_skipped { Vec::new() } else { reply };
             let fits = self.inbox.settle(bytes, self.replies.len() + reply.len());
             let mut reply = reply_or_oom(reply, fits);
             if self.replies.is_empty() && reply.len() > self.replies.capacity() {

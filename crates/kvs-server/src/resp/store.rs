@@ -45,11 +45,17 @@ fn row(key: &[u8]) -> Key {
     Key::new(key, [])
 }
 
+/// Maps an entity type to the name that `TYPE` returns.
+pub(crate) fn type_name(kind: &str) -> &str {
+    if kind == "register" { "string" } else { kind }
+}
+
 /// Formats a storage error as an error reply; [`super`] lists the prefixes.
 pub(crate) fn error_reply(error: &DbaError) -> String {
-    if let DbaError::WrongType { .. } = error {
+    if let DbaError::WrongType { name, found, expected } = error {
+        let (found, expected) = (type_name(found), type_name(expected));
         return format!(
-            "WRONGTYPE Operation against a key holding the wrong kind of value: {error}"
+            "WRONGTYPE Operation against a key holding the wrong kind of value: {name:?} is of type {found}, not {expected}"
         );
     }
     if let DbaError::Apart { name, other } = error {

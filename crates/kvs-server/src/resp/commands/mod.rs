@@ -65,6 +65,7 @@ pub(crate) use registry::find;
 pub(crate) use spec::{AsyncHandler, Command, Flag, Handler};
 pub(crate) use transaction::{Queue, Watching};
 pub(crate) use util::pop::retry_key;
+pub(crate) use util::precedence::BlockedPops;
 pub(crate) use util::{float, glob};
 
 /// The result of a handler. On success, the handler has written its complete reply.

@@ -37,6 +37,7 @@ const GROUPS: &[Group] = &[
     super::server::config::COMMANDS,
     super::server::database::COMMANDS,
     super::server::diagnostics::COMMANDS,
+    super::unsupported::COMMANDS,
     super::server::info::COMMANDS,
     super::server::memory::COMMANDS,
     super::server::replication::COMMANDS,

@@ -127,7 +127,8 @@ macro_rules! run {
     ($function:path) => {
         $crate::resp::commands::Handler::Async(|mut call, request| {
             Box::pin(async move {
-                let result = $function(&mut call, request).await;
+                let result =
+                    $function(&mut call, request).await.and_then(|()| call.check_uninterrupted());
                 $crate::resp::commands::finish_reply(&call.server, &mut call.reply, result)
             })
         })

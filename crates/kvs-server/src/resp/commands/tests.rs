@@ -64,6 +64,7 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
             "COMMAND" => "COMMAND INFO",
             "SCRIPT" => "SCRIPT EXISTS",
             "CONFIG" => "CONFIG GET",
+            "FUNCTION" => "FUNCTION LIST",
             "MEMORY" => "MEMORY USAGE",
             "LATENCY" => "LATENCY RESET",
             "OBJECT" => "OBJECT ENCODING",

@@ -1,6 +1,11 @@
 //! The Redis features that kvs doesn't have, and their errors.
 
-use super::{ErrorReply, is};
+use super::spec::Flag::NoScript;
+use super::spec::{Command, Group, Handler};
+use super::{CommandResult, ErrorReply, is};
+use crate::resp::client::Client;
+
+const FUNCTIONS: &str = "functions (use a script: EVAL)";
 
 /// Each feature with its commands.
 const FEATURES: &[(&str, &[&str])] = &[
@@ -23,7 +28,7 @@ const FEATURES: &[(&str, &[&str])] = &[
         "HyperLogLog (a set counts exactly: SADD, SCARD)",
         &["PFADD", "PFCOUNT", "PFDEBUG", "PFMERGE", "PFSELFTEST"],
     ),
-    ("functions (use a script: EVAL)", &["FCALL", "FCALL_RO", "FUNCTION"]),
+    (FUNCTIONS, &["FCALL", "FCALL_RO"]),
 ];
 
 /// Returns the error for the command `name` if it is `SWAPDB` or belongs to one of the [`FEATURES`].
@@ -46,3 +51,22 @@ pub(super) fn keyspace_notifications() -> ErrorReply {
 fn error(name: &str, feature: &str) -> ErrorReply {
     ErrorReply(format!("ERR {name} is not supported: kvs has no {feature}; nothing was changed"))
 }
+
+/// `FUNCTION FLUSH|LIST`, which tools send to reset or inspect a server. Every other form is refused.
+fn function(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+    match request {
+        [_, sub, ..] if is(sub, "FLUSH") => client.reply.simple("OK"),
+        [_, sub, ..] if is(sub, "LIST") => client.reply.array(0),
+        _ => return Err(error("FUNCTION", FUNCTIONS)),
+    }
+    Ok(())
+}
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: Group = Group {
+    name: "scripting",
+    commands: &[
+        Command::new("FUNCTION", -2, "FLUSH|LIST", "Replies as a server without functions does.",
+            &[NoScript], &[], Handler::Sync(function)),
+    ],
+};

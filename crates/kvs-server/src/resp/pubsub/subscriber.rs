@@ -22,6 +22,8 @@ pub(crate) struct Subscriber {
     share: Share,
     /// Whether the reply to a subscription is still in the pipeline. Messages must not overtake it.
     is_unconfirmed: bool,
+    /// Whether the next reply consists of confirmations, also of unsubscribing.
+    has_confirmations: bool,
 }
 
 /// Returns the approximate memory size of a subscription.
@@ -38,6 +40,7 @@ impl Subscriber {
             bytes: 0,
             share: Share::new(server.memory.subscriptions.clone()),
             is_unconfirmed: false,
+            has_confirmations: false,
         }
     }
 
@@ -102,7 +105,8 @@ impl Subscriber {
     }
 
     /// Writes a confirmation. Shard channels are counted separately from channels and patterns.
-    fn confirm(&self, kind: Kind, action: &str, name: Option<&[u8]>, reply: &mut Reply) {
+    fn confirm(&mut self, kind: Kind, action: &str, name: Option<&[u8]>, reply: &mut Reply) {
+        self.has_confirmations = true;
         let count = match kind {
             Kind::Shard => self.names[Kind::Shard].len(),
             _ => self.names[Kind::Channel].len() + self.names[Kind::Pattern].len(),
@@ -155,9 +159,10 @@ impl Client {
     }
 
     /// Records that a reply has been buffered. A subscription starts in an empty pipeline, so the next reply confirms it.
-    pub(crate) fn confirm_subscriptions(&mut self) {
-        if let Some(subscriber) = &mut self.subscriber {
-            subscriber.is_unconfirmed = false;
-        }
+    /// Returns whether the reply consists of confirmations.
+    pub(crate) fn confirm_subscriptions(&mut self) -> bool {
+        let Some(subscriber) = &mut self.subscriber else { return false };
+        subscriber.is_unconfirmed = false;
+        std::mem::take(&mut subscriber.has_confirmations)
     }
 }

@@ -160,6 +160,44 @@ async fn blocked_clients_are_served_in_order_and_a_disconnected_one_takes_nothin
     writer.assert_reply("BLMOVE none jobs LEFT LEFT 0.01\r\n", "*-1\r\n").await;
 }
 
+#[tokio::test]
+async fn a_blocked_pop_is_served_before_the_next_command() {
+    let (server, listening) = listening(server(None)).await;
+    let mut writer = Raw::connect(&listening).await;
+    for select in ["SELECT 0\r\n", "SELECT 1\r\n"] {
+        let mut blocked = block(&server, &listening, &[format!("{select}BLPOP jobs 0")]).await;
+        let replies = writer.replies_to(&format!("{select}RPUSH jobs a b\r\nLPOP jobs\r\n")).await;
+        assert_eq!(replies, "+OK\r\n:2\r\n$1\r\nb\r\n");
+        blocked[0].expect(format!("+OK\r\n{}", popped("jobs", 'a'))).await;
+    }
+}
+
+#[tokio::test]
+async fn a_woken_client_prefers_its_first_key() {
+    let (server, listening) = listening(server(None)).await;
+    let mut blocked = block(&server, &listening, &["BLPOP urgent bulk 0"]).await;
+    let mut writer = Raw::connect(&listening).await;
+    writer.replies_to("MULTI\r\nRPUSH urgent a\r\nRPUSH bulk b\r\nEXEC\r\n").await;
+    blocked[0].expect(popped("urgent", 'a')).await;
+}
+
+#[tokio::test]
+async fn client_unblock_ends_a_wait() {
+    let (server, listening) = listening(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    for (reason, reply) in [("TIMEOUT", "*-1\r\n"), ("ERROR", "-UNBLOCKED ")] {
+        let mut blocked = block(&server, &listening, &["BLPOP jobs 0"]).await;
+        let clients = raw.replies_to("CLIENT LIST\r\n").await;
+        let line = clients.lines().find(|line| line.contains(" flags=b ")).unwrap();
+        let id = line.split(['=', ' ']).nth(1).unwrap();
+        raw.assert_reply(format!("CLIENT UNBLOCK {id} {reason}\r\n"), ":1\r\n").await;
+        blocked[0].expect(reply).await;
+        raw.assert_reply(format!("CLIENT UNBLOCK {id}\r\n"), ":0\r\n").await;
+    }
+    let replies = raw.replies_to("SET text 1\r\nBLPOP text 0\r\n").await;
+    assert!(replies.ends_with("\"text\" is of type string, not list\r\n"), "{replies}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn blocked_clients_outlast_a_failover() {
     let directory = tempfile::tempdir().unwrap();

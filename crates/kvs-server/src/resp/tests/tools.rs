@@ -55,6 +55,9 @@ async fn introspection_replies_match_redis() {
         "CLIENT REPLY x\r\nCLIENT NO-EVICT on\r\nCLIENT LIST TYPE x\r\nCLIENT LIST TYPE pubsub",
         "CLIENT KILL ID 999\r\nCLIENT KILL ID 0\r\nCLIENT KILL a b\r\nCLIENT KILL nobody",
         "CONFIG SET slowlog-log-slower-than -1\r\nSLOWLOG RESET\r\nSLOWLOG LEN\r\nSLOWLOG GET 1\r\nLATENCY LATEST",
+        "CLIENT UNBLOCK 999\r\nCLIENT UNBLOCK x\r\nCLIENT UNBLOCK 1 x\r\nFUNCTION FLUSH\r\nFUNCTION LIST",
+        "CLIENT REPLY OFF\r\nSUBSCRIBE a b\r\nPING\r\nUNSUBSCRIBE a b\r\nCLIENT REPLY ON",
+        "CONFIG GET list-max-listpack-size\r\nCONFIG SET list-max-ziplist-size 5\r\nEXPIRE k x NX AB",
         "CONFIG SET maxmemory 0\r\nCONFIG SET nope 1\r\nCONFIG GET notify-keyspace-events",
     ] {
         let request = format!("{request}\r\n");
@@ -103,6 +106,7 @@ async fn missing_features_are_refused_by_name() {
         ("geoadd k 1 2 m", "-ERR GEOADD is not supported: kvs has no geospatial indexes"),
         ("PFADD k a", "-ERR PFADD is not supported: kvs has no HyperLogLog"),
         ("FCALL f 0", "-ERR FCALL is not supported: kvs has no functions"),
+        ("FUNCTION LOAD x", "-ERR FUNCTION is not supported: kvs has no functions"),
         ("CONFIG SET notify-keyspace-events Ex", "-ERR notify-keyspace-events is not supported"),
         ("CONFIG SET notify-keyspace-events ''", "+OK"),
     ] {

@@ -10,8 +10,10 @@ use crate::resp::commands::{CommandResult, ErrorReply, is, shown};
 /// Maximum length of a client or library name.
 const NAME_BYTES_MAX: usize = 256;
 
-const SUBCOMMANDS: &[&str] =
-    &["GETNAME", "ID", "INFO", "KILL", "NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO", "SETNAME"];
+const SUBCOMMANDS: &[&str] = &[
+    "GETNAME", "ID", "INFO", "KILL", "NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO", "SETNAME",
+    "UNBLOCK",
+];
 
 /// `CLIENT subcommand [argument …]`
 fn client(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
@@ -35,6 +37,9 @@ fn client(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
         [_, sub, options @ ..] if is(sub, "LIST") => filter::list(client, options)?,
         [_, sub, options @ ..] if is(sub, "KILL") && !options.is_empty() => {
             filter::kill(client, options)?;
+        }
+        [_, sub, id, reason @ ..] if is(sub, "UNBLOCK") && reason.len() <= 1 => {
+            filter::unblock(client, id, reason.first())?;
         }
         [_, sub, mode] if is(sub, "REPLY") => set_reply_mode(client, mode)?,
         // Nothing is evicted, and access times aren't recorded.
@@ -94,8 +99,8 @@ pub(crate) fn validate_name(what: &str, text: &[u8]) -> Result<String, ErrorRepl
 pub(crate) const COMMANDS: Group = Group {
     name: "connection",
     commands: &[
-        Command::new("CLIENT", -2, "GETNAME|ID|INFO|KILL filter…|LIST [TYPE type] [ID id…]|NO-EVICT mode|NO-TOUCH mode|REPLY mode|SETINFO attribute value|SETNAME name",
-            "Configures this connection, or lists or closes the node's connections.",
+        Command::new("CLIENT", -2, "GETNAME|ID|INFO|KILL filter…|LIST [TYPE type] [ID id…]|NO-EVICT mode|NO-TOUCH mode|REPLY mode|SETINFO attribute value|SETNAME name|UNBLOCK id [reason]",
+            "Configures this connection, or lists, unblocks or closes the node's connections.",
             &[NoScript, Loading, Stale], &[], Handler::Sync(client)),
     ],
 };

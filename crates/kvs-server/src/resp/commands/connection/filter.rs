@@ -1,4 +1,4 @@
-//! `CLIENT LIST` and `CLIENT KILL`, which select among the connections of this node.
+//! `CLIENT LIST`, `KILL` and `UNBLOCK`, which select among the connections of this node.
 
 use std::sync::Arc;
 
@@ -31,9 +31,7 @@ pub(super) fn list(client: &mut Client, options: &[Vec<u8>]) -> CommandResult {
 
 /// `CLIENT KILL address`, `CLIENT KILL [ID id] [TYPE type] [ADDR address] [LADDR address] [SKIPME YES|NO]`
 pub(super) fn kill(client: &mut Client, options: &[Vec<u8>]) -> CommandResult {
-    if client.is_read_only {
-        return Err(ErrorReply::new("NOPERM this password is read-only; nothing was changed"));
-    }
+    check_permission(client)?;
     let mut clients = all(client);
     if let [address] = options {
         clients.retain(|it| is(address, &it.from.to_string()));
@@ -51,6 +49,28 @@ pub(super) fn kill(client: &mut Client, options: &[Vec<u8>]) -> CommandResult {
         } else {
             other.kill();
         }
+    }
+    Ok(())
+}
+
+/// `CLIENT UNBLOCK id [TIMEOUT|ERROR]`
+pub(super) fn unblock(client: &mut Client, id: &[u8], reason: Option<&Vec<u8>>) -> CommandResult {
+    check_permission(client)?;
+    let is_error = reason.is_some_and(|reason| is(reason, "ERROR"));
+    if !is_error && reason.is_some_and(|reason| !is(reason, "TIMEOUT")) {
+        return Err(ErrorReply::new("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"));
+    }
+    let id = decimal(id).ok_or_else(ErrorReply::integer)?;
+    let other = client.server.clients().get(&id.cast_unsigned()).cloned();
+    let blocking = other.and_then(|other| other.activity().blocking.upgrade());
+    client.reply.count(blocking.is_some_and(|blocking| blocking.unblock(is_error)).into());
+    Ok(())
+}
+
+/// Keeps a read-only client from interfering with other connections.
+fn check_permission(client: &Client) -> CommandResult {
+    if client.is_read_only {
+        return Err(ErrorReply::new("NOPERM this password is read-only; nothing was changed"));
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, run};
 
 use crate::resp::commands::util::args::{Options, args, args_and_options};
-use crate::resp::commands::{CommandResult, ErrorReply, Request};
+use crate::resp::commands::{CommandResult, ErrorReply, Request, shown};
 use crate::resp::request::decimal;
 
 /// The largest TTL. Its expiry time will fit the signed 64-bit integer that clients read for another 500 years.
@@ -119,9 +119,9 @@ async fn expire_with(
     unit: Unit,
 ) -> CommandResult {
     let ([_, key, time], mut options) = args_and_options(request, command)?;
+    let condition = condition(&mut options)?;
     let time = decimal(&time).ok_or_else(ErrorReply::integer)?;
     let expiry = unit.expiry(time).ok_or_else(|| invalid(command))?;
-    let condition = condition(&mut options)?;
     let changed = set_expiry(call, key, expiry, condition).await?;
     call.reply.integer(changed.into());
     Ok(())
@@ -138,7 +138,9 @@ fn condition(options: &mut Options) -> Result<ExpiryCondition, ErrorReply> {
     while let Some((_, condition)) = conditions.iter().find(|(word, _)| options.next_is(word)) {
         given.push(*condition);
     }
-    options.end()?;
+    if let Ok(other) = options.value() {
+        return Err(ErrorReply::new(format!("ERR Unsupported option {}", shown(&other))));
+    }
     given.sort_unstable_by_key(|value| conditions.iter().position(|(_, other)| value == other));
     given.dedup();
     match given[..] {

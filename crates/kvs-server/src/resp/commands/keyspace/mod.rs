@@ -24,6 +24,7 @@ use super::util::multi_key;
 use super::{CommandResult, Request};
 use crate::frontend::RedisStrings;
 use crate::resp::client::Call;
+use crate::resp::store::type_name;
 
 /// `DEL key [key …]`, `UNLINK key [key …]`
 async fn del(call: &mut Call, request: Request) -> CommandResult {
@@ -69,11 +70,6 @@ async fn find_type(call: &Call, key: Vec<u8>) -> Result<Option<String>, DbaError
             output.take::<Option<String>>().map_err(DbaError::from)?
         }
     })
-}
-
-/// Maps an entity type to the name that `TYPE` returns.
-fn type_name(kind: &str) -> &str {
-    if kind == "register" { "string" } else { kind }
 }
 
 #[rustfmt::skip]

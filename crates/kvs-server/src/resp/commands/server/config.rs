@@ -14,8 +14,26 @@ use crate::resp::server::Server;
 
 const NOTIFICATIONS: &str = "notify-keyspace-events";
 
+/// The parameters that only tune how Redis lays values out in memory, with its defaults. They have no effect here.
+const ENCODING_PARAMETERS: [(&str, i64); 14] = [
+    ("hash-max-listpack-entries", 512),
+    ("hash-max-listpack-value", 64),
+    ("hash-max-ziplist-entries", 512),
+    ("hash-max-ziplist-value", 64),
+    ("list-compress-depth", 0),
+    ("list-max-listpack-size", -2),
+    ("list-max-ziplist-size", -2),
+    ("set-max-intset-entries", 512),
+    ("stream-node-max-bytes", 4_096),
+    ("stream-node-max-entries", 100),
+    ("zset-max-listpack-entries", 128),
+    ("zset-max-listpack-value", 64),
+    ("zset-max-ziplist-entries", 128),
+    ("zset-max-ziplist-value", 64),
+];
+
 fn settings(server: &Server) -> Vec<(&'static str, String)> {
-    vec![
+    let mut settings = vec![
         ("appendonly", "no".to_owned()),
         ("databases", Database::COUNT.to_string()),
         ("latency-monitor-threshold", "0".to_owned()),
@@ -27,7 +45,9 @@ fn settings(server: &Server) -> Vec<(&'static str, String)> {
         ("save", String::new()),
         ("slowlog-log-slower-than", "-1".to_owned()),
         ("timeout", "0".to_owned()),
-    ]
+    ];
+    settings.extend(ENCODING_PARAMETERS.map(|(name, default)| (name, default.to_string())));
+    settings
 }
 
 /// `CONFIG GET pattern…|RESETSTAT|SET parameter value…`
@@ -55,13 +75,14 @@ fn get(client: &mut Client, patterns: &[Vec<u8>]) {
     }
 }
 
-/// Accepts only the values that the settings already have.
+/// Accepts only the values that the settings already have, and ignores those of the [`ENCODING_PARAMETERS`].
 fn set(client: &mut Client, pairs: &[Vec<u8>]) -> CommandResult {
     let (pairs, []) = pairs.as_chunks::<2>() else { return Err(ErrorReply::syntax()) };
     let settings = settings(&client.server);
     for [name, value] in pairs {
         return Err(match settings.iter().find(|(known, _)| is(name, known)) {
             Some((_, current)) if is(value, current) => continue,
+            Some(_) if ENCODING_PARAMETERS.iter().any(|(known, _)| is(name, known)) => continue,
             Some((NOTIFICATIONS, _)) => unsupported::keyspace_notifications(),
             Some((name, _)) => ErrorReply(format!(
                 "ERR CONFIG SET failed (possibly related to argument '{name}') - can't set immutable config"

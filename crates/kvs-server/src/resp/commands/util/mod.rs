@@ -7,5 +7,6 @@ pub(crate) mod float;
 pub(crate) mod glob;
 pub(super) mod multi_key;
 pub(super) mod pop;
+pub(super) mod precedence;
 pub(super) mod scan;
 pub(super) mod watch;

@@ -95,9 +95,16 @@ pub(crate) async fn blocking<P: Pop + 'static>(
         });
     }
     loop {
-        let Some(key) = watch.next(call).await.and_then(|index| keys.get(index)) else {
-            return Ok(None);
-        };
+        let Some(mut ready) = watch.next(call).await else { return Ok(None) };
+        // Earlier keys have priority, and the same write may have filled one.
+        for (index, key) in keys.iter().enumerate().take(ready) {
+            if watch.is_first(index) && matches!(P::is_empty(call.entities(), key).await, Ok(false))
+            {
+                ready = index;
+                break;
+            }
+        }
+        let Some(key) = keys.get(ready) else { return Ok(None) };
         // A pop is never cancelled, because it may already have removed its items.
         let attempt = |options| pop.pop(call, key, options);
         match until_resolved(call, BLOCKED_RETRY_MAX, options(call)?, attempt).await {

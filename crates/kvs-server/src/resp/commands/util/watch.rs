@@ -5,12 +5,13 @@
 
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
-use kvs::DbaError;
 use kvs::entities::Executor;
 use kvs::limits::at_most;
+use kvs::{Database, DbaError};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
@@ -21,6 +22,11 @@ const KEYS_MAX: usize = 1_024;
 /// The delay before a key is read again after a failure.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
+/// Returns the name of the lock that the first client in one of a key's queues holds.
+pub(super) fn queue_name(database: Database, key: &[u8], queue: &[u8]) -> Arc<[u8]> {
+    [&key.len().to_be_bytes()[..], &database.qualify(key)[..], queue].concat().into()
+}
+
 /// The keys that a command waits for, and its timeout.
 pub(crate) struct Watch {
     started: Instant,
@@ -28,13 +34,16 @@ pub(crate) struct Watch {
     is_eager: bool,
     /// Each stream yields the index of its key whenever the key is ready.
     keys: SelectAll<BoxStream<'static, usize>>,
+    /// For each key, whether no other client is ahead in its queue.
+    is_first: Vec<Arc<AtomicBool>>,
 }
 
 impl Watch {
     /// Starts the timeout of a command with this number of keys.
     pub(crate) fn new(keys: usize, timeout: Duration) -> Result<Self, DbaError> {
         at_most("number of keys of a blocking command", keys, KEYS_MAX)?;
-        Ok(Self { started: Instant::now(), timeout, is_eager: false, keys: SelectAll::new() })
+        let (keys, is_first) = (SelectAll::new(), Vec::new());
+        Ok(Self { started: Instant::now(), timeout, is_eager: false, keys, is_first })
     }
 
     /// Takes the first change of each key for a sign that it is ready, which saves a read between nodes. Later changes are checked,
@@ -56,15 +65,15 @@ impl Watch {
     {
         let (index, server, key) = (self.keys.len(), call.server.clone(), Arc::<[u8]>::from(key));
         let entities = server.database(call.database).clone();
-        let queue: Option<Arc<[u8]>> = queue.map(|queue| {
-            [&key.len().to_be_bytes()[..], &call.database.qualify(&key)[..], queue].concat().into()
-        });
-        let is_eager = self.is_eager;
+        let queue = queue.map(|queue| queue_name(call.database, &key, queue));
+        let (is_eager, is_first) = (self.is_eager, Arc::new(AtomicBool::new(false)));
+        self.is_first.push(is_first.clone());
         let joined = async move {
             let first_in_line = match &queue {
                 Some(queue) => Some(server.pop_queues.lock(queue).await),
                 None => None,
             };
+            is_first.store(true, Ordering::Relaxed);
             let waiter = entities.waiter([key.to_vec()]);
             let read = move || is_ready(entities.clone(), key.clone());
             let state = (waiter, read, is_eager, first_in_line);
@@ -86,6 +95,11 @@ impl Watch {
             })
         };
         self.keys.push(stream::once(joined).flatten().boxed());
+    }
+
+    /// Returns whether no other client is ahead in the queue of the key with this index.
+    pub(crate) fn is_first(&self, index: usize) -> bool {
+        self.is_first.get(index).is_some_and(|is_first| is_first.load(Ordering::Relaxed))
     }
 
     /// Waits before a command repeats a call that has failed.
