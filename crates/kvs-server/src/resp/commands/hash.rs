@@ -19,6 +19,9 @@ use crate::resp::request::decimal;
 
 /// `HSCAN` returns up to this many fields even if `COUNT` is lower, as Redis does for a small hash.
 const SCAN_PAGE_MIN: usize = 512;
+/// `HRANDFIELD` draws from at least this many consecutive fields. The first field after a random position would be a biased
+/// choice, because the gaps between fields differ.
+const SAMPLE_MIN: usize = 32;
 
 pub(super) fn hash(call: &Call, key: Vec<u8>) -> Hash<Raw> {
     call.entities().hash(key).with(call.options())
@@ -228,7 +231,7 @@ async fn hscan(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// `HRANDFIELD key [count [WITHVALUES]]`. Returns consecutive fields from a random position.
+/// `HRANDFIELD key [count [WITHVALUES]]`
 async fn hrandfield(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "hrandfield")?;
     let hash = hash(call, key.clone());
@@ -240,12 +243,21 @@ async fn hrandfield(call: &mut Call, request: Request) -> CommandResult {
     let count = decimal(&options.value()?).ok_or_else(ErrorReply::integer)?;
     let with_values = options.next_is("WITHVALUES");
     options.end()?;
-    let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
+    let mut wanted = count.unsigned_abs();
+    if wanted > (i64::MAX.unsigned_abs() >> u8::from(with_values)) {
+        return Err(ErrorReply::new("ERR value is out of range"));
+    }
+    if count > 0 && wanted > LIMIT_MAX as u64 {
+        wanted = wanted.min(hash.len().await?);
+    }
+    let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
     if wanted > LIMIT_MAX {
         return Err(ErrorReply::new(format!("ERR {count} exceeds the limit of {LIMIT_MAX}")));
     }
+    // With repeats, even a few draws need many fields to draw from.
+    let distinct = if count < 0 { wanted.max(SAMPLE_MIN) } else { wanted };
     let mut fields =
-        if wanted == 0 { Vec::new() } else { random_fields(call, &hash, wanted).await? };
+        if wanted == 0 { Vec::new() } else { random_fields(call, &hash, distinct).await? };
     render(call, &key, &mut fields).await?;
     if count < 0 && !fields.is_empty() {
         // A negative count asks for exactly that many fields, with repeats.
@@ -267,18 +279,20 @@ async fn hrandfield(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// Returns up to `wanted` distinct fields, starting at a random position and wrapping around.
+/// Returns up to `wanted` distinct fields in random order, from a run that starts at a random position and wraps around.
 async fn random_fields(
     call: &Call,
     hash: &Hash<Raw>,
     wanted: usize,
 ) -> Result<Vec<(Vec<u8>, Raw)>, DbaError> {
-    let (mut fields, _) = hash.page(call.server.env.random.next_u64(), wanted).await?;
-    if fields.len() < wanted {
-        let (others, _) = hash.page(0, wanted).await?;
+    let (random, run) = (&call.server.env.random, wanted.max(SAMPLE_MIN));
+    let (mut fields, _) = hash.page(random.next_u64(), run).await?;
+    if fields.len() < run {
+        let (others, _) = hash.page(0, run).await?;
         let first = fields.first().map(|(field, _)| field.clone());
         fields.extend(others.into_iter().take_while(|(field, _)| Some(field) != first.as_ref()));
     }
+    fields.sort_by_cached_key(|_| random.next_u64());
     fields.truncate(wanted);
     Ok(fields)
 }

@@ -250,3 +250,16 @@ async fn huge_counts_are_served_or_refused_at_once() {
         assert!(reply.starts_with(start), "{request:.50}: {reply}");
     }
 }
+
+#[tokio::test]
+async fn hrandfield_reaches_every_field_of_a_small_hash() {
+    let listening = start(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    let fields = Vec::from_iter('a'..='p');
+    let pairs: String = fields.iter().map(|field| format!(" {field} 1")).collect();
+    raw.assert_reply(format!("HSET h{pairs}\r\n"), ":16\r\n").await;
+    // A fair draw misses a field with a probability below 10^-12.
+    let drawn = raw.replies_to(&"HRANDFIELD h\r\n".repeat(500)).await;
+    assert!(fields.iter().all(|field| drawn.contains(*field)), "{drawn}");
+    assert!(raw.replies_to("HRANDFIELD h 1000000\r\n").await.starts_with("*16\r\n"));
+}
