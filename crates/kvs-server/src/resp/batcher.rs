@@ -5,6 +5,7 @@
 //!
 //! A transaction must not change any command's result. So if a command fails in it, or its reply is large, the owner
 //! discards the transaction and names that command. The commands before it then form a batch, and it runs individually.
+//! A script that was stopped doesn't run again: the owner sends its error along.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -17,12 +18,12 @@ use tokio::time::Instant;
 use super::admission::Cost;
 use super::client::{Call, Client};
 use super::commands::{
-    AsyncHandler, Command, ErrorReply, Handler, ReplyFuture, database, retry_key,
+    AsyncHandler, Command, ErrorReply, Handler, ReplyFuture, database, finish_reply, retry_key,
 };
 use super::exec::{Batch, Step};
 use super::key_count::locked;
 use super::reply::{Protocol, Reply, elements};
-use super::request::{Request, decimal};
+use super::request::Request;
 use super::server::Server;
 
 /// The maximum total size of a batch's replies.
@@ -33,8 +34,12 @@ const SLOW_FAILURE: Duration = Duration::from_secs(2);
 const RETRIES_MAX: usize = 3;
 /// The number of steps that precede the commands of a batch.
 const PREAMBLE_STEPS: usize = 2;
-/// The error with which the owner names the command that must run individually. Clients never see it.
+/// The error with which the owner names the command that must leave the batch. Clients never see it.
 pub(super) const SPLIT: &str = "SPLIT ";
+/// A batch that has run for this long is committed before its next script, which has a time limit of its own.
+pub(super) const SCRIPTS_START_WITHIN: Duration = Duration::from_millis(100);
+/// The owner's reply to each command that it has left for the next batch. [`add_result`] accepts no such error.
+pub(super) const POSTPONED: &[u8] = b"-POSTPONED\r\n";
 
 /// Collects the consecutive commands of one connection.
 #[derive(Default)]
@@ -55,6 +60,8 @@ struct Waiting {
     request: Request,
     cost: Cost,
     runs_individually: bool,
+    /// The reply of a script that was stopped in a batch.
+    error: Option<Vec<u8>>,
 }
 
 impl Batcher {
@@ -89,7 +96,15 @@ impl Batcher {
         cost: Cost,
     ) -> ReplyFuture {
         let queue = self.0.get_or_insert_default().clone();
-        let waiting = Waiting { command, handler, call, request, cost, runs_individually: false };
+        let waiting = Waiting {
+            command,
+            handler,
+            call,
+            request,
+            cost,
+            runs_individually: false,
+            error: None,
+        };
         locked(&queue).waiting.push_back(waiting);
         Box::pin(async move {
             loop {
@@ -124,10 +139,12 @@ struct Run {
 }
 
 enum Outcome {
-    /// One reply for each command.
+    /// The replies of the first commands. The others haven't run.
     Replies(Vec<Vec<u8>>),
     /// Nothing was applied, and the command with this index must run individually.
     Split(usize),
+    /// Nothing was applied, because the script with this index was stopped with this error.
+    Stopped(usize, Vec<u8>),
     /// Nothing was applied, for a reason that may concern only some commands.
     Refused,
 }
@@ -144,6 +161,7 @@ impl Queue {
             return Work::Batch(run);
         }
         match self.waiting.pop_front() {
+            Some(Waiting { error: Some(error), .. }) => Work::Done(error),
             Some(Waiting { handler, call, request, cost, .. }) => {
                 let server = call.server.clone();
                 Work::Single(cost.admit(&server, handler(call, request)))
@@ -155,10 +173,16 @@ impl Queue {
     fn finish(&mut self, count: usize, outcome: Outcome) {
         let individual = match outcome {
             Outcome::Replies(replies) => {
-                self.waiting.drain(..count);
+                self.waiting.drain(..replies.len());
                 return self.replies.extend(replies);
             }
             Outcome::Split(index) => index..index + 1,
+            Outcome::Stopped(index, error) => {
+                if let Some(script) = self.waiting.get_mut(index) {
+                    script.error = Some(error);
+                }
+                index..index + 1
+            }
             Outcome::Refused => 0..count,
         };
         self.waiting.range_mut(individual).for_each(|it| it.runs_individually = true);
@@ -198,8 +222,9 @@ impl Run {
         let Self { server, batch, count, cost, is_idempotent } = self;
         let started = Instant::now();
         let reply = cost.admit(&server, Box::pin(send(server.clone(), batch, is_idempotent))).await;
-        let replies = Vec::from_iter(elements(&reply).map(<[u8]>::to_vec));
+        let mut replies = Vec::from_iter(elements(&reply).map(<[u8]>::to_vec));
         if replies.len() == count {
+            replies.retain(|reply| reply != POSTPONED);
             return Outcome::Replies(replies);
         }
         let Some(error) = reply.strip_prefix(b"-") else {
@@ -208,9 +233,16 @@ impl Run {
                 count
             ]);
         };
-        if let Some(index) = error.strip_prefix(SPLIT.as_bytes()) {
-            let index = decimal(index.trim_ascii_end()).and_then(|it| usize::try_from(it).ok());
-            return index.filter(|index| *index < count).map_or(Outcome::Refused, Outcome::Split);
+        if let Some(split) = String::from_utf8_lossy(error).trim_end().strip_prefix(SPLIT) {
+            let (index, error) = split.split_once(' ').unwrap_or((split, ""));
+            return match index.parse().ok().filter(|index: &usize| *index < count) {
+                None => Outcome::Refused,
+                Some(index) if error.is_empty() => Outcome::Split(index),
+                Some(index) => {
+                    let error = Err(ErrorReply::new(error));
+                    Outcome::Stopped(index, finish_reply(&server, &mut Reply::default(), error))
+                }
+            };
         }
         let has_timed_out = error.starts_with(b"UNAVAILABLE") && started.elapsed() >= SLOW_FAILURE;
         match is_unknown(&reply) || has_timed_out {
@@ -248,8 +280,14 @@ pub(super) fn add_result(reply: &mut Reply, step: usize, result: &[u8]) -> Resul
     // Any other error may be due to the transaction, for example to its size limit.
     let has_failed = result.starts_with(b"-") && !result.starts_with(b"-WRONGTYPE");
     if has_failed || reply.len() + result.len() > REPLIES_BYTES_MAX {
-        return Err(ErrorReply::new(format!("{SPLIT}{}", step.saturating_sub(PREAMBLE_STEPS))));
+        return Err(split(step, ""));
     }
     reply.append(result);
     Ok(())
+}
+
+/// Returns the owner's error for a batch that can't contain its step number `step`. Unless `error` is empty, it is that
+/// command's final reply.
+pub(super) fn split(step: usize, error: &str) -> ErrorReply {
+    ErrorReply::new(format!("{SPLIT}{} {error}", step.saturating_sub(PREAMBLE_STEPS)))
 }

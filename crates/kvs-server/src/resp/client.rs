@@ -100,6 +100,7 @@ impl Client {
             blocking: self.blocking.clone(),
             transaction: None,
             idempotency_key: None,
+            is_from_script: false,
             deferred: None,
             is_interrupted: AtomicBool::new(false),
             reply: Reply::new(self.reply.protocol),
@@ -161,6 +162,8 @@ pub(crate) struct Call {
     pub(crate) deferred: Option<Deferred>,
     /// Whether `CLIENT UNBLOCK … ERROR` has ended the command's wait.
     pub(super) is_interrupted: AtomicBool,
+    /// Whether a script has sent the command.
+    pub(crate) is_from_script: bool,
     pub(crate) reply: Reply,
 }
 
@@ -183,6 +186,7 @@ impl Call {
             idempotency_key: None,
             deferred: None,
             is_interrupted: AtomicBool::new(false),
+            is_from_script: false,
             reply,
         }
     }

@@ -425,8 +425,14 @@ async fn run_steps(
         steps.iter().filter(|step| !matches!(step, Step::Select(_) | Step::Pipelined)).count(),
     );
     let (mut database, mut transaction) = (Database::ZERO, transaction.clone());
-    let (mut is_pipelined, started) = (false, Instant::now());
+    let (mut is_pipelined, mut has_run, started) = (false, false, Instant::now());
     for (index, step) in steps.iter().enumerate() {
+        let is_script = step.script().is_some();
+        if is_script && is_pipelined && has_run && started.elapsed() > batcher::SCRIPTS_START_WITHIN
+        {
+            reply.append(&batcher::POSTPONED.repeat(steps.len() - index));
+            break;
+        }
         match step {
             Step::Pipelined => is_pipelined = true,
             Step::Select(selected) => {
@@ -444,10 +450,15 @@ async fn run_steps(
                 let mut call =
                     Call::new(server.clone(), Some(transaction.clone()), reply.protocol, database);
                 call.deferred = Some(deferred.clone());
-                let result = match command.is_some_and(|command| command.has(Flag::RunsScript)) {
-                    true => Box::pin(script::run(call, request, locks, started)).await?,
-                    false => handler(call, request).await,
+                let result = if !is_script {
+                    handler(call, request).await
+                } else if is_pipelined {
+                    let ran = Box::pin(script::run(call, request, locks, Instant::now())).await;
+                    ran.map_err(|error| batcher::split(index, error.text()))?
+                } else {
+                    Box::pin(script::run(call, request, locks, started)).await?
                 };
+                has_run = true;
                 match is_pipelined {
                     true => batcher::add_result(reply, index, &result)?,
                     false => reply.append(&result),

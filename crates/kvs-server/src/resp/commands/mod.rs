@@ -80,6 +80,10 @@ impl ErrorReply {
         Self(text.into())
     }
 
+    pub(crate) fn text(&self) -> &str {
+        &self.0
+    }
+
     fn syntax() -> Self {
         Self::new("ERR syntax error")
     }

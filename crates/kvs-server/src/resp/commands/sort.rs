@@ -86,8 +86,8 @@ impl Sort {
                 members(zset.range(ZRange::ALL, Order::Ascending).await?)
             }
             Some(Set::<Vec<u8>>::TYPE) => {
-                if self.keeps_order && self.destination.is_some() {
-                    // As in Redis, a stored result doesn't depend on the order of a set.
+                if self.keeps_order && (self.destination.is_some() || call.is_from_script) {
+                    // As in Redis, a stored result or a script doesn't depend on the order of a set.
                     (self.keeps_order, self.is_alpha, self.by) = (false, true, None);
                 }
                 in_redis_order(set(call, key).members().await?)

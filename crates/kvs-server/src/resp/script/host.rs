@@ -129,6 +129,7 @@ impl Host {
         let server = self.call.server.clone();
         let mut call = Call::new(server, transaction, self.protocol.get(), self.database.get());
         call.deferred.clone_from(&self.call.deferred);
+        call.is_from_script = true;
         call
     }
 

@@ -155,7 +155,8 @@ pub(crate) async fn prepare(server: &Server, name: &[u8], script: &[u8]) {
     }
 }
 
-/// Runs `EVAL` or one of its forms in the transaction of `call`, which `started` then, and returns the encoded reply.
+/// Runs `EVAL` or one of its forms in the transaction of `call`, and returns the encoded reply. The time limit counts from
+/// `started`.
 ///
 /// # Errors
 /// Fails if the script was stopped. The transaction must then be discarded.

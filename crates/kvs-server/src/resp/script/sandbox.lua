@@ -127,12 +127,14 @@ local function less(a, b)
 end
 
 -- The number of results overflows in Lua's own unpack (CVE-2025-46817).
-function globals.unpack(t, first, last)
+-- Its arguments count towards its 8,000 stack slots, so none is added.
+function globals.unpack(t, ...)
+  local first, last = ...
   if last == nil and type(t) == 'table' then last = #t end
   if is_beyond(first or 1, INDEX_MAX) or is_beyond(last or 1, INDEX_MAX) then
     error('too many results to unpack')
   end
-  return unpack(t, first, last)
+  return unpack(t, ...)
 end
 
 local insert, remove, sort, foreach, foreachi = table.insert, table.remove, table.sort, table.foreach, table.foreachi

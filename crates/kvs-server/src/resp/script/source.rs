@@ -6,6 +6,9 @@ use crate::resp::commands::{ErrorReply, shown};
 pub(super) const DIGEST_BYTES: usize = 40;
 /// The maximum size of a script. It also keeps the counters of Lua's lexer from overflowing (CVE-2025-46819).
 const SOURCE_BYTES_MAX: usize = 1 << 20;
+/// The maximum number of [`JUMPS`] in a script. Lua's compiler can't be interrupted, and takes quadratic time for a chain of them.
+const JUMPS_MAX: usize = 10_000;
+const JUMPS: [&[u8]; 4] = [b"and", b"or", b"elseif", b"break"];
 /// The byte that makes Lua read a chunk as bytecode, which it doesn't verify.
 const BYTECODE_MARK: u8 = 0x1b;
 /// The shebang flags about situations that don't arise here.
@@ -33,6 +36,11 @@ impl Script {
                 "ERR a script is limited to {SOURCE_BYTES_MAX} bytes; pass data as arguments"
             )));
         }
+        if has_too_many_jumps(source) {
+            return Err(ErrorReply::new(format!(
+                "ERR a script may contain the words and, or, elseif and break at most {JUMPS_MAX} times; pass data as arguments"
+            )));
+        }
         if source.first() == Some(&BYTECODE_MARK) {
             return Err(compile_error("user_script:1: unexpected symbol near 'char(27)'"));
         }
@@ -50,6 +58,12 @@ impl Script {
     pub(super) fn code(&self) -> &[u8] {
         self.source.split_at(self.code_start).1
     }
+}
+
+fn has_too_many_jumps(source: &[u8]) -> bool {
+    let words = source.split(|byte| !byte.is_ascii_alphabetic());
+    // Each takes at least three bytes, so most scripts needn't be read.
+    source.len() > 3 * JUMPS_MAX && words.filter(|word| JUMPS.contains(word)).count() > JUMPS_MAX
 }
 
 pub(super) fn compile_error(message: &str) -> ErrorReply {

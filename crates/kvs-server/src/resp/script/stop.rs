@@ -16,6 +16,16 @@ impl Stop {
         self.0.get().map(String::as_str)
     }
 
+    /// Returns the signal of the script that `lua` is running.
+    pub(super) fn of(lua: &Lua) -> Self {
+        lua.app_data_ref::<Self>().as_deref().cloned().unwrap_or_default()
+    }
+
+    /// Fails if the script must stop.
+    pub(super) fn check(&self) -> Result<()> {
+        self.reason().map_or(Ok(()), |_| Err(stopped()))
+    }
+
     /// Returns a guard that stops the script when it is dropped.
     pub(super) fn guard(&self) -> Guard {
         Guard(self.clone())
@@ -32,10 +42,7 @@ impl Drop for Guard {
 
 /// Fails if the running script must stop.
 pub(super) fn check(lua: &Lua) -> Result<()> {
-    match lua.app_data_ref::<Stop>().is_some_and(|stop| stop.reason().is_some()) {
-        true => Err(stopped()),
-        false => Ok(()),
-    }
+    lua.app_data_ref::<Stop>().map_or(Ok(()), |stop| stop.check())
 }
 
 /// Stops the running script, and returns the error to raise.

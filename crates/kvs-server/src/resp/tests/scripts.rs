@@ -52,6 +52,8 @@ return {redis.call('GET', 'a'), redis.call('MGET', 'a', 'none'), redis.call('PIN
 redis.call('HSET', 'h', 'f', 1) redis.setresp(3) return {redis.call('HGETALL', 'h'), true, false, redis.call('GET', 'none')}
 redis.call('ZADD', 'z', 1.5, 'm') redis.setresp(3) return redis.call('ZSCORE', 'z', 'm').double * 2
 local t = {} for i = 1, 7000 do t[i] = 'f' .. i end return redis.call('HDEL', 'h', unpack(t))
+local t = {} for i = 1, 7999 do t[i] = i end return redis.call('HDEL', 'h', unpack(t))
+redis.call('SADD', 'u', 10, 9, 2) return {redis.call('SORT', 'u', 'BY', '_'), redis.call('DEL', 'u')}
 redis.call('SELECT', 2) redis.call('SET', 's', 2) return redis.call('GET', 's')
 redis.call('SET', 'n1', 1) redis.call('DEL', 'a') return {redis.call('KEYS', '[an]*'), #redis.call('TIME')}
 return redis.pcall('INCR', 's')
@@ -151,6 +153,7 @@ async fn an_endless_script_is_stopped_and_frees_its_thread() {
         "local function f() while true do pcall(coroutine.wrap(f)) end end f()",
         "string.find(('a'):rep(60), ('a*'):rep(30) .. 'b')",
         "string.gsub(('a'):rep(60), ('a-'):rep(30) .. 'b', '')",
+        "local t = {} for i = 1, 4 do t[i] = t end while true do pcall(cmsgpack.pack, t) end",
     ];
     // More scripts than there are threads.
     for script in scripts.iter().cycle().take(24) {
@@ -202,6 +205,7 @@ async fn the_sandbox_refuses_unsafe_functions_and_keeps_scripts_apart() {
     ];
     cases.extend(others.map(|(script, expected)| (script.to_owned(), expected)));
     cases.push((" ".repeat((1 << 20) + 1), "a script is limited"));
+    cases.push((format!("return 1{}", " or 1".repeat(10_001)), "at most 10000 times"));
     for (script, expected) in cases {
         let reply = raw.replies_to(&eval(&script, &[])).await;
         assert!(reply.contains(expected), "{}: {reply}", script.trim());
@@ -218,6 +222,30 @@ async fn a_long_script_stalls_no_other_client_and_can_be_killed() {
     timeout(SOON, killed).await.unwrap();
     busy.expect("-ERR Script killed by user with SCRIPT KILL; nothing was changed\r\n").await;
     assert_eq!(other.replies_to("DEL k\r\n").await, ":0\r\n");
+}
+
+#[tokio::test]
+async fn a_pipelined_script_that_is_killed_does_not_run_again() {
+    let (listening, mut busy) = serve(server(None)).await;
+    let mut other = Raw::connect(&listening).await;
+    let endless = "redis.call('INCR', KEYS[1]) while true do end";
+    busy.assert_reply("SELECT 1\r\n", "+OK\r\n").await;
+    // `SCRIPT KILL` would also stop the compilation of a new script.
+    other.replies_to(&request(&["SCRIPT", "LOAD", endless])).await;
+    busy.send(format!("INCR k\r\n{}INCR k\r\n", eval(endless, &["k"]))).await;
+    let killed = async { while other.replies_to("SCRIPT KILL\r\n").await != "+OK\r\n" {} };
+    timeout(SOON, killed).await.unwrap();
+    busy.expect(":1\r\n-ERR Script killed by user with SCRIPT KILL; nothing was changed\r\n:2\r\n")
+        .await;
+}
+
+#[tokio::test]
+async fn slow_pipelined_scripts_each_take_effect_once() {
+    let (_listening, mut raw) = serve(server(None)).await;
+    let slow = "local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end \
+        local finish = now() + 0.11 while now() < finish do end return redis.call('INCR', KEYS[1])";
+    let requests = format!("SELECT 1\r\n{}INCR k\r\n", eval(slow, &["k"]).repeat(2));
+    assert_eq!(raw.replies_to(&requests).await, "+OK\r\n:1\r\n:2\r\n:3\r\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,6 +4,7 @@ use mlua::{Error, ExternalResult, Lua, LuaString, MultiValue, Result, Table, Val
 use rmp::{Marker, encode};
 
 use super::function::{Arguments, Output, as_number, define, push_result};
+use crate::resp::script::stop;
 
 /// Tables below this depth are packed as `nil`, as in Redis. That also ends cycles.
 const PACK_DEPTH_MAX: usize = 16;
@@ -28,7 +29,7 @@ fn pack(arguments: &Arguments<'_>) -> Result<LuaString> {
     if arguments.values.is_empty() {
         return Err(arguments.invalid(0, "MessagePack pack needs input."));
     }
-    let mut output = Output::default();
+    let mut output = Output::new(arguments.lua);
     for value in &arguments.values {
         write(&mut output, value, 0)?;
     }
@@ -151,6 +152,7 @@ impl Reader<'_> {
             let text = format!("Input is nested more than {UNPACK_DEPTH_MAX} levels deep.");
             return Err(Error::runtime(text));
         }
+        stop::check(self.lua)?;
         let table = self.lua.create_table()?;
         for index in 1..=self.length(marker)? {
             let key = key(self, index)?;

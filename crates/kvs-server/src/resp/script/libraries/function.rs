@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use mlua::{Error, IntoLuaMulti, Lua, LuaString, MultiValue, Result, Table, Value};
 
-use crate::resp::script::stop;
+use crate::resp::script::stop::{self, Stop};
 
 /// The maximum size of an encoded result.
 const OUTPUT_BYTES_MAX: usize = 32 << 20;
@@ -92,15 +92,20 @@ pub(super) fn push_result(results: &mut MultiValue, value: Value) -> Result<()> 
 }
 
 /// The result of an encoder. It is limited, because a few tables that refer to each other can have a huge encoding.
-#[derive(Default)]
 pub(super) struct Output {
     pub(super) bytes: Vec<u8>,
     entries: usize,
+    stop: Stop,
 }
 
 impl Output {
-    /// Fails if `more` bytes would exceed the limit.
+    pub(super) fn new(lua: &Lua) -> Self {
+        Self { bytes: Vec::new(), entries: 0, stop: Stop::of(lua) }
+    }
+
+    /// Fails if `more` bytes would exceed the limit, or if the script must stop.
     pub(super) fn check(&self, more: usize) -> Result<()> {
+        self.stop.check()?;
         if self.bytes.len().saturating_add(more) > OUTPUT_BYTES_MAX {
             return Err(Error::runtime(format!("the result exceeds {OUTPUT_BYTES_MAX} bytes")));
         }

@@ -76,7 +76,8 @@ fn gsub(arguments: &Arguments<'_>) -> Result<(LuaString, i64)> {
         },
     };
     let (pattern, last) = unanchored(until_zero(&pattern), 0, &text);
-    let (mut matcher, mut output) = (Matcher::new(arguments.lua, &text), Output::default());
+    let (mut matcher, mut output) =
+        (Matcher::new(arguments.lua, &text), Output::new(arguments.lua));
     let (mut copied, mut from, mut count) = (0, 0, 0);
     while count < limit
         && let Some(found) = matcher.find(pattern, from..=last)?

@@ -126,7 +126,7 @@ impl<'a> Format<'a> {
 fn pack(arguments: &Arguments<'_>) -> Result<LuaString> {
     let text = arguments.string(1)?.as_bytes();
     let (mut format, mut output, mut position) =
-        (Format::new(arguments, &text), Output::default(), 1);
+        (Format::new(arguments, &text), Output::new(arguments.lua), 1);
     while let Some((kind, size)) = format.field()? {
         output.bytes.resize(format.align(output.bytes.len(), kind, size), 0);
         position += usize::from(kind != Kind::Padding);

@@ -3,6 +3,7 @@
 use mlua::{Error, Lua, Result, Value};
 
 use super::{DEPTH_MAX, Settings, Switch};
+use crate::resp::script::stop;
 
 pub(super) fn decode(lua: &Lua, json: &[u8], settings: &Settings) -> Result<Value> {
     let mut parser = Parser { lua, settings, json, offset: 0, start: 0 };
@@ -67,6 +68,7 @@ impl<'a> Parser<'a> {
             let text = format!("Found too many nested data structures ({depth}) at character {at}");
             return Err(Error::runtime(text));
         }
+        stop::check(self.lua)?;
         let table = self.lua.create_table()?;
         let mut token = self.token()?;
         if matches!(token, Token::Punctuation(byte) if byte == close) {

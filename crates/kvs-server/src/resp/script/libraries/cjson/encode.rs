@@ -1,13 +1,13 @@
 //! Encodes a Lua value as JSON.
 
-use mlua::{Error, Result, Table, Value};
+use mlua::{Error, Lua, Result, Table, Value};
 
 use super::super::function::{Keys, Output, as_number, type_name};
 use super::{DEPTH_MAX, Settings, Switch};
 use crate::resp::commands::float;
 
-pub(super) fn encode(value: &Value, settings: &Settings) -> Result<Vec<u8>> {
-    let mut encoder = Encoder { settings, output: Output::default() };
+pub(super) fn encode(lua: &Lua, value: &Value, settings: &Settings) -> Result<Vec<u8>> {
+    let mut encoder = Encoder { settings, output: Output::new(lua) };
     encoder.value(value, 0)?;
     Ok(encoder.output.bytes)
 }

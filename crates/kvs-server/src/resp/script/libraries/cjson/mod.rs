@@ -93,7 +93,7 @@ fn library(lua: &Lua, settings: &Shared) -> Result<Table> {
         })
     };
     method("encode", |arguments, settings| {
-        let json = encode::encode(only(arguments)?, settings)?;
+        let json = encode::encode(arguments.lua, only(arguments)?, settings)?;
         Ok(vec![Value::String(arguments.lua.create_string(json)?)])
     })?;
     method("decode", |arguments, settings| {
