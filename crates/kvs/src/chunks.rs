@@ -22,10 +22,9 @@ pub(crate) fn name(partition: &[u8]) -> Option<&[u8]> {
     partition.strip_prefix(PREFIX)
 }
 
-/// Filters the keys of chunks and scripts out of a ring's keys.
+/// Filters the keys of chunks out of a ring's keys.
 pub(crate) fn without(keys: BoxStream<'static, Key>) -> BoxStream<'static, Key> {
-    let is_listed = |it: &[u8]| name(it).is_none() && it != crate::SCRIPTS_PARTITION;
-    Box::pin(keys.try_filter(move |key| ready(is_listed(key.partition()))))
+    Box::pin(keys.try_filter(|key| ready(name(key.partition()).is_none())))
 }
 
 fn key(key: &Key) -> Key {

@@ -1,9 +1,11 @@
 //! [`Kvs`], the application's handle to a store.
 
+use std::future::ready;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryStreamExt;
 use kvs_consistency::{
     Board, Executor, Feed, Hash, Leaderboard, Register, SortedSet, Table, Transaction,
 };
@@ -285,13 +287,15 @@ impl Kvs {
         if let Err(error) = self.check_records() {
             return Box::pin(futures_util::stream::iter([Err(error)]));
         }
-        match &self.mode {
+        let keys = match &self.mode {
             Mode::Embedded { store, .. } => store.rows(RowKind::Plain).keys(prefix.as_ref()),
             #[cfg(feature = "cluster")]
             Mode::Cluster { node, .. } => crate::chunks::without(node.ring().keys(prefix.as_ref())),
             #[cfg(feature = "client")]
             Mode::Client(servers) => crate::chunks::without(servers.keys(prefix.as_ref())),
-        }
+        };
+        // An embedded store gets scripts from the backup of a cluster.
+        Box::pin(keys.try_filter(|key| ready(key.partition() != crate::SCRIPTS_PARTITION)))
     }
 
     /// Deletes all records whose partition starts with `prefix`, and returns how many it deleted.

@@ -44,9 +44,9 @@
 //! | databases | 16 separate key spaces, as in Redis | [`Kvs::database`] |
 //! | archives | a backup of the whole store in one zip file | [`Kvs::save`], [`Kvs::load`] |
 //!
-//! Feeds, sorted sets, leaderboards, tables, hashes, registers and directories are *entities*. Writes to one
-//! entity are serialized, and different entities don't block each other. All entities share one namespace: using an
-//! existing name with a handle of another type fails with `WrongType`.
+//! All data types except records and full-text indexes are *entities*. Writes to one
+//! entity are serialized, and different entities don't block each other. The entities of a database share one namespace:
+//! using an existing name with a handle of another type fails with `WrongType`.
 //!
 //! Use [`Versioned`] for types whose schema changes over time, and [`Json`] for types that need a self-describing
 //! format, such as `serde_json::Value`. With the feature `cluster`, `Kvs::cluster` runs your process as a cluster node.
@@ -157,7 +157,7 @@ pub use kvs_sort::table::{
 };
 pub use kvs_sort::{LeaderboardError, Standing};
 
-/// The partition in which Redis servers store their Lua scripts. A ring doesn't list it among its records.
+/// The partition in which Redis servers store their Lua scripts. [`Kvs::keys`] doesn't list it.
 #[doc(hidden)]
 pub const SCRIPTS_PARTITION: &[u8] = b"\xffkvs/scripts";
 

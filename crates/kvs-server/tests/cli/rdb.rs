@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use std::{env, io, thread};
+use std::{env, fs, io, thread};
 
 use crate::serve::Node;
 use crate::store::Store;
@@ -135,4 +135,29 @@ fn other_files_are_identified() {
     store.run(["import", "dump.rdb", "--as", "hash"]).failed(2, "<PATH>");
     store.run(["import", "name", "rows.csv", "--replace"]).failed(2, "--replace");
     assert!(!store.data().exists());
+}
+
+#[test]
+fn an_interrupted_import_removes_its_temporary_directory() {
+    let store = Store::new();
+    // A list of 8,192 elements.
+    store.write("dump.rdb", file(&[&b"\x01\x01l\x60\0"[..], &b"\x01a".repeat(8_192)].concat()));
+    let temporary = store.path("tmp");
+    fs::create_dir(&temporary).unwrap();
+    let is_empty = || fs::read_dir(&temporary).unwrap().next().is_none();
+    let mut child =
+        store.command(["import", "dump.rdb"]).env("TMPDIR", &temporary).spawn().unwrap();
+    while child.try_wait().unwrap().is_none() {
+        if !is_empty() {
+            Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
+            break;
+        }
+        thread::yield_now();
+    }
+    let output = child.wait_with_output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() || error.contains("again with --keep-existing"), "{error}");
+    assert!(is_empty());
+    store.run(["import", "dump.rdb", "--keep-existing"]).done();
+    assert_eq!(store.run(["export", "l", "--bare"]).done().text().lines().count(), 8_192);
 }

@@ -113,7 +113,7 @@ pub(crate) enum Command {
         /// Key of up to 1,024 bytes
         key: String,
     },
-    /// List feeds, sorted sets, leaderboards, boards, tables, hashes, registers and directories, with their types
+    /// List the names and types of all entities, such as feeds, tables and Redis keys
     ///
     /// Names are sorted for an embedded store and unordered for a server. Records are not listed.
     Ls {

@@ -15,6 +15,7 @@ use crate::cli::target::Target;
 use crate::common::error::{self, Failure, Result};
 use crate::common::output::Output;
 use crate::common::rdb::{self, Examples, Existing, Loss, Plan, Report, Source};
+use crate::common::signals::Signals;
 
 pub(crate) async fn run(path: &Path, args: &RdbArgs, target: &Target, out: &mut Output) -> Result {
     let source = Source::open(path)?;
@@ -75,15 +76,18 @@ async fn import(
     }
 
     let kept = if existing == Existing::Keep { report.existing.count } else { 0 };
-    let keys = match (args.dry_run, kvs) {
-        (true, _) => report.types.values().sum::<u64>() - kept,
-        (false, Some(kvs)) => rdb::load(source, &plan, kvs.entities(), &bar("importing")).await?,
-        (false, none) => {
-            let kvs = none.insert(target.open_or_create().await?);
-            rdb::load(source, &plan, kvs.entities(), &bar("importing")).await?
-        }
+    if args.dry_run {
+        return summarize(&report, report.types.values().sum::<u64>() - kept, kept, true, out);
+    }
+    let kvs = match kvs {
+        Some(kvs) => kvs,
+        none => none.insert(target.open_or_create().await?),
     };
-    summarize(&report, keys, kept, args.dry_run, out)
+    // The default action of a signal would leave the temporary directory behind.
+    let mut signals = Signals::new()?;
+    let stop = async { Failure::Refused(format!("received {}", signals.next().await)) };
+    let keys = rdb::load(source, &plan, kvs.entities(), &bar("importing"), stop).await?;
+    summarize(&report, keys, kept, false, out)
 }
 
 /// Returns the reasons not to import the file.

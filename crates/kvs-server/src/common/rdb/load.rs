@@ -29,15 +29,20 @@ const SCRATCH_MEMORY_BYTES: usize = 16 << 20;
 /// Writes the keys of a file that has been [checked](super::check()), and returns their number.
 ///
 /// # Errors
-/// [`Failure::Incomplete`]. Each key is then either complete or not readable at all.
+/// [`Failure::Incomplete`], also if `stop` completes first. Each key is then either complete or not readable at all.
 pub(crate) async fn load(
     source: &Source,
     plan: &Plan,
     store: &Executor,
     progress: &ProgressBar,
+    stop: impl Future<Output = Failure>,
 ) -> Result<u64> {
     let mut loader = Loader { store, plan, running: VecDeque::new(), scratch: None, written: 0 };
-    let mut loaded = loader.run(source, progress).await;
+    let mut loaded = tokio::select! {
+        biased;
+        failure = stop => Err(failure),
+        loaded = loader.run(source, progress) => loaded,
+    };
     while !loader.running.is_empty() {
         loaded = loaded.and(loader.finish_batch().await);
     }
@@ -52,7 +57,7 @@ pub(crate) async fn load(
         match failure {
             Failure::Store(error) => Failure::Incomplete { what, source: Some(error) },
             failure => Failure::Incomplete {
-                what: format!("{what}: {}", one_line(&failure)),
+                what: format!("{}; {what}", one_line(&failure)),
                 source: None,
             },
         }
@@ -96,8 +101,11 @@ impl Loader<'_> {
 
     /// Waits for the oldest batch in flight.
     async fn finish_batch(&mut self) -> Result {
-        if let Some(batch) = self.running.pop_front() {
-            self.written += batch.await.map_err(|error| Failure::Refused(error.to_string()))??;
+        if let Some(batch) = self.running.front_mut() {
+            // The batch stays queued until it has finished, in case this call is cancelled.
+            let written = batch.await;
+            self.running.pop_front();
+            self.written += written.map_err(|error| Failure::Refused(error.to_string()))??;
         }
         Ok(())
     }

@@ -140,7 +140,7 @@ async function redisList(name) {
     const { elements, next } = await get(path("lists", name) + query);
     return { items: elements, next: from(next) };
   }, ({ index, element }) => [String(index), element === null ? binaryPreview() : short(element),
-    element ? removeButton(element, () => remove(path("lists", name, element)), list.reload) : ""]);
+    element ? removeButton(`${element} (its first occurrence)`, () => remove(path("lists", name, element)), list.reload) : ""]);
   const element = make("input", { name: "element", required: true });
   const add = form(async () => { await post(path("lists", name), element.value); element.value = ""; await list.reload(); },
     field("New element", element), make("button", { class: "main" }, "Append"));

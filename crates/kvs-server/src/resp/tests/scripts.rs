@@ -343,6 +343,8 @@ async fn scripts_work_through_any_node() {
     assert_eq!(second.replies_to(&in_database).await, "+OK\r\n:4\r\n");
 
     assert_eq!(futures_util::StreamExt::count(nodes[0].keys("")).await, 0);
+    let listed = first.replies_to("SELECT 0\r\nRING.KEYS \"\"\r\n").await;
+    assert_eq!(listed, "+OK\r\n*2\r\n:0\r\n*0\r\n");
     assert_eq!(first.replies_to("SCRIPT FLUSH\r\n").await, "+OK\r\n");
     assert_eq!(second.replies_to(&format!("SCRIPT EXISTS {digest}\r\n")).await, "*1\r\n:0\r\n");
     join_all(nodes.iter().map(Kvs::shutdown)).await;

@@ -127,6 +127,9 @@ async fn keys(call: &mut Call, request: Request) -> CommandResult {
     let mut found = node.ring().keys_after(&prefix, after);
     let (mut keys, mut more) = (Vec::new(), false);
     while let Some(key) = found.try_next().await? {
+        if key.partition() == kvs::SCRIPTS_PARTITION {
+            continue;
+        }
         more = keys.len() == limit;
         if more {
             break;
