@@ -1,5 +1,5 @@
 //! Redis-style data types over any `kvs` store: [registers](register), which back Redis strings, [hashes](hash),
-//! [lists](list), [sets](set) and [sorted sets](zset).
+//! [lists](list), [sets](set), [sorted sets](zset) and [streams](stream).
 //!
 //! Each type is an enum of commands that implements [`Operation`](kvs_core::entity::operation::Operation), plus the row
 //! layout behind it. Fields and values are plain bytes. The crate depends only on `kvs-core`, so it can be used alone:

@@ -1,5 +1,4 @@
-//! Orders and routes the commands of feeds, sorted sets, leaderboards, tables, hashes, registers and directories of
-//! files.
+//! Orders and routes the commands of all data types, such as feeds, leaderboards, tables and Redis' collections.
 //!
 //! An *entity* is a named key whose commands run one at a time ([`kvs_core::entity`]). An embedded store has all
 //! entities in its own process. On a cluster, each entity has one owner node at a time. This crate gives both the same

@@ -45,7 +45,7 @@ pub(super) const LAYERS: &[Layer] = &[
     },
     Layer {
         name: "kvs-collections",
-        holds: "registers, hashes and Redis sorted sets, over any store",
+        holds: "registers, and Redis hashes, lists, sets, sorted sets and streams, over any store",
         may_use: &["kvs-core"],
         behind: &[],
     },
