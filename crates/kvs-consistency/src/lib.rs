@@ -89,6 +89,7 @@ pub use protocol::{
 pub use registry::typed::Typed;
 pub use registry::{Command, Failure};
 pub use reply::Answer;
+pub use routing::database::without_database_prefixes;
 pub use routing::{Entities, EntityHandler, EntityRegion, NodeEntities, REGION, ReadThrottle};
 pub use transaction::OpenTransaction;
 

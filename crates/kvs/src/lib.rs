@@ -97,7 +97,7 @@ pub mod entities {
 
     pub use kvs_consistency::{
         Answer, Command, Entities, Executor, Failure, LockSet, PAGE_ITEMS_MAX, Unchanged, Waiter,
-        Watched,
+        Watched, without_database_prefixes,
     };
     pub use kvs_core::codec::Bytes;
     pub use kvs_core::entity::idempotency::IdempotentRequest;

@@ -184,10 +184,21 @@ fn remove_prefix(database: Database, error: &mut DbaError) {
     }
 }
 
-/// Removes the prefix from a message, where it is escaped, and escaped again if the name is quoted.
+/// Removes the prefixes of all databases from the stored names in `message`.
+#[doc(hidden)]
+pub fn without_database_prefixes(mut message: String) -> String {
+    Database::all().for_each(|database| remove_from(database, &mut message));
+    message
+}
+
+/// Removes the prefix from a message, where it is escaped, escaped twice if the name is quoted, or converted lossily.
 fn remove_from(database: Database, text: &mut String) {
     if !database.is_zero() {
-        let prefix = database.qualify(b"").escape_ascii().to_string();
-        *text = text.replace(&prefix.replace('\\', "\\\\"), "").replace(&prefix, "");
+        let prefix = database.qualify(b"");
+        let escaped = prefix.escape_ascii().to_string();
+        for form in [&*escaped.replace('\\', "\\\\"), &*escaped, &*String::from_utf8_lossy(&prefix)]
+        {
+            *text = text.replace(form, "");
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, FutureExt};
+use kvs::entities::without_database_prefixes;
 use kvs::{Database, Dba, DbaError, Key, Outcome};
 
 /// A store of byte values by key.
@@ -77,13 +78,14 @@ pub(crate) fn error_reply(error: &DbaError) -> String {
 
 /// Formats an error with the prefix that matches its outcome.
 pub(crate) fn error_text(error: &dyn Display, outcome: Outcome, is_retryable: bool) -> String {
+    // A transaction works with stored names.
+    let error = without_database_prefixes(error.to_string());
     match (outcome, is_retryable) {
         (Outcome::NotApplied, false) => format!("ERR {error}"),
         (Outcome::NotApplied, true) => format!("UNAVAILABLE not applied: {error}"),
         (Outcome::Unknown, _) => {
             // Ring errors end with this phrase, which would repeat the prefix.
-            let error =
-                error.to_string().replace("; it may have been applied, or may still be", "");
+            let error = error.replace("; it may have been applied, or may still be", "");
             format!("UNKNOWN it may have been applied: {error}")
         }
     }
@@ -92,6 +94,13 @@ pub(crate) fn error_text(error: &dyn Display, outcome: Outcome, is_retryable: bo
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn error_replies_hide_the_prefix_of_a_database() {
+        let name = Database::new(9).unwrap().qualify(b"n").escape_ascii().to_string();
+        let reply = error_reply(&DbaError::CommandReused { id: "7".to_owned(), name });
+        assert!(reply.contains(" on \"n\" "), "{reply}");
+    }
 
     #[test]
     fn error_replies_say_whether_anything_changed() {

@@ -3,7 +3,7 @@
 use kvs_core::codec::{Bytes, Json};
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::env::Env;
-use kvs_core::{Batch, CommandId, Result, Value};
+use kvs_core::{Batch, CommandId, Database, Result, Value};
 use serde::{Deserialize, Serialize};
 
 use super::Period;
@@ -76,7 +76,7 @@ impl Board<'_> {
             series.unpublished += 1;
         }
         Ok(Some(Closing {
-            board: String::from_utf8_lossy(self.rows.name()).into_owned(),
+            board: String::from_utf8_lossy(Database::split(self.rows.name()).1).into_owned(),
             period: Period::at(cycle, index),
             members: len,
             starts_ms,

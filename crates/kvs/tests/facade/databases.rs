@@ -1,6 +1,7 @@
 //! Numbered databases, and their backups.
 
 use futures_util::TryStreamExt;
+use kvs::board::{Cycle, Rules};
 use kvs::file::source;
 use kvs::{Database, Kvs, Raw};
 
@@ -104,4 +105,18 @@ async fn stored_scripts_are_not_listed_as_records() {
     let kvs = Kvs::memory();
     kvs.put(kvs::Key::new(kvs::SCRIPTS_PARTITION, "digest"), &1_u8).await.unwrap();
     assert!(kvs.keys("").try_next().await.unwrap().is_none());
+}
+
+#[tokio::test]
+async fn closings_and_type_errors_name_a_key_without_its_prefix() {
+    let kvs = database(&Kvs::memory(), 1);
+    let rules = Rules::default().periods([Cycle::Season]);
+    let board = kvs.board::<String, i64>("b", &rules).await.unwrap();
+    board.close_season().await.unwrap();
+    board.publish_closings().await.unwrap();
+    assert_eq!(board.closings().head().await.unwrap().unwrap().value.0.board, "b");
+
+    kvs.feed::<u32>("f").add(&1).await.unwrap();
+    let error = kvs.feed::<String>("f").add(&String::new()).await.unwrap_err();
+    assert!(error.to_string().contains("feed \"f\""), "{error}");
 }
