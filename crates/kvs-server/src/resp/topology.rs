@@ -152,6 +152,12 @@ impl Server {
         Some(nodes)
     }
 
+    /// Returns whether cluster clients see this server as a replica.
+    pub(crate) fn is_cluster_replica(&self) -> bool {
+        let (Some(topology), Some(node)) = (&self.topology, self.kvs.node()) else { return false };
+        topology.servers().range(..node.id()).any(|(_, (_, misses))| *misses < MISSES_MAX)
+    }
+
     /// Returns the mode that `HELLO` and `INFO` report.
     pub(crate) fn mode(&self) -> &'static str {
         if self.topology.is_some() { "cluster" } else { "standalone" }

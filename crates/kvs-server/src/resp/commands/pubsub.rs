@@ -91,7 +91,14 @@ async fn introspect(call: &mut Call, request: Request) -> CommandResult {
     if arguments.iter().map(Vec::len).sum::<usize>() > kvs::limits::VALUE_BYTES_MAX {
         return Err(too_many_names());
     }
-    let response = call.server.broadcast(query).response().await;
+    // Cluster clients add up the counts of all nodes, and the primary already counts every subscriber. Such a client
+    // sends `READONLY` to the replicas.
+    let is_counted_by_primary = call.session.is_some() && call.server.is_cluster_replica();
+    let response = if subcommand.ends_with("numsub") && is_counted_by_primary {
+        Response::Counts(vec![0; arguments.len()])
+    } else {
+        call.server.broadcast(query).response().await
+    };
     let reply = &mut call.reply;
     match response {
         Response::Names(patterns) if subcommand == "numpat" => reply.count(patterns.len() as u64),

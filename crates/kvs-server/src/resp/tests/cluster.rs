@@ -60,7 +60,11 @@ async fn servers_agree_on_the_primary_and_on_its_successor() {
     expect_slots(&mut Raw::connect(&primary.1).await, &[&primary, &replica]).await;
     let mut raw = Raw::connect(&replica.1).await;
     expect_slots(&mut raw, &[&primary, &replica]).await;
+    let mut subscriber = Raw::connect(&replica.1).await;
+    subscriber.assert_reply("SUBSCRIBE c\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n").await;
     for (request, expected) in [
+        ("PUBSUB NUMSUB c", "c\r\n:1\r\n"),
+        ("READONLY\r\nPUBSUB NUMSUB c", "c\r\n:0\r\n"),
         ("CLUSTER KEYSLOT foo", ":12182\r\n"),
         ("CLUSTER KEYSLOT a{foo}b", ":12182\r\n"),
         ("CLUSTER INFO", "cluster_state:ok"),
@@ -76,6 +80,7 @@ async fn servers_agree_on_the_primary_and_on_its_successor() {
     }
     primary.1.stop().await;
     expect_slots(&mut raw, &[&replica]).await;
+    raw.assert_reply("PUBSUB NUMSUB c\r\n", "*2\r\n$1\r\nc\r\n:1\r\n").await;
     let lines = raw.replies_to("CLUSTER NODES\r\n").await;
     assert!(lines.contains("myself,master - 0 0 1 connected 0-16383\n"), "{lines}");
     assert!(lines.contains(" slave,fail "), "{lines}");
