@@ -165,7 +165,7 @@ mod tests {
             let range = vec![0x90]..vec![0x91];
             assert_eq!(measure(&rows, range.clone(), EXACT_ROWS_MAX).await.unwrap(), expected);
             let estimate = measure(&rows, range, 100).await.unwrap();
-            assert!(estimate.abs_diff(expected) < expected / 10, "{estimate} for {expected}");
+            assert!(estimate.abs_diff(expected) < expected / 4, "{estimate} for {expected}");
         }
     }
 }

@@ -144,8 +144,9 @@ async fn string_commands_give_the_same_results_before_the_upgrade() {
     for entities in [old, Setup::new(true).entities] {
         let (string, hash) = (entities.register::<Raw>("s"), entities.hash::<Raw>("h"));
         assert_eq!(string.append("1.").await.unwrap(), 2);
-        let hour = Expiry::After(Duration::from_secs(3_600));
-        assert!(string.expire(hour, ExpiryCondition::Always).await.unwrap());
+        // The executor's clock is in 1970, and the store's is real.
+        let centuries = Expiry::After(Duration::from_secs(10_000_000_000));
+        assert!(string.expire(centuries, ExpiryCondition::Always).await.unwrap());
         assert_eq!(string.set_range(2, "4").await.unwrap(), 3);
         assert!(!string.set_bit(23, true).await.unwrap());
         assert!(string.bit(23).await.unwrap());
