@@ -171,7 +171,12 @@ impl sharding::Handler for Receiver {
             ));
         };
         let options = sent.options();
-        let execute = async move { Ok(Raw(batch.execute(&server, &options).await)) };
+        let execute = async move {
+            let reply = batch.execute(&server, &options).await;
+            reply
+                .map(Raw)
+                .map_err(|error| sharding::Failure::NotApplied { reason: error.to_string() })
+        };
         Handled::Later(Box::pin(uncancelled(execute)))
     }
 
@@ -254,24 +259,36 @@ impl Batch {
             self.keys = reached.into_iter().map(Bytes).collect();
         }
         let first = self.keys.iter().min().or(self.unchanged.first().map(|(key, _)| key));
-        let route = server.exec_router.get().zip(first);
-        match route.filter(|(router, Bytes(first))| !router.region.is_here(first)) {
-            None => self.execute(server, options).await,
-            Some((router, Bytes(first))) => {
-                let first = first.clone();
-                router.send(&first, self, server, options).await
-            }
+        let Some((router, Bytes(first))) = server.exec_router.get().zip(first) else {
+            let reply = self.execute(server, options).await;
+            return reply.unwrap_or_else(|error| {
+                finish_reply(server, &mut self.reply(), Err(error.into()))
+            });
+        };
+        if router.region.is_here(first)
+            && let Ok(reply) = self.execute(server, options).await
+        {
+            return reply;
         }
+        // The region finds the current owner, and retries until its deadline.
+        let first = first.clone();
+        router.send(&first, self, server, options).await
     }
 
-    async fn execute(self, server: &Arc<Server>, options: &CallOptions) -> Vec<u8> {
+    /// Executes the batch on this node, and returns the reply.
+    ///
+    /// # Errors
+    /// Fails if the batch [should be routed again](should_reroute). Any other error is a reply.
+    async fn execute(
+        &self,
+        server: &Arc<Server>,
+        options: &CallOptions,
+    ) -> Result<Vec<u8>, DbaError> {
         let mut reply = self.reply();
-        let committed = self.write(server, options, &mut reply).await;
-        finish_reply(
-            server,
-            &mut reply,
-            committed.and_then(|committed| committed.map_err(ErrorReply::from)),
-        )
+        match self.write(server, options, &mut reply).await {
+            Ok(Err(error)) if should_reroute(&error) => Err(error),
+            committed => Ok(finish_reply(server, &mut reply, committed.and_then(|it| Ok(it?)))),
+        }
     }
 
     /// Executes the batch locally although another node owns its keys. Such a transaction can conflict, and is retried
@@ -368,7 +385,10 @@ impl Batch {
             }
             return Ok(Ok(()));
         }
-        let (transaction, locks) = begun.map_err(begin_error)?;
+        let (transaction, locks) = match begun {
+            Err(error) if should_reroute(&error) => return Ok(Err(error)),
+            begun => begun.map_err(begin_error)?,
+        };
         let first_reply = match once {
             Some(request) => transaction.stored_reply(&keys, request).await,
             None => Ok(None),
@@ -384,7 +404,7 @@ impl Batch {
                 if !locks.has_failed() {
                     ran?;
                 }
-                if let Some(request) = once {
+                if let Some(request) = once.filter(|_| !locks.has_failed()) {
                     let replies = reply.take();
                     reply.append(&replies);
                     transaction.store_reply(&keys, request, replies).await?;
@@ -405,6 +425,16 @@ fn may_retry(error: &DbaError) -> bool {
     error.outcome() == Outcome::NotApplied
         && error.is_retryable()
         && !matches!(error, DbaError::WritesBlocked { .. })
+}
+
+/// Returns whether `error` has changed nothing, and may be due to a change of the owner. A conflict is, because only a
+/// transaction that runs away from the owner has one.
+fn should_reroute(error: &DbaError) -> bool {
+    may_retry(error)
+        && matches!(
+            error,
+            DbaError::NotOwner { .. } | DbaError::Ring { .. } | DbaError::Changed { .. }
+        )
 }
 
 /// Executes the commands of a batch in `transaction`, and writes the array of their replies.
