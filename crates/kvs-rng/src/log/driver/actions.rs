@@ -150,7 +150,7 @@ impl Driver {
             }
         }
         let trim = changes.trim.and_then(|floor| {
-            let deleted = state.trim(floor, self.retention.limit());
+            let deleted = state.trim(floor, self.retention_limit());
             state.usage.trim(&self.buckets.usage, floor.seq);
             self.watch_retention(state);
             deleted

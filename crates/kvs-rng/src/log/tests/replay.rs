@@ -5,6 +5,7 @@ use kvs_core::Order;
 use super::lag::fill;
 use super::trim::stored_entries;
 use super::*;
+use crate::layout::Level;
 use crate::log::bucket::Spare;
 
 /// The size of the bucket, in rows of 1 MiB.
@@ -51,6 +52,20 @@ async fn the_owner_replays_what_a_replica_has_missed() {
     assert!(owner.held_bytes() < 2 << 20 && owner.retained_bytes() >= 4 << 20);
     assert_eq!(catch_up(&cluster, &replicas).await, 0);
     assert!(owner.counters().replayed_bytes >= 3 << 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_retained_below_feature_level_2() {
+    let cluster = Cluster::retaining(1 << 20, u64::MAX).await;
+    let layout = Layout::clone(&cluster.layout).with_level(Level::BASE);
+    *cluster.world.layout.lock().unwrap() = Some(Arc::new(layout));
+    let replicas = cluster.replicas("a");
+    cluster.kill(replicas[2], true);
+    let owner = cluster.logs(replicas[0]).unwrap();
+    for row in 0..4 {
+        fill(&owner, "a", row).await;
+        assert_eq!(owner.retained_bytes(), 0);
+    }
 }
 
 #[tokio::test(start_paused = true)]
