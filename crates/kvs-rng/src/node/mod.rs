@@ -357,9 +357,10 @@ impl Node {
         self.store.compact().await
     }
 
-    /// Shuts down cleanly: announces the departure, finishes in-flight requests, and records a clean stop. Takes up to
-    /// a few seconds.
+    /// Shuts down cleanly: gives up its buckets, announces the departure, finishes in-flight requests, and records a
+    /// clean stop. Takes up to a few seconds.
     pub async fn shutdown(&self) {
+        self.logs.resign().await;
         self.membership.leave().await;
         if !self.transport.shutdown(DRAIN).await {
             tracing::warn!(node = %self.id, "the shutdown aborted some requests from other nodes");

@@ -3,6 +3,7 @@
 mod change_log;
 mod counts;
 mod cross_bucket;
+mod deposed;
 mod flush;
 mod gc_scan;
 mod names;
@@ -37,7 +38,7 @@ use crate::log::bucket::{BucketLog, Completion, State};
 use crate::log::core::Event;
 use crate::log::disk::writes::Writes;
 use crate::log::driver::{Driver, MAJORITY_TIMEOUT};
-use crate::log::entry::{Epoch, Payload};
+use crate::log::entry::{Epoch, Payload, Position};
 use crate::log::error;
 use change_log::ChangeLogNames;
 use counts::PendingCounts;
@@ -273,7 +274,7 @@ impl Entities {
             counts,
             ..
         } = *guard;
-        let (read, outcome) = {
+        let (read, entry, outcome) = {
             let mut state = bucket.lock();
             if !bucket.is_valid(&state, epoch, applied) {
                 return Err(error::lost(Outcome::NotApplied));
@@ -300,20 +301,28 @@ impl Entities {
             };
             let read = state.last;
             self.driver.step_locked(&bucket, &mut state, event, Vec::new());
-            if state.last > read {
+            let entry = (state.last > read).then_some(Position { epoch, seq: read + 1 });
+            if entry.is_some() {
                 counts.apply();
             }
-            (read, outcome)
+            (read, entry, outcome)
         };
+        let entry = entry.filter(|_| payload.is_some());
         let changed = payload.iter().flat_map(Writes::parts).filter_map(|part| part.entity().ok());
         changed.for_each(|name| self.watches.changed(name));
         drop((payload, counts, lock, other_locks));
-        let seen = match await_outcome(&bucket, outcome, until).await? {
-            Completion::Done(position) => position.seq,
-            Completion::Confirmed => {
+        let seen = match (await_outcome(&bucket, outcome, until).await, entry) {
+            (Ok(Completion::Done(position)), _) => position.seq,
+            (Ok(Completion::Confirmed), _) => {
                 self.driver.counters.confirmed();
                 read
             }
+            (Err(DbaError::Ring { outcome: Outcome::Unknown, .. }), Some(entry)) => {
+                let committed = Box::pin(deposed::await_commit(&bucket, entry, until));
+                committed.await.map_err(error::lost)?;
+                entry.seq
+            }
+            (Err(error), _) => return Err(error),
         };
         if let Some(session) = session {
             view::advance(&session, bucket.id, seen);

@@ -2,7 +2,8 @@
 //!
 //! When a command takes long at its owner, this node probes the owner and one other node at the same time. If both
 //! answer late, the cause is this node or its network. A node that is repeatedly the only slow one loses each bucket on
-//! its next use. Buckets don't move back when it recovers, so ownership doesn't flap.
+//! its next use. Buckets don't move back when it recovers, so ownership doesn't flap. Databases 1 to 15 stay with
+//! a slow owner.
 //!
 //! A reply counts as late if it takes several times as long as that node's fastest one, since some nodes are far away.
 //! A node that is doing a lot of the ring's work is loaded, not slow: its probes wait behind that work, and moving its

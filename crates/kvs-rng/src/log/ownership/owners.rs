@@ -168,7 +168,7 @@ impl Owners for Logs {
         let (Owner::At(other), Ok(bucket)) = (&owner, self.driver.bucket_of(name).await) else {
             return owner;
         };
-        if self.driver.owns(&bucket, *other).await {
+        if self.driver.owns(&bucket, *other, name).await {
             return owner;
         }
         self.driver.ownership.cache.note(bucket.id, Some(self.driver.id));

@@ -4,12 +4,14 @@
 //! has a *preferred owner*, which every node derives from the layout. It is the first choice for a database without an
 //! owner. Any other owner hands the bucket over once all replicas have been healthy for a while.
 //!
-//! A handoff is an ordinary take-over, before which the owner lets its commands finish so that none ends as unknown.
+//! A handoff is an ordinary take-over, before which the owner lets its commands finish so that none ends as unknown. A node
+//! that shuts down gives up all its buckets in that way.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kvs_core::Database;
 use kvs_core::env::Background;
 use tokio::time::{Instant, sleep};
@@ -92,6 +94,20 @@ impl Logs {
         let driver = self.driver.clone();
         Background::run(async move { driver.spread_owners().await })
     }
+
+    /// Gives up each bucket that has another live replica, before a clean stop.
+    pub(crate) async fn resign(&self) {
+        let driver = &self.driver;
+        let Some(layout) = driver.layouts.current() else { return };
+        let owned = driver.buckets.all().into_iter().filter(|it| it.now().serving().is_some());
+        let draining = owned.filter_map(|bucket| {
+            // The other nodes choose the same replica once they learn that this node has left.
+            let mut replicas = layout.replicas(bucket.id).iter().copied();
+            let to = replicas.find(|node| *node != driver.id && driver.seems_up(*node))?;
+            Some(async move { driver.drain(&bucket, to).await })
+        });
+        join_all(Vec::from_iter(draining)).await;
+    }
 }
 
 impl Driver {
@@ -123,11 +139,10 @@ impl Driver {
         if to == self.id || bucket.now().serving().is_none() || self.check_writes().is_err() {
             return false;
         }
-        let is_healthy = |node: NodeId| {
-            node == self.id || self.peers.is_responsive(node) && !self.peers.is_slow(node)
-        };
+        let is_healthy = |node: NodeId| node == self.id || self.peers.is_responsive(node);
         let state = bucket.lock();
         state.taken.is_none_or(|at| at.elapsed() >= COOLDOWN)
+            && !self.peers.is_slow(to)
             && !state.core.has_lagging_voter()
             && state.voters.all().into_iter().all(is_healthy)
     }
@@ -138,7 +153,8 @@ impl Driver {
         first.is_ok_and(|first| !first.rows.is_empty() || !first.headless.is_empty())
     }
 
-    async fn hand_over(self: &Arc<Self>, bucket: &Arc<BucketLog>, to: NodeId) {
+    /// Holds back new commands until this node can step down for `to`, and returns whether it did.
+    async fn drain(self: &Arc<Self>, bucket: &Arc<BucketLog>, to: NodeId) -> bool {
         bucket.progress.update(|progress| progress.is_draining = true);
         let mut has_stepped_down = false;
         for _ in 0..DRAIN_STEPS {
@@ -149,9 +165,14 @@ impl Driver {
             }
         }
         bucket.progress.update(|progress| progress.is_draining = false);
-        if !has_stepped_down {
+        has_stepped_down
+    }
+
+    async fn hand_over(self: &Arc<Self>, bucket: &Arc<BucketLog>, to: NodeId) {
+        if !self.drain(bucket, to).await {
             return;
         }
+        self.counters.handed_over();
         tracing::info!(node = %self.id, bucket = %bucket.id, %to, "handing a database over to its preferred owner");
         for _ in 0..ATTEMPTS {
             self.request_activation(to, &[bucket.id]).await;
@@ -165,17 +186,16 @@ impl Driver {
         self.ownership.cache.note(bucket.id, None);
     }
 
-    /// Steps down and redirects commands to `to`, if no command is in flight and `to` has the whole log.
+    /// Steps down and redirects commands to `to`, if no write is in flight and `to` has the whole log. Reads are retried.
     fn step_down_for(self: &Arc<Self>, bucket: &Arc<BucketLog>, to: NodeId) -> bool {
         let mut state = bucket.lock();
         let is_ready = matches!(bucket.now().role, Role::Serving { .. })
-            && state.waiting.is_empty()
+            && state.bytes == 0
             && state.core.matched(to) == Some(state.last);
         if is_ready {
             state.holder = Some(to);
             self.ownership.cache.note(bucket.id, Some(to));
             self.step_locked(bucket, &mut state, Event::StepDown, Vec::new());
-            self.counters.handed_over();
         }
         is_ready
     }

@@ -26,6 +26,12 @@ const PROBE_TTL: Duration = Duration::from_millis(200);
 /// How long a bucket that was taken from a slow owner stays put, even if its next owner seems slow too.
 pub(super) const COOLDOWN: Duration = Duration::from_secs(60);
 
+/// Returns whether a command in `database` takes its bucket from an owner that is only slow. In databases 1 to 15 that
+/// would fail all commands in flight, and their load would move along with the bucket.
+fn leaves_slow_owner(database: Database) -> bool {
+    database.is_zero()
+}
+
 impl Driver {
     /// Returns the log of the bucket that contains `name`.
     pub(crate) async fn bucket_of(self: &Arc<Self>, name: &[u8]) -> Result<Arc<BucketLog>> {
@@ -88,7 +94,7 @@ impl Driver {
         let preferred = preferred.filter(|(of, ..)| *of == database).map(|(.., owner)| owner);
         let mut likely = known.into_iter().chain(preferred).chain(replicas.iter().copied());
         let first = likely.find(|node| self.seems_up(*node))?;
-        if !self.is_slow_owner(first, opened.as_deref()) {
+        if !leaves_slow_owner(database) || !self.is_slow_owner(first, opened.as_deref()) {
             return Some(first);
         }
         // Prefer this node unless it is too far behind, since another replica may not consider the owner slow.
@@ -135,7 +141,7 @@ impl Driver {
                     // The log doesn't know a successor whose messages never arrive here.
                     let successor = refused_by.map(|by| by.node).filter(|node| *node != self.id);
                     if let Some(owner) = self.other_owner(bucket).or(successor) {
-                        let owns = timeout_at(until, self.owns(bucket, owner));
+                        let owns = timeout_at(until, self.owns(bucket, owner, name));
                         if owns.await.unwrap_or(false) {
                             return Err(defer_to(bucket, owner));
                         }
@@ -204,15 +210,15 @@ impl Driver {
     }
 
     /// Returns whether `node` is up and claims to own the bucket or to be taking it over, or whether this node is too
-    /// far behind and must defer to it. Concurrent callers share one probe.
-    pub(crate) async fn owns(&self, bucket: &BucketLog, node: NodeId) -> bool {
+    /// far behind and must defer to it. Concurrent callers share one probe. `name` is the entity that is needed.
+    pub(crate) async fn owns(&self, bucket: &BucketLog, node: NodeId, name: &[u8]) -> bool {
         if !self.seems_up(node) {
             return false;
         }
         if bucket.lock().holder == Some(node) {
             return true;
         }
-        if self.is_slow_owner(node, Some(bucket)) {
+        if leaves_slow_owner(Database::of(name)) && self.is_slow_owner(node, Some(bucket)) {
             return false;
         }
         let mut last_probe = bucket.last_probe.lock().await;

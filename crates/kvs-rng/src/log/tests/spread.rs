@@ -60,3 +60,27 @@ async fn databases_start_on_different_nodes_and_return_there() {
     assert_eq!(total(&cluster, |it| it.take_overs), take_overs);
     assert_eq!(total(&cluster, |it| it.handoffs), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_resigns_finishes_its_writes_and_redirects_later_ones() {
+    let cluster = Cluster::new(3, "3,2,2").await;
+    let owner = write(&cluster, 0, 1).await.unwrap();
+    let logs = cluster.logs(owner).unwrap();
+    let (in_flight, ()) = tokio::join!(biased; write(&cluster, owner, 1), logs.resign());
+    assert_eq!(in_flight.unwrap(), owner);
+    assert_ne!(write(&cluster, owner, 1).await.unwrap(), owner);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_stays_with_a_slow_owner() {
+    let cluster = Cluster::new(3, "3,2,2").await;
+    let owner = write(&cluster, 0, 1).await.unwrap();
+    let (id, client) = (cluster.ids[owner], cluster.logs((owner + 1) % 3).unwrap());
+    // The first call measures the usual latency.
+    for _ in 0..10 {
+        let _no_region = client.owners().call(id, "none", Vec::new(), PATIENCE).await;
+        cluster.world.slow.lock().unwrap().insert(id);
+    }
+    assert!(client.driver.peers.is_slow(id));
+    assert_eq!(client.owners().ask(&name(1)).await, Owner::At(id));
+}
