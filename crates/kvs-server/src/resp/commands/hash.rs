@@ -256,8 +256,7 @@ async fn hrandfield(call: &mut Call, request: Request) -> CommandResult {
     }
     // With repeats, even a few draws need many fields to draw from.
     let distinct = if count < 0 { wanted.max(SAMPLE_MIN) } else { wanted };
-    let mut fields =
-        if wanted == 0 { Vec::new() } else { random_fields(call, &hash, distinct).await? };
+    let mut fields = random_fields(call, &hash, distinct).await?;
     render(call, &key, &mut fields).await?;
     if count < 0 && !fields.is_empty() {
         // A negative count asks for exactly that many fields, with repeats.

@@ -262,4 +262,6 @@ async fn hrandfield_reaches_every_field_of_a_small_hash() {
     let drawn = raw.replies_to(&"HRANDFIELD h\r\n".repeat(500)).await;
     assert!(fields.iter().all(|field| drawn.contains(*field)), "{drawn}");
     assert!(raw.replies_to("HRANDFIELD h 1000000\r\n").await.starts_with("*16\r\n"));
+    let replies = raw.replies_to("HRANDFIELD h 0\r\nSET s 1\r\nHRANDFIELD s 0\r\n").await;
+    assert!(replies.starts_with("*0\r\n+OK\r\n-WRONGTYPE"), "{replies}");
 }
