@@ -254,7 +254,8 @@ pub(super) async fn run(address: SocketAddr, load: Load<'_>) -> Result<Speed> {
     Ok(Speed::new(commands, start.elapsed()))
 }
 
-/// Sends a command for each of `numbers`, rounded up to whole pipelines. Returns the rate and the bytes of all replies.
+/// Sends a command for each of `numbers`, rounded up to whole pipelines. `words` must include [`KEY`]. Returns the rate and
+/// the bytes of all replies.
 pub(super) async fn send(
     address: SocketAddr,
     words: &[&str],
