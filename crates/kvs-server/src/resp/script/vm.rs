@@ -21,6 +21,9 @@ type Result<T, E = Error> = std::result::Result<T, E>;
 const MEMORY_BYTES_MAX: usize = 64 << 20;
 /// A state that is larger after a script is discarded. This also bounds the cache of compiled scripts.
 const IDLE_BYTES_MAX: usize = 16 << 20;
+/// The size of a string that each state keeps. Lua collects garbage whenever its heap has doubled, which a nearly empty heap
+/// does every few scripts. That took 13% of the time of BullMQ's scripts.
+const BALLAST_BYTES: usize = 2 << 20;
 /// The number of instructions between checks of the stop signal.
 const INSTRUCTIONS_PER_CHECK: u32 = 500;
 /// The chunk name of scripts.
@@ -55,6 +58,7 @@ struct Uncaught {
 impl Vm {
     pub(super) fn new() -> Result<Self> {
         let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, LuaOptions::new())?;
+        lua.set_named_registry_value("ballast", lua.create_string(vec![0; BALLAST_BYTES])?)?;
         libraries::open(&lua)?;
         libraries::replace_builtins(&lua)?;
         lua.globals().raw_set("redis", redis::library(&lua)?)?;
