@@ -19,8 +19,8 @@ fn libraries() -> Option<PathBuf> {
     let libraries = std::env::var_os("TEST_LIBRARIES");
     if libraries.is_none() {
         // The test harness would capture the output of `eprintln!`.
-        writeln!(io::stderr(), "SKIPPED {PROGRAMS}: `cargo xtask test` installs its dependencies")
-            .unwrap();
+        let notice = format!("SKIPPED {PROGRAMS}: `cargo xtask test` installs its dependencies\n");
+        io::stderr().write_all(notice.as_bytes()).unwrap();
     }
     libraries.map(PathBuf::from)
 }
