@@ -80,7 +80,7 @@ impl Call {
             || self.blocking.as_ref().is_some_and(|it| *it.input.borrow() == Input::Closed)
     }
 
-    /// Fails if `CLIENT UNBLOCK … ERROR` has ended the command's wait.
+    /// Fails if `CLIENT UNBLOCK … ERROR` has interrupted the command's wait.
     pub(crate) fn check_uninterrupted(&self) -> Result<(), ErrorReply> {
         match self.is_interrupted.load(Ordering::Relaxed) {
             true => Err(ErrorReply::new("UNBLOCKED client unblocked via CLIENT UNBLOCK")),

@@ -160,7 +160,7 @@ pub(crate) struct Call {
     pub(crate) idempotency_key: Option<IdempotencyKey>,
     /// The buffer for messages that are published inside a transaction or script.
     pub(crate) deferred: Option<Deferred>,
-    /// Whether `CLIENT UNBLOCK … ERROR` has ended the command's wait.
+    /// Whether `CLIENT UNBLOCK … ERROR` has interrupted the command's wait.
     pub(super) is_interrupted: AtomicBool,
     /// Whether a script has sent the command.
     pub(crate) is_from_script: bool,

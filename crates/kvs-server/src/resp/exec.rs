@@ -515,3 +515,20 @@ fn begin_error(error: DbaError) -> ErrorReply {
     }
     DbaError::from(failure).into()
 }
+
+#[cfg(test)]
+mod tests {
+    use kvs::Value;
+
+    use super::*;
+
+    #[test]
+    fn the_encoding_of_a_batch_is_stable() {
+        let select = Step::Select(Database::new(7).unwrap());
+        let steps = vec![select, Step::Pipelined, Step::next(vec![b"a".to_vec()])];
+        let batch =
+            Batch { is_resp3: true, keys: vec![Bytes(vec![9])], unchanged: Vec::new(), steps };
+        let bytes = batch.to_bytes().unwrap();
+        assert!(bytes.ends_with(&[1, 1, 1, 9, 0, 3, 3, 7, 4, 1, 1, 1, b'a']), "{bytes:?}");
+    }
+}

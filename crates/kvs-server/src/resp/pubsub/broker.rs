@@ -33,7 +33,7 @@ pub(crate) struct Broker {
     backlog: Arc<AtomicUsize>,
 }
 
-/// Who is subscribed to what.
+/// The subscriptions of this node's clients.
 #[derive(Default)]
 pub(super) struct Subscriptions {
     /// The subscribers of each name, by client id. No map is empty.

@@ -21,6 +21,22 @@ pub(super) async fn until_blocked(server: &Server, clients: u64) {
     timeout(BEFORE_TIMEOUT, reached).await.unwrap();
 }
 
+/// Connects a client for each request, one after another, and waits until all are blocked.
+pub(super) async fn block_all(
+    server: &Server,
+    listening: &Listening,
+    requests: &[impl AsRef<str>],
+) -> Vec<Raw> {
+    let mut clients = Vec::new();
+    for request in requests {
+        let mut raw = Raw::connect(listening).await;
+        raw.send(format!("{}\r\n", request.as_ref())).await;
+        clients.push(raw);
+        until_blocked(server, clients.len() as u64).await;
+    }
+    clients
+}
+
 pub(super) async fn listening(server: Server) -> (Arc<Server>, Listening) {
     let server = Arc::new(server);
     (server.clone(), listen("127.0.0.1:0".parse().unwrap(), server).await.unwrap())

@@ -33,10 +33,7 @@ impl Redis {
         let process = match started {
             Ok(process) => process,
             Err(error) => {
-                // The test harness would capture the output of `eprintln!`.
-                let test = thread::current().name().unwrap_or_default().to_owned();
-                writeln!(io::stderr(), "SKIPPED {test}: redis-server is required: {error}")
-                    .unwrap();
+                report_skipped(&format!("redis-server is required: {error}"));
                 return None;
             }
         };
@@ -49,6 +46,12 @@ impl Redis {
         timeout(SOON, listens).await.unwrap();
         Some(redis)
     }
+}
+
+/// Reports on stderr that the current test is skipped. The test harness would capture the output of `eprintln!`.
+pub(super) fn report_skipped(reason: &str) {
+    let notice = format!("SKIPPED {}: {reason}\n", thread::current().name().unwrap_or_default());
+    io::stderr().write_all(notice.as_bytes()).unwrap();
 }
 
 impl Drop for Redis {

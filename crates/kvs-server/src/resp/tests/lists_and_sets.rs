@@ -1,9 +1,9 @@
 //! Lists, sets and `SORT`: random commands compared with a real Redis server, and blocking pops.
 
 use kvs::cluster::Quorum;
-use kvs::env::Random;
 
-use super::blocking::{listening, until_blocked};
+use super::blocking::{block_all, listening, until_blocked};
+use super::comparison::{Choices, Servers};
 use super::differential::as_in_redis;
 use super::nodes::{GROUPS, start_nodes, wait_for_owners};
 use super::*;
@@ -13,31 +13,27 @@ const SETUP: &str =
     "SET text 1\r\nZADD z 2 1 1 7\r\nMSET w1 9 w2 -1.5 w3 9 w7 x\r\nHSET h1 f 3\r\nHSET h2 f 2\r\n";
 
 /// Builds random requests. Members of sets are integers, which Redis returns in a defined order.
-struct Requests(Arc<dyn Random>);
+struct Requests {
+    choices: Choices,
+}
 
 impl Requests {
-    fn below(&self, limit: usize) -> usize {
-        self.0.next_u64() as usize % limit
-    }
-
-    /// Picks one of the alternatives, which are separated by `|`.
-    fn one_of(&self, alternatives: &str) -> String {
-        let all: Vec<_> = alternatives.split('|').collect();
-        all[self.below(all.len())].to_owned()
-    }
-
     /// Replaces each placeholder in `template` with a random word.
     fn fill(&self, template: &str) -> String {
         let word = |word| match word {
-            "list" => self.one_of("a|a|a|a|b|b|c|c|s"),
-            "set" => self.one_of("s|s|s|s|t|t|u|u|text"),
-            "any" => self.one_of("a|b|s|t|z|text|none"),
-            "item" => self.one_of("1|2|3|4|7|-5|10"),
-            "items" => self.fill(&vec!["item"; 1 + self.below(5)].join(" ")),
-            "int" => self.one_of("0|0|1|1|2|3|7|-1|-1|-2|-5|100|-100|x|9223372036854775807"),
-            "end" => self.one_of("LEFT|left|RIGHT|RIGHT|x"),
-            "limit" => self.one_of("||LIMIT 1 2|LIMIT -1 -1|LIMIT 2 0|LIMIT 50 1|LIMIT 0 x"),
-            word => self.one_of(word),
+            "list" => self.choices.one_of("a|a|a|a|b|b|c|c|s"),
+            "set" => self.choices.one_of("s|s|s|s|t|t|u|u|text"),
+            "any" => self.choices.one_of("a|b|s|t|z|text|none"),
+            "item" => self.choices.one_of("1|2|3|4|7|-5|10"),
+            "items" => self.fill(&vec!["item"; 1 + self.choices.below(5)].join(" ")),
+            "int" => {
+                self.choices.one_of("0|0|1|1|2|3|7|-1|-1|-2|-5|100|-100|x|9223372036854775807")
+            }
+            "end" => self.choices.one_of("LEFT|left|RIGHT|RIGHT|x"),
+            "limit" => {
+                self.choices.one_of("||LIMIT 1 2|LIMIT -1 -1|LIMIT 2 0|LIMIT 50 1|LIMIT 0 x")
+            }
+            word => self.choices.one_of(word),
         };
         template.split(' ').map(word).collect::<Vec<_>>().join(" ")
     }
@@ -78,28 +74,22 @@ impl Requests {
             "SORT any BY w*|h*->f|none limit |DESC GET #|w*|h*->f|h*->|none",
             "SORT any BY none|h*->f limit |DESC GET w* GET # STORE c",
         ];
-        self.fill(templates[self.below(templates.len())])
+        self.fill(templates[self.choices.below(templates.len())])
     }
 }
 
-/// Sends the same random requests to `kvs` and to Redis. The seed is `BOLERO_RANDOM_SEED`, as for the other such tests.
+/// Sends the same random requests to `kvs` and to Redis.
 async fn compare_with_redis(kvs: Kvs, count: usize) {
-    let Some(redis) = Redis::start().await else { return };
-    let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
-    let mut ours = Raw::connect(&listening).await;
-    let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
-    let seed = std::env::var("BOLERO_RANDOM_SEED").ok().and_then(|seed| seed.parse().ok());
-    let seed = seed.unwrap_or_else(|| Env::system().random.next_u64());
-    let requests = Requests(Env::manual(0, seed).0.random);
+    let Some(mut servers) = Servers::start(kvs).await else { return };
+    let requests = Requests { choices: Choices::new() };
+    let seed = requests.choices.seed;
     for protocol in [2, 3] {
-        for raw in [&mut ours, &mut theirs] {
-            raw.replies_to(&format!("HELLO {protocol}\r\n{SETUP}")).await;
-        }
+        servers.send(&format!("HELLO {protocol}\r\n{SETUP}")).await;
         for step in 0..count {
             let request = requests.next();
             let check = requests.fill("LRANGE list 0 -1 \r\n SMEMBERS set \r\n EXISTS a b c s t u");
             let all = format!("{request}\r\n{check}\r\n");
-            let (found, expected) = (ours.replies_to(&all).await, theirs.replies_to(&all).await);
+            let (found, expected) = servers.send(&all).await;
             assert_eq!(as_in_redis(found), expected, "seed {seed}, step {step}: {all}");
         }
     }
@@ -123,18 +113,6 @@ fn popped(key: &str, element: char) -> String {
     format!("*2\r\n${}\r\n{key}\r\n$1\r\n{element}\r\n", key.len())
 }
 
-/// Connects a client for each request, one after another, and waits until all are blocked.
-async fn block(server: &Server, listening: &Listening, requests: &[impl AsRef<str>]) -> Vec<Raw> {
-    let mut clients = Vec::new();
-    for request in requests {
-        let mut raw = Raw::connect(listening).await;
-        raw.send(format!("{}\r\n", request.as_ref())).await;
-        clients.push(raw);
-        until_blocked(server, clients.len() as u64).await;
-    }
-    clients
-}
-
 #[tokio::test]
 async fn blocked_clients_are_served_in_order_and_a_disconnected_one_takes_nothing() {
     let (server, listening) = listening(server(None)).await;
@@ -145,7 +123,7 @@ async fn blocked_clients_are_served_in_order_and_a_disconnected_one_takes_nothin
         "BLPOP other jobs 0",
         "BRPOPLPUSH jobs active 0",
     ];
-    let mut blocked = block(&server, &listening, &requests).await;
+    let mut blocked = block_all(&server, &listening, &requests).await;
     drop(blocked.remove(0));
     until_blocked(&server, 4).await;
 
@@ -165,7 +143,7 @@ async fn a_blocked_pop_is_served_before_the_next_command() {
     let (server, listening) = listening(server(None)).await;
     let mut writer = Raw::connect(&listening).await;
     for select in ["SELECT 0\r\n", "SELECT 1\r\n"] {
-        let mut blocked = block(&server, &listening, &[format!("{select}BLPOP jobs 0")]).await;
+        let mut blocked = block_all(&server, &listening, &[format!("{select}BLPOP jobs 0")]).await;
         let replies = writer.replies_to(&format!("{select}RPUSH jobs a b\r\nLPOP jobs\r\n")).await;
         assert_eq!(replies, "+OK\r\n:2\r\n$1\r\nb\r\n");
         blocked[0].expect(format!("+OK\r\n{}", popped("jobs", 'a'))).await;
@@ -175,7 +153,7 @@ async fn a_blocked_pop_is_served_before_the_next_command() {
 #[tokio::test]
 async fn a_woken_client_prefers_its_first_key() {
     let (server, listening) = listening(server(None)).await;
-    let mut blocked = block(&server, &listening, &["BLPOP urgent bulk 0"]).await;
+    let mut blocked = block_all(&server, &listening, &["BLPOP urgent bulk 0"]).await;
     let mut writer = Raw::connect(&listening).await;
     writer.replies_to("MULTI\r\nRPUSH urgent a\r\nRPUSH bulk b\r\nEXEC\r\n").await;
     blocked[0].expect(popped("urgent", 'a')).await;
@@ -186,7 +164,7 @@ async fn client_unblock_ends_a_wait() {
     let (server, listening) = listening(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     for (reason, reply) in [("TIMEOUT", "*-1\r\n"), ("ERROR", "-UNBLOCKED ")] {
-        let mut blocked = block(&server, &listening, &["BLPOP jobs 0"]).await;
+        let mut blocked = block_all(&server, &listening, &["BLPOP jobs 0"]).await;
         let clients = raw.replies_to("CLIENT LIST\r\n").await;
         let line = clients.lines().find(|line| line.contains(" flags=b ")).unwrap();
         let id = line.split(['=', ' ']).nth(1).unwrap();
@@ -210,7 +188,7 @@ async fn blocked_clients_outlast_a_failover() {
         0 => format!("BLPOP {{{n}}} 0"),
         _ => format!("BLMOVE {{{n}}} {{{n}}}active LEFT LEFT 0"),
     };
-    let blocked = block(&server, &here, &Vec::from_iter((0..GROUPS).map(request))).await;
+    let blocked = block_all(&server, &here, &Vec::from_iter((0..GROUPS).map(request))).await;
 
     nodes[2].shutdown().await;
     wait_for_owners(&mut writer).await;

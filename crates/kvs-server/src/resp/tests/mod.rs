@@ -6,6 +6,7 @@ mod blocking;
 mod boards;
 mod clients;
 mod cluster;
+mod comparison;
 mod databases;
 mod differential;
 mod dump;

@@ -3,6 +3,7 @@
 use futures_util::future::join_all;
 use kvs::cluster::Quorum;
 
+use super::comparison::Servers;
 use super::nodes::{GROUPS, start_two_nodes, wait_for_owners};
 use super::*;
 use crate::frontend::auth::Passwords;
@@ -107,13 +108,7 @@ return string.match('a', '(a')
 
 #[tokio::test]
 async fn results_and_errors_match_redis() {
-    let Some(redis) = Redis::start().await else { return };
-    let (_listening, mut ours) = serve(server(None)).await;
-    let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
-    if !theirs.replies_to("INFO server\r\n").await.contains("redis_version:7.0.") {
-        // Later versions have other error texts and number formats.
-        return;
-    }
+    let Some(mut servers) = Servers::start_with_redis_7_0(Kvs::memory()).await else { return };
     let shebangs =
         ["#!lua", "#!js\n", "#!lua x=1\n", "#!lua flags=x\n", "#!lua flags=\n\nerror('x')"];
     let scripts = SCRIPTS.lines().chain(shebangs);
@@ -130,15 +125,10 @@ async fn results_and_errors_match_redis() {
         "SCRIPT KILL\r\nSCRIPT LOAD\r\nSCRIPT LOAD (\r\nSCRIPT FLUSH x\r\nSCRIPT x\r\n".to_owned(),
     ]);
     for protocol in [2, 3] {
-        for raw in [&mut ours, &mut theirs] {
-            raw.replies_to(&format!("HELLO {protocol}\r\nFLUSHALL\r\nSET s x\r\n")).await;
-        }
+        servers.send(&format!("HELLO {protocol}\r\nFLUSHALL\r\nSET s x\r\n")).await;
         for request in &requests {
-            assert_eq!(
-                ours.replies_to(request).await,
-                theirs.replies_to(request).await,
-                "{request}"
-            );
+            let (found, expected) = servers.send(request).await;
+            assert_eq!(found, expected, "{request}");
         }
     }
 }

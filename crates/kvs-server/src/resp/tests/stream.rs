@@ -3,66 +3,62 @@
 use kvs::cluster::Quorum;
 use kvs::collections::stream::{StreamEntry, StreamId, StreamItem};
 use kvs::entities::Bytes;
-use kvs::env::Random;
 
-use super::blocking::{listening, until_blocked};
+use super::blocking::{block_all, listening, until_blocked};
+use super::comparison::{Choices, Servers};
 use super::differential::as_in_redis;
 use super::nodes::{GROUPS, start_nodes, start_two_nodes, wait_for_owners};
 use super::*;
 
 /// Builds random requests. The keys `a` and `b` are streams that stay shorter than a node of Redis, and `text` is a string.
-struct Requests(Arc<dyn Random>);
+struct Requests {
+    choices: Choices,
+}
 
 impl Requests {
-    fn below(&self, limit: u64) -> u64 {
-        self.0.next_u64() % limit
-    }
-
-    /// Picks one of the alternatives, which are separated by `|`.
-    fn one_of(&self, alternatives: &str) -> String {
-        let all: Vec<_> = alternatives.split('|').collect();
-        all[self.below(all.len() as u64) as usize].to_owned()
-    }
-
-    fn id(&self, now: u64) -> String {
-        let ms = (now + 1).saturating_sub(self.below(6));
-        match self.below(20) {
-            0 => self.one_of("x|1-|-|+|$|>|1-2-3|0|0-0|''"),
-            1..4 => format!("{ms}-{}", self.below(2)),
+    fn id(&self, now: usize) -> String {
+        let ms = (now + 1).saturating_sub(self.choices.below(6));
+        match self.choices.below(20) {
+            0 => self.choices.one_of("x|1-|-|+|$|>|1-2-3|0|0-0|''"),
+            1..4 => format!("{ms}-{}", self.choices.below(2)),
             _ => ms.to_string(),
         }
     }
 
-    fn bound(&self, now: u64, default: &str) -> String {
+    fn bound(&self, now: usize, default: &str) -> String {
         let id = self.id(now).replace("''", "0");
-        self.one_of(&format!("{default}|{default}|{id}|({id}"))
+        self.choices.one_of(&format!("{default}|{default}|{id}|({id}"))
     }
 
-    fn next(&self, now: u64) -> String {
-        let (key, group) = (self.one_of("a|a|a|a|a|a|b|b|b|text"), self.one_of("g|g|g|g|h"));
-        let (consumer, [id, other]) = (self.one_of("c|d|e"), [(); 2].map(|()| self.id(now)));
+    fn next(&self, now: usize) -> String {
+        let (key, group) =
+            (self.choices.one_of("a|a|a|a|a|a|b|b|b|text"), self.choices.one_of("g|g|g|g|h"));
+        let (consumer, [id, other]) =
+            (self.choices.one_of("c|d|e"), [(); 2].map(|()| self.id(now)));
         let (start, end) = (self.bound(now, "-"), self.bound(now, "+"));
-        let count = self.one_of("|||COUNT 1|COUNT 2|count 0|COUNT -1|COUNT x");
-        let trim = self.one_of(&format!(
+        let count = self.choices.one_of("|||COUNT 1|COUNT 2|count 0|COUNT -1|COUNT x");
+        let trim = self.choices.one_of(&format!(
             "MAXLEN 9|MAXLEN = 3|MAXLEN ~ 0|maxlen ~ 2|MAXLEN -1|MINID {id}|MINID ~ 1|MINID ~ 99|MAXLEN 1 LIMIT 1|MAXLEN ~ 0 LIMIT 2|LIMIT 1"
         ));
         let (read, after) = (
-            self.one_of("||ENTRIESREAD 2|ENTRIESREAD -1|ENTRIESREAD -2|x"),
-            self.one_of(&format!("0|$|{id}")),
+            self.choices.one_of("||ENTRIESREAD 2|ENTRIESREAD -1|ENTRIESREAD -2|x"),
+            self.choices.one_of(&format!("0|$|{id}")),
         );
-        let (reader, position) =
-            (format!("GROUP {group} {consumer} {count}"), self.one_of(&format!(">|>|0|{id}")));
+        let (reader, position) = (
+            format!("GROUP {group} {consumer} {count}"),
+            self.choices.one_of(&format!(">|>|0|{id}")),
+        );
         // An idle time of an hour or of nothing gives the same result at any speed.
-        let idle = self.one_of("0|0|0|3600000|-1|x");
-        let claim = self.one_of(&format!(
+        let idle = self.choices.one_of("0|0|0|3600000|-1|x");
+        let claim = self.choices.one_of(&format!(
             "||FORCE|JUSTID|FORCE JUSTID|RETRYCOUNT 7|IDLE 7200000|TIME 5|LASTID {id}|IDLE|TIME x"
         ));
-        match self.below(34) {
+        match self.choices.below(34) {
             0..6 => format!("XADD {key} {now}-* f {now} f ''"),
             6 => format!(
                 "XADD {key} {} {id} f v {}",
-                self.one_of("|NOMKSTREAM"),
-                self.one_of("|||odd")
+                self.choices.one_of("|NOMKSTREAM"),
+                self.choices.one_of("|||odd")
             ),
             7 => format!("XADD {key} {trim} {now}-* f v"),
             8 => format!("XTRIM {key} {trim}"),
@@ -72,38 +68,45 @@ impl Requests {
             ),
             11 => format!(
                 "XSETID {key} {} {}",
-                self.one_of(&format!("{now}-50|{now}-50|0-1|x")),
-                self.one_of(&format!("|ENTRIESADDED 1|ENTRIESADDED 90|MAXDELETEDID {other}|x"))
+                self.choices.one_of(&format!("{now}-50|{now}-50|0-1|x")),
+                self.choices
+                    .one_of(&format!("|ENTRIESADDED 1|ENTRIESADDED 90|MAXDELETEDID {other}|x"))
             ),
             12 => format!("XREAD {count} STREAMS {key} b {id} {other}"),
             13..15 => {
-                format!("XGROUP CREATE {key} {group} {after} {} {read}", self.one_of("|MKSTREAM"))
+                format!(
+                    "XGROUP CREATE {key} {group} {after} {} {read}",
+                    self.choices.one_of("|MKSTREAM")
+                )
             }
             15 => format!("XGROUP SETID {key} {group} {after} {read}"),
             16 => format!(
                 "XGROUP {} {key} {group} {consumer}",
-                self.one_of("CREATECONSUMER|DELCONSUMER|DESTROY|x")
+                self.choices.one_of("CREATECONSUMER|DELCONSUMER|DESTROY|x")
             ),
-            17 => self.one_of(&format!(
+            17 => self.choices.one_of(&format!(
                 "XGROUP DESTROY {key} {group}|XLEN {key}|TYPE {key}|DEL b|COPY a b REPLACE"
             )),
             18..22 => {
-                format!("XREADGROUP {reader} {} STREAMS {key} {position}", self.one_of("||||NOACK"))
+                format!(
+                    "XREADGROUP {reader} {} STREAMS {key} {position}",
+                    self.choices.one_of("||||NOACK")
+                )
             }
             22 => format!("XREADGROUP {reader} STREAMS {key} b {position} >"),
             23 => format!("XACK {key} {group} {id} {other} {id}"),
             24..26 => format!("XCLAIM {key} {group} {consumer} {idle} {id} {other} {claim}"),
             26 => format!(
                 "XAUTOCLAIM {key} {group} {consumer} {idle} {start} {count} {}",
-                self.one_of("|JUSTID")
+                self.choices.one_of("|JUSTID")
             ),
             27 => format!("XPENDING {key} {group}"),
             28 => format!(
                 "XPENDING {key} {group} {} {start} {end} 3 {}",
-                self.one_of("|IDLE 3600000"),
-                self.one_of("|c")
+                self.choices.one_of("|IDLE 3600000"),
+                self.choices.one_of("|c")
             ),
-            29 => format!("XINFO STREAM {key} {}", self.one_of("||x|FULL|FULL COUNT 2")),
+            29 => format!("XINFO STREAM {key} {}", self.choices.one_of("||x|FULL|FULL COUNT 2")),
             30 => format!("XINFO CONSUMERS {key} {group}"),
             31 => format!(
                 "MULTI\r\nXREAD BLOCK 0 STREAMS {key} $\r\nXREADGROUP {reader} BLOCK 0 STREAMS {key} >\r\nEXEC"
@@ -132,35 +135,24 @@ fn comparable(request: &str, replies: String) -> Vec<String> {
     lines
 }
 
-/// Sends the same random requests to `kvs` and to Redis 7.0. The seed is `BOLERO_RANDOM_SEED`, as for the other such tests.
+/// Sends the same random requests to `kvs` and to Redis 7.0.
 async fn compare_with_redis(kvs: Kvs, rounds: usize) {
-    let Some(redis) = Redis::start().await else { return };
-    let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
-    let mut ours = Raw::connect(&listening).await;
-    let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
-    if !theirs.replies_to("INFO server\r\n").await.contains("redis_version:7.0.") {
-        return;
-    }
-    let seed = std::env::var("BOLERO_RANDOM_SEED").ok().and_then(|seed| seed.parse().ok());
-    let seed = seed.unwrap_or_else(|| Env::system().random.next_u64());
-    let requests = Requests(Env::manual(0, seed).0.random);
+    let Some(mut servers) = Servers::start_with_redis_7_0(kvs).await else { return };
+    let requests = Requests { choices: Choices::new() };
+    let seed = requests.choices.seed;
     for round in 0..rounds {
         let reset = format!(
             "HELLO {}\r\nSET text 1\r\nDEL a b\r\nXGROUP CREATE a g 0 MKSTREAM\r\n",
             2 + round % 2
         );
-        for raw in [&mut ours, &mut theirs] {
-            raw.replies_to(&reset).await;
-        }
+        servers.send(&reset).await;
         for step in 0..150 {
             let request = requests.next(1 + step / 8);
             for request in [request.as_str(), "XINFO STREAM a FULL COUNT 0"]
                 .into_iter()
                 .take(1 + usize::from(step % 3 == 0))
             {
-                let line = format!("{request}\r\n");
-                let (found, expected) =
-                    (ours.replies_to(&line).await, theirs.replies_to(&line).await);
+                let (found, expected) = servers.send(&format!("{request}\r\n")).await;
                 let context = format!("seed {seed}, round {round}, step {step}: {request}");
                 assert_eq!(comparable(request, found), comparable(request, expected), "{context}");
             }
@@ -185,18 +177,6 @@ async fn streams_on_a_cluster_node_match_redis() {
 fn found(key: &str, ms: u8) -> String {
     let entry = format!("*2\r\n$3\r\n{ms}-0\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
     format!("*1\r\n*2\r\n${}\r\n{key}\r\n*1\r\n{entry}", key.len())
-}
-
-/// Opens a connection for each request, and waits until it is blocked before sending the next.
-async fn block_all(server: &Server, listening: &Listening, requests: &[&str]) -> Vec<Raw> {
-    let mut blocked = Vec::new();
-    for request in requests {
-        let mut raw = Raw::connect(listening).await;
-        raw.send(format!("{request}\r\n")).await;
-        blocked.push(raw);
-        until_blocked(server, blocked.len() as u64).await;
-    }
-    blocked
 }
 
 #[tokio::test]
@@ -295,8 +275,7 @@ async fn blocked_readers_outlast_a_failover() {
         requests.push(format!("XREAD BLOCK 0 STREAMS {key} $"));
         requests.push(format!("XREADGROUP GROUP g c BLOCK 0 STREAMS {key} >"));
     }
-    let mut blocked =
-        block_all(&server, &here, &Vec::from_iter(requests.iter().map(String::as_str))).await;
+    let mut blocked = block_all(&server, &here, &requests).await;
 
     nodes[2].shutdown().await;
     wait_for_owners(&mut writer).await;

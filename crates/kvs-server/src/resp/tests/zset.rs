@@ -1,9 +1,9 @@
 //! Redis sorted sets: random commands compared with a real Redis server, and blocking pops.
 
 use kvs::cluster::Quorum;
-use kvs::env::Random;
 
-use super::blocking::{listening, until_blocked};
+use super::blocking::{block_all, listening, until_blocked};
+use super::comparison::{Choices, Servers};
 use super::differential::as_in_redis;
 use super::nodes::{GROUPS, start_two_nodes, wait_for_owners};
 use super::*;
@@ -12,34 +12,24 @@ const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Builds random requests. The keys `a` to `d` have any scores, all scores of `lex` are 0, and `text` is a string.
 struct Requests {
-    random: Arc<dyn Random>,
+    choices: Choices,
     /// Whether Redis formats scores as version 7.0 does. Otherwise only scores with a short exact form are used.
     has_17_digits: bool,
 }
 
 impl Requests {
-    fn below(&self, limit: usize) -> usize {
-        self.random.next_u64() as usize % limit
-    }
-
-    /// Picks one of the alternatives, which are separated by `|`.
-    fn one_of(&self, alternatives: &str) -> String {
-        let all: Vec<_> = alternatives.split('|').collect();
-        all[self.below(all.len())].to_owned()
-    }
-
     fn repeat(&self, count: usize, word: impl Fn() -> String) -> String {
         (0..count).map(|_| word()).collect::<Vec<_>>().join(" ")
     }
 
     fn key(&self) -> String {
-        self.one_of("a|a|a|a|b|b|b|c|c|d|d|text")
+        self.choices.one_of("a|a|a|a|b|b|b|c|c|d|d|text")
     }
 
     /// Returns a member with escapes, for use in double quotes. Many are long, and differ only at the end.
     fn member(&self) -> String {
-        let start = "x".repeat([0, 0, 127, 128, 1_500][self.below(5)]);
-        start + &self.one_of("|a|b|ab|\\x00|\\x01|\\x7f|é")
+        let start = "x".repeat([0, 0, 127, 128, 1_500][self.choices.below(5)]);
+        start + &self.choices.one_of("|a|b|ab|\\x00|\\x01|\\x7f|é")
     }
 
     fn quoted(&self) -> String {
@@ -47,63 +37,73 @@ impl Requests {
     }
 
     fn score(&self) -> String {
-        match self.below(40) {
-            0 => self.one_of("nan|x|1e400|''|' 1'"),
-            1..5 if self.has_17_digits => self.one_of("0.1|-1e-7|1e17|3.3e200|9007199254740993"),
-            _ => self.one_of("0|0|1|1|1|2|-1|2.5|-0.25|+3|1e2|inf|-inf"),
+        match self.choices.below(40) {
+            0 => self.choices.one_of("nan|x|1e400|''|' 1'"),
+            1..5 if self.has_17_digits => {
+                self.choices.one_of("0.1|-1e-7|1e17|3.3e200|9007199254740993")
+            }
+            _ => self.choices.one_of("0|0|1|1|1|2|-1|2.5|-0.25|+3|1e2|inf|-inf"),
         }
     }
 
     fn integer(&self) -> String {
-        self.one_of("0|0|1|1|2|3|7|-1|-1|-2|-5|100|-100|x|9223372036854775807")
+        self.choices.one_of("0|0|1|1|2|3|7|-1|-1|-2|-5|100|-100|x|9223372036854775807")
     }
 
     fn score_range(&self) -> String {
         self.repeat(2, || {
             let score = self.score();
-            if score.contains('\'') { score } else { self.one_of("||(") + &score }
+            if score.contains('\'') { score } else { self.choices.one_of("||(") + &score }
         })
     }
 
     fn lex_range(&self) -> String {
-        self.repeat(2, || match self.below(4) {
-            0 => self.one_of("-|-|+|+|a"),
-            _ => format!("\"{}{}\"", self.one_of("[|("), self.member()),
+        self.repeat(2, || match self.choices.below(4) {
+            0 => self.choices.one_of("-|-|+|+|a"),
+            _ => format!("\"{}{}\"", self.choices.one_of("[|("), self.member()),
         })
     }
 
     fn range_options(&self) -> String {
         let limit = format!("LIMIT {} {}", self.integer(), self.integer());
-        format!("{} {}", self.one_of(&format!("||{limit}")), self.one_of("|WITHSCORES"))
+        format!(
+            "{} {}",
+            self.choices.one_of(&format!("||{limit}")),
+            self.choices.one_of("|WITHSCORES")
+        )
     }
 
     /// Returns a key and the arguments of `ZRANGE` that follow it.
     fn range(&self) -> String {
-        let range = match self.below(3) {
+        let range = match self.choices.below(3) {
             0 => format!("{} {} {}", self.key(), self.integer(), self.integer()),
             1 => format!("{} {} BYSCORE", self.key(), self.score_range()),
             _ => format!("lex {} BYLEX", self.lex_range()),
         };
-        format!("{range} {} {}", self.one_of("|REV"), self.range_options())
+        format!("{range} {} {}", self.choices.one_of("|REV"), self.range_options())
     }
 
     /// Returns `numkeys`, the keys, and options that may follow them.
     fn sources(&self) -> String {
-        let count = 1 + self.below(3);
+        let count = 1 + self.choices.below(3);
         // No weight is negative or 0, because only some of Redis' encodings keep the sign of -0.
-        let weights = format!("WEIGHTS {}", self.repeat(count, || self.one_of("1|2|0.5|inf|x")));
-        let aggregate = format!("AGGREGATE {}", self.one_of("sum|MIN|MAX|x"));
-        let [weights, aggregate] = [weights, aggregate].map(|it| self.one_of(&format!("||{it}")));
+        let weights =
+            format!("WEIGHTS {}", self.repeat(count, || self.choices.one_of("1|2|0.5|inf|x")));
+        let aggregate = format!("AGGREGATE {}", self.choices.one_of("sum|MIN|MAX|x"));
+        let [weights, aggregate] =
+            [weights, aggregate].map(|it| self.choices.one_of(&format!("||{it}")));
         format!("{count} {} {weights} {aggregate}", self.repeat(count, || self.key()))
     }
 
     fn next(&self) -> String {
-        let (key, member, rev) = (self.key(), self.quoted(), self.one_of("|REV"));
-        let (end, operator) = (self.one_of("MIN|MAX"), self.one_of("UNION|INTER|DIFF"));
-        let pairs = self.repeat(1 + self.below(5), || self.score() + " " + &self.quoted());
-        let options = self.repeat(self.below(3), || self.one_of("NX|XX|GT|lt|CH|INCR"));
-        let destination = KEYS[self.below(KEYS.len())];
-        match self.below(38) {
+        let (key, member, rev) = (self.key(), self.quoted(), self.choices.one_of("|REV"));
+        let (end, operator) =
+            (self.choices.one_of("MIN|MAX"), self.choices.one_of("UNION|INTER|DIFF"));
+        let pairs = self.repeat(1 + self.choices.below(5), || self.score() + " " + &self.quoted());
+        let options =
+            self.repeat(self.choices.below(3), || self.choices.one_of("NX|XX|GT|lt|CH|INCR"));
+        let destination = KEYS[self.choices.below(KEYS.len())];
+        match self.choices.below(38) {
             0..7 => format!("ZADD {key} {pairs}"),
             7..9 => format!("ZADD {key} {options} {pairs}"),
             9..11 => format!("ZADD {key} {options} {} {member}", self.score()),
@@ -125,12 +125,20 @@ impl Requests {
             27 => format!("ZREMRANGEBYRANK {key} {} {}", self.integer(), self.integer()),
             28 => format!("ZREMRANGEBYSCORE {key} {}", self.score_range()),
             29 => format!("ZREMRANGEBYLEX lex {}", self.lex_range()),
-            30 => format!("ZPOP{end} {key} {}", self.one_of("||0|1|2|-1|1 1")),
-            31 => format!("ZMPOP 2 {key} {} {end} {}", self.key(), self.one_of("|COUNT 2|COUNT 0")),
+            30 => format!("ZPOP{end} {key} {}", self.choices.one_of("||0|1|2|-1|1 1")),
+            31 => format!(
+                "ZMPOP 2 {key} {} {end} {}",
+                self.key(),
+                self.choices.one_of("|COUNT 2|COUNT 0")
+            ),
             32 => format!("MULTI\r\nBZPOP{end} {key} d 0\r\nBZMPOP 0 1 {key} {end}\r\nEXEC"),
-            33 => format!("Z{operator} {} {}", self.sources(), self.one_of("|WITHSCORES")),
+            33 => format!("Z{operator} {} {}", self.sources(), self.choices.one_of("|WITHSCORES")),
             34 => format!("Z{operator}STORE {destination} {}", self.sources()),
-            35 => format!("ZINTERCARD 2 {key} {} {}", self.key(), self.one_of("|LIMIT 1|LIMIT -1")),
+            35 => format!(
+                "ZINTERCARD 2 {key} {} {}",
+                self.key(),
+                self.choices.one_of("|LIMIT 1|LIMIT -1")
+            ),
             36 => format!("COPY lex {destination} REPLACE"),
             _ => format!("MULTI\r\n{}\r\nEXEC", self.transaction_body(&key)),
         }
@@ -144,25 +152,19 @@ impl Requests {
     }
 }
 
-/// Sends the same random requests to `kvs` and to Redis. The seed is `BOLERO_RANDOM_SEED`, as for the other such tests.
+/// Sends the same random requests to `kvs` and to Redis.
 async fn compare_with_redis(kvs: Kvs, count: usize) {
-    let Some(redis) = Redis::start().await else { return };
-    let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
-    let mut ours = Raw::connect(&listening).await;
-    let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
-    let seed = std::env::var("BOLERO_RANDOM_SEED").ok().and_then(|seed| seed.parse().ok());
-    let seed = seed.unwrap_or_else(|| Env::system().random.next_u64());
-    let has_17_digits = theirs.replies_to("INFO server\r\n").await.contains("redis_version:7.0.");
-    let requests = Requests { random: Env::manual(0, seed).0.random, has_17_digits };
+    let Some(mut servers) = Servers::start(kvs).await else { return };
+    let requests =
+        Requests { choices: Choices::new(), has_17_digits: servers.has_redis_7_0().await };
+    let seed = requests.choices.seed;
     for protocol in [2, 3] {
-        for raw in [&mut ours, &mut theirs] {
-            raw.replies_to(&format!("HELLO {protocol}\r\nSET text 1\r\n")).await;
-        }
+        servers.send(&format!("HELLO {protocol}\r\nSET text 1\r\n")).await;
         for step in 0..count {
             let request = requests.next();
             let key = KEYS[step % KEYS.len()];
             let all = format!("{request}\r\nZRANGE {key} 0 -1 WITHSCORES\r\nEXISTS {key}\r\n");
-            let (found, expected) = (ours.replies_to(&all).await, theirs.replies_to(&all).await);
+            let (found, expected) = servers.send(&all).await;
             assert_eq!(as_in_redis(found), expected, "seed {seed}, step {step}: {request}");
         }
     }
@@ -189,13 +191,7 @@ fn popped(key: &str, member: char) -> String {
 #[tokio::test]
 async fn blocked_clients_are_served_in_order_and_a_disconnected_one_takes_nothing() {
     let (server, listening) = listening(server(None)).await;
-    let mut blocked = Vec::new();
-    for count in 1..=4 {
-        let mut raw = Raw::connect(&listening).await;
-        raw.send("BZPOPMIN other jobs 0\r\n").await;
-        until_blocked(&server, count).await;
-        blocked.push(raw);
-    }
+    let mut blocked = block_all(&server, &listening, &["BZPOPMIN other jobs 0"; 4]).await;
     let mut writer = Raw::connect(&listening).await;
     writer.assert_reply("SET other 1\r\n", "+OK\r\n").await;
     drop(blocked.remove(0));
