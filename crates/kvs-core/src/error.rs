@@ -268,6 +268,13 @@ pub enum DbaError {
         by: String,
     },
 
+    /// A restore is replacing the ring's data, or was interrupted. Not applied; retryable once a restore has finished.
+    #[error("{reason}; nothing was changed")]
+    Restoring {
+        /// The state of the restore, and what to do.
+        reason: String,
+    },
+
     /// Another node currently owns the entity. Not applied; retryable on that node.
     #[error(
         "{name:?} is owned by {}; nothing was changed",
@@ -327,6 +334,7 @@ impl DbaError {
             | Self::DiskFull { .. }
             | Self::Quorum { .. }
             | Self::WritesBlocked { .. }
+            | Self::Restoring { .. }
             | Self::NotOwner { .. } => true,
             Self::Ring { is_retryable, .. } => *is_retryable,
             Self::Halfway { source, .. } => source.is_retryable(),

@@ -52,6 +52,9 @@ pub struct CallOptions {
     pub idempotency_key: Option<IdempotencyKey>,
     /// The TTL of the records that the call puts. With `None` they don't expire.
     pub lasting: Option<Duration>,
+    /// The id of the restore that makes this write. A cluster accepts the write only while that restore blocks all others.
+    #[doc(hidden)]
+    pub restore: Option<u64>,
 }
 
 impl CallOptions {
