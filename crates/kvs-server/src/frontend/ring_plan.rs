@@ -2,9 +2,10 @@
 
 use kvs::cluster::{Change, Node, ProposeError};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// One node's estimate of the rebalance that a change would cause.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct RingPlan {
     /// The number of buckets whose replica set would change.
     pub(crate) moving: u32,
@@ -20,7 +21,7 @@ pub(crate) struct RingPlan {
 }
 
 /// The effect of a change on one member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct MemberPlan {
     /// The member's name.
     pub(crate) name: String,

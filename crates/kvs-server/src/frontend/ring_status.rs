@@ -8,9 +8,10 @@ use std::fmt;
 
 use kvs::cluster::Logs;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// One node's view of the ring.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct RingStatus {
     /// The ID of the reporting node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -60,7 +61,7 @@ pub(crate) struct RingStatus {
 }
 
 /// Counters of a node's work on entities since it started.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct EntityStatus {
     /// Commands committed as the owner of their entity.
     pub(crate) commands: u64,
@@ -109,7 +110,7 @@ impl From<&Logs> for EntityStatus {
 }
 
 /// The progress of a rebalance.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct MovingStatus {
     /// The total number of buckets to move.
     pub(crate) buckets: u32,
@@ -141,7 +142,7 @@ impl fmt::Display for MovingStatus {
 }
 
 /// N, W and R.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct QuorumStatus {
     /// The number of replicas of each key.
     pub(crate) n: u32,
@@ -152,7 +153,7 @@ pub(crate) struct QuorumStatus {
 }
 
 /// Whether a ring can serve reads and writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RingState {
     /// No quorum: too few members are up to read all keys.
@@ -184,7 +185,7 @@ impl RingState {
 }
 
 /// A member of a ring.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct MemberStatus {
     /// The member's name.
     pub(crate) name: String,
@@ -227,7 +228,7 @@ pub(crate) struct MemberStatus {
 }
 
 /// A member's health, as seen by the reporting node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum MemberState {
     /// The member responds to probes.
@@ -253,7 +254,7 @@ impl MemberState {
 }
 
 /// A member's role in the Raft group that manages the layout.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum MemberRole {
     /// The current leader.

@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use kvs::archive::Progress;
 use kvs::env::{Background, Env};
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::response::ApiError;
 
@@ -15,7 +16,7 @@ use super::response::ApiError;
 const JOBS_MAX: usize = 100;
 
 /// The kind of a job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum JobKind {
     /// Backs up the cluster to an archive.
@@ -27,8 +28,9 @@ pub(super) enum JobKind {
 }
 
 /// The state of a job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
+#[schema(as = JobState)]
 pub(super) enum State {
     Running,
     Done,
@@ -37,7 +39,7 @@ pub(super) enum State {
 }
 
 /// The status of a job, as returned by the API.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, ToSchema)]
 pub(super) struct Job {
     pub(super) id: u64,
     job: JobKind,
@@ -47,9 +49,12 @@ pub(super) struct Job {
     /// The number of rows saved or loaded so far.
     rows: u64,
     /// The total number of rows, if known.
+    #[schema(required)]
     total: Option<u64>,
     started_ms: u64,
+    #[schema(required)]
     ended_ms: Option<u64>,
+    #[schema(required)]
     error: Option<String>,
 }
 

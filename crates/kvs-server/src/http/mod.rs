@@ -14,6 +14,7 @@
 //!
 //! - [`router`]: paths and middleware. [`auth`]: authentication and the audit log. [`console`]: the web console.
 //! - [`route_table`]: the [`route`]s of `/v1`. [`api`]: their handlers. [`openapi`]: the document generated from them.
+//! - [`operation`]: what a handler's signature says about its route. [`parameter`]: query parameters.
 //! - [`request`]: extractors. [`response`]: responses and errors. [`cursor`]: pagination.
 //! - [`memory_budget`]: limits on buffered requests. [`transfer`]: streamed uploads and downloads.
 //! - [`events`]: server-sent events.
@@ -32,6 +33,8 @@ mod jobs;
 mod listener;
 mod memory_budget;
 mod openapi;
+mod operation;
+mod parameter;
 mod preconditions;
 mod request;
 mod response;

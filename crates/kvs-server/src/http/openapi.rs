@@ -1,21 +1,26 @@
 //! Generates the OpenAPI document from the route table, so that the two always agree.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
 
-use super::route::{Example, Route};
+use super::operation::{Content, Header, Operation, Success};
+use super::response::ErrorResponse;
+use super::route::{Example, Route, resource};
 use super::tokens;
 
 /// Returns the OpenAPI document for `routes`.
 pub(super) fn document(routes: &[Route]) -> Value {
-    let mut paths = Map::new();
+    let mut paths = BTreeMap::<_, Map<_, _>>::new();
     for route in routes {
-        // OpenAPI has no syntax for a path parameter that may contain slashes.
-        let path = route.path.replace("{*", "{");
-        let methods = paths.entry(path).or_insert_with(|| json!({}));
-        if let Some(methods) = methods.as_object_mut() {
-            methods.insert(route.method.to_owned(), operation(route));
-        }
+        let methods = paths.entry(path(route)).or_default();
+        methods.insert(route.method.to_owned(), operation(route));
     }
+    let mut errors = Operation::default();
+    let error = errors.json::<ErrorResponse>();
+    let operations = routes.iter().map(|route| &route.operation).chain([&errors]);
+    let schemas: BTreeMap<_, _> =
+        operations.flat_map(|it| &it.schemas).map(|(name, schema)| (name, schema)).collect();
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -25,103 +30,111 @@ pub(super) fn document(routes: &[Route]) -> Value {
         },
         "paths": paths,
         "components": {
+            "schemas": schemas,
             "securitySchemes": {
-                "password": { "type": "http", "scheme": "basic", "description": "Any user name" },
+                "password": { "type": "http", "scheme": "basic", "description": "A user name and password" },
+                "bearer": { "type": "http", "scheme": "bearer", "description": "The password of a password file, or a read token" },
                 "token": { "type": "apiKey", "in": "query", "name": tokens::PARAMETER, "description": "A read token" },
             },
             "responses": {
                 "Refused": {
                     "description": "The request failed",
-                    "content": { "application/json": { "schema": {
-                        "type": "object",
-                        "required": ["error"],
-                        "properties": {
-                            "error": { "type": "string" },
-                            "changed": {
-                                "enum": ["no", "unknown"],
-                                "description": "whether anything may have changed",
-                            },
-                            "retry": {
-                                "type": "boolean",
-                                "description": "whether the same request may succeed later",
-                            },
-                        },
-                    } } },
+                    "headers": headers(&[("Retry-After", "with status 503: the seconds to wait")]),
+                    "content": content(&[error], ""),
                 },
             },
         },
-        "security": [{ "password": [] }],
+        "security": security(&[]),
     })
+}
+
+/// Returns the key of a route in the document. OpenAPI has no syntax for a path parameter that may contain slashes.
+pub(super) fn path(route: &Route) -> String {
+    route.path.replace("{*", "{")
+}
+
+/// Lists the usual ways to authenticate and `more`. The empty requirement stands for a node without passwords.
+fn security(more: &[&str]) -> Value {
+    let schemes = ["password", "bearer"].iter().chain(more);
+    schemes.map(|&scheme| json!({ scheme: [] })).chain([json!({})]).collect()
 }
 
 fn operation(route: &Route) -> Value {
     let Example { url, body, status, response } = route.example;
-    let in_path = route.path.split('{').skip(1).filter_map(|rest| rest.split('}').next());
-    let in_path = in_path.map(|name| {
-        let name = name.trim_start_matches('*');
-        let kind = if ["eid", "id"].contains(&name) { "integer" } else { "string" };
-        json!({ "name": name, "in": "path", "required": true, "schema": { "type": kind } })
-    });
-    let in_query = route.accepts.parameters().map(|(name, kind, summary)| {
-        json!({ "name": name, "in": "query", "description": summary, "schema": { "type": kind } })
-    });
-    let in_header = route.accepts.idempotency_key.then(|| {
-        let summary = "a retry with the same key gets the first response and changes nothing";
-        json!({ "name": "Idempotency-Key", "in": "header", "description": summary, "schema": { "type": "string" } })
-    });
-    let summary = if status == 204 { "Success, no content" } else { "Success" };
-    let mut success = Map::from_iter([("description".to_owned(), json!(summary))]);
-    if !response.is_empty() {
-        success.insert("content".to_owned(), content(response));
-    }
-    let responses = json!({
-        status.to_string(): success,
-        "default": { "$ref": "#/components/responses/Refused" },
-    });
-    let mut operation = Map::from_iter([
-        ("summary".to_owned(), json!(route.summary)),
+    let responses = route.operation.responses.iter().map(|it| {
         (
-            "description".to_owned(),
-            json!(format!("For example `{} {url}`", route.method.to_uppercase())),
-        ),
-        ("parameters".to_owned(), in_path.chain(in_query).chain(in_header).collect()),
-        ("responses".to_owned(), responses),
-    ]);
-    if route.method == "get" && tokens::is_readable(route.path) {
-        operation.insert("security".to_owned(), json!([{ "password": [] }, { "token": [] }]));
-    }
-    if !body.is_empty() {
-        let request_body = json!({ "required": true, "content": content(body) });
-        operation.insert("requestBody".to_owned(), request_body);
-    }
-    Value::Object(operation)
+            it.status.as_str().to_owned(),
+            success(it, if it.status == status { response } else { "" }),
+        )
+    });
+    let error = ("default".to_owned(), json!({ "$ref": "#/components/responses/Refused" }));
+    let example = format!("For example `{} {url}`", route.method.to_uppercase());
+    let request_body = route.operation.body.as_ref().map(|it| {
+        // An empty body is a valid string of bytes.
+        let is_required = it.media_type == Content::JSON;
+        json!({ "required": is_required, "content": content(std::slice::from_ref(it), body) })
+    });
+    let takes_token = route.method == "get" && tokens::is_readable(route.path);
+    object([
+        ("operationId", Some(json!(route.id))),
+        ("tags", Some(json!([resource(route.path)]))),
+        ("summary", Some(json!(route.summary))),
+        ("description", Some(json!(example))),
+        ("parameters", Some(parameters(route))),
+        ("requestBody", request_body),
+        ("responses", Some(responses.chain([error]).collect())),
+        ("security", takes_token.then(|| security(&["token"]))),
+    ])
 }
 
-/// Describes a request or response body, based on an example.
-fn content(example: &str) -> Value {
-    match serde_json::from_str::<Value>(example) {
-        Ok(value) if value.is_object() => {
-            json!({ "application/json": { "schema": schema(&value), "example": value } })
-        }
-        _ => json!({ "application/octet-stream": { "example": example } }),
-    }
+fn parameters(route: &Route) -> Value {
+    let names = route.path.split('{').skip(1).filter_map(|rest| rest.split('}').next());
+    let in_path = names.zip(&route.operation.path).map(|(name, schema)| {
+        json!({ "name": name.trim_start_matches('*'), "in": "path", "required": true, "schema": schema })
+    });
+    let in_query = route.accepts.parameters.iter().map(|it| {
+        json!({
+            "name": it.name,
+            "in": "query",
+            "description": it.description,
+            "required": it.is_required,
+            "schema": it.schema(),
+        })
+    });
+    let in_header = route.operation.headers.iter().map(|(name, description)| {
+        json!({ "name": name, "in": "header", "description": description, "schema": { "type": "string" } })
+    });
+    in_path.chain(in_query).chain(in_header).collect()
 }
 
-/// Infers a JSON schema from an example value.
-fn schema(example: &Value) -> Value {
-    match example {
-        Value::Null => json!({}),
-        Value::Bool(_) => json!({ "type": "boolean" }),
-        Value::Number(number) if number.is_f64() => json!({ "type": "number" }),
-        Value::Number(_) => json!({ "type": "integer" }),
-        Value::String(_) => json!({ "type": "string" }),
-        Value::Array(items) => json!({
-            "type": "array",
-            "items": items.first().map_or_else(|| json!({}), schema),
-        }),
-        Value::Object(members) => {
-            let members = members.iter().map(|(name, value)| (name.clone(), schema(value)));
-            json!({ "type": "object", "properties": members.collect::<Map<_, _>>() })
-        }
-    }
+fn success(response: &Success, example: &str) -> Value {
+    object([
+        ("description", Some(json!(response.status.canonical_reason()))),
+        ("headers", (!response.headers.is_empty()).then(|| headers(&response.headers))),
+        ("content", (!response.content.is_empty()).then(|| content(&response.content, example))),
+    ])
+}
+
+fn headers(headers: &[Header]) -> Value {
+    let describe =
+        |description| json!({ "description": description, "schema": { "type": "string" } });
+    headers.iter().map(|&(name, description)| (name, describe(description))).collect()
+}
+
+/// Describes the possible bodies. A non-empty `example` belongs to the first.
+fn content(bodies: &[Content], example: &str) -> Value {
+    let mut example = Some(example).filter(|text| !text.is_empty());
+    let describe = |Content { media_type, schema }: &Content| {
+        let example = example.take().and_then(|text| match *media_type {
+            Content::JSON => serde_json::from_str(text).ok(),
+            _ => Some(json!(text)),
+        });
+        (*media_type, object([("schema", Some(schema.clone())), ("example", example)]))
+    };
+    bodies.iter().map(describe).collect()
+}
+
+/// Builds an object from the members that are present.
+fn object<const N: usize>(members: [(&str, Option<Value>); N]) -> Value {
+    members.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }

@@ -13,6 +13,7 @@ use headers::{
 };
 use kvs::Condition;
 
+use super::operation::{Describe, Header, Operation};
 use super::response::ApiError;
 
 /// The last second that an HTTP date can express, in the year 9999.
@@ -25,6 +26,12 @@ pub(super) struct Validators {
 }
 
 impl Validators {
+    /// The headers that [`Self::headers`] returns.
+    pub(super) const HEADERS: [Header; 2] = [
+        ("ETag", "identifies this version of the content"),
+        ("Last-Modified", "when the content was last changed"),
+    ];
+
     /// `version` has to change whenever the content is replaced, and consist of letters, digits and dashes.
     #[expect(clippy::expect_used, reason = "the tag is made of our own numbers")]
     pub(super) fn new(version: impl Display, size: u64, modified_ms: u64) -> Self {
@@ -57,6 +64,20 @@ impl<S: Sync> FromRequestParts<S> for Preconditions {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
         Ok(Self::from_headers(&parts.headers))
+    }
+}
+
+impl Describe for Preconditions {
+    fn describe(operation: &mut Operation) {
+        operation.is_conditional = true;
+        operation.headers.extend([
+            ("If-Match", "only if the target exists (`*`), or the file or archive has this ETag"),
+            (
+                "If-None-Match",
+                "only if the target is absent (`*`), or the file or archive has another ETag",
+            ),
+            ("If-Unmodified-Since", "only if the file or archive has not changed since this date"),
+        ]);
     }
 }
 
@@ -104,6 +125,14 @@ impl Preconditions {
             (None, since) => since.is_none_or(|since| since.is_modified(current.modified)),
         };
         (!is_modified).then(|| (StatusCode::NOT_MODIFIED, current.headers()).into_response())
+    }
+
+    /// Describes what [`Self::check_read`] adds to a route.
+    pub(super) fn describe_read(operation: &mut Operation) {
+        operation
+            .headers
+            .push(("If-Modified-Since", "only if the content has changed since this date"));
+        operation.respond(StatusCode::NOT_MODIFIED, &[], &Validators::HEADERS);
     }
 
     /// Evaluates `If-Match` or, without it, `If-Unmodified-Since`.

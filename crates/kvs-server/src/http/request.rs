@@ -3,23 +3,24 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
 use axum::extract::{self, FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
-use kvs::{CallOptions, Database, Kvs};
+use kvs::{CallOptions, Database, Eid, Kvs};
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use tokio::time::timeout;
+use utoipa::ToSchema;
 
 use super::connection::CLIENT_TIMEOUT;
+use super::operation::{Content, Describe, Operation};
+use super::parameter::{LIMIT_MAX, Parameter};
 use super::response::ApiError;
-use super::route::DATABASE;
 use super::router::App;
 
 /// The default page size of a list.
 const LIMIT_DEFAULT: usize = 100;
-/// The largest page size that a client may request.
-const LIMIT_MAX: usize = 10_000;
 
 /// Extracts the store in the request's database, or responds with 503 while the node is starting.
 pub(super) struct Store(pub(super) Kvs);
@@ -35,8 +36,9 @@ impl FromRequestParts<App> for Store {
     }
 }
 
-/// Extracts the options of a write: its `Idempotency-Key`, if any. Mark the route as
-/// [`idempotent`](super::route::Route::idempotent).
+impl Describe for Store {}
+
+/// Extracts the options of a write: its `Idempotency-Key`, if any.
 pub(super) struct WriteOptions(pub(super) CallOptions);
 
 impl FromRequestParts<App> for WriteOptions {
@@ -56,6 +58,13 @@ impl FromRequestParts<App> for WriteOptions {
     }
 }
 
+impl Describe for WriteOptions {
+    fn describe(operation: &mut Operation) {
+        let description = "a retry with the same key gets the first response and changes nothing";
+        operation.headers.push(("Idempotency-Key", description));
+    }
+}
+
 /// Extracts the path parameters, with errors in this API's JSON format.
 pub(super) struct Path<T>(pub(super) T);
 
@@ -70,6 +79,41 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Path<T>
     }
 }
 
+/// The type of a path parameter.
+pub(super) trait Segment {
+    fn schema() -> Value;
+}
+
+impl Segment for String {
+    fn schema() -> Value {
+        json!({ "type": "string", "minLength": 1 })
+    }
+}
+
+impl Segment for u64 {
+    fn schema() -> Value {
+        json!({ "type": "integer", "format": "int64", "minimum": 0 })
+    }
+}
+
+impl Segment for Eid {
+    fn schema() -> Value {
+        u64::schema()
+    }
+}
+
+impl<A: Segment> Describe for Path<A> {
+    fn describe(operation: &mut Operation) {
+        operation.path = vec![A::schema()];
+    }
+}
+
+impl<A: Segment, B: Segment> Describe for Path<(A, B)> {
+    fn describe(operation: &mut Operation) {
+        operation.path = vec![A::schema(), B::schema()];
+    }
+}
+
 /// Extracts the query parameters. [`validate`](super::validate) has already rejected those that the route does not
 /// declare.
 pub(super) struct Parameters(Vec<(String, String)>);
@@ -81,6 +125,8 @@ impl<S: Sync> FromRequestParts<S> for Parameters {
         Self::from_uri(&parts.uri)
     }
 }
+
+impl Describe for Parameters {}
 
 impl Parameters {
     pub(super) fn from_uri(uri: &Uri) -> Result<Self, ApiError> {
@@ -125,7 +171,7 @@ impl Parameters {
 
     /// Reads the `db` parameter.
     pub(super) fn database(&mut self) -> Result<Database, ApiError> {
-        Ok(self.parse(DATABASE.0)?.unwrap_or_default())
+        Ok(self.parse(Parameter::DATABASE.name)?.unwrap_or_default())
     }
 
     /// Reads the `limit` parameter.
@@ -159,6 +205,18 @@ impl FromRequest<App> for FullBody {
     }
 }
 
+impl Describe for FullBody {
+    fn describe(operation: &mut Operation) {
+        Body::describe(operation);
+    }
+}
+
+impl Describe for Body {
+    fn describe(operation: &mut Operation) {
+        operation.body = Some(Content::binary(Content::BYTES));
+    }
+}
+
 impl FullBody {
     /// Returns the body as a string. `what` names the value in the error for invalid UTF-8.
     pub(super) fn text(self, what: &str) -> Result<String, ApiError> {
@@ -179,5 +237,11 @@ impl<T: DeserializeOwned> FromRequest<App> for JsonBody<T> {
         serde_json::from_slice(&bytes).map(Self).map_err(|problem| {
             ApiError::bad_request(format!("invalid request body: {problem}; nothing was done"))
         })
+    }
+}
+
+impl<T: ToSchema> Describe for JsonBody<T> {
+    fn describe(operation: &mut Operation) {
+        operation.body = Some(operation.json::<T>());
     }
 }

@@ -1,24 +1,33 @@
-//! Builds success and error responses.
+//! Error and success responses. Each success type [describes](Describe) its status, headers and body.
 
+use std::borrow::Cow;
 use std::fmt::Display;
+use std::marker::PhantomData;
 use std::time::Duration;
 
-use axum::Json;
+pub(super) use axum::Json;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
-use axum::http::{HeaderName, HeaderValue, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::http::{HeaderValue, StatusCode};
+pub(super) use axum::response::NoContent;
+use axum::response::{AppendHeaders, IntoResponse, Response};
 use futures_util::TryStreamExt;
 use kvs::board::{BoardError, BoardRefusal};
 use kvs::file::FileError;
-use kvs::{BoxStream, DbaError, LeaderboardError, Outcome, RegisterError, TableError};
-use serde::Serialize;
-use serde_json::json;
+use kvs::{
+    BoxStream, CallOptions, DbaError, Kvs, LeaderboardError, Outcome, RegisterError, TableError,
+};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::value::RawValue;
+use utoipa::openapi::{RefOr, Schema};
+use utoipa::{PartialSchema, ToSchema};
 
+use super::operation::{Content, Describe, Operation};
 use crate::common::error::{Failure, not_strings, one_line};
+use crate::common::tree::Tree;
 use crate::frontend::typed_values;
 
-/// The result of a handler.
-pub(super) type ApiResult = Result<Response, ApiError>;
+/// The result of a handler or a middleware.
+pub(super) type ApiResult<T = Response> = Result<T, ApiError>;
 
 /// The size limit of one page of a list, not counting its last item.
 const PAGE_BYTES_MAX: usize = 4 << 20;
@@ -111,19 +120,36 @@ impl ApiError {
     }
 }
 
+/// The body of an error response. Without `changed` and `retry`, nothing changed.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ErrorResponse {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    changed: Option<Changed>,
+    /// What happened, and what to do.
+    error: String,
+    /// Whether the same request may succeed later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    retry: Option<bool>,
+}
+
+/// Whether a failed request may have changed anything.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Changed {
+    No,
+    Unknown,
+}
+
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let Self { status, error, details } = self;
-        let body = match details {
-            None => json!({ "error": error }),
-            Some((outcome, may_retry)) => {
-                let changed = match outcome {
-                    Outcome::NotApplied => "no",
-                    Outcome::Unknown => "unknown",
-                };
-                json!({ "error": error, "changed": changed, "retry": may_retry })
-            }
-        };
+        let changed = details.map(|(outcome, _)| match outcome {
+            Outcome::NotApplied => Changed::No,
+            Outcome::Unknown => Changed::Unknown,
+        });
+        let body = ErrorResponse { changed, error, retry: details.map(|(_, may_retry)| may_retry) };
         let mut response = (status, Json(body)).into_response();
         if status == StatusCode::SERVICE_UNAVAILABLE {
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
@@ -176,48 +202,182 @@ fn storage_error(error: &kvs::Error) -> Option<&DbaError> {
     }
 }
 
-/// Returns a 200 response with a JSON body.
-pub(super) fn json(body: impl Serialize) -> ApiResult {
-    Ok(Json(body).into_response())
-}
-
-/// Returns a 201 response with a JSON body.
-pub(super) fn created(body: impl Serialize) -> ApiResult {
-    Ok((StatusCode::CREATED, Json(body)).into_response())
-}
-
-/// Returns a 204 response.
-pub(super) fn no_content() -> ApiResult {
-    Ok(StatusCode::NO_CONTENT.into_response())
-}
-
-/// Returns a 200 response with a binary body.
-pub(super) fn bytes(bytes: Vec<u8>) -> ApiResult {
-    Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
-}
-
-/// Returns a 200 response with the value of the register or hash `name`: as text if it has the stored shape of a Rust type,
-/// and otherwise as bytes.
-pub(super) async fn value(kvs: &kvs::Kvs, name: &str, mut value: Vec<u8>) -> ApiResult {
-    let options = kvs::CallOptions::default();
-    match typed_values::render(kvs.entities(), name.as_bytes(), &options, vec![&mut value]).await? {
-        true => text(String::from_utf8_lossy(&value).into_owned()),
-        false => bytes(value),
+impl<T: ToSchema> Describe for Json<T> {
+    fn describe(operation: &mut Operation) {
+        operation.respond_json::<T>(StatusCode::OK);
     }
 }
 
-/// Adds the `kvs-expires-in` header, rounded up to whole seconds, if the value has a TTL.
-pub(super) fn expiring(mut response: Response, ttl: Option<Duration>) -> ApiResult {
-    if let Some(ttl) = ttl {
-        let seconds = HeaderValue::from(ttl.as_millis().div_ceil(1_000) as u64);
-        response.headers_mut().insert(HeaderName::from_static("kvs-expires-in"), seconds);
+impl Describe for NoContent {
+    fn describe(operation: &mut Operation) {
+        operation.respond(StatusCode::NO_CONTENT, &[], &[]);
     }
-    Ok(response)
 }
 
-/// Returns a 200 response with a plain-text body.
-pub(super) fn text(text: String) -> ApiResult {
-    Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], text).into_response())
+/// A 201 response with a JSON body.
+pub(super) struct Created<T>(pub(super) T);
+
+impl<T: Serialize> IntoResponse for Created<T> {
+    fn into_response(self) -> Response {
+        (StatusCode::CREATED, Json(self.0)).into_response()
+    }
+}
+
+impl<T: ToSchema> Describe for Created<T> {
+    fn describe(operation: &mut Operation) {
+        operation.respond_json::<T>(StatusCode::CREATED);
+    }
+}
+
+/// A 202 response with a JSON body.
+pub(super) struct Accepted<T>(pub(super) T);
+
+impl<T: Serialize> IntoResponse for Accepted<T> {
+    fn into_response(self) -> Response {
+        (StatusCode::ACCEPTED, Json(self.0)).into_response()
+    }
+}
+
+impl<T: ToSchema> Describe for Accepted<T> {
+    fn describe(operation: &mut Operation) {
+        operation.respond_json::<T>(StatusCode::ACCEPTED);
+    }
+}
+
+/// A JSON body, with status 201 if the request created something and 200 otherwise.
+pub(super) struct Upserted<T> {
+    pub(super) is_created: bool,
+    pub(super) body: T,
+}
+
+impl<T: Serialize> IntoResponse for Upserted<T> {
+    fn into_response(self) -> Response {
+        let status = if self.is_created { StatusCode::CREATED } else { StatusCode::OK };
+        (status, Json(self.body)).into_response()
+    }
+}
+
+impl<T: ToSchema> Describe for Upserted<T> {
+    fn describe(operation: &mut Operation) {
+        Created::<T>::describe(operation);
+        Json::<T>::describe(operation);
+    }
+}
+
+/// A 200 response with a stored value.
+pub(super) enum StoredValue {
+    Bytes(Vec<u8>),
+    Text(String),
+}
+
+impl StoredValue {
+    /// Wraps a value of the register or hash `name`: as text if it has the stored shape of a Rust type, and otherwise as bytes.
+    pub(super) async fn render(kvs: &Kvs, name: &str, mut value: Vec<u8>) -> ApiResult<Self> {
+        let options = CallOptions::default();
+        let values = vec![&mut value];
+        match typed_values::render(kvs.entities(), name.as_bytes(), &options, values).await? {
+            true => Ok(Self::Text(String::from_utf8_lossy(&value).into_owned())),
+            false => Ok(Self::Bytes(value)),
+        }
+    }
+
+    fn content() -> [Content; 2] {
+        [Content::binary(Content::BYTES), Content::text("text/plain")]
+    }
+}
+
+impl IntoResponse for StoredValue {
+    fn into_response(self) -> Response {
+        match self {
+            Self::Bytes(bytes) => ([(CONTENT_TYPE, Content::BYTES)], bytes).into_response(),
+            Self::Text(text) => text.into_response(),
+        }
+    }
+}
+
+impl Describe for StoredValue {
+    fn describe(operation: &mut Operation) {
+        operation.respond(StatusCode::OK, &Self::content(), &[]);
+    }
+}
+
+/// A stored value, with its TTL in a header if it has one.
+pub(super) struct Expiring(pub(super) StoredValue, pub(super) Option<Duration>);
+
+impl Expiring {
+    const HEADER: &str = "kvs-expires-in";
+}
+
+impl IntoResponse for Expiring {
+    fn into_response(self) -> Response {
+        let header = self.1.map(|ttl| (Self::HEADER, ttl.as_millis().div_ceil(1_000) as u64));
+        (AppendHeaders(header), self.0).into_response()
+    }
+}
+
+impl Describe for Expiring {
+    fn describe(operation: &mut Operation) {
+        let header = (Self::HEADER, "the TTL in seconds, rounded up, if the value has one");
+        operation.respond(StatusCode::OK, &StoredValue::content(), &[header]);
+    }
+}
+
+/// A response with a streamed body. `D` describes it.
+pub(super) struct Streamed<D>(Response, PhantomData<D>);
+
+impl<D> Streamed<D> {
+    pub(super) fn new(response: impl IntoResponse) -> Self {
+        Self(response.into_response(), PhantomData)
+    }
+}
+
+impl<D> IntoResponse for Streamed<D> {
+    fn into_response(self) -> Response {
+        self.0
+    }
+}
+
+impl<D: Describe> Describe for Streamed<D> {
+    fn describe(operation: &mut Operation) {
+        operation.is_transfer = true;
+        D::describe(operation);
+    }
+}
+
+/// Any JSON object.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(value_type = Object)]
+pub(super) struct JsonObject(pub(super) Box<RawValue>);
+
+/// A body that is built for all front ends, and has the schema of `S`. The route test compares the two, field by field.
+pub(super) struct Shaped<S, T = Tree>(T, PhantomData<S>);
+
+impl<S, T> From<T> for Shaped<S, T> {
+    fn from(body: T) -> Self {
+        Self(body, PhantomData)
+    }
+}
+
+impl<S, T: Serialize> Serialize for Shaped<S, T> {
+    fn serialize<W: Serializer>(&self, serializer: W) -> Result<W::Ok, W::Error> {
+        self.0.serialize(serializer)
+    }
+}
+
+impl<S: ToSchema, T> PartialSchema for Shaped<S, T> {
+    fn schema() -> RefOr<Schema> {
+        S::schema()
+    }
+}
+
+impl<S: ToSchema, T> ToSchema for Shaped<S, T> {
+    fn name() -> Cow<'static, str> {
+        S::name()
+    }
+
+    fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
+        S::schemas(schemas);
+    }
 }
 
 /// Reads up to `limit` items or [`PAGE_BYTES_MAX`] bytes. Also returns the first item of the next page, if any.

@@ -1,51 +1,38 @@
 //! The definition of a `/v1` route: its handler and its OpenAPI description.
 
+use std::sync::Arc;
+
 use axum::handler::Handler;
 use axum::routing::{MethodRouter, delete, get, post, put};
 
+use super::operation::{Operation, Signature};
+pub(super) use super::parameter::Parameter;
 use super::router::App;
 
-/// The parameter that selects a database.
-pub(super) const DATABASE: Parameter = ("db", "integer", "the database, from 0 to 15; default 0");
-/// The paths under `/v1` that belong to no numbered database. All other routes take [`DATABASE`].
-const WITHOUT_DATABASE: [&str; 4] = ["archives", "jobs", "records", "ring"];
+/// The paths under `/v1` that belong to no numbered database. All other routes take [`Parameter::DATABASE`].
+const WITHOUT_DATABASE: &[&str] = &["archives", "jobs", "records", "ring"];
 
 /// A route, with an example request that a test runs.
 pub(super) struct Route {
     /// The HTTP method in lower case, as OpenAPI spells it.
     pub(super) method: &'static str,
     pub(super) path: &'static str,
+    /// The operation ID. Generated clients name a function after it, so it must not change after a release.
+    pub(super) id: &'static str,
     pub(super) summary: &'static str,
+    pub(super) operation: Operation,
     pub(super) accepts: Accepts,
     pub(super) example: Example,
-    /// Whether the request or response body is streamed instead of buffered.
-    pub(super) is_transfer: bool,
     pub(super) handler: MethodRouter<App>,
 }
 
 /// The parameters and preconditions that a handler accepts. [`validate`](super::validate) rejects all others.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone)]
 pub(super) struct Accepts {
-    parameters: &'static [Parameter],
-    /// The parameter that may be given more than once.
-    pub(super) repeatable: Option<&'static str>,
+    pub(super) parameters: Arc<[Parameter]>,
     /// Whether the handler of a write evaluates [`preconditions`](super::preconditions).
     pub(super) preconditions: bool,
-    /// Whether the handler of a write takes [`WriteOptions`](super::request::WriteOptions).
-    pub(super) idempotency_key: bool,
-    /// Whether the route takes [`DATABASE`], which [`Store`](super::request::Store) applies.
-    database: bool,
 }
-
-impl Accepts {
-    /// Iterates over all query parameters.
-    pub(super) fn parameters(self) -> impl Iterator<Item = Parameter> {
-        self.parameters.iter().copied().chain(self.database.then_some(DATABASE))
-    }
-}
-
-/// A query parameter: name, JSON type and description.
-pub(super) type Parameter = (&'static str, &'static str, &'static str);
 
 /// An example request and its expected response.
 #[derive(Clone, Copy, Default)]
@@ -59,81 +46,64 @@ pub(super) struct Example {
 }
 
 impl Route {
-    pub(super) fn get<T: 'static>(
+    pub(super) fn get<T: 'static, A>(
         path: &'static str,
+        id: &'static str,
         summary: &'static str,
-        handler: impl Handler<T, App>,
+        handler: impl Handler<T, App> + Signature<A>,
     ) -> Self {
-        Self::new("get", path, summary, get(handler), 200)
+        Self::new("get", path, id, summary, handler.operation(), get(handler))
     }
 
-    pub(super) fn put<T: 'static>(
+    pub(super) fn put<T: 'static, A>(
         path: &'static str,
+        id: &'static str,
         summary: &'static str,
-        handler: impl Handler<T, App>,
+        handler: impl Handler<T, App> + Signature<A>,
     ) -> Self {
-        Self::new("put", path, summary, put(handler), 204)
+        Self::new("put", path, id, summary, handler.operation(), put(handler))
     }
 
-    pub(super) fn post<T: 'static>(
+    pub(super) fn post<T: 'static, A>(
         path: &'static str,
+        id: &'static str,
         summary: &'static str,
-        handler: impl Handler<T, App>,
+        handler: impl Handler<T, App> + Signature<A>,
     ) -> Self {
-        Self::new("post", path, summary, post(handler), 200)
+        Self::new("post", path, id, summary, handler.operation(), post(handler))
     }
 
-    pub(super) fn delete<T: 'static>(
+    pub(super) fn delete<T: 'static, A>(
         path: &'static str,
+        id: &'static str,
         summary: &'static str,
-        handler: impl Handler<T, App>,
+        handler: impl Handler<T, App> + Signature<A>,
     ) -> Self {
-        Self::new("delete", path, summary, delete(handler), 204)
+        Self::new("delete", path, id, summary, handler.operation(), delete(handler))
     }
 
     fn new(
         method: &'static str,
         path: &'static str,
+        id: &'static str,
         summary: &'static str,
+        operation: Operation,
         handler: MethodRouter<App>,
-        status: u16,
     ) -> Self {
+        let status = operation.responses.first().map_or(200, |usual| usual.status.as_u16());
         let example = Example { url: path, status, ..Example::default() };
-        let database = path.split('/').nth(2).is_some_and(|it| !WITHOUT_DATABASE.contains(&it));
-        Self {
-            method,
-            path,
-            summary,
-            accepts: Accepts { database, ..Accepts::default() },
-            example,
-            is_transfer: false,
-            handler,
-        }
+        let database = (!WITHOUT_DATABASE.contains(&resource(path))).then_some(Parameter::DATABASE);
+        let accepts = Accepts {
+            parameters: database.into_iter().collect(),
+            preconditions: operation.is_conditional,
+        };
+        Self { method, path, id, summary, operation, accepts, example, handler }
     }
 
-    /// Declares the query parameters.
-    pub(super) fn with(self, parameters: &'static [Parameter]) -> Self {
-        Self { accepts: Accepts { parameters, ..self.accepts }, ..self }
-    }
-
-    /// Allows the parameter `name` more than once.
-    pub(super) fn repeatable(self, name: &'static str) -> Self {
-        Self { accepts: Accepts { repeatable: Some(name), ..self.accepts }, ..self }
-    }
-
-    /// Marks a write whose handler evaluates preconditions.
-    pub(super) fn conditional(self) -> Self {
-        Self { accepts: Accepts { preconditions: true, ..self.accepts }, ..self }
-    }
-
-    /// Marks a write whose handler honours `Idempotency-Key`.
-    pub(super) fn idempotent(self) -> Self {
-        Self { accepts: Accepts { idempotency_key: true, ..self.accepts }, ..self }
-    }
-
-    /// Marks a route that streams its request or response body.
-    pub(super) fn transfer(self) -> Self {
-        Self { is_transfer: true, ..self }
+    /// Declares query parameters.
+    pub(super) fn with(mut self, parameters: &[Parameter]) -> Self {
+        self.accepts.parameters = [parameters, &*self.accepts.parameters].concat().into();
+        self
     }
 
     /// Sets the URL of the example request.
@@ -150,4 +120,9 @@ impl Route {
     pub(super) fn example_response(self, status: u16, response: &'static str) -> Self {
         Self { example: Example { status, response, ..self.example }, ..self }
     }
+}
+
+/// Returns the segment of `path` that follows `/v1`.
+pub(super) fn resource(path: &str) -> &str {
+    path.split('/').nth(2).unwrap_or_default()
 }

@@ -105,7 +105,7 @@ fn api() -> Router<App> {
     let document = move || async { ([(CONTENT_TYPE, "application/json")], document) };
     let api = routes.into_iter().fold(Router::new(), |api, route| {
         let mut handler = route.handler;
-        if !route.is_transfer {
+        if !route.operation.is_transfer {
             handler =
                 handler.layer(middleware::from_fn_with_state(budget.clone(), memory_budget::limit));
         }

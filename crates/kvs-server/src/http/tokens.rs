@@ -21,6 +21,7 @@ use headers::{Authorization, HeaderMapExt};
 use kvs::env::{Clock, SystemClock};
 use metrics::counter;
 
+use super::operation::Describe;
 use super::request::Parameters;
 use super::response::ApiError;
 use crate::frontend::token::{Grant, TokenKeys};
@@ -160,6 +161,8 @@ impl<S: Sync> FromRequestParts<S> for Scope {
         Ok(Self(parts.extensions.get().cloned()))
     }
 }
+
+impl Describe for Scope {}
 
 impl Scope {
     /// Refuses the request unless it may read `name`.

@@ -14,6 +14,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::connection::CLIENT_TIMEOUT;
+use super::operation::{Describe, Operation};
 use super::response::ApiError;
 use super::router::App;
 
@@ -36,6 +37,12 @@ impl FromRequestParts<App> for Transfer {
             ApiError::new(StatusCode::SERVICE_UNAVAILABLE, busy)
         };
         Ok(Self { _permit: app.transfers.clone().try_acquire_owned().map_err(busy)? })
+    }
+}
+
+impl Describe for Transfer {
+    fn describe(operation: &mut Operation) {
+        operation.is_transfer = true;
     }
 }
 

@@ -20,15 +20,15 @@ pub(super) async fn check(
     request: Request,
     next: Next,
 ) -> ApiResult {
-    check_parameters(accepts, &Parameters::from_uri(request.uri())?)?;
+    check_parameters(&accepts, &Parameters::from_uri(request.uri())?)?;
     if !request.method().is_safe() {
-        check_write(accepts, &request)?;
+        check_write(&accepts, &request)?;
     }
     Ok(next.run(request).await)
 }
 
-fn check_parameters(accepts: Accepts, given: &Parameters) -> Result<(), ApiError> {
-    let known = || accepts.parameters().map(|(name, ..)| name);
+fn check_parameters(accepts: &Accepts, given: &Parameters) -> Result<(), ApiError> {
+    let known = || accepts.parameters.iter().map(|parameter| parameter.name);
     let accepted = || known().chain([tokens::PARAMETER]);
     if let Some(name) = given.names().find(|name| accepted().all(|known| known != *name)) {
         let known = known().collect::<Vec<_>>().join(", ");
@@ -38,7 +38,8 @@ fn check_parameters(accepts: Accepts, given: &Parameters) -> Result<(), ApiError
         )));
     }
     let is_repeated = |known: &&str| given.names().filter(|name| name == known).count() > 1;
-    match accepted().filter(|name| Some(*name) != accepts.repeatable).find(is_repeated) {
+    let single = accepts.parameters.iter().filter(|parameter| !parameter.is_repeatable);
+    match single.map(|parameter| parameter.name).chain([tokens::PARAMETER]).find(is_repeated) {
         Some(name) => Err(ApiError::bad_request(format!(
             "the parameter {name:?} is given twice; nothing was done"
         ))),
@@ -46,7 +47,7 @@ fn check_parameters(accepts: Accepts, given: &Parameters) -> Result<(), ApiError
     }
 }
 
-fn check_write(accepts: Accepts, request: &Request) -> Result<(), ApiError> {
+fn check_write(accepts: &Accepts, request: &Request) -> Result<(), ApiError> {
     // RFC 9110, section 14.5.
     if request.headers().contains_key(CONTENT_RANGE) {
         return Err(ApiError::bad_request(

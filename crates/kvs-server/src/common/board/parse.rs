@@ -63,6 +63,7 @@ pub(crate) fn season(text: &str) -> Result<Period, &'static str> {
 
 /// A submission in JSON: `{"member": "ann", "score": [81, 32], "data": "Ann"}`.
 #[derive(Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema), schema(as = Submission))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct JsonSubmission {
     pub(crate) member: String,
@@ -93,8 +94,9 @@ pub(crate) fn submission(
     }
 }
 
-/// The data of an entry in JSON.
+/// Text, or an array of bytes if it is not UTF-8.
 #[derive(Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema), schema(as = TextOrBytes))]
 #[serde(untagged, expecting = "data must be a string or an array of bytes")]
 pub(crate) enum JsonData {
     Text(String),
@@ -114,6 +116,19 @@ impl<'de> Deserialize<'de> for JsonScore {
         numbers.collect::<Result<_, _>>().map(Self).map_err(D::Error::custom)
     }
 }
+
+#[cfg(feature = "server")]
+impl utoipa::PartialSchema for JsonScore {
+    fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
+        use utoipa::openapi::{ArrayBuilder, OneOfBuilder};
+
+        let column = || OneOfBuilder::new().item(f64::schema()).item(String::schema());
+        column().item(ArrayBuilder::new().items(column())).into()
+    }
+}
+
+#[cfg(feature = "server")]
+impl utoipa::ToSchema for JsonScore {}
 
 #[cfg(test)]
 mod tests {

@@ -8,19 +8,22 @@ use std::time::UNIX_EPOCH;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::StatusCode;
-use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
-use axum::response::IntoResponse;
+use axum::http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE};
+use axum::http::{HeaderMap, StatusCode};
 use futures_util::StreamExt;
 use kvs::Condition;
 use kvs::env::blocking;
 use kvs::file::{Draft, source};
-use serde_json::json;
+use serde::Serialize;
+use utoipa::ToSchema;
 
+use super::replies::Uploaded;
 use crate::http::archive_dir::{path, unless_disk_full};
+use crate::http::operation::{Content, Describe, Operation};
 use crate::http::preconditions::{Preconditions, Validators};
 use crate::http::request::{Path, Store};
-use crate::http::response::{ApiError, ApiResult, created, json, no_content};
+use crate::http::response::{ApiError, ApiResult, Created, Json, NoContent, Streamed};
+use crate::http::route::Route;
 use crate::http::router::App;
 use crate::http::transfer::Transfer;
 
@@ -28,6 +31,32 @@ use crate::http::transfer::Transfer;
 const CHUNKS_PER_WRITE: usize = 16;
 /// The maximum number of archives in a listing.
 const ARCHIVES_MAX: usize = 1_000;
+const ZIP: &str = "application/zip";
+
+/// The archives on a node, sorted by name.
+#[derive(Serialize, ToSchema)]
+struct ArchiveList {
+    archives: Vec<ArchiveEntry>,
+}
+
+/// An archive.
+#[derive(Serialize, ToSchema)]
+struct ArchiveEntry {
+    modified_ms: u64,
+    name: String,
+    size: u64,
+}
+
+/// The content of an archive.
+struct Download;
+
+impl Describe for Download {
+    fn describe(operation: &mut Operation) {
+        let content = [ZIP, Content::BYTES].map(Content::binary);
+        operation.respond(StatusCode::OK, &content, &Validators::HEADERS);
+        Preconditions::describe_read(operation);
+    }
+}
 
 fn failed(path: &std::path::Path) -> impl Fn(std::io::Error) -> ApiError + use<> {
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -68,7 +97,7 @@ pub(super) async fn lock(path: PathBuf) -> Result<(Draft, File, Option<Validator
 }
 
 /// Lists the archives and their sizes.
-pub(in crate::http) async fn list(State(app): State<App>) -> ApiResult {
+async fn list(State(app): State<App>) -> ApiResult<Json<ArchiveList>> {
     let archives = blocking(move || {
         // A missing directory means that there are no archives.
         let files = fs::read_dir(&*app.archives).into_iter().flatten().flatten();
@@ -82,19 +111,22 @@ pub(in crate::http) async fn list(State(app): State<App>) -> ApiResult {
         archives
     })
     .await;
-    let archives = archives.into_iter().map(|(name, size, modified_ms)| {
-        json!({ "name": name, "size": size, "modified_ms": modified_ms })
+    let archives = archives.into_iter().map(|(name, size, modified_ms)| ArchiveEntry {
+        modified_ms,
+        name,
+        size,
     });
-    json(json!({ "archives": archives.collect::<Vec<_>>() }))
+    Ok(Json(ArchiveList { archives: archives.collect() }))
 }
 
 /// Downloads an archive.
-pub(in crate::http) async fn get(
+async fn get(
     transfer: Transfer,
     State(app): State<App>,
     Path(name): Path<String>,
     preconditions: Preconditions,
-) -> ApiResult {
+    headers: HeaderMap,
+) -> ApiResult<Streamed<Download>> {
     let path = path(&app.archives, &name)?;
     let opened = path.clone();
     let (file, metadata) = blocking(move || {
@@ -106,29 +138,31 @@ pub(in crate::http) async fn get(
     .map_err(failed(&path))?;
     let current = validators(&metadata);
     if let Some(response) = preconditions.check_read(&current) {
-        return Ok(response);
+        return Ok(Streamed::new(response));
     }
+    // Some client generators know no other binary type than `application/octet-stream`.
+    let wants_bytes = headers.get(ACCEPT).is_some_and(|accepted| accepted == Content::BYTES);
     let headers = [
-        (CONTENT_TYPE, "application/zip".to_owned()),
+        (CONTENT_TYPE, if wants_bytes { Content::BYTES } else { ZIP }.to_owned()),
         (CONTENT_LENGTH, metadata.len().to_string()),
     ];
-    Ok((current.headers(), headers, transfer.send(source::reader(file))).into_response())
+    Ok(Streamed::new((current.headers(), headers, transfer.send(source::reader(file)))))
 }
 
 /// Uploads an archive, replacing any archive of the same name.
-pub(in crate::http) async fn put(
+async fn put(
     transfer: Transfer,
     State(app): State<App>,
     Store(kvs): Store,
     Path(name): Path<String>,
     preconditions: Preconditions,
     body: Body,
-) -> ApiResult {
+) -> ApiResult<Created<Uploaded>> {
     let path = path(&app.archives, &name)?;
     let received = receive(transfer, path, preconditions, body);
     let full = |problem| ApiError::new(StatusCode::INSUFFICIENT_STORAGE, problem);
     let size = unless_disk_full(&kvs, received).await.map_err(full)??;
-    created(json!({ "size": size }))
+    Ok(Created(Uploaded { size }))
 }
 
 async fn receive(
@@ -159,11 +193,11 @@ async fn receive(
 }
 
 /// Deletes an archive.
-pub(in crate::http) async fn delete(
+async fn delete(
     State(app): State<App>,
     Path(name): Path<String>,
     preconditions: Preconditions,
-) -> ApiResult {
+) -> ApiResult<NoContent> {
     let path = path(&app.archives, &name)?;
     let failed = failed(&path);
     // Locking creates a file, so an unconditional delete skips the lock in order to work on a full disk.
@@ -179,5 +213,32 @@ pub(in crate::http) async fn delete(
         fs::remove_file(path)
     });
     removed.await.map_err(failed)?;
-    no_content()
+    Ok(NoContent)
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::put(
+            "/v1/archives/{archive}",
+            "put_archive",
+            "Uploads an archive for a load job",
+            put,
+        )
+        .example_url("/v1/archives/old.zip")
+        .example_body("zip")
+        .example_response(201, r#"{"size":3}"#),
+        Route::get(
+            "/v1/archives",
+            "list_archives",
+            "Lists the archives on this node and their sizes",
+            list,
+        )
+        .example_response(200, r#"{"archives":[{"name":"old.zip","size":3,"modified_ms":1}]}"#),
+        Route::get("/v1/archives/{archive}", "get_archive", "Downloads an archive", get)
+            .example_url("/v1/archives/old.zip")
+            .example_response(200, "zip"),
+        Route::delete("/v1/archives/{archive}", "delete_archive", "Deletes an archive", delete)
+            .example_url("/v1/archives/old.zip"),
+    ]
 }

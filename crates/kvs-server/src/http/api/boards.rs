@@ -5,40 +5,51 @@ use std::str::FromStr;
 
 use kvs::Kvs;
 use kvs::board::{BoardError, Column, Page, Rules};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
 
+use super::schemas::{
+    BoardColumnType, BoardCycle, BoardInfo, BoardOrder, BoardPage, BoardPeriod, BoardTies,
+    SubmitMode, SubmitResult, SubmitResults,
+};
 use crate::common::board::parse::{self, JsonData, JsonScore, JsonSubmission};
 use crate::common::board::query::{self, PageQuery, ScoreRange, View};
 use crate::common::board::reply;
 use crate::common::board::{Board, Score};
 use crate::common::tree::{Tree, list};
 use crate::http::request::{JsonBody, Parameters, Path, Store, WriteOptions};
-use crate::http::response::{ApiError, ApiResult, created, json, no_content};
+use crate::http::response::{ApiError, ApiResult, Json, NoContent, Shaped, Upserted};
 use crate::http::route::{Parameter, Route};
 
-/// The body of a declaration. [`info`] returns the rules in the same form.
-#[derive(Deserialize)]
+/// The rules to declare.
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct Declaration {
+struct BoardDeclaration {
+    #[schema(min_items = 1)]
     columns: Vec<DeclaredColumn>,
+    #[schema(value_type = Option<BoardTies>)]
     ties: Option<String>,
+    #[schema(value_type = Option<Vec<BoardCycle>>)]
     periods: Option<Vec<String>>,
     zone: Option<String>,
     keep: Option<u32>,
     limit: Option<u64>,
 }
 
-#[derive(Deserialize)]
+/// A column to declare.
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct DeclaredColumn {
     name: String,
     #[serde(rename = "type")]
+    #[schema(value_type = BoardColumnType)]
     kind: String,
+    #[schema(value_type = Option<BoardOrder>)]
     order: Option<String>,
 }
 
-impl Declaration {
+impl BoardDeclaration {
     fn into_rules(self) -> Result<Rules, ApiError> {
         let columns = self.columns.into_iter().map(|DeclaredColumn { name, kind, order }| {
             let mut column = Column::int(name);
@@ -58,30 +69,49 @@ impl Declaration {
     }
 }
 
+/// The result of a declaration.
+#[derive(Serialize, ToSchema)]
+struct Declared {
+    /// False if the board already has these rules.
+    created: bool,
+}
+
+/// The number of members in a range of scores.
+#[derive(Serialize, ToSchema)]
+struct MemberCount {
+    count: u64,
+}
+
+/// The result of removing all members.
+#[derive(Serialize, ToSchema)]
+struct Cleared {
+    removed: u64,
+}
+
 /// Declares a board.
 async fn declare(
     Store(kvs): Store,
     Path(name): Path<String>,
-    JsonBody(declaration): JsonBody<Declaration>,
-) -> ApiResult {
+    JsonBody(declaration): JsonBody<BoardDeclaration>,
+) -> ApiResult<Upserted<Declared>> {
     let rules = declaration.into_rules()?;
     let is_created = query::board(kvs.entities(), name, None).raw().declare(&rules).await?;
-    let body = json!({ "created": is_created });
-    if is_created { created(body) } else { json(body) }
+    Ok(Upserted { is_created, body: Declared { created: is_created } })
 }
 
 /// Returns the rules and the readable periods.
-async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Shaped<BoardInfo>>> {
     match query::board(kvs.entities(), &*name, None).raw().info().await? {
-        Some(info) => json(reply::info(info)),
+        Some(info) => Ok(Json(reply::info(info).into())),
         None => Err(ApiError::not_found(format!("the board {name:?} is not declared"))),
     }
 }
 
 /// The body of a request that submits one score.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Submit {
+    #[schema(value_type = SubmitMode)]
     mode: String,
     score: JsonScore,
     data: Option<JsonData>,
@@ -94,7 +124,7 @@ async fn submit(
     mut parameters: Parameters,
     WriteOptions(options): WriteOptions,
     JsonBody(Submit { mode, score, data }): JsonBody<Submit>,
-) -> ApiResult {
+) -> ApiResult<Json<Shaped<SubmitResult>>> {
     let Target { board, quoted, .. } = Target::new(&kvs, name, &mut parameters)?;
     let submissions = [JsonSubmission { member, score, data }.into()];
     let results = board.with(options).submit(parsed(&mode)?, &submissions).await?;
@@ -102,9 +132,10 @@ async fn submit(
 }
 
 /// The body of a request that submits several scores.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SubmitAll {
+    #[schema(value_type = SubmitMode)]
     mode: String,
     entries: Vec<JsonSubmission>,
 }
@@ -116,7 +147,7 @@ async fn submit_all(
     mut parameters: Parameters,
     WriteOptions(options): WriteOptions,
     JsonBody(SubmitAll { mode, entries }): JsonBody<SubmitAll>,
-) -> ApiResult {
+) -> ApiResult<Json<Shaped<SubmitResults>>> {
     let Target { board, quoted, .. } = Target::new(&kvs, name, &mut parameters)?;
     let submissions: Vec<_> = entries.into_iter().map(Into::into).collect();
     let results = board.with(options).submit(parsed(&mode)?, &submissions).await?;
@@ -128,7 +159,7 @@ async fn page(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<Shaped<BoardPage>>> {
     let target = Target::new(&kvs, name, &mut parameters)?;
     let (range, percent) = (range(&mut parameters)?, parameters.parse("percent")?);
     let (from, limit) = (parameters.parse("from")?.unwrap_or(1), parameters.limit()?);
@@ -142,7 +173,7 @@ async fn get(
     Store(kvs): Store,
     Path((name, member)): Path<(String, String)>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<Shaped<BoardPage>>> {
     let target = Target::new(&kvs, name, &mut parameters)?;
     let n = parameters.parse("around")?.unwrap_or(query::AROUND);
     let page = target.board.around(&member, n, parameters.flag("fill")?).await;
@@ -158,13 +189,13 @@ async fn among(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<Shaped<BoardPage>>> {
     let members: Vec<_> = std::iter::from_fn(|| parameters.take("member")).collect();
     Target::new(&kvs, name, &mut parameters)?.among(&members).await
 }
 
 /// The body of a request that ranks more members than fit in a URL.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Members {
     members: Vec<String>,
@@ -176,7 +207,7 @@ async fn among_in_body(
     Path(name): Path<String>,
     mut parameters: Parameters,
     JsonBody(Members { members }): JsonBody<Members>,
-) -> ApiResult {
+) -> ApiResult<Json<Shaped<BoardPage>>> {
     Target::new(&kvs, name, &mut parameters)?.among(&members).await
 }
 
@@ -185,31 +216,37 @@ async fn count(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<MemberCount>> {
     let board = query::board(kvs.entities(), name, parameters.parse("period")?);
     let count = range(&mut parameters)?.count(&board).await?;
-    json(json!({ "count": count }))
+    Ok(Json(MemberCount { count }))
 }
 
 /// Removes a member from the open periods.
-async fn remove(Store(kvs): Store, Path((name, member)): Path<(String, String)>) -> ApiResult {
+async fn remove(
+    Store(kvs): Store,
+    Path((name, member)): Path<(String, String)>,
+) -> ApiResult<NoContent> {
     match query::board(kvs.entities(), &*name, None).remove(member.as_str()).await? {
-        true => no_content(),
+        true => Ok(NoContent),
         false => Err(missing(&name, &member)),
     }
 }
 
 /// Removes all members from the open periods.
-async fn clear(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn clear(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Cleared>> {
     let removed = query::board(kvs.entities(), name, None).raw().clear().await?;
-    json(json!({ "removed": removed }))
+    Ok(Json(Cleared { removed }))
 }
 
 /// Closes a season.
-async fn close(Store(kvs): Store, Path((name, season)): Path<(String, String)>) -> ApiResult {
+async fn close(
+    Store(kvs): Store,
+    Path((name, season)): Path<(String, String)>,
+) -> ApiResult<Json<Shaped<BoardPeriod>>> {
     let season = parse::season(&season).map_err(ApiError::bad_request)?;
     let closed = query::board(kvs.entities(), name, Some(season)).raw().close_season().await?;
-    json(reply::period(&closed))
+    Ok(Json(reply::period(&closed).into()))
 }
 
 /// A board, with the parameters that submits and reads share.
@@ -227,12 +264,16 @@ impl Target {
         Ok(Self { name, board, quoted: parameters.flag("strings")? })
     }
 
-    async fn among(self, members: &[String]) -> ApiResult {
+    async fn among(self, members: &[String]) -> ApiResult<Json<Shaped<BoardPage>>> {
         let page = self.board.among(members).await.map_err(|error| self.error(error))?;
         self.respond(page, None)
     }
 
-    fn respond(&self, page: Page<Value, Score>, next: Option<u64>) -> ApiResult {
+    fn respond(
+        &self,
+        page: Page<Value, Score>,
+        next: Option<u64>,
+    ) -> ApiResult<Json<Shaped<BoardPage>>> {
         respond(reply::page(page, next), self.quoted)
     }
 
@@ -245,11 +286,11 @@ impl Target {
     }
 }
 
-fn respond(mut tree: Tree, quoted: bool) -> ApiResult {
+fn respond<S>(mut tree: Tree, quoted: bool) -> ApiResult<Json<Shaped<S>>> {
     if quoted {
         tree.quote_scores();
     }
-    json(tree)
+    Ok(Json(tree.into()))
 }
 
 fn range(parameters: &mut Parameters) -> Result<ScoreRange, ApiError> {
@@ -269,21 +310,21 @@ fn missing(name: &str, member: &str) -> ApiError {
     ApiError::not_found(format!("the board {name:?} has no member {member:?}"))
 }
 
-const PERIOD: Parameter = (
+const PERIOD: Parameter = Parameter::string(
     "period",
-    "string",
     "all, day, week, month, season, or a specific one such as week:-1 or day:2026-12-24; default: the first declared",
 );
 const SHARED: Parameter =
-    ("shared", "boolean", "gives equal scores the same rank: 1,1,3 instead of 1,2,3");
-const STRINGS: Parameter = (
+    Parameter::flag("shared", "gives equal scores the same rank: 1,1,3 instead of 1,2,3");
+const STRINGS: Parameter = Parameter::flag(
     "strings",
-    "boolean",
     "returns members and the columns of scores as strings, for clients that round integers above 2^53",
 );
-const MIN: Parameter =
-    ("min", "string", "the lowest score or its first columns, e.g. 70,30; a leading ( excludes it");
-const MAX: Parameter = ("max", "string", "the highest score, written like `min`");
+const MIN: Parameter = Parameter::string(
+    "min",
+    "the lowest score or its first columns, e.g. 70,30; a leading ( excludes it",
+);
+const MAX: Parameter = Parameter::string("max", "the highest score, written like `min`");
 
 /// The example response of the routes that return entries.
 const EXAMPLE_PAGE: &str = r#"{"period":{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false},"columns":["points","seconds"],"total":2,"next":null,"entries":[{"rank":1,"member":"ann","score":[25,81.5],"data":"Ann","list_rank":1,"top_percent":50.0},{"rank":2,"member":"bob","score":[18,83.25],"data":null,"list_rank":2,"top_percent":100.0}]}"#;
@@ -291,68 +332,65 @@ const EXAMPLE_PAGE: &str = r#"{"period":{"id":"season:1","members":2,"starts_ms"
 /// Returns the routes of boards. A test runs their examples in this order.
 pub(in crate::http) fn routes() -> Vec<Route> {
     vec![
-        Route::put("/v1/boards/{board}", "Declares a board. Repeating the same rules returns 200, and other rules 409", declare)
+        Route::put("/v1/boards/{board}", "declare_board", "Declares a board. Repeating the same rules returns 200, and other rules 409", declare)
             .example_url("/v1/boards/race")
             .example_body(r#"{"columns":[{"name":"points","type":"i64","order":"high"},{"name":"seconds","type":"f64","order":"low"}],"ties":"first","periods":["season"],"zone":"Europe/Vienna","keep":4,"limit":100}"#)
             .example_response(201, r#"{"created":true}"#),
-        Route::post("/v1/boards/{board}/members/{member}", "Submits a score with the mode set, add or best, and returns the rank before and after", submit)
+        Route::post("/v1/boards/{board}/members/{member}", "submit_score", "Submits a score with the mode set, add or best, and returns the rank before and after", submit)
             .with(&[PERIOD, SHARED, STRINGS])
-            .idempotent()
             .example_url("/v1/boards/race/members/ann")
             .example_body(r#"{"mode":"best","score":[25,81.5],"data":"Ann"}"#)
             .example_response(200, r#"{"changed":true,"score":[25,81.5],"rank_before":null,"rank":1,"period":{"id":"season:1","members":1,"starts_ms":1,"ends_ms":null,"closed":false},"other_periods":[]}"#),
-        Route::post("/v1/boards/{board}/members", "Submits up to 1,000 scores atomically", submit_all)
+        Route::post("/v1/boards/{board}/members", "submit_scores", "Submits up to 1,000 scores atomically", submit_all)
             .with(&[PERIOD, SHARED, STRINGS])
-            .idempotent()
             .example_url("/v1/boards/race/members")
             .example_body(r#"{"mode":"set","entries":[{"member":"bob","score":[18,83.25]}]}"#)
             .example_response(200, r#"{"results":[{"changed":true,"score":[18,83.25],"rank_before":null,"rank":2,"period":{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false},"other_periods":[]}]}"#),
-        Route::get("/v1/boards/{board}", "Returns the rules, the readable periods and the name of the feed of closings", info)
+        Route::get("/v1/boards/{board}", "get_board", "Returns the rules, the readable periods and the name of the feed of closings", info)
             .example_url("/v1/boards/race")
             .example_response(200, r#"{"rules":{"columns":[{"name":"points","type":"i64","order":"high"},{"name":"seconds","type":"f64","order":"low"}],"ties":"first","periods":["season"],"zone":"Europe/Vienna","keep":4,"limit":100},"periods":[{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false}],"closings":"race/closings"}"#),
-        Route::get("/v1/boards/{board}/members", "Returns a page of the ranking, of a range of scores, or of the top percent", page)
+        Route::get("/v1/boards/{board}/members", "list_board_members", "Returns a page of the ranking, of a range of scores, or of the top percent", page)
             .with(&[
-                ("from", "integer", "position of the first entry within the selection; default 1"),
-                ("limit", "integer", "page size; default 100, maximum 1,000"),
+                Parameter::integer("from", "position of the first entry within the selection; default 1").at_least(1),
+                Parameter::integer("limit", "page size; default 100").range(0, 1_000),
                 MIN,
                 MAX,
-                ("percent", "number", "selects the best entries up to this share of the board"),
+                Parameter::number("percent", "selects the best entries up to this share of the board"),
                 PERIOD,
                 SHARED,
                 STRINGS,
             ])
             .example_url("/v1/boards/race/members?limit=10")
             .example_response(200, EXAMPLE_PAGE),
-        Route::get("/v1/boards/{board}/members/{member}", "Returns a member and its neighbours", get)
+        Route::get("/v1/boards/{board}/members/{member}", "get_board_member", "Returns a member and its neighbours", get)
             .with(&[
-                ("around", "integer", "number of neighbours on each side; default 2, maximum 500"),
-                ("fill", "boolean", "takes more neighbours from one side if the other has too few"),
+                Parameter::integer("around", "number of neighbours on each side; default 2").range(0, 500),
+                Parameter::flag("fill", "takes more neighbours from one side if the other has too few"),
                 PERIOD,
                 SHARED,
                 STRINGS,
             ])
             .example_url("/v1/boards/race/members/ann")
             .example_response(200, EXAMPLE_PAGE),
-        Route::get("/v1/boards/{board}/among", "Ranks the given members, in the board and among each other", among)
-            .with(&[("member", "string", "a member to rank; repeatable"), PERIOD, SHARED, STRINGS])
-            .repeatable("member")
+        Route::get("/v1/boards/{board}/among", "rank_among", "Ranks the given members, in the board and among each other", among)
+            .with(&[Parameter::string("member", "a member to rank").repeatable(), PERIOD, SHARED, STRINGS])
             .example_url("/v1/boards/race/among?member=bob&member=ann")
             .example_response(200, EXAMPLE_PAGE),
-        Route::post("/v1/boards/{board}/among", "Ranks up to 1,000 members that don't fit in a URL; changes nothing", among_in_body)
+        Route::post("/v1/boards/{board}/among", "rank_among_many", "Ranks up to 1,000 members that don't fit in a URL; changes nothing", among_in_body)
             .with(&[PERIOD, SHARED, STRINGS])
             .example_url("/v1/boards/race/among")
             .example_body(r#"{"members":["bob","ann"]}"#)
             .example_response(200, EXAMPLE_PAGE),
-        Route::get("/v1/boards/{board}/count", "Counts the members, optionally within a range of scores", count)
+        Route::get("/v1/boards/{board}/count", "count_board_members", "Counts the members, optionally within a range of scores", count)
             .with(&[MIN, MAX, PERIOD])
             .example_url("/v1/boards/race/count?min=20")
             .example_response(200, r#"{"count":1}"#),
-        Route::delete("/v1/boards/{board}/members/{member}", "Removes a member from the open periods", remove)
+        Route::delete("/v1/boards/{board}/members/{member}", "remove_board_member", "Removes a member from the open periods", remove)
             .example_url("/v1/boards/race/members/bob"),
-        Route::post("/v1/boards/{board}/seasons/{season}/close", "Closes the season with this number and opens the next one", close)
+        Route::post("/v1/boards/{board}/seasons/{season}/close", "close_season", "Closes the season with this number and opens the next one", close)
             .example_url("/v1/boards/race/seasons/1/close")
             .example_response(200, r#"{"id":"season:1","members":1,"starts_ms":1,"ends_ms":2,"closed":true}"#),
-        Route::delete("/v1/boards/{board}/members", "Removes all members from the open periods; the rules stay", clear)
+        Route::delete("/v1/boards/{board}/members", "clear_board", "Removes all members from the open periods; the rules stay", clear)
             .example_url("/v1/boards/race/members")
             .example_response(200, r#"{"removed":0}"#),
     ]

@@ -3,21 +3,23 @@
 use std::io::{Seek, Write};
 
 use axum::body::Body;
+use axum::http::StatusCode;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
-use axum::response::IntoResponse;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use kvs::env::blocking;
-use serde_json::json;
+use serde::Serialize;
 use tokio::sync::Semaphore;
+use utoipa::ToSchema;
 
 use crate::common::columns::{self, ReadOptions};
 use crate::common::error::Failure;
 use crate::common::export::{self, Format, ImportOptions, Selection};
 use crate::common::records::Source;
+use crate::http::operation::{Content, Describe, Operation};
 use crate::http::request::{Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, json};
-use crate::http::route::Route;
+use crate::http::response::{ApiError, ApiResult, Json, Streamed};
+use crate::http::route::{Parameter, Route};
 use crate::http::transfer::Transfer;
 
 /// The largest body of an import.
@@ -26,40 +28,62 @@ const BODY_BYTES_MAX: u64 = 16 << 30;
 /// Limits the imports that parse and write at the same time, each of which holds a batch and its largest record.
 static IMPORTS: Semaphore = Semaphore::const_new(4);
 
+/// The result of an import.
+#[derive(Serialize, ToSchema)]
+struct Imported {
+    /// Remarks on how the file was read.
+    notes: Vec<String>,
+    records: u64,
+    /// The type of the entity.
+    #[serde(rename = "type")]
+    kind: String,
+}
+
+/// An export in either format.
+struct Download;
+
+impl Describe for Download {
+    fn describe(operation: &mut Operation) {
+        let content = ["text/csv", "application/x-ndjson"].map(Content::text);
+        operation.respond(
+            StatusCode::OK,
+            &content,
+            &[("Content-Disposition", "suggests a file name")],
+        );
+    }
+}
+
 /// Returns the routes, in the order in which their examples run.
 pub(in crate::http) fn routes() -> Vec<Route> {
     vec![
-        Route::post("/v1/import/{name}", "Imports the body: an export, or any CSV, JSON or JSON Lines file", import)
-            .transfer()
+        Route::post("/v1/import/{name}", "import_entity", "Imports the body: an export, or any CSV, JSON or JSON Lines file", import)
             .with(&[
-                ("as", "string", "the type to create: table, feed, leaderboard, board, sorted, list, set, zset, hash, stream, timeline or index; by default the export's, or that of the name"),
-                ("member", "string", "the column with the members"),
-                ("score", "string", "the column with the scores; for a board, one for each of its columns, separated by commas"),
-                ("key", "string", "the columns that form a key, separated by commas"),
-                ("value", "string", "the column with the values"),
-                ("time", "string", "the column with the times of a feed's entries"),
-                ("append", "boolean", "adds the entries of a feed's export with new numbers and times, or adds to a list that exists"),
-                ("type", "string", "declares a column's type, e.g. zip=string; repeatable"),
-                ("date_order", "string", "dmy, mdy or ymd; inferred by default"),
-                ("decimal", "string", "point or comma; inferred by default"),
-                ("null", "string", "text that marks a missing value"),
-                ("records", "string", "where a JSON object has its records, e.g. data.players"),
+                Parameter::string("as", "the type to create: table, feed, leaderboard, board, sorted, list, set, zset, hash, stream, timeline or index; by default the export's, or that of the name"),
+                Parameter::string("member", "the column with the members"),
+                Parameter::string("score", "the column with the scores; for a board, one for each of its columns, separated by commas"),
+                Parameter::string("key", "the columns that form a key, separated by commas"),
+                Parameter::string("value", "the column with the values"),
+                Parameter::string("time", "the column with the times of a feed's entries"),
+                Parameter::flag("append", "adds the entries of a feed's export with new numbers and times, or adds to a list that exists"),
+                Parameter::string("type", "declares a column's type, e.g. zip=string").repeatable(),
+                Parameter::string("date_order", "dmy, mdy or ymd; inferred by default").one_of(&["dmy", "mdy", "ymd"]),
+                Parameter::string("decimal", "point or comma; inferred by default").one_of(&["point", "comma"]),
+                Parameter::string("null", "text that marks a missing value"),
+                Parameter::string("records", "where a JSON object has its records, e.g. data.players"),
             ])
-            .repeatable("type")
             .example_url("/v1/import/scorers?as=leaderboard&member=player&score=goals")
             .example_body("player,goals\nann,3\nbob,5\n")
             .example_response(200, r#"{"type":"leaderboard","records":2,"notes":["column types: goals: integer"]}"#),
-        Route::get("/v1/export/{name}", "Downloads an entity, or the results of a search, as CSV or JSON Lines", export)
-            .transfer()
+        Route::get("/v1/export/{name}", "export_entity", "Downloads an entity, or the results of a search, as CSV or JSON Lines", export)
             .with(&[
-                ("format", "string", "csv or jsonl; default jsonl"),
-                ("bare", "boolean", "omits the `_kvs` description"),
-                ("limit", "integer", "the maximum number of records; all by default"),
-                ("period", "string", "only this period of a board"),
-                ("query", "string", "the documents of an index that match this query"),
-                ("text", "string", "the documents of an index that match these words, as typed into a search box"),
-                ("sort", "string", "sorts search results by this field"),
-                ("descending", "boolean", "reverses the order of `sort`"),
+                Parameter::string("format", "csv or jsonl; default jsonl").one_of(&["csv", "jsonl"]),
+                Parameter::flag("bare", "omits the `_kvs` description"),
+                Parameter::integer("limit", "the maximum number of records; all by default"),
+                Parameter::string("period", "only this period of a board"),
+                Parameter::string("query", "the documents of an index that match this query"),
+                Parameter::string("text", "the documents of an index that match these words, as typed into a search box"),
+                Parameter::string("sort", "sorts search results by this field"),
+                Parameter::flag("descending", "reverses the order of `sort`"),
             ])
             .example_url("/v1/export/scorers?format=csv&bare")
             .example_response(200, "rank,member,score\n1,bob,5.0\n2,ann,3.0\n"),
@@ -71,7 +95,7 @@ async fn export(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Streamed<Download>> {
     let (format, is_bare) =
         (parameters.parse("format")?.unwrap_or_default(), parameters.flag("bare")?);
     let selection = Selection {
@@ -97,7 +121,7 @@ async fn export(
         (CONTENT_DISPOSITION, format!("attachment; filename=\"{file:.100}.{extension}\"")),
         (X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
     ];
-    Ok((headers, transfer.send(stream::iter(first.map(Ok)).chain(chunks))).into_response())
+    Ok(Streamed::new((headers, transfer.send(stream::iter(first.map(Ok)).chain(chunks)))))
 }
 
 async fn import(
@@ -106,7 +130,7 @@ async fn import(
     Path(name): Path<String>,
     mut parameters: Parameters,
     body: Body,
-) -> ApiResult {
+) -> ApiResult<Json<Imported>> {
     let list = |names: Option<String>| {
         names.iter().flat_map(|it| it.split(',')).map(str::to_owned).collect()
     };
@@ -125,7 +149,8 @@ async fn import(
     let _running = IMPORTS.acquire().await.ok();
     let imported = export::import(&kvs, &name, source, options, ProgressBar::hidden()).await;
     let imported = imported.map_err(ApiError::from_failure)?;
-    json(json!({ "type": imported.kind, "records": imported.records, "notes": imported.notes }))
+    let kind = imported.kind.to_owned();
+    Ok(Json(Imported { notes: imported.notes, records: imported.records, kind }))
 }
 
 fn read_options(parameters: &mut Parameters) -> Result<ReadOptions, String> {

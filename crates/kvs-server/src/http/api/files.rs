@@ -3,19 +3,55 @@
 use axum::body::Body;
 use axum::http::header::{CONTENT_RANGE, IF_RANGE, RANGE};
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::IntoResponse;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use headers::{AcceptRanges, ContentLength, ContentRange, ContentType, HeaderMapExt, IfRange};
 use kvs::cluster::Level;
 use kvs::file::{FileError, FileInfo};
 use kvs::{Condition, Kvs};
-use serde_json::{Value, json};
+use serde::Serialize;
+use utoipa::ToSchema;
 
+use super::replies::Uploaded;
 use crate::frontend::file_gc::collect_garbage;
+use crate::http::operation::{Content, Describe, Operation};
 use crate::http::preconditions::{self, Preconditions, Validators};
 use crate::http::request::{Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, created, json, no_content, page};
+use crate::http::response::{ApiError, ApiResult, Created, Json, NoContent, Streamed, page};
+use crate::http::route::{Parameter, Route};
 use crate::http::transfer::{RangeNotSatisfiable, Transfer, range};
+
+/// A page of a directory.
+#[derive(Serialize, ToSchema)]
+struct FilePage {
+    files: Vec<FileEntry>,
+    more: bool,
+}
+
+/// A file in a directory.
+#[derive(Serialize, ToSchema)]
+struct FileEntry {
+    created_ms: u64,
+    modified_ms: u64,
+    name: String,
+    size: u64,
+}
+
+/// The content of a file, or a range of it.
+struct Download;
+
+impl Describe for Download {
+    fn describe(operation: &mut Operation) {
+        operation.headers.extend([
+            ("Range", "one range of bytes, e.g. bytes=0-1023"),
+            ("If-Range", "ignores `Range` unless the file has this ETag"),
+        ]);
+        let (content, [etag, modified]) = ([Content::binary(Content::BYTES)], Validators::HEADERS);
+        let range = ("Content-Range", "the range that is sent, and the size of the file");
+        operation.respond(StatusCode::OK, &content, &[etag, modified]);
+        operation.respond(StatusCode::PARTIAL_CONTENT, &content, &[etag, modified, range]);
+        Preconditions::describe_read(operation);
+    }
+}
 
 fn validators(file: &FileInfo) -> Validators {
     Validators::new(file.id, file.size, file.modified_ms)
@@ -32,21 +68,12 @@ fn check(kvs: &Kvs, preconditions: &Preconditions, file: &FileInfo) -> Result<()
     Ok(())
 }
 
-fn to_json(file: &FileInfo) -> Value {
-    json!({
-        "name": file.name,
-        "size": file.size,
-        "created_ms": file.created_ms,
-        "modified_ms": file.modified_ms,
-    })
-}
-
 /// Returns a page of a directory's files, sorted by name.
-pub(in crate::http) async fn list(
+async fn list(
     Store(kvs): Store,
     Path(directory): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<FilePage>> {
     let prefix = parameters.take("prefix").unwrap_or_default();
     let (after, limit) = (parameters.take("after"), parameters.limit()?);
     let files = kvs.files(&*directory).list(&prefix).await?;
@@ -55,21 +82,27 @@ pub(in crate::http) async fn list(
     };
     let files = Box::pin(files.try_skip_while(is_before));
     let (files, next) = page(files, limit, |file| file.name.len()).await?;
-    let files: Vec<_> = files.iter().map(to_json).collect();
-    json(json!({ "files": files, "more": next.is_some() }))
+    let entry = |FileInfo { created_ms, modified_ms, name, size, .. }| FileEntry {
+        created_ms,
+        modified_ms,
+        name,
+        size,
+    };
+    Ok(Json(FilePage { files: files.into_iter().map(entry).collect(), more: next.is_some() }))
 }
 
 /// Downloads a file, or a byte range of it.
-pub(in crate::http) async fn get(
+async fn get(
     transfer: Transfer,
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
+    preconditions: Preconditions,
     headers: HeaderMap,
-) -> ApiResult {
+) -> ApiResult<Streamed<Download>> {
     let file = kvs.files(&*directory).open(&name).await?;
     let (size, current) = (file.info().size, validators(&file.info()));
-    if let Some(response) = Preconditions::from_headers(&headers).check_read(&current) {
-        return Ok(response);
+    if let Some(response) = preconditions.check_read(&current) {
+        return Ok(Streamed::new(response));
     }
     // A date has a resolution of one second, which is too coarse to combine ranges.
     let is_current = |known: IfRange| !known.is_modified(Some(&current.etag), None);
@@ -81,7 +114,7 @@ pub(in crate::http) async fn get(
         Some(Err(RangeNotSatisfiable)) => {
             let refused = format!("the range is outside the file, which has {size} bytes");
             let refused = ApiError::new(StatusCode::RANGE_NOT_SATISFIABLE, refused);
-            return Ok(([(CONTENT_RANGE, format!("bytes */{size}"))], refused).into_response());
+            return Ok(Streamed::new(([(CONTENT_RANGE, format!("bytes */{size}"))], refused)));
         }
     };
     let mut headers = current.headers();
@@ -97,18 +130,18 @@ pub(in crate::http) async fn get(
     // An error here still gets a status. After the head is sent, it can only cut the response short.
     let first = chunks.try_next().await?;
     let body = transfer.send(stream::iter(first.map(Ok)).chain(chunks));
-    Ok((status, headers, body).into_response())
+    Ok(Streamed::new((status, headers, body)))
 }
 
 /// Creates or replaces a file, from the body or from another file.
-pub(in crate::http) async fn put(
+async fn put(
     transfer: Transfer,
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
     mut parameters: Parameters,
     preconditions: Preconditions,
     body: Body,
-) -> ApiResult {
+) -> ApiResult<Created<Uploaded>> {
     let files = kvs.files(&*directory);
     let source = match parameters.take("copy") {
         None => transfer.receive(body),
@@ -133,18 +166,18 @@ pub(in crate::http) async fn put(
     collect_garbage(files);
     match stored {
         Err(FileError::Exists { .. }) => Err(preconditions::failed()),
-        size => created(json!({ "size": size? })),
+        size => Ok(Created(Uploaded { size: size? })),
     }
 }
 
 /// Appends the body to a file.
-pub(in crate::http) async fn append(
+async fn append(
     transfer: Transfer,
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
     preconditions: Preconditions,
     body: Body,
-) -> ApiResult {
+) -> ApiResult<Json<Uploaded>> {
     let (files, source) = (kvs.files(&*directory), transfer.receive(body));
     let added = match preconditions.on_existence() {
         Some(Condition::Always | Condition::IfPresent) => files.append(&name, source).await?,
@@ -157,15 +190,15 @@ pub(in crate::http) async fn append(
                 .inspect_err(|_| collect_garbage(files))?
         }
     };
-    json(json!({ "size": added.end }))
+    Ok(Json(Uploaded { size: added.end }))
 }
 
 /// Deletes a file.
-pub(in crate::http) async fn delete(
+async fn delete(
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
     preconditions: Preconditions,
-) -> ApiResult {
+) -> ApiResult<NoContent> {
     let files = kvs.files(&*directory);
     if let Some(Condition::Always | Condition::IfPresent) = preconditions.on_existence() {
         if !files.delete(&name).await? {
@@ -179,5 +212,29 @@ pub(in crate::http) async fn delete(
         files.delete_if_unchanged(&seen).await?;
     }
     collect_garbage(files);
-    no_content()
+    Ok(NoContent)
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::put("/v1/files/{directory}/{*file}", "put_file", "Uploads a file, replacing any with the same name", put)
+            .with(&[Parameter::string("copy", "copies this file of the same directory instead of reading the body")])
+            .example_url("/v1/files/photos/2026/cat.jpg")
+            .example_body("all of the ")
+            .example_response(201, r#"{"size":11}"#),
+        Route::post("/v1/files/{directory}/{*file}", "append_file", "Appends the body to a file", append)
+            .example_url("/v1/files/photos/2026/cat.jpg")
+            .example_body("cat")
+            .example_response(200, r#"{"size":14}"#),
+        Route::get("/v1/files/{directory}", "list_files", "Returns a page of a directory's files and their sizes, sorted by name", list)
+            .with(&[Parameter::PREFIX, Parameter::string("after", "starts after this name"), Parameter::LIMIT])
+            .example_url("/v1/files/photos?prefix=2026/")
+            .example_response(200, r#"{"files":[{"name":"2026/cat.jpg","size":14,"created_ms":1,"modified_ms":1}],"more":false}"#),
+        Route::get("/v1/files/{directory}/{*file}", "get_file", "Downloads a file, or part of it with `Range`", get)
+            .example_url("/v1/files/photos/2026/cat.jpg")
+            .example_response(200, "all of the cat"),
+        Route::delete("/v1/files/{directory}/{*file}", "delete_file", "Deletes a file", delete)
+            .example_url("/v1/files/photos/2026/cat.jpg"),
+    ]
 }

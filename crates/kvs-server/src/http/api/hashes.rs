@@ -3,79 +3,152 @@
 use std::collections::BTreeMap;
 
 use kvs::{CallOptions, Raw};
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
+use super::replies::{AddedCount, AddedOne};
 use crate::frontend::typed_values;
 use crate::http::request::{FullBody, JsonBody, Parameters, Path, Store};
-use crate::http::response::{self, ApiError, ApiResult, json, no_content};
+use crate::http::response::{ApiError, ApiResult, Json, NoContent, StoredValue};
+use crate::http::route::{Parameter, Route};
+
+/// A page of a hash.
+#[derive(Serialize, ToSchema)]
+struct HashPage {
+    fields: Vec<HashField>,
+    /// The `from` of the next page.
+    #[schema(required)]
+    next: Option<u64>,
+}
+
+/// A field of a hash.
+#[derive(Serialize, ToSchema)]
+struct HashField {
+    field: String,
+    /// Null if it is not UTF-8.
+    #[schema(required)]
+    value: Option<String>,
+}
+
+/// The values to set, by field.
+#[derive(Deserialize, ToSchema)]
+struct HashValues(BTreeMap<String, String>);
 
 /// Returns a page of fields and values. A value that is not UTF-8 is returned as null.
-pub(in crate::http) async fn list(
+async fn list(
     Store(kvs): Store,
     Path(hash): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<HashPage>> {
     let (from, limit) = (parameters.parse("from")?.unwrap_or(0), parameters.limit()?);
     let (mut fields, next) = kvs.hash::<Raw>(&*hash).page(from, limit).await?;
     let values = fields.iter_mut().map(|(_, Raw(value))| value).collect();
     typed_values::render(kvs.entities(), hash.as_bytes(), &CallOptions::default(), values).await?;
     let fields = fields.into_iter().map(|(field, Raw(value))| {
         let field = String::from_utf8_lossy(&field).into_owned();
-        json!({ "field": field, "value": String::from_utf8(value).ok() })
+        HashField { field, value: String::from_utf8(value).ok() }
     });
-    json(json!({ "fields": fields.collect::<Vec<Value>>(), "next": next }))
+    Ok(Json(HashPage { fields: fields.collect(), next }))
 }
 
 /// Returns the value of a field.
-pub(in crate::http) async fn get(
+async fn get(
     Store(kvs): Store,
     Path((hash, field)): Path<(String, String)>,
-) -> ApiResult {
+) -> ApiResult<StoredValue> {
     match kvs.hash::<Raw>(&*hash).get(&field).await? {
-        Some(Raw(value)) => response::value(&kvs, &hash, value).await,
+        Some(Raw(value)) => StoredValue::render(&kvs, &hash, value).await,
         None => Err(missing(&hash, &field)),
     }
 }
 
 /// Sets a field.
-pub(in crate::http) async fn put(
+async fn put(
     Store(kvs): Store,
     Path((hash, field)): Path<(String, String)>,
     FullBody(value): FullBody,
-) -> ApiResult {
+) -> ApiResult<Json<AddedOne>> {
     let added = kvs.hash(&*hash).put(&field, &Raw(value.into())).await?;
-    json(json!({ "added": added }))
+    Ok(Json(AddedOne { added }))
 }
 
 /// Sets several fields atomically.
-pub(in crate::http) async fn put_all(
+async fn put_all(
     Store(kvs): Store,
     Path(hash): Path<String>,
-    JsonBody(fields): JsonBody<BTreeMap<String, String>>,
-) -> ApiResult {
+    JsonBody(HashValues(fields)): JsonBody<HashValues>,
+) -> ApiResult<Json<AddedCount>> {
     let fields = fields.into_iter().map(|(field, value)| (field, Raw(value.into_bytes())));
-    json(json!({ "added": kvs.hash(&*hash).put_all(fields).await? }))
+    Ok(Json(AddedCount { added: kvs.hash(&*hash).put_all(fields).await? }))
 }
 
 /// Removes a field.
-pub(in crate::http) async fn remove(
+async fn remove(
     Store(kvs): Store,
     Path((hash, field)): Path<(String, String)>,
-) -> ApiResult {
+) -> ApiResult<NoContent> {
     match kvs.hash::<Raw>(&*hash).remove(&field).await? {
-        true => no_content(),
+        true => Ok(NoContent),
         false => Err(missing(&hash, &field)),
     }
 }
 
 /// Deletes a hash.
-pub(in crate::http) async fn clear(Store(kvs): Store, Path(hash): Path<String>) -> ApiResult {
+async fn clear(Store(kvs): Store, Path(hash): Path<String>) -> ApiResult<NoContent> {
     match kvs.hash::<Raw>(&*hash).clear().await? {
         0 => Err(ApiError::not_found(format!("there is no hash {hash:?}"))),
-        _ => no_content(),
+        _ => Ok(NoContent),
     }
 }
 
 fn missing(hash: &str, field: &str) -> ApiError {
     ApiError::not_found(format!("the hash {hash:?} has no field {field:?}"))
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::post(
+            "/v1/hashes/{hash}",
+            "put_hash_fields",
+            "Sets fields of a hash and returns how many are new",
+            put_all,
+        )
+        .example_url("/v1/hashes/player%2F7")
+        .example_body(r#"{"name":"Saka","goals":"58"}"#)
+        .example_response(200, r#"{"added":2}"#),
+        Route::put(
+            "/v1/hashes/{hash}/{field}",
+            "put_hash_field",
+            "Sets a field to the body and returns whether it is new",
+            put,
+        )
+        .example_url("/v1/hashes/player%2F7/goals")
+        .example_body("59")
+        .example_response(200, r#"{"added":false}"#),
+        Route::get(
+            "/v1/hashes/{hash}/{field}",
+            "get_hash_field",
+            "Returns the value of a field",
+            get,
+        )
+        .example_url("/v1/hashes/player%2F7/goals")
+        .example_response(200, "59"),
+        Route::delete("/v1/hashes/{hash}/{field}", "delete_hash_field", "Removes a field", remove)
+            .example_url("/v1/hashes/player%2F7/goals"),
+        Route::get(
+            "/v1/hashes/{hash}",
+            "list_hash_fields",
+            "Returns a page of fields and values, unordered",
+            list,
+        )
+        .with(&[
+            Parameter::integer("from", "the `next` cursor of the previous page"),
+            Parameter::LIMIT,
+        ])
+        .example_url("/v1/hashes/player%2F7")
+        .example_response(200, r#"{"fields":[{"field":"name","value":"Saka"}],"next":null}"#),
+        Route::delete("/v1/hashes/{hash}", "delete_hash", "Deletes a hash", clear)
+            .example_url("/v1/hashes/player%2F7"),
+    ]
 }

@@ -1,33 +1,77 @@
 //! `/v1/indexes`: full-text indexes of JSON documents.
 
+use std::collections::BTreeMap;
+
 use kvs::Kvs;
 use kvs::env::uncancelled;
-use kvs::search::{Found, Hit, Index};
-use serde::Deserialize;
+use kvs::search::{Fields, Found, Hit, Index};
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use serde_json::{Map, Value, json};
+use utoipa::ToSchema;
 
 use crate::common::index_fields::{Kind, fields};
 use crate::common::search_request::{SearchRequest, weight};
 use crate::http::request::{JsonBody, Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, json, no_content};
+use crate::http::response::{ApiError, ApiResult, Json, JsonObject, NoContent};
+use crate::http::route::{Parameter, Route};
 
 /// An unparsed JSON document.
 type Document = Box<RawValue>;
+
+/// The names of all indexes.
+#[derive(Serialize, ToSchema)]
+struct IndexNames {
+    indexes: Vec<String>,
+}
+
+/// The document count and the fields of an index.
+#[derive(Serialize, ToSchema)]
+struct IndexInfo {
+    documents: u64,
+    /// The type of each field: a string such as `text`, or an object with the language of stemmed text.
+    #[schema(value_type = BTreeMap<String, Value>)]
+    fields: Fields,
+}
+
+/// The result of a rebuild.
+#[derive(Serialize, ToSchema)]
+struct Rebuilt {
+    /// False if the index already has the newest text analysis.
+    rebuilt: bool,
+}
+
+/// A page of search results.
+#[derive(Serialize, ToSchema)]
+struct SearchResults {
+    hits: Vec<SearchHit>,
+    /// The number of matching documents.
+    total: u64,
+}
+
+/// A matching document.
+#[derive(Serialize, ToSchema)]
+struct SearchHit {
+    #[schema(value_type = JsonObject)]
+    document: Document,
+    /// HTML snippets, by field.
+    highlights: BTreeMap<String, String>,
+    key: String,
+    score: f64,
+}
 
 async fn index(kvs: &Kvs, name: &str) -> Result<Index<Document>, ApiError> {
     Ok(kvs.existing_index(name).await?)
 }
 
 /// Lists the names of all indexes.
-pub(in crate::http) async fn list(Store(kvs): Store) -> ApiResult {
-    json(json!({ "indexes": kvs.indexes().await? }))
+async fn list(Store(kvs): Store) -> ApiResult<Json<IndexNames>> {
+    Ok(Json(IndexNames { indexes: kvs.indexes().await? }))
 }
 
 /// The body of a create request: the fields by type, and optionally a table to index.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub(in crate::http) struct CreateRequest {
+struct IndexDeclaration {
     text: Vec<String>,
     keyword: Vec<String>,
     integer: Vec<String>,
@@ -36,12 +80,12 @@ pub(in crate::http) struct CreateRequest {
 }
 
 /// Creates an index, unless it already exists.
-pub(in crate::http) async fn create(
+async fn create(
     Store(kvs): Store,
     Path(name): Path<String>,
-    JsonBody(declared): JsonBody<CreateRequest>,
-) -> ApiResult {
-    let CreateRequest { text, keyword, integer, number, table } = declared;
+    JsonBody(declared): JsonBody<IndexDeclaration>,
+) -> ApiResult<NoContent> {
+    let IndexDeclaration { text, keyword, integer, number, table } = declared;
     let declared = [
         (Kind::Text, text),
         (Kind::Keyword, keyword),
@@ -60,30 +104,30 @@ pub(in crate::http) async fn create(
         }
     });
     created.await?;
-    no_content()
+    Ok(NoContent)
 }
 
 /// Returns the document count and the fields of an index.
-pub(in crate::http) async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<IndexInfo>> {
     let index = index(&kvs, &name).await?;
     let (documents, fields) = (index.len().await?, index.fields().await?);
-    json(json!({ "documents": documents, "fields": fields }))
+    Ok(Json(IndexInfo { documents, fields }))
 }
 
 /// Moves an index to the newest text analysis.
-pub(in crate::http) async fn rebuild(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn rebuild(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Rebuilt>> {
     let index = index(&kvs, &name).await?;
     // The rebuild continues even if the client disconnects.
     let rebuilt = uncancelled(async move { index.rebuild().await }).await?;
-    json(json!({ "rebuilt": rebuilt }))
+    Ok(Json(Rebuilt { rebuilt }))
 }
 
 /// Searches an index.
-pub(in crate::http) async fn search(
+async fn search(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<SearchResults>> {
     let (text, query) = (parameters.take("text"), parameters.take("query"));
     let is_text = text.is_some();
     let (query, filter) = match text {
@@ -108,30 +152,65 @@ pub(in crate::http) async fn search(
     };
     let search = request.on(&index(&kvs, &name).await?);
     let Found { total, hits, .. } = search.await?;
-    json(json!({ "total": total, "hits": hits.iter().map(to_json).collect::<Vec<_>>() }))
+    Ok(Json(SearchResults { hits: hits.into_iter().map(hit).collect(), total }))
 }
 
-fn to_json(hit: &Hit<Document>) -> Value {
-    let highlights = hit.highlights.iter().map(|(field, part)| (field.clone(), part.html().into()));
-    let highlights: Map<_, _> = highlights.collect();
-    json!({ "key": hit.key, "document": hit.record, "score": hit.score, "highlights": highlights })
+fn hit(Hit { key, record, score, highlights, .. }: Hit<Document>) -> SearchHit {
+    let highlights = highlights.into_iter().map(|(field, part)| (field, part.html()));
+    SearchHit { document: record, highlights: highlights.collect(), key, score: score.into() }
 }
 
 /// Indexes a document, replacing any document with the same key.
-pub(in crate::http) async fn put(
+async fn put(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
-    JsonBody(document): JsonBody<Document>,
-) -> ApiResult {
+    JsonBody(JsonObject(document)): JsonBody<JsonObject>,
+) -> ApiResult<NoContent> {
     index(&kvs, &name).await?.put([(key, document)]).await?;
-    no_content()
+    Ok(NoContent)
 }
 
 /// Deletes a document if it exists.
-pub(in crate::http) async fn delete(
+async fn delete(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
-) -> ApiResult {
+) -> ApiResult<NoContent> {
     index(&kvs, &name).await?.delete([key]).await?;
-    no_content()
+    Ok(NoContent)
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::put("/v1/indexes/{index}", "create_index", "Creates a full-text index of documents, or of the records of a `table`", create)
+            .example_url("/v1/indexes/reports")
+            .example_body(r#"{"text":["title"],"keyword":["team"]}"#),
+        Route::put("/v1/indexes/{index}/documents/{key}", "put_document", "Indexes a document, replacing any with the same key", put)
+            .example_url("/v1/indexes/reports/documents/1")
+            .example_body(r#"{"title":"Late goals","team":"Arsenal"}"#),
+        Route::get("/v1/indexes", "list_indexes", "Returns the names of all indexes", list)
+            .example_response(200, r#"{"indexes":["reports"]}"#),
+        Route::get("/v1/indexes/{index}", "get_index", "Returns the document count and the fields of an index", info)
+            .example_url("/v1/indexes/reports"),
+        Route::get("/v1/indexes/{index}/documents", "search_index", "Searches an index, best match first", search)
+            .with(&[
+                Parameter::string("query", "the search query; matches all documents by default. With `text`, it filters the hits"),
+                Parameter::string("text", "text from a search box: it has no syntax, the last word is a prefix, and typos are tolerated"),
+                Parameter::string("weights", "with `text`: the weights of text fields, e.g. title:3,plot:0.5"),
+                Parameter::string("tie_break", "with `text`: a numeric field that orders equally good hits, greatest first"),
+                Parameter::flag("fresh", "waits until all earlier writes are searchable"),
+                Parameter::string("sort", "sorts by this field"),
+                Parameter::DESCENDING,
+                Parameter::flag("highlight", "returns HTML snippets with the matched words marked"),
+                Parameter::integer("offset", "number of hits to skip"),
+                Parameter::LIMIT,
+            ])
+            .example_url("/v1/indexes/reports/documents?query=goals&sort=team")
+            .example_response(200, r#"{"total":1,"hits":[{"key":"1","document":{"title":"Late goals","team":"Arsenal"},"score":0.0,"highlights":{}}]}"#),
+        Route::post("/v1/indexes/{index}/rebuild", "rebuild_index", "Moves an index of an earlier release to the newest text analysis", rebuild)
+            .example_url("/v1/indexes/reports/rebuild")
+            .example_response(200, r#"{"rebuilt":false}"#),
+        Route::delete("/v1/indexes/{index}/documents/{key}", "delete_document", "Deletes a document if it exists", delete)
+            .example_url("/v1/indexes/reports/documents/1"),
+    ]
 }

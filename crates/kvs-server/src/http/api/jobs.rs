@@ -3,25 +3,31 @@
 use std::fs;
 use std::path::Path;
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::IntoResponse;
 use kvs::env::blocking;
-use serde::Deserialize;
-use serde_json::json;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::archives;
 use crate::http::archive_dir::{path, unless_disk_full};
-use crate::http::jobs::JobKind;
+use crate::http::jobs::{Job, JobKind};
 use crate::http::request::{JsonBody, Path as InPath, Store};
-use crate::http::response::{ApiError, ApiResult, json};
+use crate::http::response::{Accepted, ApiError, ApiResult, Json};
+use crate::http::route::Route;
 use crate::http::router::App;
 
+/// The jobs of a node, newest first.
+#[derive(Serialize, ToSchema)]
+struct JobList {
+    jobs: Vec<Job>,
+}
+
 /// The body of a request to start a job.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct StartRequest {
+#[schema(as = JobRequest)]
+struct StartRequest {
     job: JobKind,
     archive: Option<String>,
     /// Whether a save allows writes even if the cluster cannot take snapshots.
@@ -33,21 +39,21 @@ pub(in crate::http) struct StartRequest {
 }
 
 /// Lists the jobs, newest first.
-pub(in crate::http) async fn list(State(app): State<App>) -> ApiResult {
-    json(json!({ "jobs": app.jobs.all() }))
+async fn list(State(app): State<App>) -> ApiResult<Json<JobList>> {
+    Ok(Json(JobList { jobs: app.jobs.all() }))
 }
 
 /// Returns the status of a job.
-pub(in crate::http) async fn get(State(app): State<App>, InPath(id): InPath<u64>) -> ApiResult {
-    json(app.jobs.get(id).ok_or_else(|| ApiError::not_found(format!("there is no job {id}")))?)
+async fn get(State(app): State<App>, InPath(id): InPath<u64>) -> ApiResult<Json<Job>> {
+    app.jobs.get(id).map(Json).ok_or_else(|| ApiError::not_found(format!("there is no job {id}")))
 }
 
 /// Starts a job.
-pub(in crate::http) async fn start(
+async fn start(
     State(app): State<App>,
     Store(kvs): Store,
     JsonBody(StartRequest { job, archive, online, replace }): JsonBody<StartRequest>,
-) -> ApiResult {
+) -> ApiResult<Accepted<Job>> {
     if (online || replace) && job != JobKind::Save {
         return Err(ApiError::bad_request("`online` and `replace` apply only to save jobs"));
     }
@@ -90,10 +96,22 @@ pub(in crate::http) async fn start(
             done.map_err(|error| error.to_string())
         })
     })?;
-    Ok((StatusCode::ACCEPTED, Json(job)).into_response())
+    Ok(Accepted(job))
 }
 
 /// Stops a job.
-pub(in crate::http) async fn stop(State(app): State<App>, InPath(id): InPath<u64>) -> ApiResult {
-    json(app.jobs.stop(id)?)
+async fn stop(State(app): State<App>, InPath(id): InPath<u64>) -> ApiResult<Json<Job>> {
+    app.jobs.stop(id).map(Json)
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/jobs", "start_job", "Starts a job: `save` the cluster to an archive, `load` an archive, or `compact` this node. Saving over an existing archive needs `replace`. A cluster that can't take snapshots refuses writes during a save, unless `online` is true", start)
+            .example_body(r#"{"job":"save","archive":"monday.zip"}"#)
+            .example_response(202, r#"{"id":1,"job":"save","archive":"monday.zip","state":"running","rows":0,"total":null,"started_ms":1,"ended_ms":null,"error":null}"#),
+        Route::get("/v1/jobs", "list_jobs", "Lists all jobs, newest first", list),
+        Route::get("/v1/jobs/{id}", "get_job", "Returns the progress of a job", get).example_url("/v1/jobs/1"),
+        Route::delete("/v1/jobs/{id}", "stop_job", "Stops a job", stop),
+    ]
 }

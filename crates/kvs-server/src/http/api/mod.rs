@@ -1,5 +1,7 @@
 //! The handlers of `/v1`, with a module per resource. They use the same typed handles as the Redis port and
 //! applications.
+//!
+//! Each module lists its routes in `routes()`. [`replies`] and [`schemas`] have the JSON types that belong to no single one.
 
 pub(super) mod archives;
 pub(super) mod boards;
@@ -16,7 +18,9 @@ pub(super) mod lists;
 pub(super) mod names;
 pub(super) mod records;
 pub(super) mod registers;
+mod replies;
 pub(super) mod ring;
+mod schemas;
 pub(super) mod sets;
 pub(super) mod sorted;
 pub(super) mod streams;

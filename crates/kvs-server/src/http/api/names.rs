@@ -2,25 +2,51 @@
 
 use axum::http::StatusCode;
 use kvs::entities::Place;
-use kvs::{CallOptions, DbaError, EntityName, Expiry, ExpiryCondition};
-use serde_json::{Value, json};
+use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition};
+use serde::Serialize;
+use utoipa::ToSchema;
 
 use crate::common::period::Period;
 use crate::http::cursor::Cursor;
 use crate::http::request::{Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, json, no_content};
+use crate::http::response::{ApiError, ApiResult, Json, NoContent};
+use crate::http::route::{Parameter, Route};
 
 /// The number of names per read from the store.
 const PAGE: u32 = 1_024;
 /// The largest TTL or expiry time, so that Redis clients can read it as a signed 64-bit integer.
 const TIME_MS_MAX: u128 = 1 << 62;
 
-fn to_json(EntityName { name, kind, .. }: &EntityName) -> Value {
-    json!({ "name": String::from_utf8_lossy(name), "type": kind })
+/// The name and type of an entity.
+#[derive(Serialize, ToSchema)]
+struct Entity {
+    name: String,
+    #[serde(rename = "type")]
+    kind: String,
+}
+
+/// A page of names.
+#[derive(Serialize, ToSchema)]
+struct EntityPage {
+    more: bool,
+    names: Vec<Entity>,
+    /// The `after` of the next page.
+    #[schema(required)]
+    #[schema(value_type = Option<String>)]
+    next: Option<Cursor>,
+}
+
+/// The expiry of an entity. Both fields are null if it has no TTL.
+#[derive(Serialize, ToSchema)]
+struct Ttl {
+    #[schema(required)]
+    expires_at_ms: Option<u64>,
+    #[schema(required)]
+    ttl_ms: Option<u64>,
 }
 
 /// Returns a page of names and types, with the cursor of the next page.
-pub(in crate::http) async fn list(Store(kvs): Store, mut parameters: Parameters) -> ApiResult {
+async fn list(Store(kvs): Store, mut parameters: Parameters) -> ApiResult<Json<EntityPage>> {
     let (prefix, kind) = (parameters.take("prefix").unwrap_or_default(), parameters.take("type"));
     let mut position = parameters.parse("after")?.map_or(Ok(Place::default()), decode_cursor)?;
     let limit = parameters.limit()?;
@@ -33,7 +59,10 @@ pub(in crate::http) async fn list(Store(kvs): Store, mut parameters: Parameters)
                 break 'read Some(position);
             }
             if is_wanted {
-                names.push(to_json(&found));
+                names.push(Entity {
+                    name: String::from_utf8_lossy(&found.name).into_owned(),
+                    kind: found.kind,
+                });
             }
             position = Place { part: page.part, after: found.name };
         }
@@ -42,7 +71,7 @@ pub(in crate::http) async fn list(Store(kvs): Store, mut parameters: Parameters)
             None => break None,
         }
     };
-    json(json!({ "names": names, "more": next.is_some(), "next": next.map(cursor) }))
+    Ok(Json(EntityPage { more: next.is_some(), names, next: next.map(cursor) }))
 }
 
 /// Encodes a scan position: the part number, then the last name returned from that part.
@@ -59,35 +88,35 @@ fn decode_cursor(Cursor(bytes): Cursor) -> Result<Place, ApiError> {
 }
 
 /// Returns the type of an entity.
-pub(in crate::http) async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Entity>> {
     match kvs.type_of(&name).await? {
-        Some(kind) => json(json!({ "name": name, "type": kind })),
+        Some(kind) => Ok(Json(Entity { name, kind })),
         None => Err(not_found(&name)),
     }
 }
 
 /// Deletes an entity.
-pub(in crate::http) async fn delete(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn delete(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<NoContent> {
     match kvs.entities().remove(&*name, &CallOptions::default()).await? {
-        true => no_content(),
+        true => Ok(NoContent),
         false => Err(not_found(&name)),
     }
 }
 
 /// Returns an entity's TTL.
-pub(in crate::http) async fn ttl(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn ttl(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Ttl>> {
     let lifetime = kvs.entities().lifetime(&*name, &CallOptions::default()).await?;
     let lifetime = lifetime.ok_or_else(|| not_found(&name))?;
     let ttl_ms = lifetime.left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
-    json(json!({ "ttl_ms": ttl_ms, "expires_at_ms": lifetime.end_ms }))
+    Ok(Json(Ttl { expires_at_ms: lifetime.end_ms, ttl_ms }))
 }
 
 /// Sets an entity's TTL or expiry time.
-pub(in crate::http) async fn expire(
+async fn expire(
     store: Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<NoContent> {
     let (expiry, ms) = match (parameters.parse("for")?, parameters.parse("at_ms")?) {
         (Some(Period(ttl)), None) => (Expiry::After(ttl), ttl.as_millis()),
         (None, Some(at_ms)) => (Expiry::AtMs(at_ms), u128::from(at_ms)),
@@ -100,14 +129,14 @@ pub(in crate::http) async fn expire(
 }
 
 /// Removes an entity's TTL, if it has one.
-pub(in crate::http) async fn persist(store: Store, Path(name): Path<String>) -> ApiResult {
+async fn persist(store: Store, Path(name): Path<String>) -> ApiResult<NoContent> {
     set_expiry(store, &name, Expiry::Never).await
 }
 
-async fn set_expiry(Store(kvs): Store, name: &str, expiry: Expiry) -> ApiResult {
+async fn set_expiry(Store(kvs): Store, name: &str, expiry: Expiry) -> ApiResult<NoContent> {
     let options = CallOptions::default();
     match kvs.entities().expire(name, expiry, ExpiryCondition::Always, &options).await {
-        Ok(true) => no_content(),
+        Ok(true) => Ok(NoContent),
         Ok(false) => Err(not_found(name)),
         Err(error @ DbaError::Unsupported { .. }) => {
             Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, error.to_string()))
@@ -118,4 +147,56 @@ async fn set_expiry(Store(kvs): Store, name: &str, expiry: Expiry) -> ApiResult 
 
 fn not_found(name: &str) -> ApiError {
     ApiError::not_found(format!("there is no entity named {name:?}"))
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::get(
+            "/v1/names",
+            "list_names",
+            "Returns a page of entity names (feeds, leaderboards and so on) with their types",
+            list,
+        )
+        .with(&[
+            Parameter::PREFIX,
+            Parameter::string("type", "only entities of this type, e.g. feed"),
+            Parameter::AFTER,
+            Parameter::LIMIT,
+        ])
+        .example_url("/v1/names?prefix=match")
+        .example_response(
+            200,
+            r#"{"names":[{"name":"match/7","type":"feed"}],"more":false,"next":null}"#,
+        ),
+        Route::get("/v1/names/{name}", "get_entity", "Returns the type of an entity", get)
+            .example_url("/v1/names/match%2F7")
+            .example_response(200, r#"{"name":"match/7","type":"feed"}"#),
+        Route::put("/v1/names/{name}/ttl", "set_ttl", "Makes an entity of any type expire", expire)
+            .with(&[
+                Parameter::TTL,
+                Parameter::integer(
+                    "at_ms",
+                    "the expiry time in Unix milliseconds, instead of a TTL",
+                ),
+            ])
+            .example_url("/v1/names/match%2F7/ttl?for=7d"),
+        Route::delete(
+            "/v1/names/{name}/ttl",
+            "remove_ttl",
+            "Removes the TTL of an entity",
+            persist,
+        )
+        .example_url("/v1/names/match%2F7/ttl"),
+        Route::get(
+            "/v1/names/{name}/ttl",
+            "get_ttl",
+            "Returns the TTL and the expiry time of an entity in milliseconds, or nulls",
+            ttl,
+        )
+        .example_url("/v1/names/match%2F7/ttl")
+        .example_response(200, r#"{"ttl_ms":null,"expires_at_ms":null}"#),
+        Route::delete("/v1/names/{name}", "delete_entity", "Deletes an entity of any type", delete)
+            .example_url("/v1/names/match%2F7"),
+    ]
 }

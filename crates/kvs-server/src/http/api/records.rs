@@ -8,23 +8,29 @@ use kvs::{CallOptions, DbaError, Key, Kvs, Value as _};
 use crate::common::limits;
 use crate::common::period::Period;
 use crate::http::request::{FullBody, Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, bytes, expiring, no_content, text};
+use crate::http::response::{ApiError, ApiResult, Expiring, NoContent, StoredValue};
+use crate::http::route::{Parameter, Route};
+
+const TYPED: Parameter = Parameter::flag(
+    "typed",
+    "the value is a typed string, as stored by `kvs put` and applications; otherwise plain bytes",
+);
 
 /// Returns a record.
-pub(in crate::http) async fn get(
+async fn get(
     Store(kvs): Store,
     Path(key): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Expiring> {
     let is_typed = parameters.flag("typed")?;
     let (found, ttl) = read(&kvs, &Key::from(&*key)).await?;
     let value = found.ok_or_else(|| ApiError::not_found(format!("there is no record {key:?}")))?;
-    let response = if is_typed {
-        text(String::from_bytes(&value).map_err(ApiError::reading("record", &key))?)
+    let value = if is_typed {
+        StoredValue::Text(String::from_bytes(&value).map_err(ApiError::reading("record", &key))?)
     } else {
-        bytes(value)
+        StoredValue::Bytes(value)
     };
-    expiring(response?, ttl)
+    Ok(Expiring(value, ttl))
 }
 
 /// Reads a record's value, if it exists, and its remaining TTL, if it has one.
@@ -45,12 +51,12 @@ async fn read(kvs: &Kvs, key: &Key) -> Result<(Option<Vec<u8>>, Option<Duration>
 }
 
 /// Sets a record.
-pub(in crate::http) async fn put(
+async fn put(
     Store(kvs): Store,
     Path(key): Path<String>,
     mut parameters: Parameters,
     body: FullBody,
-) -> ApiResult {
+) -> ApiResult<NoContent> {
     let (is_typed, ttl) = (parameters.flag("typed")?, parameters.parse::<Period>("for")?);
     let length = body.0.len();
     let value = if is_typed { body.text("the value")?.to_bytes()? } else { body.0.into() };
@@ -60,11 +66,37 @@ pub(in crate::http) async fn put(
     };
     let put = kvs.records().put_with(&Key::from(&*key), value, &options).await;
     put.map_err(limits::for_string(length))?;
-    no_content()
+    Ok(NoContent)
 }
 
 /// Deletes a record if it exists.
-pub(in crate::http) async fn delete(Store(kvs): Store, Path(key): Path<String>) -> ApiResult {
+async fn delete(Store(kvs): Store, Path(key): Path<String>) -> ApiResult<NoContent> {
     kvs.records().delete(&Key::from(&*key)).await?;
-    no_content()
+    Ok(NoContent)
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::put("/v1/records/{key}", "put_record", "Sets a record", put)
+            .with(&[TYPED, Parameter::TTL])
+            .example_url("/v1/records/greeting")
+            .example_body("hello"),
+        Route::get(
+            "/v1/records/{key}",
+            "get_record",
+            "Returns a record; the kvs-expires-in header has its TTL in seconds, if any",
+            get,
+        )
+        .with(&[TYPED])
+        .example_url("/v1/records/greeting")
+        .example_response(200, "hello"),
+        Route::delete(
+            "/v1/records/{key}",
+            "delete_record",
+            "Deletes a record if it exists",
+            delete,
+        )
+        .example_url("/v1/records/greeting"),
+    ]
 }

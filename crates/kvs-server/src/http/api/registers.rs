@@ -5,26 +5,27 @@ use kvs::{Expiry, Lifetime, Raw};
 use crate::common::period::Period;
 use crate::http::preconditions::{self, Preconditions};
 use crate::http::request::{FullBody, Parameters, Path, Store};
-use crate::http::response::{self, ApiError, ApiResult, expiring, no_content};
+use crate::http::response::{ApiError, ApiResult, Expiring, NoContent, StoredValue};
+use crate::http::route::{Parameter, Route};
 
 /// Returns the value of a register and its remaining TTL.
-pub(in crate::http) async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Expiring> {
     let register = kvs.register::<Raw>(&*name);
     let left = register.lifetime().await?.and_then(|Lifetime { left, .. }| left);
     match register.get().await? {
-        Some(Raw(found)) => expiring(response::value(&kvs, &name, found).await?, left),
+        Some(Raw(found)) => Ok(Expiring(StoredValue::render(&kvs, &name, found).await?, left)),
         None => Err(ApiError::not_found(format!("the register {name:?} has no value"))),
     }
 }
 
 /// Sets a register.
-pub(in crate::http) async fn put(
+async fn put(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
     preconditions: Preconditions,
     FullBody(value): FullBody,
-) -> ApiResult {
+) -> ApiResult<NoContent> {
     let condition = preconditions.on_existence().ok_or_else(|| preconditions.unsupported())?;
     let (is_kept, ttl) = (parameters.flag("keep_expiry")?, parameters.parse("for")?);
     let expiry = match (is_kept, ttl) {
@@ -36,15 +37,38 @@ pub(in crate::http) async fn put(
         }
     };
     match kvs.register(&*name).set_until(&Raw(value.into()), condition, expiry).await? {
-        true => no_content(),
+        true => Ok(NoContent),
         false => Err(preconditions::failed()),
     }
 }
 
 /// Deletes a register.
-pub(in crate::http) async fn delete(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn delete(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<NoContent> {
     match kvs.register::<Raw>(&*name).delete().await? {
-        true => no_content(),
+        true => Ok(NoContent),
         false => Err(ApiError::not_found(format!("the register {name:?} has no value"))),
     }
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::put(
+            "/v1/registers/{register}",
+            "put_register",
+            "Sets a register (a string key on the Redis port)",
+            put,
+        )
+        .with(&[
+            Parameter::TTL,
+            Parameter::flag("keep_expiry", "keeps the TTL of the previous value"),
+        ])
+        .example_url("/v1/registers/visitors")
+        .example_body("41"),
+        Route::get("/v1/registers/{register}", "get_register", "Returns the value of a register; the kvs-expires-in header has its TTL in seconds, if any", get)
+            .example_url("/v1/registers/visitors")
+            .example_response(200, "41"),
+        Route::delete("/v1/registers/{register}", "delete_register", "Deletes a register", delete)
+            .example_url("/v1/registers/visitors"),
+    ]
 }

@@ -1,23 +1,35 @@
 //! `/v1/sorted`: sorted sets.
 
 use kvs::{Kvs, Order};
-use serde_json::json;
+use serde::Serialize;
+use serde_json::Value;
+use utoipa::ToSchema;
 
+use super::replies::AddedOne;
 use crate::common::codec::{Codec, to_text};
 use crate::common::sorted::SortedSet;
 use crate::http::request::{Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, json, no_content, page};
+use crate::http::response::{ApiError, ApiResult, Json, NoContent, page};
+use crate::http::route::{Parameter, Route};
+
+/// A page of a sorted set.
+#[derive(Serialize, ToSchema)]
+struct SortedPage {
+    /// Strings, or the JSON of a Rust type.
+    elements: Vec<Value>,
+    more: bool,
+}
 
 fn handle(kvs: &Kvs, name: &str) -> SortedSet {
     SortedSet(Codec::new(kvs.entities(), name))
 }
 
 /// Returns a page of elements in order.
-pub(in crate::http) async fn list(
+async fn list(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<SortedPage>> {
     let after = parameters.take("after");
     let (is_descending, limit) = (parameters.flag("descending")?, parameters.limit()?);
     let as_strings = parameters.flag("strings")?;
@@ -29,27 +41,62 @@ pub(in crate::http) async fn list(
     if as_strings {
         elements = elements.into_iter().map(|element| to_text(element).into()).collect();
     }
-    json(json!({ "elements": elements, "more": next.is_some() }))
+    Ok(Json(SortedPage { elements, more: next.is_some() }))
 }
 
 /// Adds an element.
-pub(in crate::http) async fn insert(
+async fn insert(
     Store(kvs): Store,
     Path((set, element)): Path<(String, String)>,
-) -> ApiResult {
+) -> ApiResult<Json<AddedOne>> {
     let inserted = handle(&kvs, &set).insert(&element).await;
-    json(json!({ "added": inserted? }))
+    Ok(Json(AddedOne { added: inserted? }))
 }
 
 /// Removes an element.
-pub(in crate::http) async fn remove(
+async fn remove(
     Store(kvs): Store,
     Path((set, element)): Path<(String, String)>,
-) -> ApiResult {
+) -> ApiResult<NoContent> {
     match handle(&kvs, &set).remove(&element).await? {
-        true => no_content(),
+        true => Ok(NoContent),
         false => {
             Err(ApiError::not_found(format!("the sorted set {set:?} has no element {element:?}")))
         }
     }
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::put(
+            "/v1/sorted/{set}/{element}",
+            "add_sorted_element",
+            "Adds an element to a sorted set",
+            insert,
+        )
+        .example_url("/v1/sorted/teams/Arsenal")
+        .example_response(200, r#"{"added":true}"#),
+        Route::get(
+            "/v1/sorted/{set}",
+            "list_sorted_elements",
+            "Returns a page of elements in order",
+            list,
+        )
+        .with(&[
+            Parameter::string("after", "starts after this element"),
+            Parameter::DESCENDING,
+            Parameter::LIMIT,
+            Parameter::STRINGS,
+        ])
+        .example_url("/v1/sorted/teams")
+        .example_response(200, r#"{"elements":["Arsenal"],"more":false}"#),
+        Route::delete(
+            "/v1/sorted/{set}/{element}",
+            "remove_sorted_element",
+            "Removes an element",
+            remove,
+        )
+        .example_url("/v1/sorted/teams/Arsenal"),
+    ]
 }

@@ -4,16 +4,86 @@
 use kvs::collections::stream::{NewId, StreamError, StreamId};
 use kvs::entities::Failure;
 use kvs::{DbaError, Order};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
+use super::replies::AddedOne;
 use crate::http::request::{JsonBody, Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, created, json, no_content};
+use crate::http::response::{ApiError, ApiResult, Created, Json, NoContent};
+use crate::http::route::{Parameter, Route};
+
+/// The form of an entry's ID.
+const ID: &str = "^[0-9]+(-[0-9]+)?$";
+
+/// The entry that was appended.
+#[derive(Serialize, ToSchema)]
+struct AddedStreamEntry {
+    #[schema(required)]
+    id: Option<String>,
+}
+
+/// A page of a stream.
+#[derive(Serialize, ToSchema)]
+struct StreamPage {
+    entries: Vec<StreamEntry>,
+    /// The `from` of the next page.
+    #[schema(required)]
+    next: Option<String>,
+}
+
+/// An entry of a stream.
+#[derive(Serialize, ToSchema)]
+struct StreamEntry {
+    /// Pairs of a field and its value. One that is not UTF-8 is null.
+    fields: Vec<Vec<Option<String>>>,
+    id: String,
+}
+
+/// A stream's counters and consumer groups.
+#[derive(Serialize, ToSchema)]
+struct StreamInfo {
+    entries_added: u64,
+    groups: Vec<StreamGroup>,
+    last_id: String,
+    len: u64,
+}
+
+/// A consumer group.
+#[derive(Serialize, ToSchema)]
+struct StreamGroup {
+    consumers: u64,
+    /// The number of undelivered entries, if known.
+    #[schema(required)]
+    lag: Option<i64>,
+    last_delivered_id: String,
+    /// Null if it is not UTF-8.
+    #[schema(required)]
+    name: Option<String>,
+    pending: u64,
+}
+
+/// The consumers of a group.
+#[derive(Serialize, ToSchema)]
+struct StreamConsumers {
+    consumers: Vec<StreamConsumer>,
+}
+
+/// A consumer.
+#[derive(Serialize, ToSchema)]
+struct StreamConsumer {
+    idle_ms: u64,
+    /// Null if it is not UTF-8.
+    #[schema(required)]
+    name: Option<String>,
+    pending: u64,
+}
 
 /// The body that adds an entry.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct NewEntry {
+struct NewStreamEntry {
+    /// Pairs of a field and its value.
+    #[schema(value_type = Vec<Vec<String>>, min_items = 1)]
     fields: Vec<(String, String)>,
 }
 
@@ -35,12 +105,12 @@ fn error(stream: &str) -> impl FnOnce(Failure) -> ApiError {
 }
 
 /// Appends an entry.
-pub(in crate::http) async fn add(
+async fn add(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-    JsonBody(NewEntry { fields }): JsonBody<NewEntry>,
-) -> ApiResult {
+    JsonBody(NewStreamEntry { fields }): JsonBody<NewStreamEntry>,
+) -> ApiResult<Created<AddedStreamEntry>> {
     if fields.is_empty() {
         return Err(ApiError::bad_request("an entry needs at least one field"));
     }
@@ -50,86 +120,110 @@ pub(in crate::http) async fn add(
         .add_with(id, fields, true, None)
         .await
         .map_err(error(&name))?;
-    created(json!({ "id": id.map(|id| id.to_string()) }))
+    Ok(Created(AddedStreamEntry { id: id.map(|id| id.to_string()) }))
 }
 
 /// Returns a page of entries, newest first.
-pub(in crate::http) async fn list(
+async fn list(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<StreamPage>> {
     let (from, limit) = (parameters.parse("from")?.unwrap_or(StreamId::MAX), parameters.limit()?);
     let stream = kvs.stream::<Vec<u8>>(&*name);
     let mut page = stream.page(StreamId::MIN..=from, Order::Descending, limit as u64 + 1).await?;
     let next = page.entries.get(limit).map(|entry| entry.id).or(page.next);
     page.entries.truncate(limit);
     let entries = page.entries.into_iter().map(|entry| {
-        let fields = entry.fields.into_iter().map(|(field, value)| [text(field), text(value)]);
-        json!({ "id": entry.id.to_string(), "fields": fields.collect::<Vec<_>>() })
+        let fields = entry.fields.into_iter().map(|(field, value)| vec![text(field), text(value)]);
+        StreamEntry { fields: fields.collect(), id: entry.id.to_string() }
     });
-    json(
-        json!({ "entries": entries.collect::<Vec<Value>>(), "next": next.map(|id| id.to_string()) }),
-    )
+    Ok(Json(StreamPage { entries: entries.collect(), next: next.map(|id| id.to_string()) }))
 }
 
 /// Returns a stream's counters and consumer groups.
-pub(in crate::http) async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<StreamInfo>> {
     let stream = kvs.stream::<Vec<u8>>(&*name);
-    let groups = stream.groups().await.map_err(error(&name))?.into_iter().map(|group| {
-        json!({
-            "name": text(group.name.0),
-            "consumers": group.consumers,
-            "pending": group.pending,
-            "last_delivered_id": group.last_delivered_id.to_string(),
-            "lag": group.lag,
-        })
-    });
-    let groups: Vec<Value> = groups.collect();
+    let groups =
+        stream.groups().await.map_err(error(&name))?.into_iter().map(|group| StreamGroup {
+            consumers: group.consumers,
+            lag: group.lag,
+            last_delivered_id: group.last_delivered_id.to_string(),
+            name: text(group.name.0),
+            pending: group.pending,
+        });
+    let groups = groups.collect();
     let info = stream.info().await?.unwrap_or_default();
     let last_id = info.last_id.to_string();
-    json(
-        json!({ "len": info.len, "last_id": last_id, "entries_added": info.entries_added, "groups": groups }),
-    )
+    Ok(Json(StreamInfo { entries_added: info.entries_added, groups, last_id, len: info.len }))
 }
 
 /// Creates a consumer group, and the stream if necessary.
-pub(in crate::http) async fn create_group(
+async fn create_group(
     Store(kvs): Store,
     Path((name, group)): Path<(String, String)>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<AddedOne>> {
     let after = parameters.parse("after")?;
     match kvs.stream::<Vec<u8>>(&*name).group(group).create(after).await {
         Err(Failure::Refused(refusal)) if refusal.decode() == Some(StreamError::GroupExists) => {
-            json(json!({ "added": false }))
+            Ok(Json(AddedOne { added: false }))
         }
-        result => result.map_err(error(&name)).and_then(|()| json(json!({ "added": true }))),
+        result => result.map_err(error(&name)).map(|()| Json(AddedOne { added: true })),
     }
 }
 
 /// Returns the consumers of a group.
-pub(in crate::http) async fn group(
+async fn group(
     Store(kvs): Store,
     Path((name, group)): Path<(String, String)>,
-) -> ApiResult {
+) -> ApiResult<Json<StreamConsumers>> {
     let consumers =
         kvs.stream::<Vec<u8>>(&*name).group(group).consumers().await.map_err(error(&name))?;
-    let consumers = consumers
-        .into_iter()
-        .map(|it| json!({ "name": text(it.name.0), "pending": it.pending, "idle_ms": it.idle_ms }));
-    json(json!({ "consumers": consumers.collect::<Vec<Value>>() }))
+    let consumers = consumers.into_iter().map(|it| StreamConsumer {
+        idle_ms: it.idle_ms,
+        name: text(it.name.0),
+        pending: it.pending,
+    });
+    Ok(Json(StreamConsumers { consumers: consumers.collect() }))
 }
 
 /// Deletes an entry.
-pub(in crate::http) async fn remove(
+async fn remove(
     Store(kvs): Store,
     Path((name, id)): Path<(String, String)>,
-) -> ApiResult {
+) -> ApiResult<NoContent> {
     let id =
         id.parse::<StreamId>().map_err(|invalid| ApiError::bad_request(invalid.to_string()))?;
     match kvs.stream::<Vec<u8>>(&*name).delete([id]).await? {
         0 => Err(ApiError::not_found(format!("the stream {name:?} has no entry {id}"))),
-        _ => no_content(),
+        _ => Ok(NoContent),
     }
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/streams/{stream}", "add_stream_entry", "Appends an entry to a Redis stream and returns its ID", add)
+            .with(&[Parameter::string("id", "the entry's ID, which must exceed the stream's last one; by default it is taken from the clock").pattern(ID)])
+            .example_url("/v1/streams/orders?id=1-0")
+            .example_body(r#"{"fields":[["item","scarf"]]}"#)
+            .example_response(201, r#"{"id":"1-0"}"#),
+        Route::get("/v1/streams/{stream}", "list_stream_entries", "Returns a page of entries, newest first", list)
+            .with(&[Parameter::string("from", "the ID to start at").pattern(ID), Parameter::LIMIT])
+            .example_url("/v1/streams/orders")
+            .example_response(200, r#"{"entries":[{"id":"1-0","fields":[["item","scarf"]]}],"next":null}"#),
+        Route::put("/v1/streams/{stream}/groups/{group}", "create_stream_group", "Creates a consumer group and returns whether it is new", create_group)
+            .with(&[Parameter::string("after", "the ID after which the group starts reading; by default the stream's last one").pattern(ID)])
+            .example_url("/v1/streams/orders/groups/packers?after=0")
+            .example_response(200, r#"{"added":true}"#),
+        Route::get("/v1/streams/{stream}/groups/{group}", "list_stream_consumers", "Returns the consumers of a group", group)
+            .example_url("/v1/streams/orders/groups/packers")
+            .example_response(200, r#"{"consumers":[]}"#),
+        Route::get("/v1/streams/{stream}/info", "get_stream_info", "Returns a stream's length and consumer groups", info)
+            .example_url("/v1/streams/orders/info")
+            .example_response(200, r#"{"len":1,"last_id":"1-0","entries_added":1,"groups":[{"name":"packers","consumers":0,"pending":0,"last_delivered_id":"0-0","lag":1}]}"#),
+        Route::delete("/v1/streams/{stream}/entries/{id}", "delete_stream_entry", "Deletes an entry", remove)
+            .example_url("/v1/streams/orders/entries/1-0"),
+    ]
 }

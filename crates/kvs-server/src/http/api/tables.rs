@@ -5,19 +5,62 @@
 
 use std::collections::BTreeMap;
 
+use axum::extract::{FromRequest, Request};
 use kvs::env::uncancelled;
 use kvs::{Columns, Indexes, JsonRecord, Kvs, Table};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use utoipa::ToSchema;
 
+use super::replies::AddedOne;
+use super::schemas::TableInfo;
 use crate::common::columns;
 use crate::common::columns::query::{self, Words};
 use crate::common::json::value;
 use crate::common::table::describe;
 use crate::http::cursor::Cursor;
+use crate::http::operation::{Describe, Operation};
 use crate::http::request::{FullBody, JsonBody, Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, created, json, no_content};
+use crate::http::response::{ApiError, ApiResult, Json, JsonObject, NoContent, Shaped, Upserted};
+use crate::http::route::{Parameter, Route};
+use crate::http::router::App;
+
+/// A page of a table.
+#[derive(Serialize, ToSchema)]
+struct TablePage {
+    more: bool,
+    /// The `after` of the next page.
+    #[schema(required)]
+    #[schema(value_type = Option<String>)]
+    next: Option<Cursor>,
+    records: Vec<TableRecord>,
+}
+
+/// A record and its key.
+#[derive(Serialize, ToSchema)]
+struct TableRecord {
+    key: Value,
+    #[schema(value_type = JsonObject)]
+    record: Value,
+}
+
+/// Extracts the text of a record. The table checks that it is a JSON object.
+struct RecordBody(FullBody);
+
+impl FromRequest<App> for RecordBody {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, app: &App) -> Result<Self, ApiError> {
+        FullBody::from_request(request, app).await.map(Self)
+    }
+}
+
+impl Describe for RecordBody {
+    fn describe(operation: &mut Operation) {
+        JsonBody::<JsonObject>::describe(operation);
+    }
+}
 
 fn table(kvs: &Kvs, name: &str) -> Table<Value, JsonRecord> {
     kvs.entities().existing_table(name)
@@ -28,10 +71,9 @@ async fn columns(table: &Table<Value, JsonRecord>) -> Result<Columns, ApiError> 
 }
 
 /// The body of a create request: the key fields, the indexes and the declared column types.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-#[derive(Default)]
-pub(in crate::http) struct CreateRequest {
+struct TableDeclaration {
     key: Vec<String>,
     indexes: Vec<Vec<String>>,
     unique: Vec<Vec<String>>,
@@ -39,11 +81,11 @@ pub(in crate::http) struct CreateRequest {
 }
 
 /// Creates a table with these indexes, or adds the missing indexes to an existing table.
-pub(in crate::http) async fn create(
+async fn create(
     Store(kvs): Store,
     Path(name): Path<String>,
-    JsonBody(declared): JsonBody<CreateRequest>,
-) -> ApiResult {
+    JsonBody(declared): JsonBody<TableDeclaration>,
+) -> ApiResult<NoContent> {
     let mut indexes = Indexes::new();
     if !declared.key.is_empty() {
         indexes = indexes.key(declared.key);
@@ -62,22 +104,25 @@ pub(in crate::http) async fn create(
         Ok::<_, kvs::Error>(())
     })
     .await?;
-    no_content()
+    Ok(NoContent)
 }
 
 /// Returns the record counts, the indexes and the column types of a table.
-pub(in crate::http) async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+async fn info(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+) -> ApiResult<Json<Shaped<TableInfo, Value>>> {
     let table = table(&kvs, &name);
     let (info, columns) = (table.info().await?, columns(&table).await?);
-    json(describe(&info, &columns))
+    Ok(Json(json!(describe(&info, &columns)).into()))
 }
 
 /// Returns a page of records, in index order or key order.
-pub(in crate::http) async fn find(
+async fn find(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult {
+) -> ApiResult<Json<TablePage>> {
     let table = table(&kvs, &name);
     let by = parameters.take("by").map(|fields| fields.split(',').map(str::to_owned).collect());
     let by: Vec<_> = by.unwrap_or_default();
@@ -95,11 +140,11 @@ pub(in crate::http) async fn find(
         words.apply(query, &columns(&table).await?, &by, value).map_err(ApiError::bad_request)?;
     let (rows, next) = query.page().await?;
     let records = rows.into_iter().map(|row| {
-        let record = RawValue::from_string(row.record.text).map_err(damaged)?;
-        Ok(json!({ "key": row.key, "record": record }))
+        let record = serde_json::from_str(&row.record.text).map_err(damaged)?;
+        Ok(TableRecord { key: row.key, record })
     });
     let records = records.collect::<Result<Vec<_>, ApiError>>()?;
-    json(json!({ "records": records, "more": next.is_some(), "next": next.map(Cursor) }))
+    Ok(Json(TablePage { more: next.is_some(), next: next.map(Cursor), records }))
 }
 
 fn damaged(problem: serde_json::Error) -> ApiError {
@@ -107,45 +152,76 @@ fn damaged(problem: serde_json::Error) -> ApiError {
 }
 
 /// Returns a record.
-pub(in crate::http) async fn get(
+async fn get(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
-) -> ApiResult {
+) -> ApiResult<Json<JsonObject>> {
     let table = table(&kvs, &name);
     match table.get(&query::key(&columns(&table).await?, &key, value)).await? {
-        Some(record) => json(RawValue::from_string(record.text).map_err(damaged)?),
+        Some(record) => Ok(Json(JsonObject(RawValue::from_string(record.text).map_err(damaged)?))),
         None => Err(missing(&name, &key)),
     }
 }
 
 /// Writes a record with the table's newest schema version.
-pub(in crate::http) async fn put(
+async fn put(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
-    body: FullBody,
-) -> ApiResult {
+    RecordBody(body): RecordBody,
+) -> ApiResult<Upserted<AddedOne>> {
     let table = table(&kvs, &name);
     let version = table.info().await?.newest_version();
     let columns = columns(&table).await?;
     let text = query::record(&columns, body.text("a record")?).map_err(ApiError::bad_request)?;
-    match table.put(&query::key(&columns, &key, value), &JsonRecord { version, text }).await? {
-        true => created(json!({ "added": true })),
-        false => json(json!({ "added": false })),
-    }
+    let added =
+        table.put(&query::key(&columns, &key, value), &JsonRecord { version, text }).await?;
+    Ok(Upserted { is_created: added, body: AddedOne { added } })
 }
 
 /// Deletes a record.
-pub(in crate::http) async fn delete(
+async fn delete(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
-) -> ApiResult {
+) -> ApiResult<NoContent> {
     let table = table(&kvs, &name);
     match table.delete(&query::key(&columns(&table).await?, &key, value)).await? {
-        true => no_content(),
+        true => Ok(NoContent),
         false => Err(missing(&name, &key)),
     }
 }
 
 fn missing(table: &str, key: &str) -> ApiError {
     ApiError::not_found(format!("the table {table:?} has no record {key:?}"))
+}
+
+/// Returns the routes. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::put("/v1/tables/{table}", "create_table", "Creates a table with these indexes, or adds the missing ones", create)
+            .example_url("/v1/tables/players")
+            .example_body(r#"{"key":["id"],"indexes":[["team","goals"]],"unique":[["name"]]}"#),
+        Route::put("/v1/tables/{table}/records/{key}", "put_table_record", "Writes a record and returns whether its key is new", put)
+            .example_url("/v1/tables/players/records/7")
+            .example_body(r#"{"id":7,"name":"Saka","team":"Arsenal","goals":58}"#)
+            .example_response(201, r#"{"added":true}"#),
+        Route::get("/v1/tables/{table}", "get_table", "Returns the indexes and the record count per schema version", info)
+            .example_url("/v1/tables/players"),
+        Route::get("/v1/tables/{table}/records", "find_table_records", "Returns a page of records, in index order or key order", find)
+            .with(&[
+                Parameter::string("by", "the fields of the index to use, e.g. team,goals"),
+                Parameter::string("equal", "value of the next index field").repeatable(),
+                Parameter::string("from", "inclusive lower bound of the first field without `equal`"),
+                Parameter::string("to", "inclusive upper bound of that field"),
+                Parameter::DESCENDING,
+                Parameter::AFTER,
+                Parameter::LIMIT,
+            ])
+            .example_url("/v1/tables/players/records?by=team,goals&equal=Arsenal&from=50")
+            .example_response(200, r#"{"records":[{"key":7,"record":{"id":7,"name":"Saka","team":"Arsenal","goals":58}}],"more":false,"next":null}"#),
+        Route::get("/v1/tables/{table}/records/{key}", "get_table_record", "Returns a record", get)
+            .example_url("/v1/tables/players/records/7")
+            .example_response(200, r#"{"id":7,"name":"Saka","team":"Arsenal","goals":58}"#),
+        Route::delete("/v1/tables/{table}/records/{key}", "delete_table_record", "Deletes a record", delete)
+            .example_url("/v1/tables/players/records/7"),
+    ]
 }

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
 use kvs::live::{Hub, Source, Start};
 use kvs::{Database, Kvs};
@@ -24,9 +23,10 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::connection::Streaming;
+use super::operation::{Content, Describe, Operation};
 use super::request::{Parameters, Store};
-use super::response::{ApiError, ApiResult};
-use super::route::Route;
+use super::response::{ApiError, ApiResult, Streamed};
+use super::route::{Parameter, Route};
 use super::router::App;
 use super::tokens::Scope;
 use crate::frontend::Node;
@@ -161,6 +161,16 @@ fn start(parameters: &mut Parameters, id: Option<String>) -> Result<Start, ApiEr
     }
 }
 
+/// A stream of server-sent events.
+struct Events;
+
+impl Describe for Events {
+    fn describe(operation: &mut Operation) {
+        operation.headers.push(("Last-Event-ID", "resumes after this event"));
+        operation.respond(StatusCode::OK, &[Content::text("text/event-stream")], &[]);
+    }
+}
+
 /// Opens a stream.
 async fn get(
     State(app): State<App>,
@@ -168,7 +178,7 @@ async fn get(
     scope: Scope,
     headers: HeaderMap,
     parameters: Parameters,
-) -> Response {
+) -> ApiResult<Streamed<Events>> {
     let id = headers.get("last-event-id").filter(|id| !id.is_empty());
     let id = id.map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
     let opened = async {
@@ -177,8 +187,10 @@ async fn get(
     };
     match opened.await {
         // A browser never reconnects after an error status, so a temporary failure must not give it one.
-        Err(error) if error.is_temporary() && id.is_some() => sse::retry_later(&error),
-        opened => opened.into_response(),
+        Err(error) if error.is_temporary() && id.is_some() => {
+            Ok(Streamed::new(sse::retry_later(&error)))
+        }
+        opened => opened.map(Streamed::new),
     }
 }
 
@@ -186,26 +198,30 @@ async fn get(
 pub(super) fn routes() -> Vec<Route> {
     let summary = "Streams the changes of feeds or a timeline, or the top of a leaderboard, as server-sent events";
     vec![
-        Route::get("/v1/events", summary, get)
+        Route::get("/v1/events", "stream_events", summary, get)
             .with(&[
-                ("feed", "string", "a feed to follow; repeatable"),
-                ("timeline", "string", "a timeline to follow"),
-                (
+                Parameter::string("feed", "a feed to follow").repeatable(),
+                Parameter::string("timeline", "a timeline to follow"),
+                Parameter::integer(
                     "last",
-                    "integer",
-                    "starts with this many of the newest entries; default 0, maximum 1,000",
-                ),
-                (
+                    "starts with this many of the newest entries; default 0",
+                )
+                .range(0, 1_000),
+                Parameter::string(
                     "last_event_id",
-                    "string",
                     "resumes after this event; the header Last-Event-ID overrides it",
                 ),
-                ("board", "string", "a leaderboard, declared board or Redis sorted set to follow"),
-                ("top", "integer", "number of the board's best entries; default 10, maximum 1,000"),
-                ("period", "string", "the period of a declared board; default: the first declared"),
+                Parameter::string(
+                    "board",
+                    "a leaderboard, declared board or Redis sorted set to follow",
+                ),
+                Parameter::integer("top", "number of the board's best entries; default 10")
+                    .range(1, 1_000),
+                Parameter::string(
+                    "period",
+                    "the period of a declared board; default: the first declared",
+                ),
             ])
-            .repeatable("feed")
-            .transfer()
             .example_url("/v1/events?feed=match%2F7&last=20"),
     ]
 }
