@@ -5,9 +5,10 @@
 //! in memory, and larger ones in a temporary directory.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::pin::{Pin, pin};
 use std::slice;
 
-use futures_util::TryStreamExt;
+use futures_util::{FutureExt, TryStreamExt};
 use indicatif::ProgressBar;
 use kvs::entities::Executor;
 use kvs::env::spawn;
@@ -37,12 +38,10 @@ pub(crate) async fn load(
     progress: &ProgressBar,
     stop: impl Future<Output = Failure>,
 ) -> Result<u64> {
-    let mut loader = Loader { store, plan, running: VecDeque::new(), scratch: None, written: 0 };
-    let mut loaded = tokio::select! {
-        biased;
-        failure = stop => Err(failure),
-        loaded = loader.run(source, progress) => loaded,
-    };
+    let stop = pin!(stop);
+    let mut loader =
+        Loader { store, plan, stop, running: VecDeque::new(), scratch: None, written: 0 };
+    let mut loaded = loader.run(source, progress).await;
     while !loader.running.is_empty() {
         loaded = loaded.and(loader.finish_batch().await);
     }
@@ -64,9 +63,17 @@ pub(crate) async fn load(
     })
 }
 
+type Stop<'a> = Pin<&'a mut (dyn Future<Output = Failure> + 'a)>;
+
+fn check(stop: &mut Stop<'_>) -> Result {
+    stop.now_or_never().map_or(Ok(()), Err)
+}
+
 struct Loader<'a> {
     store: &'a Executor,
     plan: &'a Plan,
+    /// Polled between steps. A cancelled step could still write to the temporary directory after its removal.
+    stop: Stop<'a>,
     /// The batches in flight. Each returns the number of keys that it wrote.
     running: VecDeque<JoinHandle<Result<u64, DbaError>>>,
     scratch: Option<Scratch>,
@@ -77,6 +84,7 @@ impl Loader<'_> {
     async fn run(&mut self, source: &Source, progress: &ProgressBar) -> Result {
         let mut batches = source.batches(self.plan.now_ms, progress);
         while let Some(batch) = batches.next().await? {
+            check(&mut self.stop)?;
             let mut small = BTreeMap::<Database, Vec<Part>>::new();
             for record in batch {
                 let Record::Part(part) = record else { continue };
@@ -101,10 +109,8 @@ impl Loader<'_> {
 
     /// Waits for the oldest batch in flight.
     async fn finish_batch(&mut self) -> Result {
-        if let Some(batch) = self.running.front_mut() {
-            // The batch stays queued until it has finished, in case this call is cancelled.
+        if let Some(batch) = self.running.pop_front() {
             let written = batch.await;
-            self.running.pop_front();
             self.written += written.map_err(|error| Failure::Refused(error.to_string()))??;
         }
         Ok(())
@@ -136,6 +142,7 @@ impl Loader<'_> {
         if part.is_last {
             let (mut pages, mut copy) = (built.rows_of(name), target.load(part.key.name));
             while let Some(page) = pages.try_next().await? {
+                check(&mut self.stop)?;
                 for (clustering, value) in page {
                     copy.add(clustering, value).await?;
                 }
