@@ -7,7 +7,7 @@
 //!
 //! A node that lost its disk returns with a new id at its old address, and replaces the old member. The leader connects
 //! to the address; if the new node answers, the old one is gone. No rebalance is needed: the new node repairs its data
-//! from the other replicas.
+//! from the other replicas. A replacement by name, at another address, waits until the old member no longer answers.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -84,9 +84,15 @@ impl Admission for AdmissionControl {
             }
             Change::Replace { old, member } => {
                 self.check_not_moved(*old, member)?;
-                self.check_gone(*old, member).await?;
+                match layout.member(*old).filter(|old| old.address != member.address) {
+                    Some(old) => {
+                        self.check_silent(old).await?;
+                        self.check_reachable(member).await?;
+                    }
+                    None => self.check_gone(*old, member).await?,
+                }
                 tracing::warn!(%old, new = %member.id, address = %member.address, name = member.name,
-                    "a new node is running at a member's address, and replaces that member");
+                    "a new node replaces a member that lost its disk");
                 Ok(false)
             }
         }
@@ -136,11 +142,21 @@ impl AdmissionControl {
     fn check_not_moved(&self, old: NodeId, member: &Member) -> Result<(), Denial> {
         match self.client.address(old) {
             Some(address) if address != member.address => Err(Denial::NotNow(format!(
-                "node {old} has moved from {} to {address}, and hasn't announced that yet",
+                "node {old} is running at {address}, so the node at {} can't replace it",
                 member.address
             ))),
             _ => Ok(()),
         }
+    }
+
+    /// Defers replacing `old` while it answers.
+    async fn check_silent(&self, old: &Member) -> Result<(), Denial> {
+        let reply = self.probe([old].into_iter()).await.pop();
+        if old.id == self.node || matches!(reply, Some(Ok(_) | Err(CallError::Fault { .. }))) {
+            let Member { name, address, .. } = old;
+            return Err(Denial::NotNow(format!("{name} is still running at {address}")));
+        }
+        Ok(())
     }
 
     /// Verifies that `member`, not `old`, answers at the address.

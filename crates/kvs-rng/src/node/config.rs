@@ -50,6 +50,12 @@ pub struct NodeConfig {
     /// Seed members, as `host:port`; one reachable seed is enough. If empty, the node bootstraps a new cluster. An
     /// existing member uses the seeds only to find peers that have changed their addresses.
     pub join: Vec<String>,
+    /// Whether the first seed in `join` bootstraps a cluster once all other seeds have answered that they belong to
+    /// none. All nodes can then have the same configuration. Default false.
+    pub bootstrap: bool,
+    /// Whether a new node replaces the member with its name instead of the member at its address, for networks in
+    /// which addresses change. Two running nodes must never share a name. Needs [`Level::V2`]. Default false.
+    pub replace_by_name: bool,
     /// The replication factor and the write and read quorums. *Bootstrap*, default 1,1,1.
     pub quorum: Option<Quorum>,
     /// Whether to accept a quorum in which a read may miss a write. Default false.
@@ -123,6 +129,8 @@ impl NodeConfig {
             listen,
             advertise: None,
             join: Vec::new(),
+            bootstrap: false,
+            replace_by_name: false,
             quorum: None,
             allow_weak_quorum: false,
             hashing: None,

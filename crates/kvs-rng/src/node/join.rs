@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use super::bootstrap;
+use super::config::NodeConfig;
 use super::error::NodeError;
 use super::seeds::Seeds;
 use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, ProposeError};
 use crate::identity::NodeId;
-use crate::layout::{Change, Layout, Member};
+use crate::layout::{Change, Layout, Level, Member};
 use crate::membership::Membership;
 use crate::transport::handshake::{Cause, HandshakeError};
 use crate::transport::secure::SecureError;
@@ -42,6 +44,7 @@ enum Probe {
 
 /// A node that is joining a cluster.
 pub(super) struct Joiner<'a> {
+    pub(super) config: &'a NodeConfig,
     pub(super) transport: &'a Transport,
     pub(super) membership: &'a Membership,
     pub(super) consensus: &'a Consensus,
@@ -53,13 +56,19 @@ pub(super) struct Joiner<'a> {
 
 impl Joiner<'_> {
     /// Retries until the cluster admits this node, since the seeds may not be running yet. Fails if the reachable seeds
-    /// reject this node, or are incompatible with it.
+    /// reject this node, or are incompatible with it. Returns `None` if this node must [bootstrap] the cluster instead.
     ///
-    /// If a different member is registered at this node's address, this node replaces it. Quorums then count on data
-    /// that this node doesn't have yet, so it first marks itself as recovering.
-    pub(super) async fn join(&self, mut seeds: Seeds) -> Result<Arc<Layout>, NodeError> {
+    /// If a different member is registered at this node's address or [name](NodeConfig::replace_by_name), this node
+    /// replaces it. Quorums then count on data that this node doesn't have yet, so it first marks itself as recovering.
+    pub(super) async fn join(&self, mut seeds: Seeds) -> Result<Option<Arc<Layout>>, NodeError> {
         let mut aborted = 0;
         loop {
+            if self.config.bootstrap
+                && bootstrap::is_due(self.transport, &self.config.join, &seeds.by_name().await)
+                    .await
+            {
+                return Ok(None);
+            }
             let (addresses, is_all) = seeds.addresses().await;
             let mut pause = None;
             match probe_seeds(self.transport, &addresses, is_all).await? {
@@ -85,7 +94,7 @@ impl Joiner<'_> {
             // Try the responsive seed first, since the others could use up the timeout.
             let addresses = [&[seed], &addresses[..]].concat();
             match self.propose(&addresses, layout).await? {
-                Ok(layout) => return Ok(layout),
+                Ok(layout) => return Ok(Some(layout)),
                 Err(error @ (ProposeError::Refused { .. } | ProposeError::Stopped(_))) => {
                     return Err(NodeError::Join(error));
                 }
@@ -105,12 +114,11 @@ impl Joiner<'_> {
     ) -> Result<Result<Arc<Layout>, ProposeError>, NodeError> {
         let me = self.me;
         loop {
-            let change = join_change(&layout, me);
+            let change = self.change(&layout);
             if let Change::Replace { old, .. } = &change {
                 tracing::warn!(
                     node = %me.id, %old, address = %me.address,
-                    "this node has the address of a member that lost its disk; it replaces that \
-                     member, and repairs its data from the other replicas"
+                    "this node replaces a member that lost its disk, and repairs its data from the other replicas"
                 );
                 for previous in self.bucket_stores.iter() {
                     previous.begin_with_nothing().await?;
@@ -118,7 +126,7 @@ impl Joiner<'_> {
             }
             match self.consensus.enter(&change, seeds, JOIN_ROUND).await {
                 Err(ProposeError::Refused { layout: Some(newer), .. })
-                    if newer.version() > layout.version() && join_change(&newer, me) != change =>
+                    if newer.version() > layout.version() && self.change(&newer) != change =>
                 {
                     layout = newer;
                 }
@@ -140,16 +148,21 @@ impl Joiner<'_> {
         }
         None
     }
-}
 
-/// Returns the change that makes this node a member.
-fn join_change(layout: &Layout, me: &Member) -> Change {
-    let previous = layout.members().values().find(|member| member.address == me.address);
-    match previous {
-        Some(old) if old.id != me.id && layout.member(me.id).is_none() => {
-            Change::Replace { old: old.id, member: me.clone() }
+    /// Returns the change that makes this node a member.
+    fn change(&self, layout: &Layout) -> Change {
+        let me = self.me;
+        let is_by_name = self.config.replace_by_name && layout.level() >= Level::V2;
+        let previous = layout.members().values().find(|member| match is_by_name {
+            true => member.name == me.name,
+            false => member.address == me.address,
+        });
+        match previous {
+            Some(old) if layout.member(me.id).is_none() => {
+                Change::Replace { old: old.id, member: me.clone() }
+            }
+            _ => Change::Join(me.clone()),
         }
-        _ => Change::Join(me.clone()),
     }
 }
 

@@ -33,6 +33,7 @@
 mod address_change;
 mod admission;
 mod backup;
+mod bootstrap;
 mod bucket_cleanup;
 mod compat;
 mod config;

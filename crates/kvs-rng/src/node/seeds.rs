@@ -37,12 +37,16 @@ impl Seeds {
 
     /// Returns the known addresses, and whether every name has resolved.
     pub(super) async fn addresses(&mut self) -> (Vec<SocketAddr>, bool) {
+        let by_name = self.by_name().await;
+        (by_name.concat(), by_name.iter().all(|addresses| !addresses.is_empty()))
+    }
+
+    /// Returns the known addresses of each name.
+    pub(super) async fn by_name(&mut self) -> Vec<Vec<SocketAddr>> {
         let are_looked_up = |resolved: &Resolved| resolved.iter().all(Option::is_some);
         // On timeout, continue with the addresses so far.
         let _ = timeout(FIRST_TIMEOUT, self.resolved.wait_for(are_looked_up)).await;
-        let resolved = self.resolved.borrow();
-        let is_all = resolved.iter().all(|it| it.as_ref().is_some_and(|them| !them.is_empty()));
-        (resolved.iter().flatten().flatten().copied().collect(), is_all)
+        self.resolved.borrow().iter().map(|it| it.clone().unwrap_or_default()).collect()
     }
 }
 

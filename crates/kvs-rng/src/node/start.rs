@@ -251,6 +251,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         None if config.join.is_empty() => bootstrap(&config, &consensus, me.clone()).await?,
         None => {
             let joiner = Joiner {
+                config: &config,
                 transport: &transport,
                 membership: &membership,
                 consensus: &consensus,
@@ -258,7 +259,10 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
                 me: &me,
                 check: &|layout| check_settings(&config, layout),
             };
-            joiner.join(seeds()).await?
+            match joiner.join(seeds()).await? {
+                Some(layout) => layout,
+                None => bootstrap(&config, &consensus, me.clone()).await?,
+            }
         }
     };
     layouts.enter().await;

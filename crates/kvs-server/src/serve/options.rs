@@ -62,6 +62,18 @@ pub(crate) struct ServeOptions {
     #[arg(long, env = "KVS_JOIN", hide_env_values = true, value_name = "HOST:PORT")]
     #[arg(value_delimiter = ',', action = ArgAction::Append)]
     pub(crate) join: Option<Vec<String>>,
+    /// If no node in --join belongs to a cluster, let the first one start a new cluster once all have answered. All
+    /// nodes can then use the same command line [default: false]
+    #[arg(long, env = "KVS_BOOTSTRAP", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub(crate) bootstrap: Option<bool>,
+    /// On an empty data directory, replace the member with this node's name instead of the member at its address. For
+    /// containers, whose addresses change [default: false]
+    #[arg(long, env = "KVS_REPLACE_BY_NAME", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub(crate) replace_by_name: Option<bool>,
     /// Replica count, write quorum and read quorum of a new cluster [default: 1,1,1]
     #[arg(long, env = "KVS_QUORUM", hide_env_values = true, value_name = "N,W,R")]
     pub(crate) quorum: Option<Quorum>,
@@ -239,6 +251,8 @@ impl ServeOptions {
             http_max_streams: self.http_max_streams.or(fallback.http_max_streams),
             advertise_addr: self.advertise_addr.or(fallback.advertise_addr),
             join: self.join.or(fallback.join),
+            bootstrap: self.bootstrap.or(fallback.bootstrap),
+            replace_by_name: self.replace_by_name.or(fallback.replace_by_name),
             quorum: self.quorum.or(fallback.quorum),
             allow_weak_quorum: self.allow_weak_quorum.or(fallback.allow_weak_quorum),
             buckets: self.buckets.or(fallback.buckets),

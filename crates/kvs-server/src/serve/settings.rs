@@ -37,6 +37,8 @@ pub(super) struct Settings {
     pub(super) http_max_streams: u32,
     pub(super) advertise_addr: Option<String>,
     pub(super) join: Vec<String>,
+    pub(super) bootstrap: bool,
+    pub(super) replace_by_name: bool,
     pub(super) quorum: Option<Quorum>,
     pub(super) allow_weak_quorum: bool,
     pub(super) buckets: Option<u32>,
@@ -92,6 +94,8 @@ impl Settings {
             http_max_streams: options.http_max_streams.unwrap_or(STREAMS_DEFAULT),
             advertise_addr: options.advertise_addr,
             join: members.iter().map(|member| member.trim().to_owned()).collect(),
+            bootstrap: options.bootstrap.unwrap_or(false),
+            replace_by_name: options.replace_by_name.unwrap_or(false),
             quorum: options.quorum,
             allow_weak_quorum: options.allow_weak_quorum.unwrap_or(false),
             buckets: options.buckets,
@@ -231,6 +235,8 @@ impl Settings {
             }
         };
         node.join = self.join.clone();
+        node.bootstrap = self.bootstrap;
+        node.replace_by_name = self.replace_by_name;
         node.quorum = self.quorum;
         node.allow_weak_quorum = self.allow_weak_quorum;
         node.hashing = self.hashing().map_err(Failure::Refused)?;
