@@ -1,7 +1,10 @@
-# A container image of a kvs node, which runs as a non-root user. From the root of a checkout:
+# A container image of a kvs node, which runs as user 65532. That user must be able to read the files that you mount, so
+# protect a password file with its directory, not with its own mode. From the root of a checkout:
 #
 #   docker build --file deploy/Dockerfile --tag kvs .
-#   docker run --volume kvs:/data --volume ./password:/password:ro --publish 127.0.0.1:8343:8343 kvs \
+#   mkdir -m 700 deploy/secrets
+#   head -c 32 /dev/urandom | base64 > deploy/secrets/password && chmod 644 deploy/secrets/password
+#   docker run --volume kvs:/data --volume ./deploy/secrets/password:/password:ro --publish 127.0.0.1:8343:8343 kvs \
 #     serve --http-addr 0.0.0.0:8343 --password-file /password
 #
 # The storage engine is fjall. Choose another with --build-arg FEATURES=…; RocksDB takes 40 minutes to compile.

@@ -18,6 +18,7 @@ const SEEDS: [&str; 2] = ["PROPTEST_RNG_SEED", "BOLERO_RANDOM_SEED"];
 pub(crate) fn run(args: &[OsString]) -> Result {
     let metadata = Metadata::load()?;
     setup::ready(&metadata)?;
+    setup::shell_tools::ready()?;
     let mut test = cargo(["test", "--workspace", "--all-features"]);
     for seed in SEEDS {
         if env::var_os(seed).is_none() {

@@ -14,6 +14,7 @@ mod libclang;
 pub(crate) mod libraries;
 pub(crate) mod redis;
 pub(crate) mod rocksdb;
+pub(crate) mod shell_tools;
 
 const MANUAL_INSTALL: &str = "\
 RocksDB needs libclang (with its headers) and a C++20 compiler. Install them with

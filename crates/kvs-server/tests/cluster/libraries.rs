@@ -15,7 +15,7 @@ use crate::until;
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/libraries");
 
 /// Returns the directory of the installed libraries, or reports that the test is skipped.
-fn libraries() -> Option<PathBuf> {
+pub(crate) fn libraries() -> Option<PathBuf> {
     let libraries = std::env::var_os("TEST_LIBRARIES");
     if libraries.is_none() {
         // The test harness would capture the output of `eprintln!`.

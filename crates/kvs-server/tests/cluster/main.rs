@@ -25,6 +25,8 @@ mod certificates;
 mod client;
 mod cluster;
 mod console;
+#[cfg(target_os = "linux")]
+mod containers;
 mod contention;
 mod corruption;
 mod demo;
@@ -43,6 +45,8 @@ mod links;
 mod live_demo;
 mod load;
 mod malformed_input;
+#[cfg(target_os = "linux")]
+mod manual;
 mod membership;
 mod node;
 mod open_files;

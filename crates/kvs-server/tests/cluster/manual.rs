@@ -1,0 +1,132 @@
+//! Runs the shell blocks of the manual, as if they were pasted in order.
+//!
+//! Every command must succeed, and every `curl` must get status 2xx. A comment after a command can state its
+//! result: in `HTTP.md` the status, and on the task pages text that `kvs` or `curl` prints.
+
+use std::fs::{self, File};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use tempfile::TempDir;
+
+use crate::node::{Node, own_address};
+use crate::until;
+
+const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
+
+/// Bash functions that check results, and poll more often than a person would.
+const PRELUDE: &str = r#"
+set -e
+sleep() { command sleep 0.1; }
+fail() { echo "FAILED: $*" >&2; kill $$; }
+curl() {
+  { status=$(command curl --silent --noproxy '*' --write-out '%{stderr}%{http_code}' "$@" 2>&1 >&3); } 3>&1
+  [[ $status == ${expected:-2??} ]] || fail "curl $*: status $status"
+}
+prints() { local output; output=$(cat); [[ $output == *"$1"* ]] || fail "$output: lacks $1"; }
+"#;
+
+#[test]
+fn tls_is_set_up() {
+    run_task("tls.md");
+}
+
+#[test]
+fn a_dead_node_is_replaced() {
+    run_task("replace-node.md");
+}
+
+#[test]
+fn a_backup_is_restored() {
+    run_task("restore.md");
+}
+
+#[test]
+fn a_cluster_is_upgraded() {
+    run_task("upgrade.md");
+}
+
+#[test]
+fn keys_are_rotated() {
+    run_task("rotate-keys.md");
+}
+
+#[test]
+#[cfg(feature = "search")]
+fn the_http_examples_succeed() {
+    let directory = TempDir::new().unwrap();
+    let mut node = Node::new(directory.path(), "n", &[]);
+    node.start();
+    let script = script("HTTP.md", |command, comment| match comment.split([' ', ':']).next() {
+        Some(status) if status.len() == 3 && status.parse::<u16>().is_ok() => {
+            format!("expected={status} {command}")
+        }
+        _ => command.to_owned(),
+    });
+    let all_jobs_succeeded =
+        r#"curl $kvs/jobs | jq -e '.jobs | length > 1 and all(.state == "done")'"#;
+    let script = script.replace("127.0.0.1:8343", &node.addresses().http.to_string());
+    run(&(script + all_jobs_succeeded));
+}
+
+/// Runs a task page on a new practice cluster.
+fn run_task(page: &str) {
+    let check = |command: &str, comment: &str| match ["kvs ", "curl "]
+        .iter()
+        .any(|it| command.starts_with(it))
+    {
+        true => format!("{command} | prints \"{comment}\""),
+        false => command.to_owned(),
+    };
+    let pages = ["cluster.md", page].map(|page| script(&format!("tasks/{page}"), check));
+    run(&pages.concat().replace("127.0.0.1", &own_address().ip().to_string()));
+}
+
+/// Returns the `sh` blocks of a page. `check` rewrites each command that has a comment.
+fn script(page: &str, check: impl Fn(&str, &str) -> String) -> String {
+    let text = fs::read_to_string(Path::new(DOCS).join(page)).unwrap();
+    let blocks = text.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());
+    let lines = blocks.flat_map(str::lines).map(|line| match line.split_once("  # ") {
+        Some((command, comment)) => check(command.trim_end(), comment),
+        None => line.to_owned(),
+    });
+    let script: String = lines.map(|line| line + "\n").collect();
+    assert!(!script.is_empty(), "{page} has no shell blocks");
+    script
+}
+
+/// Runs `script` in an empty directory, with the `kvs` of this build.
+fn run(script: &str) {
+    let directory = TempDir::new().unwrap();
+    let log = directory.path().join("output");
+    let output = File::create(&log).unwrap();
+    let binaries = Path::new(env!("CARGO_BIN_EXE_kvs")).parent().unwrap();
+    let mut bash = Command::new("bash");
+    bash.args(["-c", &format!("{PRELUDE}{script}")]).current_dir(&directory).process_group(0);
+    bash.env_clear()
+        .env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()));
+    bash.stdin(Stdio::null()).stdout(output.try_clone().unwrap()).stderr(output);
+    let mut shell = ProcessGroup(bash.spawn().unwrap());
+    let shown = || String::from_utf8_lossy(&fs::read(&log).unwrap()).into_owned();
+    // A page has many steps, so the timeout starts again whenever it prints something.
+    let (mut status, mut printed) = (None, 0);
+    while status.is_none() {
+        (status, printed) = until(shown, || {
+            let now = (shell.0.try_wait().unwrap(), fs::metadata(&log).unwrap().len());
+            (now != (None, printed)).then_some(now)
+        });
+    }
+    assert!(status.unwrap().success(), "{}", shown());
+}
+
+/// A process group, which is killed on drop.
+struct ProcessGroup(Child);
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        // The processes may already have exited.
+        let _ = Command::new("kill").args(["-KILL", "--", &format!("-{}", self.0.id())]).output();
+        let _ = self.0.wait();
+    }
+}

@@ -1,0 +1,12 @@
+# A cluster of three pods. docs/DEPLOYMENT.md explains how to create the secret and apply these files.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+  - services.yaml
+  - statefulset.yaml
+  - disruption-budget.yaml
+images:
+  # Replace this with the image that you built from deploy/Dockerfile.
+  - name: kvs
+    newName: registry.example.com/kvs
+    newTag: 0.1.0

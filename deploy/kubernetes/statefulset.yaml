@@ -1,0 +1,105 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: kvs
+spec:
+  serviceName: kvs-nodes
+  replicas: 3
+  # No pod is ready without a quorum, so they must all start together.
+  podManagementPolicy: Parallel
+  # Gives a restarted pod time to receive its hints before the next one stops.
+  minReadySeconds: 30
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: kvs
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: kvs
+    spec:
+      automountServiceAccountToken: false
+      # Service links would add variables that start with KVS_, like the node's settings.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 40
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        # Lets the image's user write the volume and read the secret.
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: kvs
+      containers:
+        - name: kvs
+          image: kvs
+          args:
+            - serve
+            - --node-name=$(POD_NAME)
+            - --join=kvs-0.kvs-nodes:4343,kvs-1.kvs-nodes:4343,kvs-2.kvs-nodes:4343
+            - --bootstrap
+            - --replace-by-name
+            - --quorum=3,2,2
+            - --advertise-addr=$(POD_IP):4343
+            - --rpc-addr=0.0.0.0:4343
+            - --resp-addr=0.0.0.0:6380
+            - --http-addr=0.0.0.0:8343
+            # The volume's root may contain lost+found.
+            - --data-dir=/data/kvs
+            - --cluster-key-file=/etc/kvs/cluster.key
+            - --password-file=/etc/kvs/password
+            - --log-format=json
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
+          ports:
+            - { name: rpc, containerPort: 4343 }
+            - { name: gossip, containerPort: 4343, protocol: UDP }
+            - { name: redis, containerPort: 6380 }
+            - { name: http, containerPort: 8343 }
+          # /healthz answers from the start, also while the node recovers or waits for its peers.
+          livenessProbe:
+            httpGet: { path: /healthz, port: http }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          lifecycle:
+            # Keeps serving until the service has stopped sending new clients.
+            preStop: { sleep: { seconds: 5 } }
+          resources:
+            requests: { cpu: "1", memory: 2Gi }
+            # The node sizes its caches and buffers to fit.
+            limits: { memory: 2Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: secrets, mountPath: /etc/kvs, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - name: secrets
+          secret: { secretName: kvs, defaultMode: 0440 }
+        - name: tmp
+          emptyDir: {}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 20Gi }
