@@ -22,6 +22,8 @@ pub struct Address {
     pub port: u16,
     /// The certificate authority to trust. If it is set, the connection uses TLS.
     pub authority: Option<Authority>,
+    /// The user to log in as, instead of `default`.
+    pub user: Option<String>,
 }
 
 /// A certificate authority, as PEM.
@@ -39,6 +41,18 @@ impl Address {
     #[must_use]
     pub fn secured(self, authority: Authority) -> Self {
         Self { authority: Some(authority), ..self }
+    }
+
+    /// Logs in as `user`, with the password that the connection is opened with.
+    ///
+    /// ```
+    /// let address = "10.0.0.1:6380".parse::<kvs_client::Address>()?.with_user("shop");
+    /// assert_eq!(address.user.as_deref(), Some("shop"));
+    /// # Ok::<(), kvs_client::AddressError>(())
+    /// ```
+    #[must_use]
+    pub fn with_user(self, user: impl Into<String>) -> Self {
+        Self { user: Some(user.into()), ..self }
     }
 }
 
@@ -64,7 +78,7 @@ impl FromStr for Address {
         if host.is_empty() || is_bare_ipv6 || host.contains(['/', '@', ' ']) {
             return Err(wrong());
         }
-        Ok(Self { host: host.to_owned(), port, authority: None })
+        Ok(Self { host: host.to_owned(), port, authority: None, user: None })
     }
 }
 

@@ -27,6 +27,7 @@ mod servers;
 mod snapshot;
 mod subscription;
 mod tls;
+mod users;
 
 pub use address::{Address, AddressError, Authority};
 pub use connection::Connection;

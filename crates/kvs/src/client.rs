@@ -14,6 +14,7 @@
 //! record write that may have been applied is not retried; its error reports an unknown outcome.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kvs_consistency::Executor;
 use kvs_core::env::Env;
@@ -26,6 +27,13 @@ pub use kvs_client::{
 use crate::error::Result;
 use crate::kvs::Kvs;
 
+/// How long a server may take to name the home database.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+fn parse(servers: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Vec<Address>, AddressError> {
+    servers.into_iter().map(|address| address.as_ref().parse()).collect()
+}
+
 impl Kvs {
     /// Connects to a running cluster, given the Redis addresses of some of its nodes, such as `127.0.0.1:6380`.
     ///
@@ -35,10 +43,31 @@ impl Kvs {
         servers: impl IntoIterator<Item = impl AsRef<str>>,
         password: Option<&str>,
     ) -> Result<Self> {
-        let addresses = servers.into_iter().map(|address| address.as_ref().parse());
-        let addresses = addresses.collect::<Result<Vec<Address>, AddressError>>()?;
-        let password = password.map(str::to_owned);
+        let (addresses, password) = (parse(servers)?, password.map(str::to_owned));
         Ok(Self::of_servers(Servers::connect(addresses, password, Env::system()).await?))
+    }
+
+    /// Like [`connect`](Self::connect), but logs in as `user`. The result is in that user's home [database](Self::database).
+    ///
+    /// ```no_run
+    /// # async fn example() -> kvs::Result<()> {
+    /// let kvs = kvs::Kvs::connect_as(["10.0.0.1:6380"], "shop", "password").await?;
+    /// kvs.increment("shop:orders", 1).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails if no server is reachable, if the password is wrong, or if the user is disabled.
+    pub async fn connect_as(
+        servers: impl IntoIterator<Item = impl AsRef<str>>,
+        user: &str,
+        password: &str,
+    ) -> Result<Self> {
+        let addresses =
+            parse(servers)?.into_iter().map(|address| address.with_user(user)).collect();
+        let servers = Servers::connect(addresses, Some(password.to_owned()), Env::system()).await?;
+        let home = servers.open_one(LOGIN_TIMEOUT).await?.home_database().await?;
+        Ok(Self::of_servers(servers).database(home))
     }
 
     /// Creates a store on an existing connection.

@@ -5,17 +5,22 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs_consistency::{Command, Entities, Failure};
+use kvs_core::entity::{EntityName, Place};
+use kvs_core::file::Files;
 use kvs_core::{CallOptions, Database, DbaError, Iterate, Key, delete_all};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::Node;
-use crate::error::Result;
+use crate::database::USERS;
+use crate::error::{Error, Result};
 use crate::kvs::Kvs;
 
 /// The number of concurrent bucket flushes, and of concurrent chunk deletions.
 const AT_ONCE: usize = 64;
 /// The number of chunks per deletion.
 const CHUNKS: usize = 64;
+/// The number of names per listing request.
+const NAMES: u32 = 1_024;
 /// How long a bucket is retried, which outlasts a failover, and the pause between attempts.
 const RETRY_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
@@ -28,7 +33,8 @@ enum Extent {
 }
 
 impl Kvs {
-    /// Removes all entities, full-text indexes and files, with one log entry per bucket. Records stay. Returns `false`,
+    /// Removes all entities, full-text indexes and files, with one log entry per bucket. Records and users stay.
+    /// Returns `false`,
     /// having changed nothing, unless this is a node of a cluster at feature level 2.
     ///
     /// # Errors
@@ -65,10 +71,10 @@ impl Kvs {
             }
         }
         match self.remove_all(node, extent, options, &has_begun).await {
-            Err(error) if has_begun.load(Ordering::Relaxed) => {
+            Err(Error::Dba(error)) if has_begun.load(Ordering::Relaxed) => {
                 Err(DbaError::Halfway { operation: "flush", source: Box::new(error) }.into())
             }
-            removed => Ok(removed.map(|()| true)?),
+            removed => removed.map(|()| true),
         }
     }
 
@@ -78,7 +84,7 @@ impl Kvs {
         extent: Extent,
         options: &CallOptions,
         has_begun: &AtomicBool,
-    ) -> Result<(), DbaError> {
+    ) -> Result<()> {
         // An upload registers itself in its directory before it writes a chunk, and commits only if that registration
         // still exists. So once all directories are gone, no file uses a chunk that was listed before.
         let chunks: Vec<Key> = node.ring().keys(crate::chunks::PREFIX).try_collect().await?;
@@ -93,16 +99,19 @@ impl Kvs {
         }
         let used = stream::try_unfold(0, move |from| async move {
             let next = store.part(from).await?;
-            Ok::<_, DbaError>(next.map(|(bucket, name)| (name, bucket.saturating_add(1))))
+            Ok::<_, Error>(next.map(|(bucket, name)| ((bucket, name), bucket.saturating_add(1))))
         });
-        let flushed = used.try_for_each_concurrent(AT_ONCE, |name| {
-            let is_shared = shared.contains(&store.part_of(&name));
+        let flushed = used.try_for_each_concurrent(AT_ONCE, |(bucket, name)| {
+            let is_shared = shared.contains(&Some(bucket));
             async move {
                 if is_shared {
                     return Ok(());
                 }
                 has_begun.store(true, Ordering::Relaxed);
-                self.flush_bucket(name, options).await
+                if store.part_of(USERS) == Some(bucket) && self.has_users().await? {
+                    return self.remove_all_but_users(bucket, options).await;
+                }
+                Ok(self.flush_bucket(name, options).await?)
             }
         });
         flushed.await?;
@@ -110,7 +119,69 @@ impl Kvs {
         let deleted = deleted.try_for_each_concurrent(AT_ONCE, |keys| async move {
             delete_all(node.ring(), stream::iter(keys).map(Ok).boxed()).await.map(drop)
         });
-        deleted.await
+        Ok(deleted.await?)
+    }
+
+    async fn has_users(&self) -> Result<bool, DbaError> {
+        let until = Instant::now() + RETRY_MAX;
+        loop {
+            match self.entities().all_databases().type_of(USERS).await {
+                Err(error) if error.is_retryable() && Instant::now() < until => sleep(PAUSE).await,
+                kind => return Ok(kind?.is_some()),
+            }
+        }
+    }
+
+    /// Empties the bucket of the users key by key.
+    async fn remove_all_but_users(&self, bucket: u32, options: &CallOptions) -> Result<()> {
+        let (entities, mut next) = (self.entities().all_databases(), Some(Place::part(bucket)));
+        while let Some(place) = next.filter(|place| place.part == bucket) {
+            let page = entities.names_from(b"", place, NAMES).await?;
+            if page.part != bucket {
+                break;
+            }
+            let names = stream::iter(page.names).map(Ok);
+            let removed = names.try_for_each_concurrent(AT_ONCE, |found| async move {
+                if found.name == USERS {
+                    return Ok(());
+                }
+                let (database, name) = Database::split(&found.name);
+                let entity = EntityName { name: name.to_vec(), kind: found.kind };
+                self.database(database).remove_with_contents(entity, options).await
+            });
+            removed.await?;
+            next = page.next;
+        }
+        Ok(())
+    }
+
+    /// Deletes an entity, including the files of a directory and the index that they form.
+    ///
+    /// # Errors
+    /// Some of the files may be deleted after an error.
+    #[doc(hidden)]
+    pub async fn remove_with_contents(
+        &self,
+        EntityName { name, kind }: EntityName,
+        options: &CallOptions,
+    ) -> Result<()> {
+        #[cfg(feature = "search")]
+        if kind == Files::TYPE
+            && let Some(index) = crate::search::index_in(&name)
+        {
+            // This also detaches the index from the table or hashes that it covers.
+            self.remove_index(index).await?;
+        }
+        if kind == Files::TYPE {
+            let files = self.files(name.as_slice());
+            let mut listing = files.list("").await?;
+            while let Some(file) = listing.try_next().await? {
+                files.delete(&file.name).await?;
+            }
+            files.cleanup().await?;
+        }
+        self.entities().remove(name, options).await?;
+        Ok(())
     }
 
     /// Flushes the bucket that `name` is in.

@@ -121,6 +121,7 @@ mod versions;
 pub use crate::board::{Board, BoardError};
 #[cfg(feature = "cluster")]
 pub use crate::cluster::ClusterConfig;
+pub use crate::database::USERS;
 pub use crate::error::{Error, Result};
 pub use crate::kvs::Kvs;
 pub use crate::options::{Backend, Options};

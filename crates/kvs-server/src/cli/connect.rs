@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use kvs::Kvs;
 use kvs::client::{Address, Authority, Connection, Servers};
 use kvs::env::Env;
+use kvs::{Database, Kvs};
 
 use crate::common::error::{Failure, Result};
 use crate::common::paths;
@@ -21,6 +21,10 @@ pub(crate) struct ConnectArgs {
     /// Use the server with this Redis address instead of --data-dir; repeat the flag to fail over to other servers
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     connect: Vec<Address>,
+
+    /// Log in as this user, with the password in --password-file
+    #[arg(long, global = true, env = "KVS_USER", hide_env_values = true, value_name = "NAME")]
+    user: Option<String>,
 
     /// File that contains the server's password
     #[arg(long, global = true, env = "KVS_PASSWORD_FILE", hide_env_values = true)]
@@ -44,13 +48,16 @@ impl ConnectArgs {
     /// # Errors
     /// Fails if the CA file cannot be read.
     pub(crate) fn addresses(&self) -> Result<Vec<Address>> {
-        let Some(path) = &self.connect_ca else { return Ok(self.connect.clone()) };
+        let addresses = self.connect.iter().map(|address| match &self.user {
+            Some(user) => address.clone().with_user(user),
+            None => address.clone(),
+        });
+        let Some(path) = &self.connect_ca else { return Ok(addresses.collect()) };
         let failed = |source| {
             Failure::input(format!("--connect-ca: cannot read {}", path.display()), source)
         };
         let authority = Authority(std::fs::read(path).map_err(failed)?.into());
-        let secured = |address: &Address| address.clone().secured(authority.clone());
-        Ok(self.connect.iter().map(secured).collect())
+        Ok(addresses.map(|address| address.secured(authority.clone())).collect())
     }
 
     /// Reads the password file, if one was given.
@@ -61,14 +68,18 @@ impl ConnectArgs {
         self.password_file.as_deref().map(secret::password).transpose()
     }
 
-    /// Connects to the cluster. At least one server must be reachable.
+    /// Connects to the cluster, in the home database of the user. At least one server must be reachable.
     ///
     /// # Errors
     /// Returns the last server's error if none is reachable, or an authentication error.
     pub(crate) async fn open(&self) -> Result<Kvs> {
         let servers = self.servers()?;
         servers.ready().await?;
-        Ok(Kvs::of_servers(servers))
+        let home = match &self.user {
+            Some(_) => servers.open_one(REPLY_TIMEOUT).await?.home_database().await?,
+            None => Database::ZERO,
+        };
+        Ok(Kvs::of_servers(servers).database(home))
     }
 
     /// Connects to the first reachable server, with the given timeout for each reply.

@@ -55,7 +55,7 @@ impl Target {
             true => self.store.open_or_create().await?,
             false => self.connect.open().await?,
         };
-        Ok(kvs.database(self.database.unwrap_or_default()))
+        Ok(self.select(kvs))
     }
 
     /// Opens the target for a command that reads or deletes. The embedded store must exist.
@@ -64,6 +64,14 @@ impl Target {
             true => self.store.open().await?,
             false => self.connect.open().await?,
         };
-        Ok(kvs.database(self.database.unwrap_or_default()))
+        Ok(self.select(kvs))
+    }
+
+    /// Applies `--db`. Database 0 stands for the user's home database, which `kvs` is in.
+    fn select(&self, kvs: Kvs) -> Kvs {
+        match self.database {
+            Some(database) if !database.is_zero() => kvs.database(database),
+            _ => kvs,
+        }
     }
 }

@@ -62,11 +62,16 @@ impl Secret {
 
     /// Compares `given` with this secret in constant time. The timing reveals only the length.
     pub(crate) fn matches(&self, given: &[u8]) -> bool {
-        let pairs = self.0.iter().zip(given);
-        let difference =
-            pairs.fold(0, |difference, (a, b)| std::hint::black_box(difference | (a ^ b)));
-        self.0.len() == given.len() && difference == 0
+        constant_time_eq(&self.0, given)
     }
+}
+
+/// Compares two secrets. The timing reveals only their lengths.
+#[cfg(feature = "server")]
+pub(crate) fn constant_time_eq(one: &[u8], other: &[u8]) -> bool {
+    let pairs = one.iter().zip(other);
+    let difference = pairs.fold(0, |difference, (a, b)| std::hint::black_box(difference | (a ^ b)));
+    one.len() == other.len() && difference == 0
 }
 
 #[cfg(feature = "server")]

@@ -1,12 +1,14 @@
 //! The parts that the Redis and HTTP front ends share.
 //!
-//! - [`auth`]: passwords and roles. [`token`]: read tokens. [`tls`]: encrypted client connections.
+//! - [`users`]: users and their rights. [`auth`]: the password files. [`glob`]: patterns of names.
+//! - [`token`]: read tokens. [`tls`]: encrypted client connections.
 //! - [`shutdown`]: the signal to stop serving.
 //! - [`Node`]: the status of the local node. [`ring_status`] and [`ring_plan`]: reports that both ports return.
 //! - [`file_gc`]: background cleanup of deleted files. [`log_throttle`]: a rate limit for log lines.
 
 pub(crate) mod auth;
 pub(crate) mod file_gc;
+pub(crate) mod glob;
 pub(crate) mod log_throttle;
 mod node;
 mod redis_strings;
@@ -16,6 +18,7 @@ pub(crate) mod shutdown;
 pub(crate) mod tls;
 pub(crate) mod token;
 pub(crate) mod typed_values;
+pub(crate) mod users;
 
 pub(crate) use node::Node;
 pub(crate) use redis_strings::RedisStrings;

@@ -33,6 +33,7 @@ use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
 use crate::common::signals::{self, Signals};
 use crate::common::store::StoreArgs;
+use crate::frontend::users::Users;
 use crate::http;
 use crate::resp;
 use crate::telemetry::Telemetry;
@@ -83,6 +84,7 @@ pub(crate) async fn run_with(
         cluster.node.security = Security::Tls(tls);
     }
     let (passwords, tls) = (settings.passwords()?, certificates.load_client(&settings)?);
+    let users = Users::open(passwords.clone(), Some(&settings.data_dir)).await;
     let mut signals = Signals::new()?;
     let bind_error = |flag: &str, address| {
         let what = format!("{flag}: cannot listen on {address}");
@@ -115,6 +117,7 @@ pub(crate) async fn run_with(
             return Ok(());
         }
     };
+    let following_users = users.follow(&kvs).await;
     let member = Member(kvs.clone());
     let records = Arc::new(kvs.records());
     let server = resp::Server::new(
@@ -155,6 +158,7 @@ pub(crate) async fn run_with(
         }
     };
     tokio::join!(resp.stop(), http.stop());
+    drop(following_users);
     kvs.shutdown().await;
     tracing::info!("stopped");
     outcome

@@ -21,6 +21,8 @@ pub(crate) mod table;
 pub(crate) mod timeline;
 #[cfg(feature = "server")]
 mod token;
+#[cfg(feature = "server")]
+pub(crate) mod user;
 
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
@@ -203,6 +205,10 @@ pub(crate) enum Command {
     /// TOML file in --config (resp-addr = "127.0.0.1:6380"), then from the defaults.
     #[cfg(feature = "server")]
     Serve(Box<ServeOptions>),
+    /// Users: passwords, key prefixes, databases and rights
+    #[cfg(feature = "server")]
+    #[command(subcommand)]
+    User(user::UserCommand),
     /// Issue a read token, with which a browser can read some names over HTTP
     ///
     /// A prefix matches whole segments: match/1 covers match/1 and match/1/goals, but not match/10. A prefix that ends
@@ -289,6 +295,8 @@ impl Command {
             Self::Serve(_) => "serve",
             #[cfg(feature = "server")]
             Self::Token(_) => "token",
+            #[cfg(feature = "server")]
+            Self::User(_) => "user",
             Self::Demo(_) => "demo",
             Self::Completions { .. } => "completions",
             Self::Man { .. } => "man",
@@ -301,7 +309,7 @@ impl Command {
         match self {
             Self::Dump(_) | Self::Compact => whole_store,
             #[cfg(feature = "server")]
-            Self::Ring(_) | Self::Serve(_) => whole_store,
+            Self::Ring(_) | Self::Serve(_) | Self::User(_) => whole_store,
             _ if database.is_zero() => None,
             Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } | Self::Load(_) => {
                 Some("records exist only in database 0")
@@ -336,7 +344,7 @@ impl Command {
             #[cfg(feature = "server")]
             Self::Ring(RingCommand::RecoverVoters { .. }) | Self::Serve(_) => Supports::Embedded,
             #[cfg(feature = "server")]
-            Self::Ring(_) => Supports::Server,
+            Self::Ring(_) | Self::User(_) => Supports::Server,
             #[cfg(feature = "server")]
             Self::Token(_) => Supports::Both,
         }

@@ -22,6 +22,8 @@ mod table;
 mod timeline;
 #[cfg(feature = "server")]
 mod token;
+#[cfg(feature = "server")]
+mod user;
 
 use serde_json::json;
 
@@ -73,6 +75,8 @@ pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
         Command::Serve(options) => serve::run(*options, target.store, out).await,
         #[cfg(feature = "server")]
         Command::Token(args) => token::run(args, target.database.unwrap_or_default(), out),
+        #[cfg(feature = "server")]
+        Command::User(command) => user::run(command, connect, out).await,
         Command::Completions { shell } => manual::completions(shell, out),
         Command::Man { command } => manual::page(&command, out),
         Command::Demo(args) => demo::run(args, target, out).await,

@@ -3,7 +3,7 @@
 use std::pin::pin;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs::{CallOptions, Consistency, Database, EntityName, Files, Kvs};
+use kvs::{CallOptions, Consistency, Database, EntityName, Kvs};
 
 use crate::resp::client::Call;
 use crate::resp::commands::keyspace::scan::check_listable;
@@ -79,29 +79,8 @@ async fn flush_keys(kvs: Kvs, options: CallOptions) -> Result<(), ErrorReply> {
     Ok(())
 }
 
-/// Deletes an entity, including the files of a directory.
-async fn remove(
-    kvs: Kvs,
-    EntityName { name, kind }: EntityName,
-    options: CallOptions,
-) -> Result<(), ErrorReply> {
-    #[cfg(feature = "search")]
-    if kind == Files::TYPE
-        && let Some(index) = kvs::search::index_in(&name)
-    {
-        // This also detaches the index from the table or hashes that it covers.
-        kvs.remove_index(index).await?;
-    }
-    if kind == Files::TYPE {
-        let files = kvs.files(name.as_slice());
-        let mut listing = files.list("").await?;
-        while let Some(file) = listing.try_next().await? {
-            files.delete(&file.name).await?;
-        }
-        files.cleanup().await?;
-    }
-    kvs.entities().remove(name, &options).await?;
-    Ok(())
+async fn remove(kvs: Kvs, entity: EntityName, options: CallOptions) -> Result<(), ErrorReply> {
+    Ok(kvs.remove_with_contents(entity, &options).await?)
 }
 
 #[rustfmt::skip]

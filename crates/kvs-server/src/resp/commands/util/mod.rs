@@ -4,9 +4,10 @@ pub(super) mod algebra;
 pub(super) mod args;
 pub(super) mod collect;
 pub(crate) mod float;
-pub(crate) mod glob;
 pub(super) mod multi_key;
 pub(super) mod pop;
 pub(super) mod precedence;
 pub(super) mod scan;
 pub(super) mod watch;
+
+pub(crate) use crate::frontend::glob;
