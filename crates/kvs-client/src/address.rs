@@ -22,8 +22,8 @@ pub struct Address {
     pub port: u16,
     /// The certificate authority to trust. If it is set, the connection uses TLS.
     pub authority: Option<Authority>,
-    /// The user to log in as, instead of `default`.
-    pub user: Option<String>,
+    /// A thin pointer, because every error holds an address.
+    user: Option<Arc<String>>,
 }
 
 /// A certificate authority, as PEM.
@@ -47,12 +47,17 @@ impl Address {
     ///
     /// ```
     /// let address = "10.0.0.1:6380".parse::<kvs_client::Address>()?.with_user("shop");
-    /// assert_eq!(address.user.as_deref(), Some("shop"));
+    /// assert_eq!(address.user(), Some("shop"));
     /// # Ok::<(), kvs_client::AddressError>(())
     /// ```
     #[must_use]
     pub fn with_user(self, user: impl Into<String>) -> Self {
-        Self { user: Some(user.into()), ..self }
+        Self { user: Some(Arc::new(user.into())), ..self }
+    }
+
+    /// Returns the user to log in as, or `None` for `default`.
+    pub fn user(&self) -> Option<&str> {
+        self.user.as_deref().map(String::as_str)
     }
 }
 

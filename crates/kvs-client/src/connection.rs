@@ -53,7 +53,7 @@ impl Connection {
         if let Some(password) = password {
             login = login.set_password(password);
         }
-        if let Some(user) = &address.user {
+        if let Some(user) = address.user() {
             // Without a password no login would be sent, and the connection would belong to `default`.
             login = login.set_username(user).set_password(password.unwrap_or_default());
         }

@@ -10,13 +10,15 @@ use serde_json::json;
 use crate::cli::args::user::{NewPassword, Rights, UserCommand};
 use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
 use crate::cli::input;
-use crate::common::error::{Failure, Result};
+use crate::common::error::{Failure, Result, note};
 use crate::common::output::Output;
 use crate::common::secret;
 use crate::frontend::users::{DEFAULT, PASSWORD_BITS, PasswordHash, generate_password};
 
 const STILL_OPEN: &str = "warning: clients that don't log in still have full access. To refuse them, add an admin and run \
                           `kvs user disable default`";
+const FILES_STILL_WORK: &str =
+    "the password files keep working until they are removed from the nodes' settings";
 
 /// Runs a subcommand of `kvs user`.
 pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut Output) -> Result {
@@ -40,7 +42,7 @@ pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut O
             rules.extend(rules_of(rights));
             set(&server, &name, rules, Some(Password::new(&password)?), out).await?;
             if find(DEFAULT).is_ok_and(|default| default.enabled && default.nopass) {
-                eprintln!("{STILL_OPEN}");
+                note(STILL_OPEN, out.is_json());
             }
             Ok(())
         }
@@ -71,9 +73,7 @@ pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut O
             let user = find(&name)?;
             set(&server, &name, words("off"), None, out).await?;
             if name == DEFAULT && !user.nopass {
-                eprintln!(
-                    "note: the password files keep working until they are removed from the nodes' settings"
-                );
+                note(FILES_STILL_WORK, out.is_json());
             }
             Ok(())
         }
