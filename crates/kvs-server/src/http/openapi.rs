@@ -93,13 +93,14 @@ fn parameters(route: &Route) -> Value {
         json!({ "name": name.trim_start_matches('*'), "in": "path", "required": true, "schema": schema })
     });
     let in_query = route.accepts.parameters.iter().map(|it| {
-        json!({
-            "name": it.name,
-            "in": "query",
-            "description": it.description,
-            "required": it.is_required,
-            "schema": it.schema(),
-        })
+        object([
+            ("name", Some(json!(it.name))),
+            ("in", Some(json!("query"))),
+            ("description", Some(json!(it.description))),
+            ("required", Some(json!(it.is_required))),
+            ("allowEmptyValue", it.is_flag().then_some(Value::Bool(true))),
+            ("schema", Some(it.schema())),
+        ])
     });
     let in_header = route.operation.headers.iter().map(|(name, description)| {
         json!({ "name": name, "in": "header", "description": description, "schema": { "type": "string" } })

@@ -97,6 +97,11 @@ impl Parameter {
         Self { is_required: true, ..self }
     }
 
+    /// Returns whether the parameter may have no value, which means true.
+    pub(super) fn is_flag(self) -> bool {
+        matches!(self.kind, Kind::Flag)
+    }
+
     /// Returns the JSON schema.
     pub(super) fn schema(self) -> Value {
         let value = match self.kind {
@@ -105,10 +110,10 @@ impl Parameter {
             Kind::Keyword(keywords) => json!({ "type": "string", "enum": keywords }),
             Kind::Flag => json!({ "type": "boolean" }),
             Kind::Integer { min, max: None } => {
-                json!({ "type": "integer", "format": "int64", "minimum": min })
+                json!({ "type": "integer", "format": "uint64", "minimum": min })
             }
             Kind::Integer { min, max: Some(max) } => {
-                json!({ "type": "integer", "format": "int64", "minimum": min, "maximum": max })
+                json!({ "type": "integer", "format": "uint64", "minimum": min, "maximum": max })
             }
             Kind::Number => json!({ "type": "number" }),
         };

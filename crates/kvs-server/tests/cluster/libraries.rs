@@ -1,4 +1,4 @@
-//! Runs the programs in `tests/libraries`, which use Redis client libraries of other languages.
+//! Runs the programs in `tests/libraries`, which use Redis and HTTP client libraries of other languages.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -25,15 +25,20 @@ pub(crate) fn libraries() -> Option<PathBuf> {
     libraries.map(PathBuf::from)
 }
 
+/// Starts a node with the password `secret`.
+fn node(directory: &Path) -> Node {
+    let password = directory.join("password");
+    fs::write(&password, "secret").unwrap();
+    let mut node = Node::new(directory, "n", &["--password-file", password.to_str().unwrap()]);
+    node.start();
+    node
+}
+
 #[test]
 fn programs_of_other_languages_run_unchanged() {
     let Some(libraries) = libraries() else { return };
     let directory = TempDir::new().unwrap();
-    let password = directory.path().join("password");
-    fs::write(&password, "secret").unwrap();
-    let mut node =
-        Node::new(directory.path(), "n", &["--password-file", password.to_str().unwrap()]);
-    node.start();
+    let node = node(directory.path());
     let url = format!("redis://:secret@{}", node.addresses().resp);
     assert_eq!(run_all(Path::new(PROGRAMS), &libraries, &[url]), 9);
 }
@@ -47,22 +52,54 @@ fn job_queues_and_locks_run_unchanged_in_a_database_of_three_nodes() {
     assert_eq!(run_all(&Path::new(PROGRAMS).join("databases"), &libraries, &urls), 3);
 }
 
+#[test]
+fn a_client_generated_from_the_openapi_document_works() {
+    let Some(libraries) = libraries() else { return };
+    let directory = TempDir::new().unwrap();
+    let node = node(directory.path());
+    let url = format!("http://{}", node.addresses().http);
+    let program = Path::new(PROGRAMS).join("http/generated-client.py");
+    let mut command = command(&program, &libraries).unwrap();
+    run(command.env("KVS_URL", url).env("KVS_PASSWORD", "secret"), &program);
+}
+
+#[test]
+#[ignore = "takes a minute: cargo xtask test --thorough"]
+fn schemathesis_finds_no_mismatch_with_the_openapi_document() {
+    let Some(libraries) = libraries() else { return };
+    let directory = TempDir::new().unwrap();
+    let node = node(directory.path());
+    let document = format!("http://{}/v1/openapi.json", node.addresses().http);
+    let output = Command::new(libraries.join("bin/schemathesis"))
+        .args(["--config-file", &format!("{PROGRAMS}/http/schemathesis.toml")])
+        .args(["run", &document, "--header", "Authorization: Bearer secret"])
+        .current_dir(directory.path())
+        .output()
+        .unwrap();
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    assert!(output.status.success(), "{stdout}{stderr}");
+}
+
 /// Runs each program in `directory` against one of `urls`, and returns how many there are.
 fn run_all(directory: &Path, libraries: &Path, urls: &[String]) -> usize {
     let files = fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
     let commands = files.filter_map(|program| Some((command(&program, libraries)?, program)));
     let mut count = 0;
     for ((mut command, program), url) in commands.zip(urls.iter().cycle()) {
-        let output = NamedTempFile::new().unwrap();
-        let file = output.reopen().unwrap();
-        command.env("REDIS_URL", url).stdout(file.try_clone().unwrap()).stderr(file);
-        let mut child = command.spawn().unwrap();
-        let shown = || format!("{}:\n{}", program.display(), fs::read_to_string(&output).unwrap());
-        let status = until(shown, || child.try_wait().unwrap());
-        assert!(status.success(), "{}", shown());
+        run(command.env("REDIS_URL", url), &program);
         count += 1;
     }
     count
+}
+
+/// Runs `program`, and shows its output if it fails.
+fn run(command: &mut Command, program: &Path) {
+    let output = NamedTempFile::new().unwrap();
+    let file = output.reopen().unwrap();
+    let mut child = command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
+    let shown = || format!("{}:\n{}", program.display(), fs::read_to_string(&output).unwrap());
+    let status = until(shown, || child.try_wait().unwrap());
+    assert!(status.success(), "{}", shown());
 }
 
 /// Returns the command that runs a Python or JavaScript program with the installed libraries, or `None` for other

@@ -6,6 +6,7 @@ use std::path::Path;
 use kvs::ClusterConfig;
 use tempfile::TempDir;
 
+use super::schema::assert_documented;
 use super::*;
 use crate::http::{openapi, route_table};
 
@@ -17,7 +18,8 @@ impl Node for SingleNode {
     }
 
     fn ring(&self) -> BoxFuture<'_, Value> {
-        async { json!({ "state": "effective" }) }.boxed()
+        let quorum = json!({ "n": 1, "w": 1, "r": 1 });
+        async move { json!({ "state": "effective", "quorum": quorum, "members": [] }) }.boxed()
     }
 
     fn kvs(&self) -> Option<Kvs> {
@@ -104,6 +106,7 @@ pub(super) async fn job_ended(at: &Listening) -> Value {
 async fn each_route_matches_its_example() {
     let (_folder, at) = node().await;
     let routes = route_table::routes();
+    let document = openapi::document(&routes);
     // Covered by other tests: a single-node ring has one replica, a job may finish before it is stopped, and a stream
     // doesn't end.
     let apart = [
@@ -117,11 +120,13 @@ async fn each_route_matches_its_example() {
     ];
     for route in routes.iter().filter(|route| !apart.contains(&(route.method, route.path))) {
         let (method, example) = (route.method, route.example);
-        let (status, _, body) = ask(&at, method, example.url, "", example.body).await;
-        assert_eq!(status, example.status, "{method} {}: {body}", example.url);
+        let response = ask(&at, method, example.url, "", example.body).await;
+        let (status, _, body) = &response;
+        assert_eq!(*status, example.status, "{method} {}: {body}", example.url);
+        assert_documented(&document, (method, &openapi::path(route)), &response);
         if !example.response.is_empty() {
             assert_eq!(
-                without_timestamps(&body),
+                without_timestamps(body),
                 without_timestamps(example.response),
                 "{method} {}",
                 example.url
@@ -130,7 +135,7 @@ async fn each_route_matches_its_example() {
     }
     let (_, _, served) = ask(&at, "get", "/v1/openapi.json", "", "").await;
     let served: Value = serde_json::from_str(&served).unwrap();
-    assert_eq!(served, openapi::document(&routes));
+    assert_eq!(served, document);
     assert!(served["paths"]["/v1/files/{directory}/{file}"]["put"].is_object());
 }
 
