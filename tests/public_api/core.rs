@@ -19,7 +19,7 @@ mod root {
     methods! { Database { COUNT, ZERO, all, is_reserved, is_zero, new, number, of, qualify, split } }
     variants! { DbaError {
         Limit, Deadline, WrongType, Encode, Decode, ResumeToken, CommandForgotten, CommandReused,
-        CommandAhead, Changed, Apart, DiskFull, Halfway, Folder, LostWrites, Engine, Poisoned,
+        CommandAhead, Changed, Apart, DiskFull, MemoryFull, Halfway, Folder, LostWrites, Engine, Poisoned,
         Unsupported, Quorum, Ring, WritesBlocked, NotOwner, Io, TypeMismatch, ..
     } }
     methods! { DbaError { decode(_, &str), encode(_, &str), is_conflict, is_retryable, outcome } }
@@ -111,7 +111,7 @@ mod engine {
     trait_items! { Engine {
         name, folder, get, write, scan, scan_all, sync, compact, can_bulk_load, bulk_load,
         scan_once, with_snapshot, sync_time, working_bytes, make_room, stats, expiry_horizon,
-        reclaim_space, compact_while,
+        reclaim_space, compact_while, memory_use,
     } }
     variants! { EngineError { WouldBlock, Failed } }
     methods! { EngineError { read(&str), write(&str) } }
@@ -150,7 +150,7 @@ mod engine_leveldb {
 mod engine_memory {
     use kvs_core::engine::memory::Memory;
 
-    methods! { Memory { sweeping } }
+    methods! { Memory { limited_to, sweeping } }
 }
 
 mod engine_rocksdb {
@@ -330,6 +330,20 @@ mod limits {
     };
 
     fields! { LimitError { what, found, limit } }
+}
+
+mod memory {
+    use kvs_core::memory::{BudgetTooSmall, MemoryBudget, Pool};
+
+    methods! { kvs_core::Store { memory_use } }
+    fields! { BudgetTooSmall { bytes, .. } }
+    methods! { MemoryBudget { MIN, bytes, current, install, new, size_of } }
+    variants! { Pool {
+        BlockCache, WriteBuffers, EntityHeaders, RankCounts, DeletedRanges, EntityLogs, Replication,
+        Snapshots, SearchWriter, Writes, Requests, ReadAhead, Replies, Subscriptions, Messages,
+        Scripts, HttpRequests, HttpResponses, Events, MemoryBackend, ..
+    } }
+    methods! { Pool { ALL, bytes, description } }
 }
 
 mod scan {

@@ -293,6 +293,11 @@ mod node {
         RELAY, Release, RingState, Status, StopBlocker, StoppedNode, Unready,
     };
 
+    use kvs_rng::node::{ClusterKeyError, KeyFingerprint, KeyFingerprints};
+
+    variants! { ClusterKeyError { Invalid, Unprotected, NotAccepted, StillInUse, .. } }
+    fields! { KeyFingerprints { sending, alternates, .. } }
+    methods! { Node { cluster_keys, set_cluster_keys } }
     fields! { CollectionPace { every, rows } }
     fields! { Exposed { address } }
     methods! { Exposed { check } }
@@ -312,7 +317,7 @@ mod node {
         keep_alive, read_lease, transfer_rate, collections, log_limits, allow_unprotected, security,
         gossip_keys, boot_id, timing, consensus, disk_patience, saver_silence, log_retention, ..
     } }
-    methods! { NodeConfig { new(&str, _), protect } }
+    methods! { NodeConfig { new(&str, _), protect, protect_with } }
     variants! { NodeError {
         Store, Embedded, NoNode, LostIdentity, LostAlone, Entering, Recover, Exposed, ReadLease,
         OtherCluster, MixedFolder, Removed, Differs, Quorum, Layout, Transport, Membership,

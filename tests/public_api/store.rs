@@ -16,7 +16,7 @@ mod root {
         collections,
     };
 
-    variants! { Backend { RocksDb, Fjall, LevelDb, Fs, .. } }
+    variants! { Backend { RocksDb, Fjall, LevelDb, Fs, Memory, .. } }
     methods! { Backend { ALL, is_built_in, name } }
     variants! { Error {
         Dba, Leaderboard, Table, Register, File, Archive, Address, Search, Server, Node, NodeFolder,
@@ -74,6 +74,8 @@ mod cluster {
         sharding, stopped_node,
     };
 
+    use kvs::cluster::{ClusterKeyError, KeyFingerprint, KeyFingerprints};
+
     fields! { ClusterConfig { dir, storage, node } }
     methods! { ClusterConfig { new(&str, _) } }
     fields! { Siblings<String> { values, token } }
@@ -96,6 +98,10 @@ mod env {
 
 mod env_net {
     use kvs::env::net::{BoxByteStream, ByteStream, Datagrams, Listener, Network, Sockets, bind};
+}
+
+mod memory {
+    use kvs::memory::{BudgetTooSmall, MemoryBudget, Pool};
 }
 
 mod file {

@@ -164,6 +164,19 @@ pub enum DbaError {
         reserve: u64,
     },
 
+    /// The data of an in-memory store has reached its limit. Not applied; retryable once data is deleted or has expired.
+    /// Reads and deletes still work.
+    #[error(
+        "the memory backend is full: it holds {used} bytes, and its share of the memory budget is {limit}; the write \
+         was refused; delete data, or raise the budget"
+    )]
+    MemoryFull {
+        /// The memory that the data uses, in bytes.
+        used: u64,
+        /// The memory that it may use.
+        limit: u64,
+    },
+
     /// A multi-write operation failed after some of its writes, which remain applied. Outcome unknown. Repeating the
     /// operation is safe, and it is retryable if the cause is.
     #[error("{operation} stopped halfway and is partly applied; it is safe to repeat: {source}")]
@@ -332,6 +345,7 @@ impl DbaError {
             Self::Deadline { .. }
             | Self::Changed { .. }
             | Self::DiskFull { .. }
+            | Self::MemoryFull { .. }
             | Self::Quorum { .. }
             | Self::WritesBlocked { .. }
             | Self::Restoring { .. }

@@ -27,6 +27,7 @@
 //! - [`file`](mod@file): files stored in chunks.
 //! - [`session`]: monotonic reads and read-your-writes on replicas.
 //! - [`limits`], [`DbaError`]: size limits and errors.
+//! - [`memory`]: the memory budget of the process.
 //! - [`env`](mod@env): time, randomness, network and tasks, which tests and simulations replace.
 #![cfg_attr(
     feature = "conformance",
@@ -43,6 +44,7 @@ pub mod env;
 pub mod file;
 pub mod format;
 pub mod limits;
+pub mod memory;
 pub mod scan;
 pub mod session;
 pub mod store;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use kvs_core::Outcome;
 use kvs_core::env::{Background, after, blocking, uncancelled};
+use kvs_core::memory::Pool;
 use metrics::counter;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -109,7 +110,7 @@ impl Shared {
         // Drop the batches whose caller gave up because an earlier batch failed.
         pending.retain(|one| !one.done.is_closed());
         let is_full = |one: &PendingBatch| {
-            let is_full = bytes >= GROUP_BYTES;
+            let is_full = bytes >= GROUP_BYTES.min(Pool::SearchWriter.bytes());
             bytes += one.batch.changes.iter().map(Change::bytes).sum::<usize>();
             is_full
         };

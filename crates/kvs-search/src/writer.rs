@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kvs_core::env::{Env, blocking};
 use kvs_core::file::{FileId, Files};
+use kvs_core::memory::Pool;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
@@ -22,8 +23,6 @@ use crate::follow::{Batch, FollowState};
 use crate::local::Local;
 use crate::published::{Manifest, Publisher, fetch};
 
-/// tantivy's memory budget before it flushes a segment.
-const BUFFER_BYTES: usize = 50 << 20;
 /// The fraction of deleted documents at which a segment is rewritten.
 const DELETED_MAX: f32 = 0.3;
 
@@ -54,7 +53,7 @@ impl Indexer {
         let opened = view.clone();
         let index: IndexWriter = blocking(move || {
             let options = IndexWriterOptions::builder()
-                .memory_budget_per_thread(BUFFER_BYTES)
+                .memory_budget_per_thread(Pool::SearchWriter.bytes())
                 .num_worker_threads(1)
                 .num_merge_threads(1)
                 .build();

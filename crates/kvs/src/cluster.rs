@@ -96,6 +96,7 @@ use std::sync::Arc;
 
 use kvs_consistency::{EntityHandler, Executor, NodeEntities, REGION};
 use kvs_core::env::Env;
+use kvs_core::memory::Pool;
 use kvs_core::store::Folder;
 use kvs_core::{CallOptions, DbaError, Key, Store, Value};
 use kvs_sharding::{Config, Sharding};
@@ -116,8 +117,8 @@ pub use kvs_rng::layout::{Change, Forecast, Layout, Level, Member, Prospect, Quo
 pub use kvs_rng::log::{Logs, OwnerCallError, Owners, RegionHandler};
 pub use kvs_rng::membership::{GossipKey, State};
 pub use kvs_rng::node::{
-    Exposed, MemberStatus, Node, NodeConfig, NodeError, READ_LEASE, Release, RingState, Status,
-    StopBlocker, StoppedNode, Unready,
+    ClusterKeyError, Exposed, KeyFingerprint, KeyFingerprints, MemberStatus, Node, NodeConfig,
+    NodeError, READ_LEASE, Release, RingState, Status, StopBlocker, StoppedNode, Unready,
 };
 pub use kvs_rng::replica::Condition;
 pub use kvs_rng::transport::PeerCounters;
@@ -164,11 +165,17 @@ impl Kvs {
     /// # Errors
     /// Fails for the same reasons as [`Options::open`] and [`Node::start`].
     pub async fn cluster(config: ClusterConfig) -> Result<Self> {
-        let ClusterConfig { dir, storage, node } = config;
+        let ClusterConfig { dir, storage, mut node } = config;
+        if storage.is_in_memory() {
+            // Retained log entries take memory from the data.
+            node.log_retention = node.log_retention.min(Pool::MemoryBackend.bytes() as u64 / 8);
+        }
         let store = kvs_core::env::blocking(move || open_store(&storage, &dir)).await?;
         let node = Node::start(&store, node).await?;
         let env = node.env().clone();
-        let sharding = Sharding::new(node.owners(), env.clone(), Config::default());
+        let mut limits = Config::default();
+        limits.held_bytes_max = Pool::Replication.bytes().max(limits.message_bytes_max);
+        let sharding = Sharding::new(node.owners(), env.clone(), limits);
         let entities = entities(&node, &sharding, &env);
         Ok(Self::from_node(node, sharding, entities, store.copies(), env))
     }

@@ -142,6 +142,7 @@ pub use kvs_core::entity::EntityName;
 pub use kvs_core::env;
 pub use kvs_core::file::{self, FileError, FileInfo, Files};
 pub use kvs_core::limits;
+pub use kvs_core::memory;
 pub use kvs_core::{
     Batch, BoxStream, CallOptions, CommandId, Consistency, Database, Dba, DbaError, Durability,
     IdempotencyKey, Key, Order, Outcome, RecordPage, RecordPlace, RecordRow, Scan, Schema, Session,

@@ -4,15 +4,21 @@ use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
+use kvs_core::engine::memory::Memory;
 use kvs_core::env::Env;
+use kvs_core::memory::Pool;
 use kvs_core::store::Folder;
-use kvs_core::{Durability, RowKind, Store};
+use kvs_core::{DbaError, Durability, RowKind, Store};
 
 use crate::error::{Error, Result};
 
+/// The default size of the write buffer.
+#[allow(dead_code, reason = "a build without LSM backends has nothing to size")]
+const WRITE_BUFFER_BYTES: usize = 64 << 20;
+
 /// The storage engine of a store.
 ///
-/// Each backend is enabled by the cargo feature of the same name.
+/// Each backend on disk is enabled by the cargo feature of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Backend {
@@ -24,19 +30,23 @@ pub enum Backend {
     LevelDb,
     /// One file per row, for small stores.
     Fs,
+    /// No files: the data is lost when the store closes. It is limited by the [memory budget](crate::memory), if the
+    /// process has one. A node that restarts is a new node, like one that has lost its disk.
+    Memory,
 }
 
 impl Backend {
-    /// All backends, in order of preference.
+    /// All backends on disk, in order of preference.
     pub const ALL: [Self; 4] = [Self::RocksDb, Self::Fjall, Self::LevelDb, Self::Fs];
 
-    /// Returns the backend's name, which is also the name of its cargo feature.
+    /// Returns the backend's name, which is also the name of its cargo feature, if it has one.
     pub fn name(self) -> &'static str {
         match self {
             Self::RocksDb => "rocksdb",
             Self::Fjall => "fjall",
             Self::LevelDb => "leveldb",
             Self::Fs => "fs",
+            Self::Memory => "memory",
         }
     }
 
@@ -47,6 +57,7 @@ impl Backend {
             Self::Fjall => cfg!(feature = "fjall"),
             Self::LevelDb => cfg!(feature = "leveldb"),
             Self::Fs => cfg!(feature = "fs"),
+            Self::Memory => true,
         }
     }
 }
@@ -61,9 +72,10 @@ impl FromStr for Backend {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let found = Self::ALL.into_iter().find(|backend| backend.name() == name);
+        let all = || Self::ALL.into_iter().chain([Self::Memory]);
+        let found = all().find(|backend| backend.name() == name);
         found.ok_or_else(|| {
-            let names = Self::ALL.map(Self::name).join(", ");
+            let names = all().map(Self::name).collect::<Vec<_>>().join(", ");
             format!("unknown backend {name:?}; the backends are {names}")
         })
     }
@@ -83,31 +95,20 @@ impl FromStr for Backend {
 ///     .await?;
 /// # Ok(()) }
 /// ```
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 #[allow(dead_code, reason = "a build without LSM backends has nothing to size")]
 pub struct Options {
     backend: Option<Backend>,
     durability: Durability,
-    cache_bytes: usize,
-    write_buffer_bytes: usize,
+    cache_bytes: Option<usize>,
+    write_buffer_bytes: Option<usize>,
     counts: bool,
-}
-
-impl Default for Options {
-    fn default() -> Self {
-        Self {
-            backend: None,
-            durability: Durability::default(),
-            cache_bytes: 256 << 20,
-            write_buffer_bytes: 64 << 20,
-            counts: false,
-        }
-    }
 }
 
 impl Options {
     /// Returns the defaults: the directory's existing backend (for a new directory, RocksDB if compiled in), a sync
-    /// every second, a 256 MiB cache and a 64 MiB write buffer.
+    /// every second, a 256 MiB cache and a 64 MiB write buffer. If the process has a [memory budget](crate::memory), that
+    /// sizes the cache and the write buffer instead.
     pub fn new() -> Self {
         Self::default()
     }
@@ -127,13 +128,13 @@ impl Options {
     /// Sets the size of the block cache (`rocksdb` and `fjall`).
     #[must_use]
     pub fn cache_bytes(self, cache_bytes: usize) -> Self {
-        Self { cache_bytes, ..self }
+        Self { cache_bytes: Some(cache_bytes), ..self }
     }
 
     /// Sets the memory budget for memtables (`rocksdb` and `fjall`). Less is used on a small file system.
     #[must_use]
     pub fn write_buffer_bytes(self, write_buffer_bytes: usize) -> Self {
-        Self { write_buffer_bytes, ..self }
+        Self { write_buffer_bytes: Some(write_buffer_bytes), ..self }
     }
 
     /// Enables engine statistics, such as cache hits, for [`Store::engine_stats`](kvs_core::Store::engine_stats)
@@ -167,6 +168,11 @@ impl Options {
         Ok(crate::Kvs::new(store))
     }
 
+    #[cfg(feature = "cluster")]
+    pub(crate) fn is_in_memory(&self) -> bool {
+        self.backend == Some(Backend::Memory)
+    }
+
     pub(crate) fn open_store(&self, dir: &Path) -> Result<Store> {
         let backend = match self.backend {
             Some(backend) => backend,
@@ -176,8 +182,8 @@ impl Options {
             #[cfg(feature = "rocksdb")]
             Backend::RocksDb => {
                 use kvs_core::engine::rocksdb::{RocksDb, Tuning};
-                let (block_cache_bytes, write_buffer_bytes) =
-                    (self.cache_bytes, self.write_buffer_bytes);
+                // Each column family may be flushing one memtable while it fills the next.
+                let (block_cache_bytes, write_buffer_bytes) = self.sizes(2);
                 let counts = self.counts;
                 let tuning = Tuning { block_cache_bytes, write_buffer_bytes, counts };
                 Ok(self.store(RocksDb::open(dir, tuning)?))
@@ -185,8 +191,9 @@ impl Options {
             #[cfg(feature = "fjall")]
             Backend::Fjall => {
                 use kvs_core::engine::fjall::{Fjall, Tuning};
-                let (cache_bytes, write_buffer_bytes) =
-                    (self.cache_bytes as u64, self.write_buffer_bytes as u64);
+                // A keyspace may have four memtables waiting to be flushed.
+                let (cache, write_buffer) = self.sizes(4);
+                let (cache_bytes, write_buffer_bytes) = (cache as u64, write_buffer as u64);
                 let tuning = Tuning { cache_bytes, write_buffer_bytes };
                 Ok(self.store(Fjall::open(dir, tuning)?))
             }
@@ -194,9 +201,20 @@ impl Options {
             Backend::LevelDb => Ok(self.store(kvs_core::engine::leveldb::LevelDb::open(dir)?)),
             #[cfg(feature = "fs")]
             Backend::Fs => Ok(self.store(kvs_core::engine::fs::Fs::open(dir)?)),
+            Backend::Memory => open_memory(dir),
             #[allow(unreachable_patterns, reason = "with all features no backend is missing")]
             backend => Err(Error::NoBackend { backend }),
         }
+    }
+
+    /// Returns the sizes of the block cache and the write buffer, for an engine that may hold this many `buffers` at once.
+    #[allow(dead_code, reason = "a build without LSM backends has nothing to size")]
+    fn sizes(&self, buffers: usize) -> (usize, usize) {
+        let write_buffer = (Pool::WriteBuffers.bytes() / buffers).min(WRITE_BUFFER_BYTES);
+        (
+            self.cache_bytes.unwrap_or_else(|| Pool::BlockCache.bytes()),
+            self.write_buffer_bytes.unwrap_or(write_buffer),
+        )
     }
 
     /// Returns the backend of the data in `dir`, or else the first one that was compiled in.
@@ -215,4 +233,14 @@ impl Options {
     fn store(&self, engine: impl kvs_core::engine::Engine) -> Store {
         Store::new(engine, self.durability, Env::system())
     }
+}
+
+/// Creates an empty in-memory store, unless `dir` holds data that the caller would expect to find in it.
+fn open_memory(dir: &Path) -> Result<Store> {
+    if let Some(found) = Folder::engine_in(dir)? {
+        let problem = format!("holds a {found} store, which the memory backend would ignore");
+        return Err(DbaError::Folder { path: dir.to_owned(), problem, source: None }.into());
+    }
+    let engine = Memory::sweeping().limited_to(Pool::MemoryBackend.bytes() as u64);
+    Ok(Store::new(engine, Durability::Os, Env::system()))
 }

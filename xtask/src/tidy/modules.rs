@@ -118,6 +118,7 @@ pub(super) const MODULES: &[Layer] = &[
 
 /// The modules of `kvs-consistency`, in the same order.
 pub(super) const COMMANDS: &[Layer] = &[
+    module("memory", "the memory budget of the process, and its pools", &[]),
     module("limits", "size limits of commands and replies", &[]),
     module("protocol", "the payloads of the commands that belong to no data type", &[]),
     module(
@@ -252,8 +253,8 @@ pub(super) const CORE: &[Layer] = &[
         "store",
         "the contract, implemented over an engine",
         &[
-            "batch", "limits", "error", "key", "scan", "page", "heads", "env", "options", "lock",
-            "dba", "stream", "format", "data_dir", "engine",
+            "batch", "limits", "memory", "error", "key", "scan", "page", "heads", "env", "options",
+            "lock", "dba", "stream", "format", "data_dir", "engine",
         ],
     ),
     module(
@@ -262,6 +263,7 @@ pub(super) const CORE: &[Layer] = &[
         &[
             "batch",
             "limits",
+            "memory",
             "error",
             "key",
             "database",

@@ -8,6 +8,7 @@ use std::ops::Bound::Excluded;
 use std::ops::ControlFlow;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use super::{Engine, EngineResult, ExpiryHorizon, SnapshotScan, Visit, Wait, WriteSet, expiry};
@@ -18,6 +19,9 @@ use crate::scan::{Order, Range, is_empty};
 pub struct Memory {
     // A writer that panics leaves the map consistent, so lock poisoning is ignored.
     rows: RwLock<Arc<Rows>>,
+    /// The approximate memory of the rows. It changes only under their lock.
+    bytes: AtomicU64,
+    bytes_max: Option<u64>,
     /// The last key that was checked for expiry, if writers sweep.
     swept: Option<Mutex<Vec<u8>>>,
     // Keeps the engine unwind-safe: a panic can't leave a horizon half changed.
@@ -28,12 +32,44 @@ type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Rows checked for expiry per row written. More than one, so that the sweep outpaces inserts.
 const SWEPT_PER_WRITE: usize = 2;
+/// Rows checked for expiry when a write is refused because the engine is full.
+const SWEPT_WHEN_FULL: usize = 10_000;
+/// The memory of a row besides its key and value: two vectors in a half-full tree node.
+const ROW_OVERHEAD_BYTES: usize = 112;
 
 impl Memory {
     /// Creates an engine that drops expired rows as other rows are written. By default they stay until
     /// [compaction](Engine::compact).
     pub fn sweeping() -> Self {
         Self { swept: Some(Mutex::default()), ..Self::default() }
+    }
+
+    /// Limits the memory of the rows. At the limit, a store refuses all writes but deletes with
+    /// [`MemoryFull`](crate::DbaError::MemoryFull).
+    ///
+    /// ```
+    /// use kvs_core::engine::Engine;
+    /// use kvs_core::engine::memory::Memory;
+    ///
+    /// assert_eq!(Memory::sweeping().limited_to(1 << 20).memory_use(), Some((0, 1 << 20)));
+    /// ```
+    #[must_use]
+    pub fn limited_to(self, bytes: u64) -> Self {
+        Self { bytes_max: Some(bytes), ..self }
+    }
+
+    /// Sets or removes a row.
+    fn set(&self, rows: &mut Rows, key: &[u8], value: Option<&[u8]>) {
+        let old = match value {
+            Some(value) => {
+                self.bytes.fetch_add(row_bytes(key, value), Ordering::Relaxed);
+                rows.insert(key.to_vec(), value.to_vec())
+            }
+            None => rows.remove(key),
+        };
+        if let Some(old) = old {
+            self.bytes.fetch_sub(row_bytes(key, &old), Ordering::Relaxed);
+        }
     }
 
     /// Checks the next `count` rows and drops those that have expired.
@@ -45,10 +81,16 @@ impl Memory {
         let end = next.last().filter(|_| next.len() == count).map(|(key, _)| key.to_vec());
         let gone = next.into_iter().filter(|(key, value)| self.horizon.may_drop(key, value));
         let gone: Vec<_> = gone.map(|(key, _)| key.clone()).collect();
-        gone.iter().for_each(|key| drop(rows.remove(key)));
+        gone.iter().for_each(|key| self.set(rows, key, None));
         // Wrap around after the last row.
         *last = end.unwrap_or_default();
     }
+}
+
+/// Estimates the memory of a row. Allocators round sizes up by an eighth on average.
+fn row_bytes(key: &[u8], value: &[u8]) -> u64 {
+    let bytes = key.len() + value.len();
+    (bytes + bytes / 8 + ROW_OVERHEAD_BYTES) as u64
 }
 
 fn scan(rows: &Rows, range: &Range, order: Order, visit: Visit<'_>) {
@@ -88,10 +130,7 @@ impl Engine for Memory {
         let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
         let rows = Arc::make_mut(&mut rows);
         for (key, value) in writes.iter() {
-            match value {
-                Some(value) => drop(rows.insert(key.to_vec(), value.to_vec())),
-                None => drop(rows.remove(key)),
-            }
+            self.set(rows, key, value);
         }
         self.sweep(rows, SWEPT_PER_WRITE * writes.len());
         Ok(())
@@ -121,13 +160,31 @@ impl Engine for Memory {
         Ok(())
     }
 
+    fn memory_use(&self) -> Option<(u64, u64)> {
+        self.bytes_max.map(|limit| (self.bytes.load(Ordering::Relaxed), limit))
+    }
+
+    fn make_room(&self, _missing: u64) {
+        let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
+        // While a snapshot shares the rows, changing them would copy them all.
+        if let Some(rows) = Arc::get_mut(&mut rows) {
+            self.sweep(rows, SWEPT_WHEN_FULL);
+        }
+    }
+
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         Some(&self.horizon.0)
     }
 
     fn compact(&self) -> EngineResult<()> {
         let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
-        Arc::make_mut(&mut rows).retain(|key, value| !self.horizon.may_drop(key, value));
+        Arc::make_mut(&mut rows).retain(|key, value| {
+            let is_expired = self.horizon.may_drop(key, value);
+            if is_expired {
+                self.bytes.fetch_sub(row_bytes(key, value), Ordering::Relaxed);
+            }
+            !is_expired
+        });
         Ok(())
     }
 }
@@ -155,5 +212,7 @@ mod tests {
             left.iter().filter(|(key, value)| memory.horizon.may_drop(key, value)).count();
         assert!(expired < 1_000, "{expired} are left");
         assert_eq!(left.len() - expired, 2_000);
+        let bytes: u64 = left.iter().map(|(key, value)| row_bytes(key, value)).sum();
+        assert_eq!(memory.bytes.load(Ordering::Relaxed), bytes);
     }
 }

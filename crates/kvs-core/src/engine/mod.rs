@@ -178,6 +178,12 @@ pub trait Engine: Send + Sync + 'static {
         0
     }
 
+    /// Returns the memory that the rows use and their limit, in bytes, if the engine keeps them in limited memory. The
+    /// store refuses writes at the limit. Must be cheap, because every write calls it.
+    fn memory_use(&self) -> Option<(u64, u64)> {
+        None
+    }
+
     /// Frees disk space that can be released at once, such as obsolete logs. Called before a write is refused because
     /// the disk is `missing` bytes short. May block.
     fn make_room(&self, _missing: u64) {}

@@ -17,6 +17,7 @@ mod sync;
 mod sync_marker;
 #[cfg(test)]
 mod tests;
+mod threads;
 mod tombstones;
 mod write_gate;
 
@@ -35,6 +36,7 @@ use crate::engine::{
 use crate::env::{Env, blocking};
 use crate::error::{DbaError, Outcome, Result};
 use crate::format::stored_key::RowKind;
+use crate::limits::BATCH_BYTES_MAX;
 use crate::lock::Locks;
 use crate::options::CallOptions;
 use group::GroupSync;
@@ -42,6 +44,7 @@ use long_writes::{LONG_BYTES, LongWrites};
 use reclaim::ReclaimThread;
 use sync::{Poison, Syncer};
 use sync_marker::SyncMarker;
+use threads::Threads;
 use tombstones::Tombstones;
 use write_gate::WriteGate;
 
@@ -73,6 +76,9 @@ pub struct Store {
     /// commit, because an engine's synced write would block the unsynced writers too.
     syncs_separately: bool,
     long_writes: Arc<LongWrites>,
+    /// Reads and writes have separate threads, so that stalled writes don't delay reads.
+    readers: Threads,
+    writers: Threads,
     gate: Arc<WriteGate>,
     poison: Arc<Poison>,
     mark: Option<Arc<SyncMarker>>,
@@ -101,6 +107,8 @@ impl Store {
             syncs: Arc::new(GroupSync::new(engine.clone(), poison.clone())),
             syncs_separately: false,
             long_writes: Arc::default(),
+            readers: Threads::within_budget(),
+            writers: Threads::within_budget(),
             gate: Arc::default(),
             poison,
             locks: Arc::default(),
@@ -167,6 +175,15 @@ impl Store {
         self.disk.room()
     }
 
+    /// Returns the memory that the data uses and its limit, in bytes, if the engine keeps it in limited memory.
+    ///
+    /// ```
+    /// assert_eq!(kvs_core::Store::memory().memory_use(), None);
+    /// ```
+    pub fn memory_use(&self) -> Option<(u64, u64)> {
+        self.engine.memory_use()
+    }
+
     /// Returns the store's clock and random source.
     pub fn env(&self) -> &Env {
         &self.env
@@ -195,8 +212,19 @@ impl Store {
     }
 
     /// Runs `work` inline if the engine can do it without blocking, and on the blocking pool otherwise.
-    async fn run<T: Send + 'static>(
+    fn run<T: Send + 'static>(
         &self,
+        operation: &'static str,
+        options: &CallOptions,
+        work: impl Fn(&dyn Engine, Wait) -> EngineResult<T> + Send + 'static,
+    ) -> impl Future<Output = Result<T>> {
+        self.run_on(&self.readers, operation, options, work)
+    }
+
+    /// Like [`run`](Self::run), within the limit of `threads`.
+    async fn run_on<T: Send + 'static>(
+        &self,
+        threads: &Threads,
         operation: &'static str,
         options: &CallOptions,
         work: impl Fn(&dyn Engine, Wait) -> EngineResult<T> + Send + 'static,
@@ -204,7 +232,7 @@ impl Store {
         match work(&*self.engine, Wait::Never) {
             Err(EngineError::WouldBlock) => {
                 // Boxed, so that the slow path doesn't enlarge every call's future.
-                Box::pin(blocking(self.blocking_job(operation, options, work))).await
+                Box::pin(threads.run(self.blocking_job(operation, options, work))).await
             }
             result => result.map_err(|error| self.error(operation, error)),
         }
@@ -293,9 +321,11 @@ impl Store {
             }
             Ok(())
         };
+        // The more synced writes wait at once, the more of them share a sync.
+        let threads = if engine_syncs { &threads::UNLIMITED } else { &self.writers };
         let written = match is_long {
             true => self.long_writes.run(self.blocking_job(operation, options, write)).await,
-            false => self.run(operation, options, write).await,
+            false => self.run_on(threads, operation, options, write).await,
         };
         written.inspect_err(|_| self.disk.force_check())?;
         if syncs_separately { self.syncs.wait().await } else { Ok(()) }
@@ -337,17 +367,29 @@ impl Store {
         Some(written.inspect_err(|_| self.disk.force_check()))
     }
 
-    /// Fails if the disk has no space for `bytes`, even after the engine has freed what it can.
+    /// Fails if the disk or the memory has no space for `bytes`, even after the engine has freed what it can.
     async fn check_space(&self, bytes: usize, makes_room: bool) -> Result<()> {
         let check = || self.check_reserve(bytes, makes_room);
-        let Err(DbaError::DiskFull { free, reserve, .. }) = check() else { return Ok(()) };
-        let missing = (reserve + 2 * bytes as u64).saturating_sub(free);
+        let missing = match check() {
+            Err(DbaError::DiskFull { free, reserve, .. }) => {
+                (reserve + 2 * bytes as u64).saturating_sub(free)
+            }
+            Err(DbaError::MemoryFull { used, limit }) => used.saturating_sub(limit),
+            _ => return Ok(()),
+        };
         let engine = self.engine.clone();
         blocking(move || engine.make_room(missing)).await;
         check()
     }
 
     fn check_reserve(&self, bytes: usize, makes_room: bool) -> Result<()> {
+        if let Some((used, limit)) = self.engine.memory_use() {
+            // A delete may add log entries and tombstones first, and the last write may have overshot the limit.
+            let reserve = if makes_room { limit / 8 + 2 * BATCH_BYTES_MAX as u64 } else { 0 };
+            if used >= limit.saturating_add(reserve) {
+                return Err(DbaError::MemoryFull { used, limit });
+            }
+        }
         match makes_room {
             true => self.disk.check_freeing(bytes),
             false => self.disk.check(bytes, self.engine.working_bytes()),

@@ -65,7 +65,7 @@ impl Disk {
                 return Ok(());
             };
             let may_pass = match &error {
-                DbaError::DiskFull { .. } => true,
+                DbaError::DiskFull { .. } | DbaError::MemoryFull { .. } => true,
                 // Retrying is safe even if the write was applied, because it writes the same rows.
                 DbaError::Engine { .. } => began.elapsed() < self.patience,
                 _ => false,

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use kvs_core::memory::Pool;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use super::error::RingError;
 
-/// The byte limit for client writes in flight. Forwarded writes and background replication each have the same limit.
+/// The byte limit for client writes in flight, unless the memory budget is smaller. Forwarded writes and background
+/// replication each have the same limit.
 pub(super) const WRITE_BYTES_MAX: usize = 128 << 20;
 /// The maximum number of concurrent reads.
 pub(super) const READS_MAX: usize = 1024;
@@ -32,7 +34,7 @@ pub(super) struct InFlight {
 
 impl Default for InFlight {
     fn default() -> Self {
-        let bytes = || Arc::new(Semaphore::new(WRITE_BYTES_MAX / UNIT));
+        let bytes = || Arc::new(Semaphore::new(write_bytes_max() / UNIT));
         Self {
             writes: bytes(),
             forwarded: bytes(),
@@ -96,8 +98,12 @@ impl InFlight {
     }
 }
 
+fn write_bytes_max() -> usize {
+    WRITE_BYTES_MAX.min(Pool::Replication.bytes())
+}
+
 /// Converts bytes to permits. A write above the limit takes all of them, and so runs alone.
 fn units(bytes: usize) -> u32 {
-    let counted = bytes.saturating_add(WRITE_BYTES_MIN).min(WRITE_BYTES_MAX);
+    let counted = bytes.saturating_add(WRITE_BYTES_MIN).min(write_bytes_max());
     u32::try_from(counted / UNIT).unwrap_or(u32::MAX)
 }

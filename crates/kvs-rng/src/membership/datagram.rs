@@ -46,6 +46,7 @@ const TAG_BYTES: usize = 16;
 const CHECK_BYTES: usize = 8;
 
 const KEY_CONTEXT: &str = "kvs 2026 membership datagram key";
+const FINGERPRINT_CONTEXT: &str = "kvs 2026 cluster key fingerprint";
 const NAME_CONTEXT: &str = "kvs 2026 membership cluster name";
 
 /// The maximum size of a message that fits in a datagram, encrypted or not.
@@ -60,6 +61,14 @@ impl GossipKey {
     /// It must not be a guessable password.
     pub fn derive(cluster_key: &[u8]) -> Self {
         Self(blake3::derive_key(KEY_CONTEXT, cluster_key))
+    }
+
+    /// Returns a hash that identifies the key without revealing it.
+    pub(crate) fn fingerprint(&self) -> [u8; 8] {
+        let mut fingerprint = [0; 8];
+        let mut hasher = blake3::Hasher::new_derive_key(FINGERPRINT_CONTEXT);
+        hasher.update(&self.0).finalize_xof().fill(&mut fingerprint);
+        fingerprint
     }
 }
 
@@ -100,10 +109,14 @@ pub(super) struct Envelope {
 impl Envelope {
     pub(super) fn new(cluster: &str, keys: &[GossipKey]) -> Self {
         Self {
-            ciphers: keys.iter().map(|key| XChaCha20Poly1305::new((&key.0).into())).collect(),
+            ciphers: ciphers(keys),
             associated: [&[SEALED], cluster.as_bytes()].concat(),
             name_key: blake3::derive_key(NAME_CONTEXT, cluster.as_bytes()),
         }
+    }
+
+    pub(super) fn set_keys(&mut self, keys: &[GossipKey]) {
+        self.ciphers = ciphers(keys);
     }
 
     /// Wraps `message` in a datagram. Returns `None` if it is longer than [`MESSAGE_MAX`].
@@ -161,6 +174,10 @@ impl Envelope {
         blake3::Hasher::new_keyed(&self.name_key).update(message).finalize_xof().fill(&mut check);
         check
     }
+}
+
+fn ciphers(keys: &[GossipKey]) -> Vec<XChaCha20Poly1305> {
+    keys.iter().map(|key| XChaCha20Poly1305::new((&key.0).into())).collect()
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ pub(crate) struct Gossip {
     detector: Detector,
     runtime: AccumulatingRuntime<Identity>,
     timing: Timing,
-    envelope: Envelope,
+    pub(super) envelope: Envelope,
     random: Arc<dyn Random>,
     seeds: BTreeSet<SocketAddr>,
     adverts: Adverts,

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::advert::Advert;
 use super::config::{Config, MembershipError};
-use super::datagram::Envelope;
+use super::datagram::{Envelope, GossipKey};
 use super::gossip::Gossip;
 use super::identity::Identity;
 use super::limits::{DATAGRAM_MAX, RECEIVE_BURST};
@@ -112,6 +112,11 @@ impl Membership {
     /// layout, so that the sides of a long partition can reconnect. Seeds beyond the first 64 are ignored.
     pub fn add_seeds(&self, seeds: Vec<SocketAddr>) {
         self.shared.command(|gossip, now| gossip.add_seeds(now, seeds));
+    }
+
+    /// Replaces the keys. The first encrypts, and any of them decrypts.
+    pub(crate) fn set_keys(&self, keys: &[GossipKey]) {
+        self.shared.gossip().envelope.set_keys(keys);
     }
 
     /// Announces that this node is leaving, so that peers mark it down immediately, and stops gossiping.

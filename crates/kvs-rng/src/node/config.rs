@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use kvs_core::env::Env;
 use kvs_core::env::net::{Network, Sockets};
+use kvs_core::memory::Pool;
 
+use super::cluster_keys;
 use super::gc::CollectionPace;
 use crate::consensus::{self, ConsensusConfig};
 use crate::coordinator::TRANSFER_RATE;
@@ -17,7 +19,7 @@ use crate::log::RETAINED_BYTES_MAX;
 use crate::log::core::Limits;
 use crate::membership::{GossipKey, Timing};
 use crate::transport::Security;
-use crate::transport::secure::noise::{ClusterKeys, KeyError};
+use crate::transport::secure::noise::KeyError;
 use crate::version::{LastWriteWins, Resolver};
 
 /// The valid range of [`NodeConfig::read_lease`], other than zero.
@@ -93,7 +95,7 @@ pub struct NodeConfig {
     /// When to garbage-collect deleted and expired records. The layout leader's setting applies.
     pub collections: CollectionPace,
     /// The size limits of each entity log, for tests and simulations. Its `lease` is ignored. Default
-    /// [`Limits::DEFAULT`].
+    /// [`Limits::DEFAULT`], within the [memory budget](kvs_core::memory).
     pub log_limits: Limits,
     /// Whether the node may listen on a non-loopback address without authentication. Anyone who can connect can then
     /// read and write all data, so use it only on a trusted network. Default false.
@@ -145,7 +147,8 @@ impl NodeConfig {
             transfer_rate: TRANSFER_RATE,
             log_retention: RETAINED_BYTES_MAX,
             collections: CollectionPace::default(),
-            log_limits: Limits::DEFAULT,
+            // All logs together hold twice as much as one.
+            log_limits: Limits { held_bytes: Pool::EntityLogs.bytes() / 2, ..Limits::DEFAULT },
             allow_unprotected: false,
             security: Security::Plain,
             gossip_keys: Vec::new(),
@@ -162,8 +165,17 @@ impl NodeConfig {
     /// # Errors
     /// The key is too short.
     pub fn protect(&mut self, key: &[u8]) -> Result<(), KeyError> {
-        self.security = Security::Noise(ClusterKeys::new([key])?);
-        self.gossip_keys = vec![GossipKey::derive(key)];
+        self.protect_with(key, None)
+    }
+
+    /// Like [`protect`](Self::protect), but also accepts the key `alternate` from other nodes. A node needs that if it
+    /// starts during a [rotation](super::Node::set_cluster_keys).
+    ///
+    /// # Errors
+    /// A key is too short.
+    pub fn protect_with(&mut self, key: &[u8], alternate: Option<&[u8]>) -> Result<(), KeyError> {
+        let (connections, gossip) = cluster_keys::derive(key, alternate)?;
+        (self.security, self.gossip_keys) = (Security::Noise(connections), gossip);
         Ok(())
     }
 

@@ -112,7 +112,7 @@ pub enum Unready {
 fn remedy(error: &DbaError) -> &'static str {
     match error {
         // That error's message already includes the remedy.
-        DbaError::DiskFull { .. } => "",
+        DbaError::DiskFull { .. } | DbaError::MemoryFull { .. } => "",
         _ => "; fix the disk, then restart the node",
     }
 }

@@ -41,6 +41,9 @@ pub(super) const RELAYED: u16 = 11;
 /// Asks for the node's backlog, to decide whether another node may be stopped. Needs feature level 2.
 pub(super) const BACKLOG: u16 = 12;
 
+/// Asks for the fingerprints of the node's cluster keys.
+pub(super) const KEYS: u16 = 13;
+
 /// A request about a snapshot for a backup. It needs feature level 2.
 pub(super) const SNAPSHOT: u16 = 16;
 

@@ -35,6 +35,7 @@ mod admission;
 mod backup;
 mod bootstrap;
 mod bucket_cleanup;
+mod cluster_keys;
 mod compat;
 mod config;
 mod error;
@@ -88,6 +89,7 @@ use crate::replica::Replica;
 use crate::transport::{PeerCounters, Transport};
 use admission::check_quorum_possible;
 
+pub use cluster_keys::{ClusterKeyError, KeyFingerprint, KeyFingerprints};
 pub use config::{NodeConfig, READ_LEASE};
 pub use error::NodeError;
 pub use gc::CollectionPace;
@@ -124,6 +126,7 @@ pub struct Node {
     bucket_stores: BucketStores,
     snapshots: Arc<backup::Snapshots>,
     health: health::Health,
+    keys: Arc<cluster_keys::KeysInUse>,
     releases: upgrade::KnownReleases,
     _closing: start::CloseOnDrop,
     _background: Vec<Background>,

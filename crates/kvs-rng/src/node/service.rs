@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use tokio::sync::Mutex;
 
 use super::backup::Snapshots;
+use super::cluster_keys::KeysInUse;
 use super::freeze::Freeze;
 use super::methods::{self, faults};
 use super::peer_incarnations::PeerIncarnations;
@@ -27,6 +28,7 @@ use crate::transport::{Fault, Peer, Service};
 pub(super) struct Dispatcher {
     pub(super) consensus: OnceLock<Arc<Consensus>>,
     pub(super) clock: OnceLock<Arc<RingClock>>,
+    pub(super) keys: Arc<KeysInUse>,
     pub(super) relay: OnceLock<Relay>,
     pub(super) replica: OnceLock<Replica>,
     pub(super) incarnations: OnceLock<Arc<PeerIncarnations>>,
@@ -55,6 +57,7 @@ impl Service for Dispatcher {
             methods::RELAY => started(&self.relay)?.forward(from, body).await,
             methods::RELAYED => relay::serve(self, from, body).await,
             methods::BACKLOG => super::safe_stop::serve(self).await,
+            methods::KEYS => methods::encode(&self.keys.get()),
             methods::SNAPSHOT => started(&self.snapshots)?.handle(&body).await,
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
             methods::LAST_WRITE => {

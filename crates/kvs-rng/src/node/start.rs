@@ -89,6 +89,8 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let incarnations = PeerIncarnations::open(store, &replica).await?;
 
     let dispatcher = Arc::new(Dispatcher::default());
+    let keys = dispatcher.keys.clone();
+    keys.set(&config.gossip_keys);
     let mut transport_config = transport_config(&config, &identity);
     transport_config.door = Some(incarnations.clone());
     let transport = Transport::start(
@@ -311,6 +313,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         bucket_stores,
         snapshots,
         health,
+        keys,
         releases: upgrade::KnownReleases::default(),
         _closing: closing,
         _background: background,

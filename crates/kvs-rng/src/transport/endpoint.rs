@@ -1,5 +1,6 @@
 //! Opening outbound connections and accepting inbound ones.
 
+use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -20,11 +21,15 @@ use super::error::ConnectError;
 use super::handshake::{self, Channel, HandshakeError, Hello, Peer};
 use super::phase::Phase;
 use super::pool::Dial;
+use super::secure::Security;
+use super::secure::noise::{ClusterKeys, NoiseKey};
 use super::server::{HANDSHAKES_MAX, Server};
 use crate::identity::ClusterId;
 
 /// The delay after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// How long running requests may take to finish after the key of their connection is removed.
+const REVOKED_DRAIN_MAX: Duration = Duration::from_secs(10);
 
 /// The state shared by all connections of a node.
 pub(super) struct Node {
@@ -32,7 +37,9 @@ pub(super) struct Node {
     network: Arc<dyn Network>,
     /// This node's hello. The channel is set per connection.
     hello: RwLock<Hello>,
-    /// Notified when the hello changes.
+    /// The security of new connections, initially that of `config`.
+    security: RwLock<Security>,
+    /// Notified when the hello or the security changes.
     changed: Notify,
     pub(super) counters: Counters,
 }
@@ -52,7 +59,36 @@ impl Node {
             channel: Channel::Control,
         };
         let (hello, changed, counters) = (RwLock::new(hello), Notify::new(), Counters::default());
-        Self { config, network, hello, changed, counters }
+        let security = RwLock::new(config.security.clone());
+        Self { config, network, hello, security, changed, counters }
+    }
+
+    fn security(&self) -> Security {
+        self.security.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Replaces the cluster keys, if connections use them. Returns whether that changes the key of outbound connections.
+    pub(super) fn set_cluster_keys(&self, keys: ClusterKeys) -> bool {
+        let mut security = self.security.write().unwrap_or_else(PoisonError::into_inner);
+        let Security::Noise(current) = &mut *security else { return false };
+        let has_changed = !current.connects_like(&keys);
+        *current = keys;
+        drop(security);
+        self.changed.notify_waiters();
+        has_changed
+    }
+
+    /// Waits until `key` is no longer accepted, or forever for a connection without a key.
+    async fn revoked(&self, key: Option<NoiseKey>) {
+        let Some(key) = key else { return pending().await };
+        loop {
+            let mut changed = std::pin::pin!(self.changed.notified());
+            changed.as_mut().enable();
+            if matches!(self.security(), Security::Noise(keys) if !keys.accepts(&key)) {
+                return;
+            }
+            changed.await;
+        }
     }
 
     pub(super) fn set_cluster(&self, cluster: ClusterId) {
@@ -110,7 +146,7 @@ impl Node {
         stream: BoxByteStream,
         channel: Channel,
     ) -> Result<(Peer, Established), HandshakeError> {
-        let stream = self.config.security.connecting(stream).await?;
+        let stream = self.security().connecting(stream).await?;
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader);
         let us = self.hello(channel);
@@ -123,14 +159,19 @@ impl Node {
     async fn listening(
         &self,
         stream: BoxByteStream,
-    ) -> Result<(Peer, Established), HandshakeError> {
-        let stream = self.config.security.listening(stream).await?;
+    ) -> Result<(Peer, Established, Option<NoiseKey>), HandshakeError> {
+        let (stream, key) = match self.security() {
+            Security::Noise(keys) => {
+                keys.accept(stream).await.map(|(stream, key)| (stream, Some(key)))?
+            }
+            other => (other.listening(stream).await?, None),
+        };
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader);
         let us = self.hello(Channel::Control);
         let peer =
             handshake::listening(&mut reader, &mut writer, us, self.config.door.as_deref()).await?;
-        Ok((peer, Established { reader, writer }))
+        Ok((peer, Established { reader, writer }, key))
     }
 
     pub(super) async fn open(
@@ -205,7 +246,7 @@ pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, ser
                 }
             };
             drop(slot);
-            let (peer, mut established) = match shaken {
+            let (peer, mut established, key) = match shaken {
                 Ok(shaken) => shaken,
                 Err(error) => {
                     tracing::warn!(%from, %error, "an inbound connection was closed: handshake failed");
@@ -217,11 +258,16 @@ pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, ser
             let id = peer.node;
             let Peer { channel, protocol, cluster, .. } = peer;
             tracing::info!(%from, peer = %id, ?channel, protocol, "a peer connected");
+            let revoked = async {
+                node.revoked(key).await;
+                sleep(REVOKED_DRAIN_MAX).await;
+            };
             let served = tokio::select! {
                 biased;
                 // The peer learns the reason when it reconnects.
                 why = node.incompatible(cluster, protocol) => Err(why.to_owned()),
-                served = server.serve(peer, established, traffic.clone()) => served,
+                () = revoked => Err("its cluster key was removed".to_owned()),
+                served = server.serve(peer, established, traffic.clone(), node.revoked(key)) => served,
             };
             if let Err(error) = served {
                 traffic.failed();

@@ -20,6 +20,7 @@ use super::frame::FRAME_MAX;
 use super::handshake::{Channel, Peer};
 use super::phase::{Ending, Phase, Phases};
 use super::pool::{BackOff, Pool};
+use super::secure::noise::ClusterKeys;
 use super::server::Server;
 use super::service::Service;
 use crate::identity::{ClusterId, NodeId};
@@ -159,6 +160,14 @@ impl Transport {
     /// Stops accepting protocol versions below `version`. Older peers are rejected with that reason.
     pub fn set_protocol_min(&self, version: u16) {
         self.node.set_protocol_min(version);
+    }
+
+    /// Replaces the cluster keys, unless connections are secured otherwise. If the first key changes, outbound connections
+    /// are replaced without failing a call. Inbound connections whose key is gone accept no more requests.
+    pub(crate) fn set_cluster_keys(&self, keys: ClusterKeys) {
+        if self.node.set_cluster_keys(keys) {
+            self.pool.renew();
+        }
     }
 
     /// Returns the traffic with each peer since startup, ordered by id.

@@ -53,6 +53,8 @@ pub(super) struct Pool {
 struct Slots {
     table: BTreeMap<(SocketAddr, Channel), Arc<Slot>>,
     closed: bool,
+    /// The number of [renewals](Pool::renew).
+    generation: u64,
 }
 
 /// Avoids tokio's `watch` channel, which wakes waiters in random order and would make simulations nondeterministic.
@@ -177,19 +179,21 @@ impl Pool {
         }
         let (pool, slot) = (self.clone(), slot.clone());
         spawn(async move {
+            let generation = pool.slots().generation;
             let dialed = pool.dial.dial(address, channel).await;
-            pool.connected(&slot, dialed);
+            pool.connected(&slot, dialed, generation);
         });
     }
 
-    fn connected(&self, slot: &Slot, dialed: Result<Client, ConnectError>) {
-        let closed = self.slots().closed;
+    fn connected(&self, slot: &Slot, dialed: Result<Client, ConnectError>, generation: u64) {
         {
+            let slots = self.slots();
             let mut state = slot.state();
             let before = if let State::Connecting { failures } = *state { failures } else { 0 };
             *state = match dialed {
+                _ if generation != slots.generation => State::Idle,
                 Ok(client) => {
-                    if closed {
+                    if slots.closed {
                         client.close();
                     }
                     State::Ready(Arc::new(client))
@@ -226,6 +230,18 @@ impl Pool {
         let slot = Arc::new(Slot::default());
         slots.table.insert((address, channel), slot.clone());
         Ok(slot)
+    }
+
+    /// Makes new calls use new connections. Each old connection closes once its last call has finished.
+    pub(super) fn renew(&self) {
+        let mut slots = self.slots();
+        slots.generation += 1;
+        for slot in slots.table.values() {
+            let mut state = slot.state();
+            if !matches!(*state, State::Connecting { .. }) {
+                *state = State::Idle;
+            }
+        }
     }
 
     /// Closes all connections, fails their calls, and rejects new ones.

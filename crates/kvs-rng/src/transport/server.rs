@@ -34,12 +34,14 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Serves one connection until it closes or fails. Requests that are still running are then dropped.
+    /// Serves one connection until it closes or fails. Requests that are still running are then dropped. Once `revoked`
+    /// completes, the connection declines new requests, as it does during shutdown.
     pub(super) async fn serve(
         &self,
         peer: Peer,
         connection: Established,
         traffic: Arc<Traffic>,
+        revoked: impl Future<Output = ()>,
     ) -> Result<(), String> {
         let Established { reader, writer } = connection;
         let (answers, mut queue) = mpsc::channel(self.requests_max + DECLINES_MAX);
@@ -55,7 +57,7 @@ impl Server {
         tokio::select! {
             biased;
             () = self.phases.reached(Phase::Closed) => Ok(()),
-            read = requests.read(&mut listening, &self.phases) => {
+            read = requests.read(&mut listening, &self.phases, revoked) => {
                 read.map_err(|error| error.to_string())
             }
             written = writing.run(&mut queue, self.keep_alive) => {
@@ -80,15 +82,21 @@ impl Requests {
         &self,
         listening: &mut Listening<R>,
         phases: &Phases,
+        revoked: impl Future<Output = ()>,
     ) -> Result<(), FrameError> {
-        let mut open = true;
+        let mut revoked = std::pin::pin!(revoked);
+        let (mut open, mut is_revoked) = (true, false);
         loop {
             let next = tokio::select! {
                 biased;
+                () = &mut revoked, if open => {
+                    is_revoked = true;
+                    None
+                }
                 next = listening.next() => Some(next?),
                 () = phases.reached(Phase::Draining), if open => None,
             };
-            if open && phases.now() >= Phase::Draining {
+            if open && (is_revoked || phases.now() >= Phase::Draining) {
                 open = false;
                 self.send(Frame::bare(Kind::GoAway), None).await;
             }
@@ -96,7 +104,10 @@ impl Requests {
             match next {
                 Some(frame) if frame.kind == Kind::Request && open => self.run(frame).await,
                 Some(frame) if frame.kind == Kind::Request => {
-                    let body = b"the node is shutting down".to_vec();
+                    let body = match is_revoked {
+                        true => b"the cluster key of this connection was removed".to_vec(),
+                        false => b"the node is shutting down".to_vec(),
+                    };
                     self.send(Frame { kind: Kind::Decline, body, ..frame }, None).await;
                 }
                 Some(frame) => return Err(FrameError::Unexpected(frame.kind)),

@@ -4,12 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use kvs_core::memory::Pool;
 use tokio::time::sleep;
 
-/// No feed is read while the events in memory exceed this size. The reads in progress may add one page each.
-const BYTES_MAX: usize = 256 << 20;
-/// Readers that catch up get only this much, so that they can't delay live events.
-const CATCH_UP_BYTES_MAX: usize = BYTES_MAX / 2;
 /// How often a waiting read checks the budget.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -36,17 +33,17 @@ impl Budget {
 
     /// Returns whether readers that catch up have to wait.
     pub(super) fn is_low(&self) -> bool {
-        self.used() >= CATCH_UP_BYTES_MAX
+        self.used() >= catch_up_bytes_max()
     }
 
-    /// Waits until a topic may read.
+    /// Waits until a topic may read. The reads in progress may exceed the budget by one page each.
     pub(super) async fn admit_live(&self) {
-        self.below(BYTES_MAX).await;
+        self.below(Pool::Events.bytes()).await;
     }
 
     /// Waits until a reader may catch up.
     pub(super) async fn admit_catch_up(&self) {
-        self.below(CATCH_UP_BYTES_MAX).await;
+        self.below(catch_up_bytes_max()).await;
     }
 
     async fn below(&self, limit: usize) {
@@ -54,6 +51,11 @@ impl Budget {
             sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// Readers that catch up get only half of the budget, so that they can't delay live events.
+fn catch_up_bytes_max() -> usize {
+    Pool::Events.bytes() / 2
 }
 
 impl Drop for Charge {

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use super::index::Index;
 use super::ticker::Ticker;
+use crate::memory::Pool;
 
-/// The memory budget of all indexes, which is enough for about 30 million keys.
-const BYTES_MAX: usize = 64 << 20;
 /// The memory of an index besides its blocks, name and prefix.
 const INDEX_BYTES: usize = 512;
 /// The maximum number of indexes per entity. Each write checks all of them.
@@ -59,7 +58,8 @@ struct Entry {
 
 impl Default for RankCache {
     fn default() -> Self {
-        Self::with_budget(BYTES_MAX)
+        // 64 MiB are enough for about 30 million keys.
+        Self::with_budget(Pool::RankCounts.bytes())
     }
 }
 

@@ -13,9 +13,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::engine::{EngineError, EngineResult, WriteSet};
 use crate::format::stored_key::RowKind;
+use crate::memory::Pool;
 
-/// Memory for the gaps of one store. Beyond it, the less recently used half of the partitions is dropped.
-const BYTES_MAX: usize = 16 << 20;
 /// The memory that a partition or a gap takes besides its keys, roughly.
 const OVERHEAD_BYTES: usize = 128;
 /// The maximum number of gaps per partition. Scans stop adding gaps at half of this, and a write that exceeds it drops
@@ -212,8 +211,9 @@ impl State {
         self.evict();
     }
 
+    /// Drops the less recently used half of the partitions while the gaps exceed their memory.
     fn evict(&mut self) {
-        while self.bytes > BYTES_MAX {
+        while self.bytes > Pool::DeletedRanges.bytes() {
             let mut used: Vec<u64> = self.partitions.values().map(|it| it.used).collect();
             used.sort_unstable();
             let median = used.get(used.len().saturating_sub(1) / 2).copied().unwrap_or_default();
@@ -323,7 +323,7 @@ mod tests {
                 gaps.track(id);
                 gaps.finish(gaps.begin(id).unwrap(), vec![gap(&long, "b")]);
             }
-            assert!(gaps.lock().bytes <= BYTES_MAX);
+            assert!(gaps.lock().bytes <= Pool::DeletedRanges.bytes());
         }
         assert!(gaps.begin(1).is_none());
         assert_eq!(gaps.begin(0).unwrap().since, 1);

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{Order, Result, StoredRow};
 use tokio::time::Instant;
@@ -211,7 +212,8 @@ impl FuzzySnapshots {
                 it.write(&key, &value);
             }
         }
-        if running.values().map(|it| it.written_bytes).sum::<usize>() > WRITTEN_BYTES_MAX {
+        let bytes_max = WRITTEN_BYTES_MAX.min(Pool::Snapshots.bytes());
+        if running.values().map(|it| it.written_bytes).sum::<usize>() > bytes_max {
             let largest = running.iter().max_by_key(|(_, it)| it.written_bytes);
             let largest = largest.map(|(of, _)| *of);
             largest.and_then(|largest| running.remove(&largest));

@@ -11,6 +11,7 @@ use std::ops::Bound;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{Order, Range, Result, StoredRow};
 use tokio::time::Instant;
@@ -38,8 +39,6 @@ pub(super) const REPLICAS_MAX: usize = 16;
 pub(super) const IDLE_AFTER: Duration = Duration::from_secs(2);
 /// The maximum number of snapshots for readers. Beyond it, the least recently used one is evicted.
 const READERS_MAX: usize = 1_024;
-/// The limit on saved values for all readers together. Beyond it, the least recently used snapshot is evicted.
-const READERS_BYTES_MAX: usize = 256 << 20;
 
 /// The consumer of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -181,10 +180,10 @@ impl Snapshots {
                 it.saved_bytes += inner.len() + before.map_or(0, Vec::len) + OVERHEAD;
                 it.saved.insert(inner.to_vec(), before.cloned());
             }
-            it.saved_bytes <= SAVED_BYTES_MAX
+            it.saved_bytes <= SAVED_BYTES_MAX.min(Pool::Snapshots.bytes())
         });
         let readers = running.iter().filter(|((_, to), _)| to.is_reader());
-        if readers.map(|(_, it)| it.saved_bytes).sum::<usize>() > READERS_BYTES_MAX {
+        if readers.map(|(_, it)| it.saved_bytes).sum::<usize>() > Pool::Snapshots.bytes() {
             evict_one(&mut running, Consumer::is_reader, Duration::ZERO);
         }
     }

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_core::engine::WriteSet;
+use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{Result, Store};
 
@@ -23,10 +24,6 @@ use crate::log::entry::Position;
 
 /// A write takes queued changes until it has this many bytes.
 const WRITE_BYTES: usize = 8 << 20;
-
-/// The queue size above which commands are rejected. Without this limit, faster replicas could keep committing while
-/// the local disk falls behind.
-const WAITING_BYTES_MAX: usize = 256 << 20;
 
 /// Writes the changes of all buckets of a node.
 pub(crate) struct Writer {
@@ -140,9 +137,10 @@ impl Writer {
         self.queue().work.push_back(work);
     }
 
-    /// Returns whether the queue is too long to accept more commands.
+    /// Returns whether the queue is too long to accept more commands. Without this limit, faster replicas could keep
+    /// committing while the local disk falls behind.
     pub(crate) fn is_full(&self) -> bool {
-        self.waiting.load(Ordering::Relaxed) > WAITING_BYTES_MAX
+        self.waiting.load(Ordering::Relaxed) > Pool::Replication.bytes()
     }
 
     /// Returns `true` if there is work and no task is draining the queue. The caller must then call

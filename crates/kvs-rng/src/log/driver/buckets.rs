@@ -22,9 +22,6 @@ use crate::log::recovery::DoubtTracker;
 /// The page size for loading a log's entries.
 const LOAD_BYTES: usize = 8 << 20;
 
-/// The size of the node's header cache, including the names. A single replica serves `GET` from this cache, which saves
-/// more than half of the CPU time of a pipelined `GET`.
-pub(crate) const HEADERS_BYTES_MAX: u64 = 32 << 20;
 /// Larger headers are not cached.
 pub(crate) const HEADER_BYTES_MAX: usize = 4 << 10;
 
@@ -37,7 +34,10 @@ pub(crate) struct Buckets {
     pub(crate) doubts: DoubtTracker,
     pub(crate) leases: Leases,
     pub(crate) usage: NodeUsage,
-    /// Committed entity headers. **Invariant:** no log entry writes to an entity after its cached header. Appending
+    /// Committed entity headers. A single replica serves `GET` from this cache, which saves more than half of the CPU time
+    /// of a pipelined `GET`.
+    ///
+    /// **Invariant:** no log entry writes to an entity after its cached header. Appending
     /// such an entry first evicts the header, and both eviction and insertion hold the bucket's lock.
     pub(crate) headers: HeaderCache,
     /// The rank counts of the buckets that this node owns.

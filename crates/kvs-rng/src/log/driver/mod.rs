@@ -16,6 +16,7 @@ use std::sync::atomic::AtomicBool;
 
 use kvs_core::entity::HeaderCache;
 use kvs_core::env::{Env, spawn};
+use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, Store, StoredRow};
 use tokio::sync::Notify;
@@ -37,7 +38,7 @@ use crate::layout::{Layout, Stage};
 use crate::peers::{Layouts, Peers};
 use crate::throttle::Throttle;
 use batch::Batching;
-use buckets::{Buckets, HEADER_BYTES_MAX, HEADERS_BYTES_MAX, voters};
+use buckets::{Buckets, HEADER_BYTES_MAX, voters};
 use retention::Retention;
 
 pub use retention::RETAINED_BYTES_MAX;
@@ -89,7 +90,7 @@ impl Driver {
             doubts,
             leases,
             usage: NodeUsage::new(&limits),
-            headers: HeaderCache::new(HEADERS_BYTES_MAX, HEADER_BYTES_MAX),
+            headers: HeaderCache::new(Pool::EntityHeaders.bytes() as u64, HEADER_BYTES_MAX),
             ranks: Arc::default(),
             locks: Arc::default(),
             open: std::sync::Mutex::default(),

@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvs_core::memory::Pool;
+
 use super::health::PeerHealth;
 use super::item::{Item, WHAT};
 use crate::hash::Bucket;
@@ -107,7 +109,9 @@ impl Outbox {
             return false;
         }
         let size = item.size();
-        if !peer.items.is_empty() && peer.bytes + size > WAITING_BYTES_MAX {
+        if !peer.items.is_empty()
+            && peer.bytes + size > WAITING_BYTES_MAX.min(Pool::Replication.bytes())
+        {
             tracing::warn!(%to, "the send queue for a node is full; dropped a log message");
             return false;
         }

@@ -112,3 +112,32 @@ fn certificates_are_checked() {
     let error = Certificates::from_pem(b"nothing", b"", b"").unwrap_err();
     assert_eq!(error.what, "authority");
 }
+
+#[tokio::test]
+async fn a_rotation_replaces_connections_without_failing_a_call() {
+    const OLD: &str = "the old key of the cluster";
+    const NEW: &str = "the new key of the cluster";
+    let set = |node: &Node, keys: &[&str]| {
+        node.transport.set_cluster_keys(ClusterKeys::new(keys).unwrap());
+    };
+    let (a, b, stale) = (node(key(OLD)).await, node(key(OLD)).await, node(key(OLD)).await);
+    stale.ask(&b, ECHO, b"").await.unwrap();
+    let rotate = async {
+        until("the slow call runs", || b.desk.begun.load(Ordering::SeqCst) == 2).await;
+        for keys in [&[OLD, NEW][..], &[NEW, OLD], &[NEW]] {
+            for node in [&a, &b] {
+                set(node, keys);
+                a.ask(&b, ECHO, b"").await.unwrap();
+                b.ask(&a, ECHO, b"").await.unwrap();
+            }
+        }
+    };
+    assert_eq!(tokio::join!(a.ask(&b, SLOW, b"slow"), rotate).0.unwrap(), b"slow");
+
+    // Neither its open connection nor a new one gets a request through.
+    let begun = b.desk.begun.load(Ordering::SeqCst);
+    for _ in 0..3 {
+        stale.ask(&b, ECHO, b"").await.unwrap_err();
+    }
+    assert_eq!(b.desk.begun.load(Ordering::SeqCst), begun);
+}

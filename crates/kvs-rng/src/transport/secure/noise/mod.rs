@@ -37,10 +37,13 @@ const KEY_CONTEXT: &str = "kvs 2026 transport: pre-shared key of Noise, 1";
 /// The maximum size of a handshake message: a public key, a tag and some slack.
 const HANDSHAKE_MESSAGE_MAX: usize = 128;
 
+/// A pre-shared key, derived from a cluster key.
+pub(in crate::transport) type NoiseKey = [u8; 32];
+
 /// The keys of a cluster.
 #[derive(Clone)]
 pub struct ClusterKeys {
-    keys: Arc<[[u8; 32]]>,
+    keys: Arc<[NoiseKey]>,
 }
 
 impl ClusterKeys {
@@ -56,6 +59,15 @@ impl ClusterKeys {
         }
         let keys = keys.iter().map(|key| blake3::derive_key(KEY_CONTEXT, key.as_ref()));
         Ok(Self { keys: keys.collect() })
+    }
+
+    /// Returns whether both lists connect with the same key.
+    pub(in crate::transport) fn connects_like(&self, other: &Self) -> bool {
+        self.keys.first() == other.keys.first()
+    }
+
+    pub(in crate::transport) fn accepts(&self, key: &NoiseKey) -> bool {
+        self.keys.contains(key)
     }
 
     pub(super) async fn connecting(
@@ -74,8 +86,16 @@ impl ClusterKeys {
 
     pub(super) async fn listening(
         &self,
-        mut stream: BoxByteStream,
+        stream: BoxByteStream,
     ) -> Result<BoxByteStream, SecureError> {
+        Ok(self.accept(stream).await?.0)
+    }
+
+    /// Secures an inbound stream, and returns it with the key that the peer used.
+    pub(in crate::transport) async fn accept(
+        &self,
+        mut stream: BoxByteStream,
+    ) -> Result<(BoxByteStream, NoiseKey), SecureError> {
         let mut preamble = [0; PREAMBLE.len()];
         stream.read_exact(&mut preamble).await.map_err(ended)?;
         if preamble != *PREAMBLE {
@@ -87,7 +107,7 @@ impl ClusterKeys {
             let mut noise = handshake(key, false)?;
             if noise.read_message(&first, &mut []).is_ok() {
                 send(&mut stream, &mut noise).await?;
-                return secured(stream, noise);
+                return Ok((secured(stream, noise)?, *key));
             }
         }
         refuse(&mut stream).await;
@@ -113,7 +133,7 @@ pub enum KeyError {
     Short(usize),
 }
 
-fn handshake(key: &[u8; 32], connecting: bool) -> Result<HandshakeState, SecureError> {
+fn handshake(key: &NoiseKey, connecting: bool) -> Result<HandshakeState, SecureError> {
     let build = || {
         let builder = Builder::new(PATTERN.parse()?).psk(0, key)?.prologue(PREAMBLE)?;
         if connecting { builder.build_initiator() } else { builder.build_responder() }

@@ -1,0 +1,48 @@
+//! Limits the threads that wait for the engine, if the process has a memory budget.
+//!
+//! Allocators keep memory per thread, and a block that a thread reads into the cache stays in that thread's heap. With a
+//! thread for each waiting client, those heaps outgrow the cache.
+
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+
+use crate::env::blocking;
+use crate::memory::MemoryBudget;
+
+/// The memory budget allows one thread per this many bytes.
+const BUDGET_BYTES_PER_THREAD: u64 = 32 << 20;
+/// The size of tokio's blocking pool.
+const THREADS_MAX: u64 = 512;
+
+/// A share of the blocking pool. Clones share the limit.
+#[derive(Clone)]
+pub(super) struct Threads(Option<Arc<Semaphore>>);
+
+/// No limit besides that of the pool.
+pub(super) static UNLIMITED: Threads = Threads(None);
+
+impl Threads {
+    pub(super) fn within_budget() -> Self {
+        Self(MemoryBudget::current().map(|budget| {
+            let threads = (budget.bytes() / BUDGET_BYTES_PER_THREAD).min(THREADS_MAX);
+            Arc::new(Semaphore::new(threads as usize))
+        }))
+    }
+
+    /// Runs `job` on the blocking pool, once the limit allows it.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let permit = match &self.0 {
+            Some(threads) => threads.clone().acquire_owned().await.ok(),
+            None => None,
+        };
+        blocking(move || {
+            let _permit = permit;
+            job()
+        })
+        .await
+    }
+}
