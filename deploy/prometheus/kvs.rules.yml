@@ -154,6 +154,13 @@ groups:
         annotations:
           summary: "The host of {{ $labels.instance }} has less than 5% of its memory available"
           manual: docs/OPERATIONS.md#memory-runs-short
+      - alert: KvsReloadFailed
+        expr: kvs_reload_failed == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} could not reload its {{ $labels.item }}, and still uses the previous one"
+          manual: docs/OPERATIONS.md#reloading
       - alert: KvsCertificateExpires
         expr: kvs_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }

@@ -27,9 +27,11 @@
 //! | [`telemetry`] | Prometheus metrics |
 //! | [`frontend`] | what the two front ends share: authentication, TLS, ring reports |
 //! | [`common`] | what the command line and the server share: errors, output, input parsers |
+//! | [`allocator`] | the global allocator |
 //!
-//! Without the `server` feature, only [`cli`] and [`common`] are built.
+//! Without the `server` feature, only [`cli`], [`common`] and [`allocator`] are built.
 
+mod allocator;
 mod cli;
 mod common;
 #[cfg(feature = "server")]
@@ -50,10 +52,8 @@ use cli::commands;
 use common::error::{self, Failure, Result};
 use common::output::Output;
 
-/// The global allocator, which also serves RocksDB's write buffers. A put on a cluster costs about 25% less than with
-/// the system allocator.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
     kvs::env::raise_open_files_max();

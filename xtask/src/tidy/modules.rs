@@ -177,6 +177,7 @@ pub(super) const COMMANDS: &[Layer] = &[
 
 /// The modules of `kvs-server`, in the same order.
 pub(super) const SERVER: &[Layer] = &[
+    module("allocator", "the global allocator", &[]),
     module("common", "errors, output and input parsers, for the command line and the server", &[]),
     module(
         "frontend",
@@ -193,7 +194,7 @@ pub(super) const SERVER: &[Layer] = &[
     module(
         "serve",
         "`kvs serve`: configuration, startup and shutdown of a node",
-        &["common", "frontend", "telemetry", "resp", "http"],
+        &["allocator", "common", "frontend", "telemetry", "resp", "http"],
     ),
     module("cli", "argument parsing and the subcommands", &["common", "frontend", "serve"]),
 ];

@@ -15,6 +15,7 @@ pub(crate) mod indexes;
 mod kvs;
 pub(crate) mod live;
 mod load;
+mod memory_budget;
 mod metrics;
 mod node;
 mod peers;

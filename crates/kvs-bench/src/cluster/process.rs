@@ -42,9 +42,18 @@ impl Server {
 
     /// Returns the process's resident set size.
     pub(super) fn resident_kib(&self) -> Result<u64> {
+        self.status_kib("VmRSS:")
+    }
+
+    /// Returns the largest resident set size that the process has had.
+    pub(super) fn peak_resident_kib(&self) -> Result<u64> {
+        self.status_kib("VmHWM:")
+    }
+
+    fn status_kib(&self, field: &str) -> Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.id()))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        Ok(line.and_then(|line| line.split_whitespace().next()).ok_or("no VmRSS")?.parse()?)
+        let line = status.lines().find_map(|line| line.strip_prefix(field));
+        Ok(line.and_then(|line| line.split_whitespace().next()).ok_or("no such field")?.parse()?)
     }
 
     /// Returns the CPU time that the process has used.

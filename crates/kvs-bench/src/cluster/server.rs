@@ -4,6 +4,7 @@
 //! local trial.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, value_parser};
@@ -13,7 +14,7 @@ use super::bare::BareServer;
 use super::pipeline::{self, Connection, KEY, KEYS, Load, NUMBER, VALUE, Words};
 use super::queues::churn::{self, Queue};
 use super::queues::{bullmq, collections};
-use super::{kvs, peers, redis_benchmark, wakeup};
+use super::{kvs, memory_budget, peers, process, redis_benchmark, wakeup};
 use crate::Result;
 use crate::measure::Speed;
 use crate::report::Report;
@@ -39,6 +40,12 @@ pub(crate) struct Settings {
     /// The number of jobs through each kind of queue.
     #[arg(long, default_value = "10000000", value_parser = value_parser!(u64).range(10_000..))]
     jobs: u64,
+    /// The memory budget of the node in the `memory` measurement.
+    #[arg(long, default_value = "256", value_name = "MIB")]
+    memory_mib: u64,
+    /// The `kvs` binary for that measurement. Default: the one next to this binary.
+    #[arg(long, value_name = "FILE")]
+    program: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -57,6 +64,8 @@ enum Part {
     Zset,
     /// Jobs through a nearly empty stream with a consumer group.
     Group,
+    /// The peak memory of a node with ten times its budget in data.
+    Memory,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -152,6 +161,10 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
             Part::List => churn::measure(Queue::List, settings.jobs, report).await,
             Part::Zset => churn::measure(Queue::SortedSet, settings.jobs, report).await,
             Part::Group => churn::measure(Queue::ConsumerGroup, settings.jobs, report).await,
+            Part::Memory => {
+                let program = settings.program.clone().map_or_else(process::kvs, Ok)?;
+                memory_budget::measure(&program, settings.memory_mib, report).await
+            }
         }?;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The signals that stop the process or reload its certificates.
+//! The signals that stop the process or make it reload its files.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 

@@ -26,8 +26,8 @@ pub(crate) struct StoreArgs {
     #[arg(value_parser = paths::parser())]
     pub(crate) data_dir: Option<PathBuf>,
 
-    /// Storage engine: rocksdb, fjall, leveldb or fs [default: the existing store's, or the first of these that is
-    /// compiled in]
+    /// Storage engine: rocksdb, fjall, leveldb, fs, or for a server memory [default: the existing store's, or the first of
+    /// these that is compiled in]
     #[arg(long, global = true)]
     pub(crate) backend: Option<Backend>,
 
@@ -55,6 +55,7 @@ impl StoreArgs {
 
     /// Opens an existing store for a command that reads or deletes.
     pub(crate) async fn open(&self) -> Result<Kvs> {
+        self.check_persistent()?;
         let dir = self.dir();
         if !Options::exists(dir)? {
             let dir = dir.display();
@@ -90,7 +91,16 @@ impl StoreArgs {
     }
 
     async fn open_in(&self, dir: &Path) -> Result<Kvs> {
+        self.check_persistent()?;
         Ok(self.options().open(dir).await?)
+    }
+
+    fn check_persistent(&self) -> Result {
+        if self.backend == Some(Backend::Memory) {
+            let lost = "--backend memory would lose the data when this command exits; it is for `kvs serve`";
+            return Err(Failure::Refused(lost.to_owned()));
+        }
+        Ok(())
     }
 
     /// Returns the options for opening the store.

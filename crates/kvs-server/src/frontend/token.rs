@@ -1,7 +1,7 @@
 //! Read tokens: JSON Web Tokens, signed with HS256, that allow reads of some names until they expire.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
@@ -21,9 +21,10 @@ const KEY_BYTES_MIN: usize = 32;
 /// Two keys are enough for a rotation.
 const KEYS_MAX: usize = 2;
 
-/// The keys of read tokens. The first one signs, and all of them verify. By default there are none.
+/// The keys of read tokens. The first one signs, and all of them verify. By default there are none. Clones
+/// share the keys.
 #[derive(Clone, Default)]
-pub(crate) struct TokenKeys(Arc<[String]>);
+pub(crate) struct TokenKeys(Arc<RwLock<Arc<[String]>>>);
 
 #[derive(Serialize, Deserialize)]
 struct Claims {
@@ -75,12 +76,23 @@ impl TokenKeys {
         }
         // This fails only if it is installed already.
         let _ = PROVIDER.install_default();
-        Ok(Self(keys))
+        Ok(Self(Arc::new(RwLock::new(keys))))
+    }
+
+    /// Takes over the keys of `other`. Returns whether they differ from the previous ones.
+    pub(crate) fn replace(&self, other: &Self) -> bool {
+        let keys = other.current();
+        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        std::mem::replace(&mut *current, keys.clone()) != keys
+    }
+
+    fn current(&self) -> Arc<[String]> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns whether there is no key.
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.current().is_empty()
     }
 
     /// Returns a token for `prefixes` in the database `db` that expires at the Unix time `expires_s`.
@@ -90,7 +102,8 @@ impl TokenKeys {
         prefixes: Vec<String>,
         expires_s: u64,
     ) -> Result<String, JwtError> {
-        let key = self.0.first().ok_or(ErrorKind::InvalidKeyFormat)?;
+        let keys = self.current();
+        let key = keys.first().ok_or(ErrorKind::InvalidKeyFormat)?;
         let claims = Claims { prefixes, db, exp: expires_s.into() };
         let key = EncodingKey::from_secret(key.as_bytes())?;
         jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &key)
@@ -120,7 +133,7 @@ impl TokenKeys {
         let mut validation = Validation::new(Algorithm::HS256);
         // `verify` checks the expiry, without the leeway that `nbf` needs for clock skew.
         (validation.validate_exp, validation.validate_nbf) = (false, true);
-        for key in self.0.iter() {
+        for key in self.current().iter() {
             let decoded = DecodingKey::from_secret(key.as_bytes())
                 .and_then(|key| jsonwebtoken::decode(token, &key, &validation));
             return match decoded.map_err(JwtError::into_kind) {

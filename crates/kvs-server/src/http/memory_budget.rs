@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
 use kvs::Outcome;
+use kvs::limits::VALUE_BYTES_MAX;
+use kvs::memory::Pool;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -16,8 +18,10 @@ use super::response::{ApiError, ApiResult};
 
 /// The maximum number of concurrent requests. Each holds a body of up to 16 MiB, or a response of about that size.
 const REQUESTS_MAX: usize = 32;
-/// The total size of responses that may wait for slow clients without blocking other requests.
-const UNSENT_BYTES_MAX: usize = 256 << 20;
+/// A small memory budget allows one concurrent request per this many bytes of responses.
+const BYTES_PER_REQUEST: usize = 384 << 10;
+/// A request body up to this size never waits for memory.
+const SMALL_BODY_BYTES: u64 = 64 << 10;
 /// How long a request waits for a slot before it is rejected.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -25,14 +29,19 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub(super) struct MemoryBudget {
     running: Arc<Semaphore>,
+    /// The bodies of the running requests.
+    body_bytes: Arc<Semaphore>,
+    /// The responses that may wait for slow clients without blocking other requests.
     unsent_bytes: Arc<Semaphore>,
 }
 
 impl Default for MemoryBudget {
     fn default() -> Self {
+        let responses = Pool::HttpResponses.bytes();
         Self {
-            running: Arc::new(Semaphore::new(REQUESTS_MAX)),
-            unsent_bytes: Arc::new(Semaphore::new(UNSENT_BYTES_MAX)),
+            running: Arc::new(Semaphore::new(REQUESTS_MAX.min(responses / BYTES_PER_REQUEST))),
+            body_bytes: Arc::new(Semaphore::new(Pool::HttpRequests.bytes())),
+            unsent_bytes: Arc::new(Semaphore::new(responses)),
         }
     }
 }
@@ -43,7 +52,12 @@ pub(super) async fn limit(
     request: Request,
     next: Next,
 ) -> ApiResult {
-    let Ok(Ok(slot)) = timeout(WAIT_MAX, budget.running.acquire_owned()).await else {
+    let body_bytes = body_cost(request.body());
+    let admitted = async {
+        let body = budget.body_bytes.acquire_many(body_bytes).await.ok()?;
+        Some((body, budget.running.clone().acquire_owned().await.ok()?))
+    };
+    let Ok(Some((_body, slot))) = timeout(WAIT_MAX, admitted).await else {
         let busy = "too many requests are in progress; nothing was done";
         return Err(ApiError::from_outcome(&busy, Outcome::NotApplied, true));
     };
@@ -53,8 +67,17 @@ pub(super) async fn limit(
     let bytes = to_bytes(body, usize::MAX).await.map_err(failed)?;
     let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
     // A response that exceeds the budget keeps its request slot instead.
-    let permit = budget.unsent_bytes.try_acquire_many_owned(size).unwrap_or(slot);
+    let permit = budget.unsent_bytes.clone().try_acquire_many_owned(size).unwrap_or(slot);
     Ok(Response::from_parts(head, Body::from(Bytes::from_owner(Unsent { bytes, _permit: permit }))))
+}
+
+/// Returns the bytes that a request reserves for its body. One that is larger than the pool takes all of it.
+fn body_cost(body: &Body) -> u32 {
+    let largest = VALUE_BYTES_MAX.min(Pool::HttpRequests.bytes()) as u64;
+    match body.size_hint().upper().unwrap_or(largest) {
+        ..=SMALL_BODY_BYTES => 0,
+        bytes => u32::try_from(bytes.min(largest)).unwrap_or(u32::MAX),
+    }
 }
 
 /// A response body. It is dropped when its last byte is written to the socket.

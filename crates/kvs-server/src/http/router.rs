@@ -19,7 +19,7 @@ use super::events::{STREAMS_DEFAULT, Streams};
 use super::jobs::Jobs;
 use super::memory_budget::MemoryBudget;
 use super::response::ApiError;
-use super::transfer::TRANSFERS_MAX;
+use super::transfer::transfers_max;
 use super::{auth, console, memory_budget, openapi, route_table, tokens, validate};
 use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
@@ -46,7 +46,7 @@ pub(crate) struct App {
 impl App {
     /// Creates the state for `node`, with backups in the directory `archives`.
     pub(crate) fn new(node: Arc<dyn Node>, telemetry: Telemetry, archives: PathBuf) -> Self {
-        let transfers = Arc::new(Semaphore::new(TRANSFERS_MAX));
+        let transfers = Arc::new(Semaphore::new(transfers_max()));
         Self {
             node,
             telemetry,

@@ -10,6 +10,7 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use futures_util::{Stream, TryStreamExt, stream};
 use kvs::file::source::Source;
+use kvs::memory::Pool;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
@@ -19,7 +20,12 @@ use super::response::ApiError;
 use super::router::App;
 
 /// The maximum number of concurrent transfers. Each buffers a few MiB.
-pub(super) const TRANSFERS_MAX: usize = 64;
+const TRANSFERS_MAX: usize = 64;
+
+/// Returns the limit of concurrent transfers, which is lower under a small memory budget.
+pub(super) fn transfers_max() -> usize {
+    TRANSFERS_MAX.min(Pool::HttpRequests.bytes() / (256 << 10))
+}
 
 /// The permit for one transfer.
 pub(super) struct Transfer {
@@ -32,7 +38,8 @@ impl FromRequestParts<App> for Transfer {
     async fn from_request_parts(_: &mut Parts, app: &App) -> Result<Self, ApiError> {
         let busy = |_| {
             let busy = format!(
-                "the limit of {TRANSFERS_MAX} concurrent transfers is reached; retry later"
+                "the limit of {} concurrent transfers is reached; retry later",
+                transfers_max()
             );
             ApiError::new(StatusCode::SERVICE_UNAVAILABLE, busy)
         };

@@ -12,9 +12,11 @@ use std::future::pending;
 use std::io;
 use std::ops::Range;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, ReadHalf};
+use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use super::memory::{Memory, Share};
@@ -22,7 +24,7 @@ use super::request::{ARGUMENT_OVERHEAD_BYTES, Limits, Parser, ProtocolError, Req
 
 /// The size of one read.
 const INPUT_BYTES: usize = 16 << 10;
-/// The limit on one client's read-ahead requests. All clients share [one pool](super::memory::AHEAD_BYTES).
+/// The limit on one client's read-ahead requests. All clients share [one pool](Memory::ahead).
 pub(crate) const AHEAD_BYTES_MAX: usize = 128 << 20;
 /// How long a client may read no replies before requests beyond the limit are discarded. Some clients give up on a
 /// write after 5 s, and then repeat the whole pipeline.
@@ -48,8 +50,11 @@ pub(super) struct Inbox<S> {
     error: Option<ProtocolError>,
     /// The total size of the running requests.
     running_bytes: usize,
-    /// The memory of all other requests, and of the replies.
+    /// The memory of all other requests.
     share: Share,
+    overdraft: Arc<Semaphore>,
+    /// The memory of the buffered replies.
+    replies_share: Share,
 }
 
 impl<S: AsyncRead> Inbox<S> {
@@ -67,7 +72,9 @@ impl<S: AsyncRead> Inbox<S> {
             discarded: 0,
             error: None,
             running_bytes: 0,
-            share: Share::new(memory.common.clone()),
+            share: Share::new(memory.requests.clone()),
+            overdraft: memory.overdraft.clone(),
+            replies_share: Share::new(memory.replies.clone()),
         }
     }
 
@@ -124,7 +131,7 @@ impl<S: AsyncRead> Inbox<S> {
 
     /// Waits until memory is reserved for that request.
     pub(super) async fn reserve_memory(&mut self) {
-        self.share.grow(self.request_bytes()).await;
+        self.share.grow(self.request_bytes(), &self.overdraft).await;
     }
 
     /// Releases the memory of finished requests, and reserves `replies` bytes. Returns `false` if that is not
@@ -132,8 +139,9 @@ impl<S: AsyncRead> Inbox<S> {
     pub(super) fn settle(&mut self, request_bytes: usize, replies: usize) -> bool {
         self.running_bytes -= request_bytes;
         self.ahead_share.shrink(self.ahead_bytes + self.running_bytes + self.request_bytes());
-        self.share.shrink(self.running_bytes + replies);
-        self.share.try_grow(replies)
+        self.share.shrink(self.running_bytes);
+        self.replies_share.shrink(replies);
+        self.replies_share.try_grow(replies)
     }
 
     /// Awaits `sending`, and reads ahead during that time. An unauthenticated client is not read from.

@@ -1,21 +1,22 @@
 //! The memory budget for the requests and replies of all connections.
 //!
 //! Each connection has a small reserve, which is enough for most requests and replies, so those never wait. Anything
-//! larger takes a share of a common pool. Read-ahead requests ([`inbox`](super::inbox)) have a separate pool, so that
+//! larger takes a share of a pool. Read-ahead requests ([`inbox`](super::inbox)) have a separate pool, so that
 //! clients that don't read their replies can't starve the others.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use kvs::memory::Pool;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep};
 
 /// Bytes that a connection may always hold.
 pub(crate) const RESERVED_BYTES: usize = 64 << 10;
-/// Size of the common pool.
-const COMMON_BYTES: usize = 512 << 20;
-/// Size of the read-ahead pool.
-pub(crate) const AHEAD_BYTES: usize = 256 << 20;
-/// Size of the subscription pool, enough for about 500,000 short names.
-const SUBSCRIPTION_BYTES: usize = 256 << 20;
+/// How long a large read waits for earlier replies to be sent.
+const REPLIES_WAIT_MAX: Duration = Duration::from_secs(2);
+/// How often it checks. Queueing on the pool would take memory away from the replies that are ready.
+const REPLIES_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The error that replaces a reply for which there is no memory.
 const NO_MEMORY: &[u8] =
@@ -30,8 +31,14 @@ pub(crate) fn reply_or_oom(reply: Vec<u8>, fits: bool) -> Vec<u8> {
 /// The shared pools, with one semaphore permit per byte.
 #[derive(Debug)]
 pub(crate) struct Memory {
-    /// The pool for requests and replies.
-    pub(crate) common: Arc<Semaphore>,
+    /// The pool for incoming requests, which wait for it.
+    pub(crate) requests: Arc<Semaphore>,
+    /// Lets one request at a time exceed that pool. Otherwise a request could be larger than the pool, or several partly
+    /// received ones could wait for each other.
+    pub(crate) overdraft: Arc<Semaphore>,
+    /// The pool for replies and queued transactions, which are refused if it is empty.
+    pub(crate) replies: Arc<Semaphore>,
+    replies_bytes: usize,
     /// The pool for read-ahead requests.
     pub(crate) ahead: Arc<Semaphore>,
     /// The pool for the names of `ENTITY.WAIT` and of pub/sub subscriptions.
@@ -39,16 +46,33 @@ pub(crate) struct Memory {
 }
 
 impl Memory {
-    /// Creates pools of these sizes in bytes.
-    pub(crate) fn new(common: usize, ahead: usize, subscriptions: usize) -> Self {
-        let pool = |bytes| Arc::new(Semaphore::new(bytes));
-        Self { common: pool(common), ahead: pool(ahead), subscriptions: pool(subscriptions) }
+    /// Creates pools with the sizes that `bytes` returns, and this many `overdrafts`.
+    pub(crate) fn new(bytes: impl Fn(Pool) -> usize, overdrafts: usize) -> Self {
+        let pool = |pool| Arc::new(Semaphore::new(bytes(pool)));
+        Self {
+            requests: pool(Pool::Requests),
+            overdraft: Arc::new(Semaphore::new(overdrafts)),
+            replies: pool(Pool::Replies),
+            replies_bytes: bytes(Pool::Replies),
+            ahead: pool(Pool::ReadAhead),
+            subscriptions: pool(Pool::Subscriptions),
+        }
+    }
+
+    /// Waits briefly until a reply of `bytes` fits, and so do those of all other running reads, which take up to half of the
+    /// pool.
+    pub(crate) async fn wait_for_replies(&self, bytes: usize) {
+        let needed = bytes.clamp(self.replies_bytes / 2, self.replies_bytes);
+        let until = Instant::now() + REPLIES_WAIT_MAX;
+        while self.replies.available_permits() < needed && Instant::now() < until {
+            sleep(REPLIES_POLL_INTERVAL).await;
+        }
     }
 }
 
 impl Default for Memory {
     fn default() -> Self {
-        Self::new(COMMON_BYTES, AHEAD_BYTES, SUBSCRIPTION_BYTES)
+        Self::new(Pool::bytes, 1)
     }
 }
 
@@ -57,20 +81,25 @@ impl Default for Memory {
 pub(crate) struct Share {
     common: Arc<Semaphore>,
     permits: Option<OwnedSemaphorePermit>,
+    /// While the share holds this, it covers any size.
+    overdraft: Option<OwnedSemaphorePermit>,
 }
 
 impl Share {
     /// Creates an empty share of the pool `common`.
     pub(crate) fn new(common: Arc<Semaphore>) -> Self {
-        Self { common, permits: None }
+        Self { common, permits: None, overdraft: None }
     }
 
-    /// Waits until the share covers `bytes`. Keeps its current permits while it waits.
-    pub(crate) async fn grow(&mut self, bytes: usize) {
+    /// Waits until the share covers `bytes`, or gets the `overdraft`. Keeps its current permits while it waits.
+    pub(crate) async fn grow(&mut self, bytes: usize, overdraft: &Arc<Semaphore>) {
         let more = self.missing(bytes);
-        if more > 0 {
-            let permit = self.common.clone().acquire_many_owned(more).await;
-            self.add(permit.ok());
+        if more > 0 && self.overdraft.is_none() {
+            tokio::select! {
+                biased;
+                permit = self.common.clone().acquire_many_owned(more) => self.add(permit.ok()),
+                permit = overdraft.clone().acquire_owned() => self.overdraft = permit.ok(),
+            }
         }
     }
 
@@ -88,6 +117,9 @@ impl Share {
 
     /// Releases the permits that aren't needed to cover `bytes`.
     pub(crate) fn shrink(&mut self, bytes: usize) {
+        if self.overdraft.is_some() && self.missing(bytes) == 0 {
+            self.overdraft = None;
+        }
         if let Some(permits) = &mut self.permits {
             let needed = bytes.saturating_sub(RESERVED_BYTES);
             drop(permits.split(permits.num_permits().saturating_sub(needed)));
@@ -107,5 +139,23 @@ impl Share {
             (permits @ None, permit) => *permits = permit,
             (Some(_), None) => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn one_request_at_a_time_may_exceed_the_pool() {
+        let Memory { requests, overdraft, .. } = Memory::new(|_| 1_000, 1);
+        let (mut first, mut second) = (Share::new(requests.clone()), Share::new(requests));
+        assert!(first.grow(1 << 20, &overdraft).now_or_never().is_some());
+        assert!(first.grow(2 << 20, &overdraft).now_or_never().is_some());
+        assert!(second.grow(1 << 20, &overdraft).now_or_never().is_none());
+        first.shrink(0);
+        assert!(second.grow(1 << 20, &overdraft).now_or_never().is_some());
     }
 }

@@ -115,7 +115,7 @@ impl Pipeline {
             request_bytes: 0,
             reply_bytes: 0,
             waiting_bytes: 0,
-            share: Share::new(memory.common.clone()),
+            share: Share::new(memory.replies.clone()),
         }
     }
 

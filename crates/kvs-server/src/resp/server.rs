@@ -148,10 +148,10 @@ impl Server {
         Self { clients_max, ..self }
     }
 
-    /// Sets both memory budgets, in bytes.
+    /// Sets the size of each memory pool in bytes, without an overdraft.
     #[cfg(test)]
     pub(crate) fn memory(self, bytes: usize) -> Self {
-        Self { memory: Memory::new(bytes, bytes, bytes), ..self }
+        Self { memory: Memory::new(|_| bytes, 0), ..self }
     }
 
     /// Sets the limit on unauthenticated connections.

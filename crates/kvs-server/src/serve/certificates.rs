@@ -1,4 +1,4 @@
-//! Loads TLS certificates, and reloads them on SIGHUP and when their files change.
+//! Loads TLS certificates, and reloads them when their files change.
 //!
 //! The files are polled and compared by content. That notices every way of replacing them, such as a swapped symbolic
 //! link in a Kubernetes secret.
@@ -7,17 +7,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kvs::cluster::Certificates;
-use kvs::env::{Env, blocking};
-use tokio::signal::unix::Signal;
-use tokio::time::sleep;
+use kvs::env::blocking;
 
 use super::certificate_expiry::{Expiry, check_dates};
 use super::settings::Settings;
 use crate::common::error::{Failure, Result};
 use crate::common::secret::Secret;
 use crate::frontend::tls::Tls;
-
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The files of one certificate.
 struct Files {
@@ -142,9 +138,9 @@ impl Watched {
 
 /// All certificates of a node.
 #[derive(Default)]
-pub(super) struct Reloader(Vec<Watched>);
+pub(super) struct CertificateFiles(Vec<Watched>);
 
-impl Reloader {
+impl CertificateFiles {
     /// Loads the certificate of the Redis and HTTP ports, if there is one.
     ///
     /// # Errors
@@ -184,34 +180,33 @@ impl Reloader {
         Ok(Some(tls))
     }
 
-    /// Keeps the certificates up to date and reports their expiry. Never returns.
-    pub(super) async fn run(mut self, mut hangup: Signal) {
+    /// Reloads the files that have changed, and reports the certificates' expiry. With `is_forced`, unusable files are logged
+    /// again.
+    pub(super) async fn reload(mut self, now: Duration, is_forced: bool) -> Self {
         if self.0.is_empty() {
             // Monitoring can then tell a node without TLS from a missing metric.
             metrics::gauge!("kvs_certificate_expiry_timestamp_seconds", "certificate" => "none")
                 .set(f64::INFINITY);
+            return self;
         }
-        let (clock, mut is_forced) = (Env::system().clock, false);
-        loop {
-            let now = Duration::from_millis(clock.now_ms());
-            self = blocking(move || {
-                for watched in &mut self.0 {
-                    watched.reload(now, is_forced);
-                    watched.expiries.iter_mut().for_each(|expiry| expiry.report(now));
-                }
-                self
-            })
-            .await;
-            is_forced = tokio::select! {
-                biased;
-                _ = hangup.recv() => true,
-                () = sleep(POLL_INTERVAL), if !self.0.is_empty() => false,
-            };
-            if is_forced {
-                tracing::info!(
-                    "SIGHUP: reloading changed certificates; other settings need a restart"
-                );
+        blocking(move || {
+            for watched in &mut self.0 {
+                watched.reload(now, is_forced);
+                watched.expiries.iter_mut().for_each(|expiry| expiry.report(now));
             }
-        }
+            self
+        })
+        .await
+    }
+
+    /// Returns the name of each certificate, and whether its files are currently unusable.
+    pub(super) fn failures(&self) -> impl Iterator<Item = (&'static str, bool)> {
+        self.0.iter().map(|watched| {
+            let item = match watched.target {
+                Target::Client(_) => "client-certificate",
+                Target::Node(_) => "node-certificate",
+            };
+            (item, watched.rejected.is_some())
+        })
     }
 }

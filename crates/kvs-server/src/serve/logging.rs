@@ -4,13 +4,12 @@ use std::io::{self, Write};
 
 use clap::ValueEnum;
 use serde::Serialize;
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{EnvFilter, reload};
 
 use crate::common::error::{Failure, Result};
-
-/// The environment variable with the log filter, such as `debug` or `kvs_rng=debug,info`.
-const FILTER: &str = "KVS_LOG";
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
@@ -29,21 +28,61 @@ pub(super) const FILTER_DEFAULT: &str = "info,openraft=off";
 /// A filter that shows only warnings and errors.
 pub(crate) const FILTER_QUIET: &str = "warn,openraft=off";
 
-/// Installs the global logger, unless one is already installed. `KVS_LOG` overrides `default_filter`.
-///
-/// # Errors
-/// Fails if `KVS_LOG` contains an unknown level.
-pub(super) fn start(format: LogFormat, default_filter: &str) -> Result {
-    let spec = std::env::var(FILTER).ok().filter(|spec| !spec.trim().is_empty());
-    let filter = filter(spec.as_deref().unwrap_or(default_filter));
-    let filter = filter.map_err(|problem| Failure::Refused(format!("{FILTER}: {problem}")))?;
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Line::default);
-    // An error means that a logger is already installed, which is fine.
-    let _ = match format {
-        LogFormat::Text => log.try_init(),
-        LogFormat::Json => log.json().flatten_event(true).try_init(),
-    };
-    Ok(())
+/// A handle that changes the level of the global logger.
+pub(super) struct Logger {
+    default_filter: String,
+    /// The filter in use.
+    current: String,
+    install: Box<dyn Fn(EnvFilter) -> Result<(), reload::Error> + Send + Sync>,
+}
+
+impl Logger {
+    /// Installs the global logger, unless one is already installed. `level` overrides `default_filter`.
+    ///
+    /// # Errors
+    /// Fails if `level` contains an unknown level.
+    pub(super) fn start(
+        format: LogFormat,
+        level: Option<&str>,
+        default_filter: &str,
+    ) -> Result<Self> {
+        let filter = filter_for(level, default_filter)
+            .map_err(|problem| Failure::Refused(format!("--log-level, KVS_LOG: {problem}")))?;
+        let current = filter.to_string();
+        let (filter, handle) = reload::Layer::new(filter);
+        let log = tracing_subscriber::registry().with(filter);
+        let lines = tracing_subscriber::fmt::layer().with_writer(Line::default);
+        // An error means that a logger is already installed, which is fine.
+        let _ = match format {
+            LogFormat::Text => log.with(lines).try_init(),
+            LogFormat::Json => log.with(lines.json().flatten_event(true)).try_init(),
+        };
+        let install = Box::new(move |filter: EnvFilter| handle.reload(filter));
+        Ok(Self { default_filter: default_filter.to_owned(), current, install })
+    }
+
+    /// Changes the level, or restores the default.
+    pub(super) fn set_level(&mut self, level: Option<&str>) -> Result {
+        let refused = |problem: String| Failure::Refused(format!("log-level: {problem}"));
+        let filter = filter_for(level, &self.default_filter).map_err(refused)?;
+        let level = filter.to_string();
+        if level != self.current {
+            (self.install)(filter).map_err(|error| refused(error.to_string()))?;
+            // A warning, so that a quieter level is confirmed too.
+            tracing::warn!(filter = level, "changed the log level");
+            self.current = level;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the filter for a `--log-level`. `openraft` stays silent unless it is named.
+fn filter_for(level: Option<&str>, default_filter: &str) -> Result<EnvFilter, String> {
+    match level.filter(|level| !level.trim().is_empty()) {
+        Some(level) if level.contains("openraft") => filter(level),
+        Some(level) => filter(&format!("{level},openraft=off")),
+        None => filter(default_filter),
+    }
 }
 
 /// Buffers one event and writes it to stderr as exactly one line, so that text from a client or another node cannot

@@ -2,16 +2,20 @@
 //!
 //! Settings are taken from flags, then from the environment (`KVS_…`), then from a TOML file, then from the defaults.
 //! On SIGTERM or SIGINT the node stops accepting connections, finishes the requests in progress and exits with code 0.
-//! SIGHUP reloads its TLS certificates.
+//! SIGHUP reloads its certificates, passwords, keys and log level.
 //!
 //! - [`options`]: the flags and the config file. [`values`]: their value types. [`settings`]: the validated result.
-//! - [`certificates`]: loading and reloading. [`certificate_expiry`]: expiry warnings.
+//! - [`reload`]: SIGHUP. [`certificates`], [`cluster_keys`]: their files. [`certificate_expiry`]: expiry warnings.
+//! - [`memory`]: the memory budget.
 //! - [`logging`]: the log. [`status`]: the readiness and ring status that the front ends report.
 
 mod certificate_expiry;
 mod certificates;
+mod cluster_keys;
 mod logging;
+mod memory;
 mod options;
+mod reload;
 mod settings;
 mod status;
 #[cfg(test)]
@@ -37,7 +41,9 @@ use crate::frontend::users::Users;
 use crate::http;
 use crate::resp;
 use crate::telemetry::Telemetry;
-use certificates::Reloader;
+use certificates::CertificateFiles;
+use logging::Logger;
+use reload::Reloader;
 use status::{Member, Startup};
 
 pub(crate) use logging::FILTER_QUIET;
@@ -76,15 +82,19 @@ pub(crate) async fn run_with(
     task: impl AsyncFnOnce(&Kvs, Addresses) -> Result,
 ) -> Result {
     let hangup = signals::listen(SignalKind::hangup())?;
-    let settings = Settings::new(options.with_store(store).with_config_file()?)?;
+    let options = options.with_store(store);
+    let settings = Settings::new(options.clone().with_config_file()?)?;
+    let logger = Logger::start(settings.log_format, settings.log_level.as_deref(), log_filter)?;
+    // Everything below takes its sizes from the budget.
+    let budget = memory::install(settings.memory);
     let mut cluster = settings.cluster()?;
-    logging::start(settings.log_format, log_filter)?;
-    let mut certificates = Reloader::default();
+    let mut certificates = CertificateFiles::default();
     if let Some(tls) = certificates.load_node(&settings)? {
         cluster.node.security = Security::Tls(tls);
     }
     let (passwords, tls) = (settings.passwords()?, certificates.load_client(&settings)?);
-    let users = Users::open(passwords.clone(), Some(&settings.data_dir)).await;
+    let data_dir = (!settings.is_in_memory()).then_some(settings.data_dir.as_path());
+    let users = Users::open(passwords.clone(), data_dir).await;
     let mut signals = Signals::new()?;
     let bind_error = |flag: &str, address| {
         let what = format!("{flag}: cannot listen on {address}");
@@ -95,10 +105,20 @@ pub(crate) async fn run_with(
     let startup = Arc::new(Startup::default());
     let http_addr = settings.http_addr;
     let telemetry = Telemetry::start(settings.metrics)?;
-    let _reloading = Background::run(certificates.run(hangup));
+    let token_keys = settings.token_keys()?;
+    let reloader = Reloader {
+        settings: settings.clone(),
+        options,
+        node: startup.clone(),
+        users: users.clone(),
+        passwords: passwords.clone(),
+        token_keys: token_keys.clone(),
+        logger,
+    };
+    let _reloading = Background::run(reloader.run(certificates, hangup));
     let app = http::App::new(startup.clone(), telemetry, settings.archive_dir.clone())
         .with_streams_max(settings.http_streams_max())
-        .with_token_keys(settings.token_keys()?);
+        .with_token_keys(token_keys);
     let http = http::listen(
         http_addr,
         app.with_id_window(settings.id_window),
@@ -108,6 +128,13 @@ pub(crate) async fn run_with(
     );
     let http = http.map_err(bind_error("--http-addr", http_addr))?;
     tracing::info!(http = %http.address(), "starting");
+    budget.log();
+    if settings.is_in_memory() {
+        tracing::warn!(
+            "the memory backend loses this node's data when it stops; it restarts as a new node, and needs --join to get \
+             the data back from other replicas"
+        );
+    }
     let kvs = tokio::select! {
         biased;
         kvs = start(cluster, &startup) => kvs?,
@@ -139,6 +166,9 @@ pub(crate) async fn run_with(
     let resp = resp.map_err(bind_error("--resp-addr", resp_addr))?;
     startup.set_member(member);
 
+    if let Some(keys) = kvs.node().and_then(|node| node.cluster_keys()) {
+        cluster_keys::log("loaded the cluster keys", &keys);
+    }
     let (resp_addr, http_addr) = (resp.address(), http.address());
     // `kvs.node()` is always set here. Its address has the actual port if port 0 was requested.
     let rpc_addr = kvs.node().map_or(settings.rpc_addr, |node| node.address());

@@ -8,6 +8,7 @@ use kvs::cluster::Quorum;
 use toml::{Table, Value};
 
 use super::logging::LogFormat;
+use super::memory::Memory;
 use super::values::{Lease, Listen};
 use crate::common::encoding;
 use crate::common::error::{self, Failure, Result};
@@ -34,6 +35,10 @@ pub(crate) struct ServeOptions {
     #[arg(skip)]
     pub(crate) durability: Option<Durability>,
 
+    /// Memory budget for all caches and buffers, e.g. 512MiB or 2G [default: 3/4 of the cgroup limit, at most half of the
+    /// machine's memory]
+    #[arg(long, env = "KVS_MEMORY", hide_env_values = true, value_name = "SIZE")]
+    pub(crate) memory: Option<Memory>,
     /// Display name of this node [default: the host name]
     #[arg(long, env = "KVS_NODE_NAME", hide_env_values = true, value_name = "NAME")]
     pub(crate) node_name: Option<String>,
@@ -119,6 +124,11 @@ pub(crate) struct ServeOptions {
     #[arg(long, env = "KVS_CLUSTER_KEY_FILE", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) cluster_key_file: Option<PathBuf>,
+    /// File with a second cluster key that is accepted during a rotation; it need not exist [default: the path of
+    /// --cluster-key-file with .alt appended]
+    #[arg(long, env = "KVS_ALT_CLUSTER_KEY_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
+    pub(crate) alt_cluster_key_file: Option<PathBuf>,
     /// File that contains the client password for the Redis and HTTP ports
     #[arg(long, env = "KVS_PASSWORD_FILE", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
@@ -156,6 +166,10 @@ pub(crate) struct ServeOptions {
     #[arg(value_parser = paths::parser())]
     pub(crate) tls_ca: Option<PathBuf>,
 
+    /// Log level: off, error, warn, info, debug or trace, optionally per module, as in kvs_rng=debug,info. SIGHUP reloads it
+    /// from the config file [default: info]
+    #[arg(long, env = "KVS_LOG", hide_env_values = true, value_name = "LEVEL")]
+    pub(crate) log_level: Option<String>,
     /// Format of the log on stderr: text or json [default: text]
     #[arg(long, env = "KVS_LOG_FORMAT", hide_env_values = true, value_name = "FORMAT")]
     #[arg(value_enum, ignore_case = true, hide_possible_values = true)]
@@ -216,7 +230,7 @@ impl ServeOptions {
     ///
     /// # Errors
     /// Fails if the file is unreadable, or has an unknown setting or an invalid value.
-    fn read(path: &Path) -> Result<Self> {
+    pub(super) fn read(path: &Path) -> Result<Self> {
         let name = path.display();
         let bytes = std::fs::read(path)
             .map_err(|source| Failure::input(format!("--config: cannot read {name}"), source))?;
@@ -243,6 +257,7 @@ impl ServeOptions {
             data_dir: self.data_dir.or(fallback.data_dir),
             backend: self.backend.or(fallback.backend),
             durability: self.durability.or(fallback.durability),
+            memory: self.memory.or(fallback.memory),
             node_name: self.node_name.or(fallback.node_name),
             rpc_addr: self.rpc_addr.or(fallback.rpc_addr),
             resp_addr: self.resp_addr.or(fallback.resp_addr),
@@ -266,6 +281,7 @@ impl ServeOptions {
             weight: self.weight.or(fallback.weight),
             cluster_name: self.cluster_name.or(fallback.cluster_name),
             cluster_key_file: self.cluster_key_file.or(fallback.cluster_key_file),
+            alt_cluster_key_file: self.alt_cluster_key_file.or(fallback.alt_cluster_key_file),
             password_file: self.password_file.or(fallback.password_file),
             read_password_file: self.read_password_file.or(fallback.read_password_file),
             token_key_file: self.token_key_file.or(fallback.token_key_file),
@@ -275,6 +291,7 @@ impl ServeOptions {
             tls_cert: self.tls_cert.or(fallback.tls_cert),
             tls_key: self.tls_key.or(fallback.tls_key),
             tls_ca: self.tls_ca.or(fallback.tls_ca),
+            log_level: self.log_level.or(fallback.log_level),
             log_format: self.log_format.or(fallback.log_format),
             metrics: self.metrics.or(fallback.metrics),
             redis_strings: self.redis_strings.or(fallback.redis_strings),

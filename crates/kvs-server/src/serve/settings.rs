@@ -10,7 +10,9 @@ use kvs::cluster::{CLUSTER_NAME_MAX, Exposed, Hashing, Quorum};
 use kvs::env::open_files_max;
 use serde::Serialize;
 
+use super::cluster_keys::{self, ClusterKeys};
 use super::logging::LogFormat;
+use super::memory::Memory;
 use super::options::ServeOptions;
 use super::values::{Lease, Listen};
 use crate::common::error::{Failure, Result};
@@ -29,6 +31,7 @@ pub(super) struct Settings {
     pub(super) data_dir: PathBuf,
     pub(super) backend: Option<String>,
     pub(super) durability: Durability,
+    pub(super) memory: Option<Memory>,
     pub(super) node_name: String,
     pub(super) rpc_addr: SocketAddr,
     pub(super) resp_addr: SocketAddr,
@@ -52,6 +55,7 @@ pub(super) struct Settings {
     pub(super) weight: u32,
     pub(super) cluster_name: String,
     pub(super) cluster_key_file: Option<PathBuf>,
+    pub(super) alt_cluster_key_file: Option<PathBuf>,
     pub(super) password_file: Option<PathBuf>,
     pub(super) read_password_file: Option<PathBuf>,
     pub(super) token_key_file: Option<PathBuf>,
@@ -61,6 +65,7 @@ pub(super) struct Settings {
     pub(super) tls_cert: Option<PathBuf>,
     pub(super) tls_key: Option<PathBuf>,
     pub(super) tls_ca: Option<PathBuf>,
+    pub(super) log_level: Option<String>,
     pub(super) log_format: LogFormat,
     pub(super) metrics: bool,
     pub(super) redis_strings: RedisStrings,
@@ -86,6 +91,7 @@ impl Settings {
             data_dir,
             backend: options.backend,
             durability: options.durability.unwrap_or_default(),
+            memory: options.memory,
             node_name: options.node_name.unwrap_or_else(host_name),
             rpc_addr: address(options.rpc_addr, 4343),
             resp_addr: address(options.resp_addr, 6380),
@@ -108,6 +114,9 @@ impl Settings {
             zone: options.zone.unwrap_or_default(),
             weight: options.weight.unwrap_or(100),
             cluster_name: options.cluster_name.unwrap_or_else(|| "kvs".to_owned()),
+            alt_cluster_key_file: options
+                .alt_cluster_key_file
+                .or_else(|| options.cluster_key_file.as_deref().map(cluster_keys::alternate_path)),
             cluster_key_file: options.cluster_key_file,
             password_file: options.password_file,
             read_password_file: options.read_password_file,
@@ -117,6 +126,7 @@ impl Settings {
             tls_cert: options.tls_cert,
             tls_key: options.tls_key,
             tls_ca: options.tls_ca,
+            log_level: options.log_level,
             log_format: options.log_format.unwrap_or_default(),
             metrics: options.metrics.unwrap_or(true),
             redis_strings: options.redis_strings.unwrap_or_default(),
@@ -170,6 +180,12 @@ impl Settings {
         }
         if self.client_cert.is_some() != self.client_key.is_some() {
             return Err("--client-cert and --client-key must be used together".to_owned());
+        }
+        if self.alt_cluster_key_file.is_some() && self.cluster_key_file.is_none() {
+            return Err("--alt-cluster-key-file requires --cluster-key-file".to_owned());
+        }
+        if self.is_in_memory() && matches!(self.durability, Durability::Always) {
+            return Err("--durability always: the memory backend writes nothing to disk".to_owned());
         }
         if self.read_password_file.is_some() && self.password_file.is_none() {
             return Err(
@@ -252,9 +268,8 @@ impl Settings {
             node.log_retention = u64::from(mib) << 20;
         }
         if let Some(path) = &self.cluster_key_file {
-            let key = Secret::read(path, "--cluster-key-file")?;
-            let protect = node.protect(key.as_bytes());
-            protect.map_err(|problem| refused("--cluster-key-file", &problem))?;
+            let keys = ClusterKeys::read(path, self.alt_cluster_key_file.as_deref())?;
+            node.protect_with(keys.key(), keys.alternate()).map_err(|error| keys.invalid(error))?;
         }
         Ok(cluster)
     }
@@ -286,6 +301,11 @@ impl Settings {
     pub(super) fn token_keys(&self) -> Result<TokenKeys> {
         let read = |path| TokenKeys::read(path, "--token-key-file");
         self.token_key_file.as_deref().map_or(Ok(TokenKeys::default()), read)
+    }
+
+    /// Returns whether the node keeps its data only in memory.
+    pub(super) fn is_in_memory(&self) -> bool {
+        self.store().backend == Some(kvs::Backend::Memory)
     }
 
     /// Returns the store settings in the form that other commands use.

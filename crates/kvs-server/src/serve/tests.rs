@@ -142,6 +142,13 @@ fn errors_name_the_invalid_setting() {
         let problem = settings(args, file).unwrap_err();
         assert!(problem.contains(expected), "{args:?} {file:?}: {problem}");
     }
+    for (args, expected) in [
+        (&["--memory", "64M"][..], "the minimum is 192MiB"),
+        (&["--backend", "memory", "--durability", "always"], "writes nothing to disk"),
+        (&["--alt-cluster-key-file", "k"], "requires --cluster-key-file"),
+    ] {
+        assert!(settings(args, None).unwrap_err().contains(expected), "{args:?}");
+    }
     // The flag is suggested only when it would help.
     let problem = settings(&["--quorum", "2,3,1"], None).unwrap_err();
     assert!(!problem.contains("--allow-weak-quorum"), "{problem}");

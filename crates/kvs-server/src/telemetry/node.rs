@@ -12,12 +12,19 @@ pub(super) async fn update(local: &dyn frontend::Node) {
     // The same check as `/readyz`.
     let is_ready = kvs.is_some() && local.ready().await.is_ok();
     flag("kvs_ready", is_ready);
+    if let Some(budget) = kvs::memory::MemoryBudget::current() {
+        gauge!("kvs_memory_budget_bytes").set(budget.bytes() as f64);
+    }
     let Some(node) = kvs.as_ref().and_then(Kvs::node) else { return };
     gauge!("kvs_build_info", "version" => env!("CARGO_PKG_VERSION"),
         "engine" => node.store().engine_name())
     .set(1.0);
     if let Some(space) = node.store().disk_room() {
         disk(&space);
+    }
+    if let Some((used, limit)) = node.store().memory_use() {
+        gauge!("kvs_memory_backend_used_bytes").set(used as f64);
+        gauge!("kvs_memory_backend_limit_bytes").set(limit as f64);
     }
     engine(&node.store().engine_stats());
     if let Some(status) = node.status().await {

@@ -48,11 +48,13 @@ mod malformed_input;
 #[cfg(target_os = "linux")]
 mod manual;
 mod membership;
+mod memory;
 mod node;
 mod open_files;
 mod partitions;
 mod pops;
 mod rejoin;
+mod reload;
 #[cfg(feature = "search")]
 mod search;
 mod startup;

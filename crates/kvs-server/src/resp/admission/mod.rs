@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::cluster::Node;
-use kvs::limits::VALUE_BYTES_MAX;
+use kvs::memory::Pool;
 use tokio::time::timeout;
 
 use super::client::Client;
@@ -26,23 +26,31 @@ use super::request::Request;
 use super::server::Server;
 use budget::Budget;
 
-/// Bytes of replies that are being assembled, for all connections.
-const READ_BYTES: usize = 256 << 20;
-/// Bytes of writes that are being executed, for all connections. This is half of what may wait for one peer, so replication
-/// keeps up.
-const WRITE_BYTES: usize = 32 << 20;
-/// On a slow or busy ring, that budget is halved up to this many times, so that writes commit before their owners give up.
+/// The copies of a write that a node holds while it runs.
+const WRITE_COPIES: usize = 4;
+/// On a slow or busy ring, the write budget is halved up to this many times, so that writes commit before their owners give up.
 const WRITE_HALVINGS_MAX: u32 = 4;
 /// A smaller write counts as this size, which limits the writes in flight to 8,192.
 const WRITE_BYTES_MIN: usize = 4 << 10;
 /// The largest reply to a read of several keys.
-const REPLY_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
+const REPLY_BYTES_MAX: usize = 2 * kvs::limits::VALUE_BYTES_MAX;
 /// How long the first read of one key keeps its reservation. Most likely a slower read is waiting for a failed node, and it
 /// must not block the reads of other keys.
 const GUESS_LEASE: Duration = Duration::from_millis(500);
 
 const OVERLOADED: &[u8] = b"-UNAVAILABLE not applied: this node is overloaded; retry later, with fewer or smaller requests \
     at a time\r\n";
+
+/// Returns the bytes of replies that may be assembled at once. The other half of the pool is for those that are being sent.
+fn read_bytes() -> usize {
+    Pool::Replies.bytes() / 2
+}
+
+/// Returns what the first read of one key reserves: the largest value, or less under a small memory budget, so that such
+/// reads still run concurrently.
+fn guess_bytes() -> usize {
+    read_bytes() / 16
+}
 
 /// The budgets of a node.
 #[derive(Debug)]
@@ -54,8 +62,9 @@ pub(crate) struct Budgets {
 impl Default for Budgets {
     fn default() -> Self {
         Self {
-            reads: Budget::new(READ_BYTES, 0),
-            writes: Budget::new(WRITE_BYTES, WRITE_HALVINGS_MAX),
+            reads: Budget::new(read_bytes(), 0),
+            // At most half of what may wait for one peer, so that replication keeps up.
+            writes: Budget::new(Pool::Writes.bytes() / WRITE_COPIES, WRITE_HALVINGS_MAX),
         }
     }
 }
@@ -89,7 +98,7 @@ impl Cost {
             Self::Free => return command,
             Self::Write(bytes) => (bytes, true),
             Self::Read(bytes) => (bytes, false),
-            Self::Guess => (VALUE_BYTES_MAX, false),
+            Self::Guess => (guess_bytes(), false),
         };
         let server = server.clone();
         Box::pin(async move {
@@ -99,6 +108,9 @@ impl Cost {
                 metrics::counter!("kvs_redis_commands_shed_total").increment(1);
                 return OVERLOADED.to_vec();
             };
+            if matches!(self, Self::Read(_)) {
+                server.memory.wait_for_replies(bytes).await;
+            }
             if self == Self::Guess {
                 match timeout(GUESS_LEASE, &mut command).await {
                     Ok(reply) => return reply,
@@ -156,7 +168,7 @@ impl Admission {
         self.pending.push_back(Some((command.name, keys)));
         match self.per_key.iter().find(|(name, _)| *name == command.name) {
             None if keys == 1 => Cost::Guess,
-            None => Cost::Read(REPLY_BYTES_MAX),
+            None => Cost::Read(2 * guess_bytes()),
             Some((_, bytes)) if bytes.saturating_mul(keys) <= RESERVED_BYTES => Cost::Free,
             Some((_, bytes)) => Cost::Read(bytes.saturating_mul(keys).min(REPLY_BYTES_MAX)),
         }

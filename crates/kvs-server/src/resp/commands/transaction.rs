@@ -142,7 +142,7 @@ fn multi(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
         keys: BTreeSet::new(),
         database: client.database,
         bytes: 0,
-        share: Share::new(client.server.memory.common.clone()),
+        share: Share::new(client.server.memory.replies.clone()),
         is_aborted: false,
     });
     client.reply.simple("OK");

@@ -7,6 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use kvs::entities::Bytes;
+use kvs::memory::Pool;
 use tokio::time::Instant;
 
 use super::mailbox::{Delivery, Mailbox, Shared};
@@ -14,8 +15,6 @@ use super::wire::{Message, Request, Response};
 use super::{Kind, Name, PerKind};
 use crate::resp::commands::glob;
 
-/// Maximum total size of the messages that wait for this node's subscribers.
-const BACKLOG_BYTES_MAX: usize = 256 << 20;
 /// Maximum number of distinct patterns.
 pub(super) const PATTERNS_MAX: usize = 100_000;
 /// Maximum number of matching steps for one request. The patterns get equal shares of it.
@@ -149,7 +148,7 @@ impl Broker {
         if count == 0 {
             return 0;
         }
-        if let Some(excess) = self.backlog().checked_sub(BACKLOG_BYTES_MAX) {
+        if let Some(excess) = self.backlog().checked_sub(Pool::Messages.bytes()) {
             state.evict(excess);
         }
         let shared = Shared::new(message.clone(), count, self.backlog.clone());

@@ -13,6 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use kvs::cluster::{NodeId, OwnerCallError, Owners, RegionHandler};
 use kvs::env::Background;
+use kvs::memory::Pool;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -79,7 +80,7 @@ impl Link {
         if state.is_stalled && !entry.is_message() {
             return None;
         }
-        if state.is_stalled && state.bytes > STALLED_BYTES_MAX {
+        if state.is_stalled && state.bytes > STALLED_BYTES_MAX.min(Pool::Messages.bytes()) {
             (state.entries, state.bytes) = (VecDeque::new(), 0);
             state.lost_at = Some(Instant::now());
         }

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvs::memory::Pool;
 use kvs::{Batch, CallOptions, DbaError, Key, SCRIPTS_PARTITION, Scan};
 use tokio::time::{Instant, sleep};
 
@@ -141,7 +142,9 @@ impl Cache {
 impl State {
     fn insert(&mut self, script: &Arc<Script>, since: Instant) {
         self.remove(script.digest.as_bytes());
-        if self.copies.len() >= SCRIPTS_MAX || self.bytes >= BYTES_MAX {
+        if self.copies.len() >= SCRIPTS_MAX
+            || self.bytes >= BYTES_MAX.min(Pool::Scripts.bytes() / 4)
+        {
             self.clear();
         }
         self.bytes += script.source.len();

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use kvs::memory;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
@@ -23,6 +24,16 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// Enough for Lua's 200 nested C calls and the deepest conversion, in a debug build.
 const STACK_BYTES: usize = 32 << 20;
 
+/// Returns the number of threads. Each needs 8 MiB of the memory budget, which is enough for the state of typical scripts.
+fn threads() -> usize {
+    (memory::Pool::Scripts.bytes() >> 23).min(THREADS_MAX)
+}
+
+/// Returns the size above which a thread discards its state after a script. This also bounds the cache of compiled scripts.
+fn idle_bytes_max() -> usize {
+    memory::Pool::Scripts.bytes() / threads()
+}
+
 /// A job gets its thread's Lua state, which is `None` at first.
 type Job = Box<dyn FnOnce(&mut Option<Vm>) + Send>;
 
@@ -34,7 +45,7 @@ pub(super) struct Pool {
 
 impl Default for Pool {
     fn default() -> Self {
-        Self { permits: Arc::new(Semaphore::new(THREADS_MAX)), idle: Arc::default() }
+        Self { permits: Arc::new(Semaphore::new(threads())), idle: Arc::default() }
     }
 }
 
@@ -46,7 +57,7 @@ impl Pool {
         work: impl FnOnce(&Vm) -> T + Send + 'static,
     ) -> Result<T, ErrorReply> {
         let Ok(Ok(permit)) = timeout(WAIT_MAX, self.permits.clone().acquire_owned()).await else {
-            return Err(unavailable(format!("all {THREADS_MAX} script threads are busy")));
+            return Err(unavailable(format!("all {} script threads are busy", threads())));
         };
         let queue = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
         let queue = queue.map_or_else(spawn, Ok)?;
@@ -58,7 +69,7 @@ impl Pool {
                 Err(error) => return tracing::error!(%error, "could not create a Lua state"),
             };
             let output = vm.begin(stop).map(|()| work(&vm));
-            *state = vm.finish();
+            *state = vm.finish(idle_bytes_max());
             idle.lock().unwrap_or_else(PoisonError::into_inner).push(own_queue);
             drop(permit);
             drop(output.map(|output| done.send(output).is_ok()));

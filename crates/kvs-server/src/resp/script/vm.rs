@@ -19,8 +19,6 @@ type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// How much memory a script may allocate, counting its arguments and its uncollected garbage.
 const MEMORY_BYTES_MAX: usize = 64 << 20;
-/// A state that is larger after a script is discarded. This also bounds the cache of compiled scripts.
-const IDLE_BYTES_MAX: usize = 16 << 20;
 /// The size of a string that each state keeps. Lua collects garbage whenever its heap has doubled, which a nearly empty heap
 /// does every few scripts. That took 13% of the time of BullMQ's scripts.
 const BALLAST_BYTES: usize = 2 << 20;
@@ -87,14 +85,14 @@ impl Vm {
         self.lua.set_memory_limit(self.lua.used_memory() + MEMORY_BYTES_MAX).map(drop)
     }
 
-    /// Forgets the last job. Returns `None` if the state must not be reused.
-    pub(super) fn finish(self) -> Option<Self> {
+    /// Forgets the last job. Returns `None` if the state must not be reused, or is larger than `bytes_max`.
+    pub(super) fn finish(self, bytes_max: usize) -> Option<Self> {
         self.lua.remove_app_data::<Host>();
         self.uncaught.take();
         libraries::reset(&self.lua);
         self.globals.raw_set("KEYS", Value::Nil).ok()?;
         self.globals.raw_set("ARGV", Value::Nil).ok()?;
-        (self.lua.used_memory() <= IDLE_BYTES_MAX).then_some(self)
+        (self.lua.used_memory() <= bytes_max).then_some(self)
     }
 
     /// Compiles a script, unless it is cached.

@@ -3,7 +3,7 @@
 use kvs::Database;
 
 use super::command::help;
-use super::info::EVICTION_POLICY;
+use super::info::{EVICTION_POLICY, max_memory};
 use crate::resp::client::Client;
 use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, Handler};
@@ -38,7 +38,7 @@ fn settings(server: &Server) -> Vec<(&'static str, String)> {
         ("databases", Database::COUNT.to_string()),
         ("latency-monitor-threshold", "0".to_owned()),
         ("maxclients", server.clients_max.to_string()),
-        ("maxmemory", "0".to_owned()),
+        ("maxmemory", max_memory().to_string()),
         ("maxmemory-policy", EVICTION_POLICY.to_owned()),
         (NOTIFICATIONS, String::new()),
         ("proto-max-bulk-len", Limits::FULL.argument_bytes.to_string()),
@@ -83,6 +83,8 @@ fn set(client: &mut Client, pairs: &[Vec<u8>]) -> CommandResult {
         return Err(match settings.iter().find(|(known, _)| is(name, known)) {
             Some((_, current)) if is(value, current) => continue,
             Some(_) if ENCODING_PARAMETERS.iter().any(|(known, _)| is(name, known)) => continue,
+            // Clients set this to turn eviction off, and no key is ever evicted.
+            Some(("maxmemory", _)) if is(value, "0") => continue,
             Some((NOTIFICATIONS, _)) => unsupported::keyspace_notifications(),
             Some((name, _)) => ErrorReply(format!(
                 "ERR CONFIG SET failed (possibly related to argument '{name}') - can't set immutable config"

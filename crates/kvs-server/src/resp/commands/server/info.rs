@@ -1,5 +1,7 @@
 //! `INFO` and `TIME`.
 
+use kvs::memory::MemoryBudget;
+
 use super::usage::Usage;
 use crate::frontend::RedisStrings;
 use crate::frontend::ring_status::EntityStatus;
@@ -34,6 +36,11 @@ fn info(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
 /// The `maxmemory-policy`. Some libraries refuse to run with any other.
 pub(crate) const EVICTION_POLICY: &str = "noeviction";
 
+/// Returns `maxmemory`: the memory budget, or 0 without one. Unlike in Redis, it doesn't limit the data on disk.
+pub(super) fn max_memory() -> u64 {
+    MemoryBudget::current().map_or(0, MemoryBudget::bytes)
+}
+
 type Lines = Vec<(String, String)>;
 type Section = (&'static str, fn(&Client) -> Lines);
 
@@ -64,6 +71,8 @@ const SECTIONS: &[Section] = &[
 fn general(client: &Client) -> Lines {
     let server = &client.server;
     let uptime = server.uptime().as_secs();
+    let keys = server.kvs.node().and_then(|node| node.cluster_keys());
+    let alternate = keys.as_ref().and_then(|keys| keys.alternates.first().map(ToString::to_string));
     lines![
         "redis_version": REDIS_VERSION,
         "kvs_version": env!("CARGO_PKG_VERSION"),
@@ -76,6 +85,8 @@ fn general(client: &Client) -> Lines {
         "server_time_usec": server.env.clock.now_ms() * 1_000,
         "uptime_in_seconds": uptime,
         "uptime_in_days": uptime / 86_400,
+        "cluster_key": keys.as_ref().map(|keys| keys.sending.to_string()).unwrap_or_default(),
+        "cluster_key_alt": alternate.unwrap_or_default(),
     ]
 }
 
@@ -100,8 +111,8 @@ fn memory() -> Lines {
         "used_memory_peak": usage.peak_resident_bytes,
         "used_memory_peak_human": human(usage.peak_resident_bytes),
         "total_system_memory": usage.machine_bytes,
-        "maxmemory": 0,
-        "maxmemory_human": human(0),
+        "maxmemory": max_memory(),
+        "maxmemory_human": human(max_memory()),
         "maxmemory_policy": EVICTION_POLICY,
     ]
 }

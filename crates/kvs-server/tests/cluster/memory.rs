@@ -1,0 +1,55 @@
+//! The memory budget and the memory backend. `kvs-bench server --only memory` measures the resident memory.
+
+use redis::cmd;
+use tempfile::TempDir;
+
+use crate::client::Client;
+use crate::cluster::Cluster;
+use crate::load::Written;
+use crate::node::Node;
+use crate::until;
+
+#[test]
+fn a_full_memory_backend_refuses_writes_until_data_is_deleted() {
+    let directory = TempDir::new().unwrap();
+    let mut node = Node::new(directory.path(), "n", &["--backend", "memory", "--memory", "192MiB"]);
+    node.start();
+    assert!(node.log().contains("the memory budget is 192 MiB"));
+    let client = &mut Client::new(node.addresses().resp);
+    let setting: Vec<String> = client.send(cmd("CONFIG").arg("GET").arg("maxmemory")).unwrap();
+    assert_eq!(setting, ["maxmemory", "201326592"]);
+    let set = |client: &mut Client, key: usize, bytes: usize| {
+        client.send::<()>(cmd("SET").arg(key).arg(vec![b'v'; bytes]))
+    };
+
+    // This request is larger than the pool for requests.
+    set(client, 0, 12 << 20).unwrap();
+    let refused = (1..100).find(|key| set(client, *key, 1 << 20).is_err()).unwrap();
+    assert!(refused > 10, "{refused}");
+    until(
+        || "the error doesn't give the reason".to_owned(),
+        || {
+            set(client, refused, 1)
+                .err()
+                .filter(|it| it.text.contains("the memory backend is full"))
+        },
+    );
+    let value: Vec<u8> = until(|| "no reads".to_owned(), || client.send(cmd("GET").arg(0)).ok());
+    assert_eq!(value.len(), 12 << 20);
+    until(|| "no deletes".to_owned(), || client.send::<u64>(cmd("DEL").arg(0)).ok());
+    until(|| "writes don't resume".to_owned(), || set(client, refused, 1).ok());
+    assert!(!node.data.join("KVS").exists());
+}
+
+#[test]
+fn a_restarted_memory_node_replaces_its_member_and_gets_the_data_back() {
+    let mut cluster = Cluster::start(3, &["--backend", "memory"]);
+    let written = Written::fill(&mut Client::new(cluster[0].addresses().resp), "key", 20, 100);
+    cluster[2].kill();
+    cluster[2].start();
+    cluster[2].wait_for_log("it replaces that member");
+    cluster[2].wait_for_log("this node is repaired");
+    cluster.wait_for_all();
+    cluster[1].kill();
+    written.assert_readable_on(&[cluster[2].addresses().resp]);
+}
