@@ -46,7 +46,8 @@ enum Repr {
 
 impl Answer {
     /// Creates a reply from a value.
-    pub(crate) fn value(value: impl Value) -> Self {
+    #[doc(hidden)]
+    pub fn value(value: impl Value) -> Self {
         Self(Repr::Value(Output::new(value)))
     }
 

@@ -30,6 +30,18 @@ const IDLE: Duration = Duration::from_secs(10);
 /// The name prefix of the directories that store indexes.
 const DIRECTORIES: &str = "search/";
 
+/// Where an index gets its documents.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq)]
+pub enum IndexSource {
+    /// Callers write them.
+    Documents,
+    /// The index follows the table with this name.
+    Table(String),
+    /// The index follows the hashes with these name prefixes.
+    Hashes(Vec<String>),
+}
+
 /// The registry of a store's indexes that are open in this process.
 #[derive(Clone)]
 pub struct Indexes {
@@ -129,6 +141,17 @@ impl Indexes {
     /// Returns whether `files` stores an index.
     pub async fn exists(files: &Files) -> Result<bool> {
         Ok(newest(files).await?.is_some())
+    }
+
+    /// Reads the source of the index stored in `files` from its manifest. An index that doesn't exist follows nothing.
+    #[doc(hidden)]
+    pub async fn source_of(files: &Files) -> Result<IndexSource> {
+        let followed = current(files).await?.and_then(|(_, manifest)| manifest.followed);
+        let Some(followed) = followed else { return Ok(IndexSource::Documents) };
+        Ok(match followed.hashes().transpose()? {
+            Some(schema) => IndexSource::Hashes(schema.prefixes().to_vec()),
+            None => IndexSource::Table(followed.table),
+        })
     }
 
     /// Opens the index `name` stored in `files`. If it doesn't exist, creates it with `fields`.

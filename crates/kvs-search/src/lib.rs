@@ -98,7 +98,7 @@ pub use follow::{Moment, News, Source};
 pub use hashes::{Attribute, HashSchema};
 pub use highlight::Highlight;
 pub use index::Index;
-pub use indexes::Indexes;
+pub use indexes::{IndexSource, Indexes};
 pub use query::{HASH_QUERY_BYTES_MAX, HashQuery, QUERY_BYTES_MAX, QUERY_DEPTH_MAX};
 pub use replacement::Replacement;
 pub use request::{Answer, Remote, Request};

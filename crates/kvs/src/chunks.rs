@@ -7,8 +7,7 @@ use futures_util::TryStreamExt;
 use futures_util::future::ready;
 use kvs_core::{Batch, BoxStream, CallOptions, Dba, Key, Page, Result, Scan};
 
-/// The partition prefix of chunks. A ring has no row kinds, so only this prefix separates them from records.
-pub(crate) const PREFIX: &[u8] = b"\xffkvs/chunk/";
+pub(crate) use crate::CHUNKS_PREFIX as PREFIX;
 
 /// A [`Dba`] that adds [`PREFIX`] to every partition.
 pub(crate) struct Chunks(pub(crate) Arc<dyn Dba>);

@@ -95,6 +95,8 @@ pub mod entities {
     //! # Ok::<(), kvs::Error>(()) }).unwrap();
     //! ```
 
+    #[doc(hidden)]
+    pub use kvs_consistency::KeyCommand;
     pub use kvs_consistency::{
         Answer, Command, Entities, Executor, Failure, LockSet, PAGE_ITEMS_MAX, Unchanged, Waiter,
         Watched, without_database_prefixes,
@@ -158,6 +160,10 @@ pub use kvs_sort::table::{
     TableInfo,
 };
 pub use kvs_sort::{LeaderboardError, Standing};
+
+/// The partition prefix of file chunks. A ring has no row kinds, so only this prefix separates them from records.
+#[doc(hidden)]
+pub const CHUNKS_PREFIX: &[u8] = b"\xffkvs/chunk/";
 
 /// The partition in which Redis servers store their Lua scripts. [`Kvs::keys`] doesn't list it.
 #[doc(hidden)]

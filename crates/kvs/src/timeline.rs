@@ -25,6 +25,8 @@
 
 pub use kvs_consistency::{Merge, Timeline, TimelineEntry, TimelinePage, UNREAD_MAX};
 use kvs_core::Value;
+#[doc(hidden)]
+pub use kvs_feed::timeline::TimelineCommand;
 pub use kvs_feed::timeline::{FEED_NAME_BYTES_MAX, FOLLOWS_MAX, TYPE, TimelineCursor};
 
 use crate::kvs::Kvs;

@@ -17,6 +17,7 @@
 pub(crate) mod dump;
 mod idempotent;
 pub(crate) mod key;
+mod parts;
 mod size;
 
 use std::sync::Arc;

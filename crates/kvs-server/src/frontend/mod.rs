@@ -2,10 +2,12 @@
 //!
 //! - [`users`]: users and their rights. [`auth`]: the password files. [`glob`]: patterns of names.
 //! - [`token`]: read tokens. [`tls`]: encrypted client connections.
+//! - [`access`]: which keys, listings and indexes a user gets.
 //! - [`shutdown`]: the signal to stop serving.
 //! - [`Node`]: the status of the local node. [`ring_status`] and [`ring_plan`]: reports that both ports return.
 //! - [`file_gc`]: background cleanup of deleted files. [`log_throttle`]: a rate limit for log lines.
 
+pub(crate) mod access;
 pub(crate) mod auth;
 pub(crate) mod file_gc;
 pub(crate) mod glob;

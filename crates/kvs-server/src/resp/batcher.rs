@@ -32,7 +32,7 @@ const REPLIES_BYTES_MAX: usize = 1 << 20;
 const SLOW_FAILURE: Duration = Duration::from_secs(2);
 /// How often a batch with an idempotency key is sent again after its reply was lost.
 const RETRIES_MAX: usize = 3;
-/// The number of steps that precede the commands of a batch.
+/// The number of steps that precede the commands of a batch, not counting its user.
 const PREAMBLE_STEPS: usize = 2;
 /// The error with which the owner names the command that must leave the batch. Clients never see it.
 pub(super) const SPLIT: &str = "SPLIT ";
@@ -73,7 +73,7 @@ impl Batcher {
         request: &Request,
     ) -> Option<&'static Command> {
         let accepted = command.filter(|command| {
-            !client.database.is_zero()
+            !database::of(client, Some(command)).is_zero()
                 && client.transaction.is_none()
                 && client.session.is_none()
                 && matches!(command.handler, Handler::Async(_))
@@ -154,7 +154,12 @@ impl Queue {
         if let Some(reply) = self.replies.pop_front() {
             return Work::Done(reply);
         }
-        let count = self.waiting.iter().take_while(|it| !it.runs_individually).count();
+        // A batch has one user, and so one database.
+        let user = self.waiting.front().map(|first| &first.call.user);
+        let fits = |it: &&Waiting| {
+            !it.runs_individually && user.is_some_and(|user| Arc::ptr_eq(user, &it.call.user))
+        };
+        let count = self.waiting.iter().take_while(fits).count();
         if count > 1
             && let Some(run) = Run::of(self.waiting.make_contiguous().split_at(count).0)
         {
@@ -195,7 +200,8 @@ impl Run {
         let mut keys = Vec::from_iter(commands.iter().flat_map(|it| it.command.keys(&it.request)));
         keys.sort_unstable();
         keys.dedup();
-        let mut steps = vec![Step::Select(call.database), Step::Pipelined];
+        let mut steps = Vec::from_iter(Step::user(&call.user));
+        steps.extend([Step::Select(call.database), Step::Pipelined]);
         steps.extend(commands.iter().map(|it| Step::next(it.request.clone())));
         // Like a single pop, a batch must not lose the items of a reply that is lost between nodes.
         let has_pops = commands.iter().any(|it| it.command.pops(&it.request));

@@ -14,6 +14,8 @@ use super::commands::{ErrorReply, Subscription};
 use super::server::Server;
 use crate::frontend::shutdown::stopped;
 
+const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+
 /// The input received from a client since its command blocked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Input {
@@ -80,16 +82,14 @@ impl Call {
             || self.blocking.as_ref().is_some_and(|it| *it.input.borrow() == Input::Closed)
     }
 
-    /// Fails if `CLIENT UNBLOCK … ERROR` has interrupted the command's wait.
+    /// Fails if `CLIENT UNBLOCK … ERROR` or a change to the user has interrupted the command's wait.
     pub(crate) fn check_uninterrupted(&self) -> Result<(), ErrorReply> {
-        match self.is_interrupted.load(Ordering::Relaxed) {
-            true => Err(ErrorReply::new("UNBLOCKED client unblocked via CLIENT UNBLOCK")),
-            false => Ok(()),
-        }
+        self.interruption.get().map_or(Ok(()), |error| Err(ErrorReply::new(error.text())))
     }
 
     /// Waits for `event`, and counts the client as blocked during that time. Drops `event` and returns `None` after `timeout`,
-    /// when the client disconnects or is unblocked, and when the server stops. Inside a transaction it returns `None` immediately.
+    /// when the client disconnects, is unblocked or loses its rights, and when the server stops. Inside a transaction
+    /// it returns `None` immediately.
     pub(crate) async fn block<T>(
         &self,
         timeout: Duration,
@@ -105,7 +105,13 @@ impl Call {
             () = blocking.until(Input::Closed) => None,
             () = stopped(&mut stop) => None,
             is_error = unblocked => {
-                self.is_interrupted.store(is_error, Ordering::Relaxed);
+                if is_error {
+                    self.interruption.get_or_init(|| ErrorReply::new(UNBLOCKED));
+                }
+                None
+            }
+            error = self.revoked() => {
+                self.interruption.get_or_init(|| error);
                 None
             }
             value = event => Some(value),

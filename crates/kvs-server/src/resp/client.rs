@@ -1,8 +1,7 @@
 //! Per-connection state.
 
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use kvs::entities::Executor;
@@ -10,11 +9,12 @@ use kvs::{CallOptions, Database, IdempotencyKey, Kvs, Session};
 use tokio::sync::Notify;
 
 use super::blocking::Blocking;
-use super::commands::{Queue, Watching};
+use super::commands::{Command, ErrorReply, Queue, Watching};
 use super::pubsub::{Deferred, Kind, PerKind, Subscriber};
 use super::reply::{Protocol, Reply};
-use super::request::Limits;
+use super::request::{Limits, Request};
 use super::server::Server;
+use crate::frontend::users::{DEFAULT, User};
 
 /// The state of one connection, as command handlers see it.
 pub(crate) struct Client {
@@ -25,8 +25,10 @@ pub(crate) struct Client {
     pub(crate) reply: Reply,
     pub(crate) reply_mode: ReplyMode,
     pub(crate) authenticated: bool,
-    /// Whether the client authenticated with the read-only password.
-    pub(crate) is_read_only: bool,
+    /// The client's rights. Until it has authenticated, it has none.
+    pub(crate) user: Arc<User>,
+    /// The version of the users that `user` was last compared with.
+    pub(super) users_version: Option<u64>,
     /// Set after a wrong password, so that the connection delays its reply.
     pub(crate) auth_failed: bool,
     /// Whether to close the connection once the pending replies are sent.
@@ -50,14 +52,14 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(server: Arc<Server>, info: Arc<ClientInfo>) -> Self {
-        let authenticated = !server.passwords.are_required();
-        Self {
+        let mut client = Self {
             server,
             info,
             reply: Reply::default(),
             reply_mode: ReplyMode::On,
-            authenticated,
-            is_read_only: false,
+            authenticated: false,
+            user: User::nobody(),
+            users_version: None,
             auth_failed: false,
             closing: false,
             transaction: None,
@@ -67,7 +69,9 @@ impl Client {
             session: None,
             blocking: None,
             subscriber: None,
-        }
+        };
+        client.log_in_anonymously();
+        client
     }
 
     /// Returns the request size limits, which are lower before authentication.
@@ -79,12 +83,11 @@ impl Client {
     pub(crate) fn reset(&mut self) {
         self.set_protocol(Protocol::Resp2);
         self.reply_mode = ReplyMode::On;
-        self.authenticated = !self.server.passwords.are_required();
-        self.is_read_only = false;
+        self.log_in_anonymously();
         self.info.activity().name.clear();
         self.transaction = None;
         self.watching = Watching::default();
-        self.select(Database::ZERO);
+        self.select(self.user.home());
         self.session = None;
         self.blocking = None;
         self.subscriber = None;
@@ -94,6 +97,7 @@ impl Client {
     pub(crate) fn call(&self) -> Call {
         Call {
             server: self.server.clone(),
+            user: self.user.clone(),
             database: self.database,
             session: self.session.clone(),
             watching: self.watching.clone(),
@@ -102,7 +106,8 @@ impl Client {
             idempotency_key: None,
             is_from_script: false,
             deferred: None,
-            is_interrupted: AtomicBool::new(false),
+            blocking_request: None,
+            interruption: OnceLock::new(),
             reply: Reply::new(self.reply.protocol),
         }
     }
@@ -146,6 +151,7 @@ impl ReplyMode {
 /// buffer. The connection's other commands can run concurrently.
 pub(crate) struct Call {
     pub(crate) server: Arc<Server>,
+    pub(crate) user: Arc<User>,
     /// The selected database.
     pub(crate) database: Database,
     /// See [`Client::session`].
@@ -160,8 +166,10 @@ pub(crate) struct Call {
     pub(crate) idempotency_key: Option<IdempotencyKey>,
     /// The buffer for messages that are published inside a transaction or script.
     pub(crate) deferred: Option<Deferred>,
-    /// Whether `CLIENT UNBLOCK … ERROR` has interrupted the command's wait.
-    pub(super) is_interrupted: AtomicBool,
+    /// A blocking command's request, which is checked again if the user changes during the wait.
+    pub(super) blocking_request: Option<Box<(&'static Command, Request)>>,
+    /// The error that has interrupted the command's wait.
+    pub(super) interruption: OnceLock<ErrorReply>,
     /// Whether a script has sent the command.
     pub(crate) is_from_script: bool,
     pub(crate) reply: Reply,
@@ -174,10 +182,12 @@ impl Call {
         transaction: Option<Executor>,
         protocol: Protocol,
         database: Database,
+        user: Arc<User>,
     ) -> Self {
         let (watching, reply) = (Watching::default(), Reply::new(protocol));
         Self {
             server,
+            user,
             database,
             session: None,
             watching,
@@ -185,7 +195,8 @@ impl Call {
             transaction,
             idempotency_key: None,
             deferred: None,
-            is_interrupted: AtomicBool::new(false),
+            blocking_request: None,
+            interruption: OnceLock::new(),
             is_from_script: false,
             reply,
         }
@@ -223,6 +234,8 @@ pub(crate) struct ClientInfo {
     connected_at: Duration,
     activity: Mutex<Activity>,
     kill: Notify,
+    /// Wakes an idle connection when the users have changed.
+    pub(super) users_changed: Notify,
 }
 
 /// The mutable part of [`ClientInfo`].
@@ -235,6 +248,8 @@ pub(crate) struct Activity {
     pub(crate) library_version: String,
     pub(crate) protocol: Protocol,
     pub(crate) database: Database,
+    /// See [`Client::user`].
+    pub(crate) user: Option<Arc<User>>,
     /// The latest command.
     pub(crate) command: &'static str,
     /// The start of the latest command, on the server's monotonic clock.
@@ -246,6 +261,10 @@ pub(crate) struct Activity {
 }
 
 impl Activity {
+    pub(crate) fn user_name(&self) -> &str {
+        self.user.as_deref().map_or(DEFAULT, User::name)
+    }
+
     pub(crate) fn is_subscriber(&self) -> bool {
         Kind::ALL.into_iter().any(|kind| self.subscriptions[kind] > 0)
     }
@@ -261,6 +280,7 @@ impl ClientInfo {
             connected_at: now,
             activity: Mutex::new(activity),
             kill: Notify::new(),
+            users_changed: Notify::new(),
         }
     }
 
@@ -287,6 +307,7 @@ impl ClientInfo {
         let (name, command) = (&activity.name, activity.command.to_ascii_lowercase());
         let (library, version) = (&activity.library, &activity.library_version);
         let (protocol, database) = (activity.protocol.number(), activity.database);
+        let user = activity.user_name();
         let [channels, patterns, shards] = Kind::ALL.map(|kind| activity.subscriptions[kind]);
         let flags = match activity.blocking.upgrade() {
             Some(blocking) if blocking.is_blocked() => 'b',
@@ -296,7 +317,7 @@ impl ClientInfo {
         format!(
             "id={id} addr={from} laddr={local_address} name={name} age={age} idle={idle} flags={flags} db={database} \
              sub={channels} psub={patterns} ssub={shards} \
-             cmd={command} user=default lib-name={library} lib-ver={version} resp={protocol}\n"
+             cmd={command} user={user} lib-name={library} lib-ver={version} resp={protocol}\n"
         )
     }
 }

@@ -22,7 +22,7 @@ use super::admission::Admission;
 use super::batcher::Batcher;
 use super::blocking::Input;
 use super::client::Client;
-use super::commands::{self, BlockedPops, Command, Timer};
+use super::commands::{self, BlockedPops, Command, Timer, database};
 use super::inbox::Inbox;
 use super::memory::reply_or_oom;
 use super::pipeline::{Keys, Pipeline};
@@ -76,6 +76,7 @@ where
         request_deadline: None,
     };
     let mut stopped = pin!(stopped(&mut stop));
+    let info = connection.client.info.clone();
     while !connection.client.closing {
         let mailbox = connection.client.mailbox();
         let length = tokio::select! {
@@ -83,6 +84,7 @@ where
             length = connection.read() => Some(length?),
             () = &mut stopped => Some(0),
             () = filled(mailbox) => None,
+            () = info.users_changed.notified() => None,
         };
         match length {
             Some(0) => break,
@@ -90,6 +92,7 @@ where
             None => connection.finish().await?,
         }
         connection.execute().await?;
+        connection.client.refresh_user();
     }
     connection.writer.shutdown().await
 }
@@ -166,7 +169,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let batched =
             self.batcher.accept(&self.client, command.filter(|_| pops.is_none()), &request);
         let keys = match self.client.session {
-            None if self.client.database.is_zero() => Keys::of(command, &request),
+            None if database::of(&self.client, command).is_zero() => Keys::of(command, &request),
             None if batched.is_some() => Keys::Ordered,
             None => Keys::of(command, &request).in_order(),
             // In a session, each command must see what the previous ones saw.
@@ -181,6 +184,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if self.client.subscriber.is_some() {
             self.forward_messages().await?;
         }
+        self.client.refresh_user();
         if command.is_some_and(Command::is_blocking) {
             let blocking = self.client.blocking.get_or_insert_default();
             if !mem::replace(&mut self.may_block, true) {
@@ -252,6 +256,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Buffers the messages that are queued for this subscriber, and returns whether there were any. A large payload is
     /// sent without a copy.
     async fn forward_messages(&mut self) -> io::Result<bool> {
+        if self.client.subscriber.is_some() {
+            self.client.refresh_user();
+        }
         let Some(mailbox) = self.client.mailbox() else { return Ok(false) };
         let deliveries = mailbox.take();
         let has_messages = !deliveries.is_empty();

@@ -34,6 +34,7 @@ use super::request::Request;
 use super::script;
 use super::server::Server;
 use super::store::error_text;
+use crate::frontend::users::{DEFAULT, User};
 
 /// The name of the sharding region.
 const REGION: &str = "redis";
@@ -81,9 +82,34 @@ pub(crate) enum Step {
     Select(Database),
     /// Marks the following steps as [pipelined commands](batcher). It has no reply. Needs feature level 2.
     Pipelined,
+    /// The user whose rights apply to scripts and to undeclared keys, as the first step. Needs feature level 2.
+    User(#[serde(with = "shared")] Arc<User>),
+}
+
+/// Encodes an [`Arc`] as its contents.
+mod shared {
+    use std::sync::Arc;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::User;
+
+    pub(super) fn serialize<S: Serializer>(user: &Arc<User>, to: S) -> Result<S::Ok, S::Error> {
+        User::serialize(user, to)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<User>, D::Error> {
+        User::deserialize(from).map(Arc::new)
+    }
 }
 
 impl Step {
+    /// Returns the step that starts a batch of `user`. The built-in users need none: the client's node has checked their
+    /// commands, and has made the scripts of the read-only password read-only.
+    pub(crate) fn user(user: &Arc<User>) -> Option<Self> {
+        (user.name() != DEFAULT).then(|| Self::User(user.clone()))
+    }
+
     /// Returns the step that starts a batch in `database`. Database 0 needs none.
     pub(crate) fn select(database: Database) -> Option<Self> {
         (!database.is_zero()).then_some(Self::Select(database))
@@ -119,12 +145,12 @@ pub(crate) async fn single_once(
     request: Request,
     once: Option<IdempotentRequest>,
 ) -> Vec<u8> {
-    let (select, once) = (Step::select(call.database), once.map(Step::Once));
+    let preamble = Step::user(&call.user).into_iter().chain(Step::select(call.database));
     let batch = Batch {
         is_resp3: call.reply.protocol == Protocol::Resp3,
         keys: keys(&request).map(|key| Bytes(call.database.qualify(key))).collect(),
         unchanged: Vec::new(),
-        steps: select.into_iter().chain([Step::next(request)]).chain(once).collect(),
+        steps: preamble.chain([Step::next(request)]).chain(once.map(Step::Once)).collect(),
     };
     let mut reply = batch.run(&call.server, &call.options()).await;
     if reply.starts_with(SINGLE_REPLY_HEADER) {
@@ -451,6 +477,10 @@ async fn run_steps(
             "ERR a forwarded transaction contains a command that this node does not support",
         )
     };
+    let (user, steps) = match steps {
+        [Step::User(user), steps @ ..] => (user.clone(), steps),
+        steps => (User::full(), steps),
+    };
     reply.array(
         steps.iter().filter(|step| !matches!(step, Step::Select(_) | Step::Pipelined)).count(),
     );
@@ -477,8 +507,9 @@ async fn run_steps(
                 let Some(Handler::Async(handler)) = command.map(|command| command.handler) else {
                     return Err(unsupported());
                 };
+                let (server, transaction) = (server.clone(), Some(transaction.clone()));
                 let mut call =
-                    Call::new(server.clone(), Some(transaction.clone()), reply.protocol, database);
+                    Call::new(server, transaction, reply.protocol, database, user.clone());
                 call.deferred = Some(deferred.clone());
                 let result = if !is_script {
                     handler(call, request).await
@@ -494,7 +525,7 @@ async fn run_steps(
                     false => reply.append(&result),
                 }
             }
-            Step::Once(_) => return Err(unsupported()),
+            Step::Once(_) | Step::User(_) => return Err(unsupported()),
         }
         if reply.len() > REPLIES_BYTES_MAX {
             return Err(ErrorReply::new(format!(
@@ -530,5 +561,14 @@ mod tests {
             Batch { is_resp3: true, keys: vec![Bytes(vec![9])], unchanged: Vec::new(), steps };
         let bytes = batch.to_bytes().unwrap();
         assert!(bytes.ends_with(&[1, 1, 1, 9, 0, 3, 3, 7, 4, 1, 1, 1, b'a']), "{bytes:?}");
+    }
+
+    #[test]
+    fn only_a_stored_user_travels_with_its_batch() {
+        assert!(Step::user(&User::full()).is_none());
+        let user = User::with_rules("app", "on ~app:* +get");
+        let bytes = Step::user(&user).unwrap().to_bytes().unwrap();
+        assert!(bytes.starts_with(b"\x01\x01\x05\x03app"), "{bytes:?}");
+        assert!(matches!(Step::from_bytes(&bytes).unwrap(), Step::User(found) if found == user));
     }
 }

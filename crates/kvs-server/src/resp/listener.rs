@@ -74,6 +74,7 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
     let mut clients = JoinSet::new();
     let mut unauthenticated = WaitingRoom::new(server.unauthenticated_max);
     let connections_stop = stop.clone();
+    let mut user_changes = server.users.changes();
     let mut gauge_ticks = interval(GAUGE_INTERVAL);
     loop {
         tokio::select! {
@@ -85,6 +86,9 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
                     tracing::error!(%error, "a connection task failed");
                 }
             }
+            Ok(()) = user_changes.changed() => {
+                server.clients().values().for_each(|client| client.users_changed.notify_one());
+            }
             _ = gauge_ticks.tick() => {
                 server.stats.tick();
                 metrics::gauge!("kvs_redis_blocked_clients").set(server.blocked_clients() as f64);
@@ -94,7 +98,7 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
             }
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
-                    let slot = server.passwords.are_required().then(|| unauthenticated.enter());
+                    let slot = server.users.anonymous().is_none().then(|| unauthenticated.enter());
                     let (server, stop) = (server.clone(), connections_stop.clone());
                     clients.spawn(serve_connection(stream, from, address, server, slot, stop));
                 }

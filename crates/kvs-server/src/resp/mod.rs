@@ -6,6 +6,7 @@
 //! - [`store`] defines the record interface that handlers use, and maps storage errors to error replies.
 //! - [`client`] holds per-connection state, and [`server`] the state that connections share. [`key_count`] counts keys
 //!   for `INFO`, and [`stats`] counts requests.
+//! - [`login`] keeps a connection's user current, and [`commands::access`] checks each request against it.
 //! - [`memory`] limits buffered requests and replies, and [`admission`] limits the commands in flight.
 //! - [`exec`] runs a transaction on the node that owns its keys, and [`script`] runs Lua scripts in such a transaction.
 //! - [`pubsub`] delivers published messages to the subscribers on all nodes.
@@ -44,6 +45,7 @@ mod exec;
 mod inbox;
 mod key_count;
 mod listener;
+mod login;
 mod memory;
 mod pipeline;
 mod pubsub;

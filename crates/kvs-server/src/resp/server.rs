@@ -25,8 +25,8 @@ use super::topology::Topology;
 use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
 use crate::frontend::RedisStrings;
-use crate::frontend::auth::Passwords;
 use crate::frontend::tls::Tls;
+use crate::frontend::users::Users;
 
 /// Maximum number of connections. The limit is lowered to half of the process' open file limit if that is smaller.
 const CLIENTS_MAX: usize = 10_000;
@@ -41,7 +41,7 @@ pub(crate) struct Server {
     pub(crate) id_window: IdWindow,
     /// The source of `RING.STATUS`.
     pub(crate) node: Arc<dyn Node>,
-    pub(crate) passwords: Passwords,
+    pub(crate) users: Users,
     pub(crate) tls: Tls,
     /// The clock and the random number generator.
     pub(crate) env: Env,
@@ -78,13 +78,13 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Creates a server for the `records` and entities of `node`. Without a password, every connection has full access.
+    /// Creates a server for the `records` and entities of `node`.
     pub(crate) fn new(
         records: Arc<dyn Records>,
         kvs: Kvs,
         strings: RedisStrings,
         node: Arc<dyn Node>,
-        passwords: impl Into<Passwords>,
+        users: impl Into<Users>,
         env: Env,
     ) -> Self {
         let random = || format!("{:016x}", env.random.next_u64());
@@ -97,7 +97,7 @@ impl Server {
             strings,
             id_window: IdWindow::default(),
             node,
-            passwords: passwords.into(),
+            users: users.into(),
             tls: Tls::default(),
             run_id,
             stats: Stats::default(),

@@ -152,7 +152,7 @@ pub(crate) async fn run_with(
         kvs.clone(),
         settings.redis_strings,
         Arc::new(member.clone()),
-        passwords,
+        users.clone(),
         Env::system(),
     );
 

@@ -69,7 +69,7 @@ pub use kvs_search::{
     SearchError, Verified,
 };
 #[doc(hidden)]
-pub use kvs_search::{Answer, Request};
+pub use kvs_search::{Answer, IndexSource, Request};
 
 use crate::error::Result;
 use crate::kvs::Kvs;
@@ -194,6 +194,12 @@ impl Kvs {
     #[doc(hidden)]
     pub fn index_files(&self, name: &str) -> Files {
         self.unprotected_files(Indexes::directory(name))
+    }
+
+    /// Returns where the index `name` gets its documents, without loading the index.
+    #[doc(hidden)]
+    pub async fn index_source(&self, name: &str) -> Result<IndexSource, SearchError> {
+        Indexes::source_of(&self.index_files(name)).await
     }
 
     /// Executes a client's [`Request`] on the full-text index `name`.

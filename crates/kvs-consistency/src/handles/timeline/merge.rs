@@ -123,6 +123,14 @@ impl<T: Value> Merge<T> {
         Self { ignores_other_types: true, ..self }
     }
 
+    /// Keeps only the feeds whose names `keep` accepts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retain(mut self, mut keep: impl FnMut(&[u8]) -> bool) -> Self {
+        self.feeds.retain(|feed| keep(feed));
+        self
+    }
+
     /// Returns the names of the feeds, sorted.
     pub fn feeds(&self) -> impl ExactSizeIterator<Item = &[u8]> {
         self.feeds.iter().map(|feed| &**feed)
@@ -173,7 +181,8 @@ impl<T: Value> Merge<T> {
     }
 
     /// Returns the position of the newest entry.
-    pub(super) async fn newest(&self) -> Result<Option<TimelineCursor>> {
+    #[doc(hidden)]
+    pub async fn newest(&self) -> Result<Option<TimelineCursor>> {
         Ok(self.encoded_page(None, 1, &None).await?.entries.first().map(TimelineEntry::cursor))
     }
 

@@ -4,6 +4,8 @@ use kvs::{Database, DbaError};
 
 use super::{AsyncHandler, Command, CommandResult, ErrorReply, Flag, Request, ordering};
 use crate::frontend::RedisStrings;
+use crate::frontend::users::User;
+use crate::resp::client::Client;
 use crate::resp::exec;
 use crate::resp::reply::Reply;
 use crate::resp::request::decimal;
@@ -13,11 +15,31 @@ use crate::resp::server::Server;
 /// typed clients, which send stored names.
 const ONLY_IN_DATABASE_0: [&str; 2] = ["ENTITY.", "RING."];
 
-/// Parses the number of a database that `server` can use.
-pub(super) fn parse(server: &Server, word: &[u8]) -> Result<Database, ErrorReply> {
+fn needs_database_0(command: &Command) -> bool {
+    command.accesses_data() && ONLY_IN_DATABASE_0.iter().any(|it| command.name.starts_with(it))
+}
+
+/// Returns the database in which the client's next command runs. A user with a home database can't select the real database
+/// 0, so its commands that work only there run there directly.
+pub(crate) fn of(client: &Client, command: Option<&Command>) -> Database {
+    if let Some(queue) = &client.transaction {
+        return queue.database();
+    }
+    let is_at_home = !client.database.is_zero() && client.database == client.user.home();
+    if is_at_home && command.is_some_and(needs_database_0) {
+        Database::ZERO
+    } else {
+        client.database
+    }
+}
+
+/// Parses the number of a database that `server` and `user` can use. The number 0 means the user's home database.
+pub(super) fn parse(server: &Server, user: &User, word: &[u8]) -> Result<Database, ErrorReply> {
     let number: i64 = decimal(word).ok_or_else(ErrorReply::integer)?;
     let database = u8::try_from(number).ok().and_then(Database::new);
     let database = database.ok_or_else(|| ErrorReply::new("ERR DB index is out of range"))?;
+    let database = user.resolve(database);
+    user.check_database(database)?;
     if database.is_zero() {
         return Ok(database);
     }
@@ -32,8 +54,12 @@ pub(super) fn parse(server: &Server, word: &[u8]) -> Result<Database, ErrorReply
 }
 
 /// Returns the database that a `SELECT` request names.
-pub(super) fn selected_by(server: &Server, request: &[Vec<u8>]) -> Result<Database, ErrorReply> {
-    parse(server, request.get(1).ok_or_else(|| ErrorReply::arity("select"))?)
+pub(super) fn selected_by(
+    server: &Server,
+    user: &User,
+    request: &[Vec<u8>],
+) -> Result<Database, ErrorReply> {
+    parse(server, user, request.get(1).ok_or_else(|| ErrorReply::arity("select"))?)
 }
 
 /// Rejects a request that would reach data outside `database`.
@@ -43,7 +69,7 @@ pub(crate) fn check(database: Database, command: &Command, request: &Request) ->
         if !name.starts_with("ENTITY.") {
             command.keys(request).try_for_each(|key| check_key(database, key))?;
         }
-    } else if command.accesses_data() && ONLY_IN_DATABASE_0.iter().any(|it| name.starts_with(it)) {
+    } else if needs_database_0(command) {
         return Err(ErrorReply(format!(
             "ERR {name} works only in database 0; nothing was changed; send SELECT 0 first"
         )));

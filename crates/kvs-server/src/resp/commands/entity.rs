@@ -19,9 +19,11 @@ use kvs::{CommandId, DbaError, Raw};
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
-use super::spec::{Command, Group, run};
+use super::spec::{Command, Group, Needs, run};
 use super::util::args::{LIMIT_MAX, args_and_options, number};
-use super::{CommandResult, ErrorReply, Request};
+use super::{CommandResult, ErrorReply, Request, entity_access};
+use crate::frontend::access::sees_everything;
+use crate::frontend::users::{Categories, Right};
 use crate::resp::blocking::Input;
 use crate::resp::client::Call;
 use crate::resp::memory::Share;
@@ -80,8 +82,12 @@ async fn exec(call: &mut Call, request: Request) -> CommandResult {
         options = options.command(id(&arguments.value()?)?);
     }
     arguments.end()?;
-    let entities = call.entities();
-    let response = entities.execute(&name.into(), command, &options).await?;
+    let response = if sees_everything(&call.user) {
+        call.entities().execute(&name.into(), command, &options).await?
+    } else {
+        let command = entities::Command::from_bytes(&command)?;
+        Box::pin(entity_access::run(call, &name, command, &options)).await?
+    };
     call.reply.bulk(response.into_bytes());
     Ok(())
 }
@@ -112,6 +118,7 @@ async fn run_batch(
     let mut commands = Vec::new();
     for [name, command] in pairs.iter().take(LIMIT_MAX) {
         let command = entities::Command::from_bytes(command)?;
+        entity_access::check(call, name, &command).await?;
         if !is_accepted(&command) {
             return Err(ErrorReply::new(format!(
                 "ERR {request_name} takes only {accepted}; nothing was changed"
@@ -147,7 +154,9 @@ async fn wait(call: &mut Call, request: Request) -> CommandResult {
     let timeout = Duration::from_millis(number(&timeout)?).min(WAIT_MAX);
     while !arguments.is_empty() {
         if arguments.next_is("ADD") {
-            subscription.add(&arguments.value()?)?;
+            let name = arguments.value()?;
+            call.check_key(Right::Read, &name)?;
+            subscription.add(&name)?;
         } else if arguments.next_is("DROP") {
             subscription.remove(&arguments.value()?);
         } else {
@@ -162,7 +171,9 @@ async fn wait(call: &mut Call, request: Request) -> CommandResult {
             () = blocking.until(Input::Request) => Vec::new(),
         }
     };
-    let names = call.block(timeout, event).await.unwrap_or_default();
+    let mut names = call.block(timeout, event).await.unwrap_or_default();
+    // The user may have lost a name since it was added.
+    names.retain(|name| call.may_read(name));
     call.reply.array(names.len());
     names.iter().for_each(|name| call.reply.bulk(name));
     Ok(())
@@ -184,21 +195,27 @@ fn only_reads(command: &entities::Command) -> bool {
     command.is_query() && !matches!(command, entities::Command::Lease(_))
 }
 
+/// The handlers check the names in their requests, with [`entity_access`].
+const CHECKED_BY_HANDLER: Needs = Needs::Custom(|_, _, _| Ok(()));
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "generic",
     commands: &[
         Command::new("ENTITY.EXEC", -3, "name command [ID id]",
             "Executes an encoded entity command from a typed client.",
-            &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(exec)).read_only_if(is_query),
+            &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(exec)).read_only_if(is_query)
+            .needs(CHECKED_BY_HANDLER).categories(Categories::NONE),
         Command::new("ENTITY.LOAD", -3, "name command [name command…]",
             "Writes whole entities from a typed client.",
-            &[Write, DenyOom, NoMulti], &[key(1, &[OW, Update]).range(-1, 2)], run!(load)),
+            &[Write, DenyOom, NoMulti], &[key(1, &[OW, Update]).range(-1, 2)], run!(load)).needs(CHECKED_BY_HANDLER)
+            .categories(Categories::NONE),
         Command::new("ENTITY.READ", -3, "name query [name query…]",
             "Executes encoded entity queries from a typed client.",
-            &[ReadOnly, NoMulti], &[key(1, &[RO, Access]).range(-1, 2)], run!(read)),
+            &[ReadOnly, NoMulti], &[key(1, &[RO, Access]).range(-1, 2)], run!(read)).needs(CHECKED_BY_HANDLER)
+            .categories(Categories::NONE),
         Command::new("ENTITY.WAIT", -2, "milliseconds [ADD name|DROP name…]",
             "Blocks until a subscribed entity changes, for a typed client.",
-            &[ReadOnly, Blocking, NoMulti], &[], run!(wait)),
+            &[ReadOnly, Blocking, NoMulti], &[], run!(wait)).needs(CHECKED_BY_HANDLER).categories(Categories::NONE),
     ],
 };

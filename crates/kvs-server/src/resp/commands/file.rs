@@ -6,14 +6,17 @@ use futures_util::TryStreamExt;
 use kvs::Files;
 use kvs::file::{FileError, FileInfo, source};
 
+use super::access::first_argument;
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
-use super::spec::{Command, Group, run};
+use super::spec::{Command, Group, Needs, run};
 use super::util::args::{args, args_and_options, number, text};
 use super::util::collect::{REPLY_BYTES_MAX, streamed};
 use super::{CommandResult, ErrorReply, Request};
+use crate::frontend::access::check_directory;
 use crate::frontend::file_gc::collect_garbage;
+use crate::frontend::users::Right;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 use crate::resp::store::error_text;
@@ -148,25 +151,36 @@ async fn delete(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+const READS: Needs = Needs::Custom(|user, database, request| {
+    check_directory(user, Right::Read, database, first_argument(request))
+});
+const WRITES: Needs = Needs::Custom(|user, database, request| {
+    check_directory(user, Right::Write, database, first_argument(request))
+});
+const COPIES: Needs = Needs::Custom(|user, database, request| {
+    check_directory(user, Right::Read, database, first_argument(request))?;
+    check_directory(user, Right::Write, database, first_argument(request))
+});
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "file",
     commands: &[
         Command::new("FILE.APPEND", 4, "directory file bytes", "Appends to a file and returns its new size.",
-            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Insert])], run!(append)),
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Insert])], run!(append)).needs(WRITES),
         Command::new("FILE.COPY", 4, "directory file copy", "Copies a file and returns its size.",
-            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Access, Insert])], run!(copy)),
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Access, Insert])], run!(copy)).needs(COPIES),
         Command::new("FILE.DEL", 3, "directory file", "Deletes a file.",
-            &[Write, NoMulti], &[key(1, &[RW, Delete])], run!(delete)),
+            &[Write, NoMulti], &[key(1, &[RW, Delete])], run!(delete)).needs(WRITES),
         Command::new("FILE.GET", -3, "directory file [FROM byte] [LIMIT bytes]",
             "Returns the contents of a file, or a range of them.",
-            &[ReadOnly, NoMulti], &[key(1, &[RO, Access])], run!(get)),
+            &[ReadOnly, NoMulti], &[key(1, &[RO, Access])], run!(get)).needs(READS),
         Command::new("FILE.LIST", -2, "directory [PREFIX prefix]",
             "Returns the names and sizes of the files in a directory.",
-            &[ReadOnly, NoMulti], &[key(1, &[RO, Access])], run!(list)),
+            &[ReadOnly, NoMulti], &[key(1, &[RO, Access])], run!(list)).needs(READS),
         Command::new("FILE.PUT", 4, "directory file bytes", "Creates or replaces a file and returns its size.",
-            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Update])], run!(put)),
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Update])], run!(put)).needs(WRITES),
         Command::new("FILE.STAT", 3, "directory file", "Returns a file's size, creation time and modification time.",
-            &[ReadOnly, Fast, NoMulti], &[key(1, &[RO])], run!(stat)),
+            &[ReadOnly, Fast, NoMulti], &[key(1, &[RO])], run!(stat)).needs(READS),
     ],
 };

@@ -2,19 +2,22 @@
 //!
 //! Each command group is a file that ends with its command table. [`spec`] defines a row of such a table, [`key_spec`]
 //! how a row locates its keys, and [`registry`] lists the tables. To add a group, write its file and add one line to
-//! that list.
+//! that list. [`access`] checks a request against its user's rights, and [`categories`] derives the ACL categories.
 
+pub(crate) mod access;
 mod board;
+pub(crate) mod categories;
 mod connection;
 pub(crate) mod database;
 mod entity;
+mod entity_access;
 mod feed;
 mod feed_entries;
 mod file;
 #[cfg(feature = "search")]
 mod ft;
 mod hash;
-mod key_spec;
+pub(super) mod key_spec;
 mod keyspace;
 mod latency;
 mod leaderboard;
@@ -57,12 +60,13 @@ use super::request::Request;
 use super::server::Server;
 use super::store;
 use crate::frontend::RedisStrings;
+use crate::frontend::users::DEFAULT;
 
 pub(crate) use connection::REDIS_VERSION;
 pub(crate) use entity::Subscription;
 pub(crate) use latency::Timer;
 pub(crate) use registry::find;
-pub(crate) use spec::{AsyncHandler, Command, Flag, Handler};
+pub(crate) use spec::{AsyncHandler, Command, Flag, Handler, Needs};
 pub(crate) use transaction::{Queue, Watching};
 pub(crate) use util::pop::retry_key;
 pub(crate) use util::precedence::BlockedPops;
@@ -173,7 +177,9 @@ pub(crate) fn begin(
     start: impl FnOnce(AsyncHandler, Call, Request) -> ReplyFuture,
 ) -> ReplyFuture {
     client.server.stats.commands.add(1);
-    if client.is_read_only && command.is_some_and(|command| command.has(Flag::RunsScript)) {
+    if client.user.is_read_only_password()
+        && command.is_some_and(|command| command.has(Flag::RunsScript))
+    {
         super::script::make_read_only(&mut request);
     }
     let checked = check(client, command, &request);
@@ -188,8 +194,13 @@ pub(crate) fn begin(
     };
     let result = match checked {
         Ok(Handler::Async(handler)) => {
-            let atomic = command.and_then(|it| database::atomic(client.database, it, &request));
-            return start(atomic.unwrap_or(handler), client.call(), request);
+            let mut call = Call { database: database::of(client, command), ..client.call() };
+            // A stored user's rights can change while the command waits.
+            let may_change = |it: &&Command| it.is_blocking() && client.user.name() != DEFAULT;
+            call.blocking_request =
+                command.filter(may_change).map(|it| Box::new((it, request.clone())));
+            let atomic = command.and_then(|it| database::atomic(call.database, it, &request));
+            return start(atomic.unwrap_or(handler), call, request);
         }
         Ok(Handler::AsyncWithClient(handler)) => return handler(client, request),
         Ok(Handler::Sync(handler)) => handler(client, &request),
@@ -224,9 +235,11 @@ fn check(
     if !command.accepts_arity(request.len()) {
         return Err(ErrorReply::arity(command.name));
     }
-    if client.is_read_only && !command.is_read_only(request) {
+    if client.user.is_read_only_password() && !command.is_read_only(request) {
         return Err(ErrorReply::new("NOPERM this password is read-only; nothing was changed"));
     }
+    let database = database::of(client, Some(command));
+    access::check(&client.user, database, command, request)?;
     if client.is_in_subscriber_mode() {
         pubsub::check_subscriber_mode(command, request)?;
     }
@@ -238,19 +251,16 @@ fn check(
     }
     if client.selected_invalid_db && command.accesses_data() {
         return Err(ErrorReply::new(
-            "ERR this connection selected a database that doesn't exist; nothing was changed. Send SELECT with a number \
-             from 0 to 15, or RESET",
+            "ERR this connection selected a database that doesn't exist or that its user may not use; nothing was \
+             changed. Send SELECT with a number from 0 to 15, or RESET",
         ));
     }
-    database::check(
-        client.transaction.as_ref().map_or(client.database, Queue::database),
-        command,
-        request,
-    )?;
+    database::check(database, command, request)?;
     if command.has(Flag::Audited) {
         let arguments = request.iter().skip(1).take(LOGGED_ARGUMENTS_MAX);
         let arguments: Vec<_> = arguments.map(|argument| shown(argument)).collect();
-        tracing::info!(from = %client.info.from, command = command.name, ?arguments, "asked to change something");
+        let (from, user) = (client.info.from, client.user.name());
+        tracing::info!(%from, user, command = command.name, ?arguments, "asked to change something");
     }
     let now = client.server.env.clock.monotonic();
     let mut activity = client.info.activity();

@@ -2,11 +2,12 @@
 
 use kvs::entities::Bytes;
 
+use super::access::first_argument;
 use super::key_spec::KeyFlag::NotKey;
 use super::key_spec::key;
 use super::server::command::help;
 use super::spec::Flag::*;
-use super::spec::{Command, Group, Handler, run};
+use super::spec::{Command, Group, Handler, Needs, run};
 use super::util::args::args;
 use super::{CommandResult, ErrorReply, Request, is, shown};
 use crate::resp::client::{Call, Client};
@@ -72,7 +73,10 @@ async fn introspect(call: &mut Call, request: Request) -> CommandResult {
         ("channels" | "shardchannels", 0 | 1) => {
             pubsub::Request::Names { kind, pattern: names.into_iter().next() }
         }
-        ("numsub" | "shardnumsub", _) => pubsub::Request::Subscribers { kind, names },
+        ("numsub" | "shardnumsub", _) => {
+            arguments.iter().try_for_each(|channel| call.user.check_channel(channel))?;
+            pubsub::Request::Subscribers { kind, names }
+        }
         ("numpat", 0) => pubsub::Request::Names { kind: Kind::Pattern, pattern: None },
         ("help", 0) => {
             help("PUBSUB", &mut call.reply);
@@ -103,6 +107,8 @@ async fn introspect(call: &mut Call, request: Request) -> CommandResult {
     match response {
         Response::Names(patterns) if subcommand == "numpat" => reply.count(patterns.len() as u64),
         Response::Names(names) => {
+            let is_permitted = |name: &Bytes| call.user.check_channel(&name.0).is_ok();
+            let names = Vec::from_iter(names.into_iter().filter(is_permitted));
             reply.array(names.len());
             names.into_iter().for_each(|name| reply.bulk(name.0));
         }
@@ -125,34 +131,43 @@ fn too_many_names() -> ErrorReply {
     )
 }
 
+const CHANNEL: Needs =
+    Needs::Custom(|user, _, request| user.check_channel(first_argument(request)));
+const CHANNELS: Needs = Needs::Custom(|user, _, request| {
+    request.iter().skip(1).try_for_each(|channel| user.check_channel(channel))
+});
+const PATTERNS: Needs = Needs::Custom(|user, _, request| {
+    request.iter().skip(1).try_for_each(|pattern| user.check_channel_pattern(pattern))
+});
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "pubsub",
     commands: &[
         Command::new("PSUBSCRIBE", -2, "pattern…", "Subscribes to the channels that match the patterns.",
             &[PubSub, NoScript, Loading, Stale], &[],
-            Handler::Sync(|client, request| subscribe(client, request, Kind::Pattern))),
+            Handler::Sync(|client, request| subscribe(client, request, Kind::Pattern))).needs(PATTERNS),
         Command::new("PUBLISH", 3, "channel message", "Sends a message to a channel's subscribers on all nodes.",
-            &[PubSub, Loading, Stale, Fast, MayReplicate], &[], run!(publish)),
+            &[PubSub, Loading, Stale, Fast, MayReplicate], &[], run!(publish)).needs(CHANNEL),
         Command::new("PUBSUB", -2, "CHANNELS [pattern]|NUMPAT|NUMSUB [channel…]|SHARDCHANNELS [pattern]|SHARDNUMSUB [shardchannel…]",
             "Lists or counts the subscriptions on all nodes.",
-            &[PubSub, Loading, Stale], &[], run!(introspect)),
+            &[PubSub, Loading, Stale], &[], run!(introspect)).needs(Needs::Keys),
         Command::new("PUNSUBSCRIBE", -1, "[pattern…]", "Unsubscribes from the given patterns, or from all.",
             &[PubSub, NoScript, Loading, Stale], &[],
-            Handler::Sync(|client, request| unsubscribe(client, request, Kind::Pattern))),
+            Handler::Sync(|client, request| unsubscribe(client, request, Kind::Pattern))).needs(Needs::Login),
         Command::new("SPUBLISH", 3, "shardchannel message", "Sends a message to a shard channel's subscribers on all nodes.",
-            &[PubSub, Loading, Stale, Fast, MayReplicate], &[key(1, &[NotKey])], run!(publish)),
+            &[PubSub, Loading, Stale, Fast, MayReplicate], &[key(1, &[NotKey])], run!(publish)).needs(CHANNEL),
         Command::new("SSUBSCRIBE", -2, "shardchannel…", "Subscribes to shard channels.",
             &[PubSub, NoScript, Loading, Stale], &[key(1, &[NotKey]).range(-1, 1)],
-            Handler::Sync(|client, request| subscribe(client, request, Kind::Shard))),
+            Handler::Sync(|client, request| subscribe(client, request, Kind::Shard))).needs(CHANNELS),
         Command::new("SUBSCRIBE", -2, "channel…", "Subscribes to channels.",
             &[PubSub, NoScript, Loading, Stale], &[],
-            Handler::Sync(|client, request| subscribe(client, request, Kind::Channel))),
+            Handler::Sync(|client, request| subscribe(client, request, Kind::Channel))).needs(CHANNELS),
         Command::new("SUNSUBSCRIBE", -1, "[shardchannel…]", "Unsubscribes from the given shard channels, or from all.",
             &[PubSub, NoScript, Loading, Stale], &[key(1, &[NotKey]).range(-1, 1)],
-            Handler::Sync(|client, request| unsubscribe(client, request, Kind::Shard))),
+            Handler::Sync(|client, request| unsubscribe(client, request, Kind::Shard))).needs(Needs::Login),
         Command::new("UNSUBSCRIBE", -1, "[channel…]", "Unsubscribes from the given channels, or from all.",
             &[PubSub, NoScript, Loading, Stale], &[],
-            Handler::Sync(|client, request| unsubscribe(client, request, Kind::Channel))),
+            Handler::Sync(|client, request| unsubscribe(client, request, Kind::Channel))).needs(Needs::Login),
     ],
 };

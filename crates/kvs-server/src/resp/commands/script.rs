@@ -3,7 +3,7 @@
 use super::key_spec::KeyFlag::*;
 use super::key_spec::{KeySpec, key};
 use super::spec::Flag::*;
-use super::spec::{Command, Flag, Group, Handler, run};
+use super::spec::{Command, Flag, Group, Handler, Needs, run};
 use super::{CommandResult, ErrorReply, Request, is};
 use crate::resp::client::Call;
 use crate::resp::{exec, script};
@@ -78,6 +78,10 @@ const READING: &[Flag] =
 const WRITTEN_KEYS: &[KeySpec] = &[key(2, &[RW, Access, Update]).counted()];
 const READ_KEYS: &[KeySpec] = &[key(2, &[RO, Access]).counted()];
 
+/// `FLUSH` and `KILL` affect other users' scripts, and need an admin.
+const SCRIPT_NEEDS: Needs =
+    Needs::Subcommands(&[("DEBUG", Needs::Keys), ("EXISTS", Needs::Keys), ("LOAD", Needs::Keys)]);
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "scripting",
@@ -91,6 +95,6 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("EVAL_RO", -3, "script numkeys [key…] [arg…]", "Runs a Lua script that may not write.",
             READING, READ_KEYS, EVAL),
         Command::new("SCRIPT", -2, "LOAD|EXISTS|FLUSH|KILL|HELP [arg…]", "Stores, finds, deletes or stops scripts.",
-            &[NoScript], &[], run!(script_command)).read_only_if(is_harmless),
+            &[NoScript], &[], run!(script_command)).read_only_if(is_harmless).needs(SCRIPT_NEEDS),
     ],
 };

@@ -2,16 +2,19 @@
 //!
 //! Documents are JSON objects, and are returned exactly as they were written.
 
-use kvs::search::{Found, Hit, Index, Request as Search, SearchError, Verified};
+use kvs::search::{Found, Hit, Index, IndexSource, Request as Search, SearchError, Verified};
 use kvs::{Database, Kvs, Value as _};
 use serde_json::value::RawValue;
 
+use super::access::first_argument;
 use super::spec::Flag::*;
-use super::spec::{Command, Group, run};
+use super::spec::{Command, Group, Needs, run};
 use super::util::args::{args, args_and_options, text};
 use super::{CommandResult, ErrorReply, Request, shown};
 use crate::common::index_fields::{Kind, fields};
 use crate::common::search_request::SearchRequest;
+use crate::frontend::access::{check_index, check_index_source, readable_indexes};
+use crate::frontend::users::Right;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 use crate::resp::store;
@@ -25,8 +28,11 @@ impl From<SearchError> for ErrorReply {
     }
 }
 
-async fn index(call: &Call, name: Vec<u8>) -> Result<Index<Document>, ErrorReply> {
-    Ok(call.kvs().existing_index(&self::name(name)?).await?)
+/// Opens an index that the user has `right` to.
+async fn index(call: &Call, right: Right, name: Vec<u8>) -> Result<Index<Document>, ErrorReply> {
+    let (kvs, name) = (call.kvs(), self::name(name)?);
+    check_index(&kvs, &call.user, right, &name).await??;
+    Ok(kvs.existing_index(&name).await?)
 }
 
 fn name(word: Vec<u8>) -> Result<String, ErrorReply> {
@@ -61,6 +67,8 @@ async fn create(call: &mut Call, request: Request) -> CommandResult {
     }
     let fields = fields(declared).map_err(|problem| ErrorReply::new(format!("ERR {problem}")))?;
     let (kvs, name) = (call.kvs(), self::name(name)?);
+    let source = table.clone().map_or(IndexSource::Documents, IndexSource::Table);
+    check_index_source(&call.user, Right::Write, call.database, &name, &source)?;
     match table {
         Some(table) => kvs.index_of_table::<Document>(&name, &fields, &table).await?,
         None => kvs.index(&name, &fields).await?,
@@ -84,7 +92,7 @@ async fn put(call: &mut Call, request: Request) -> CommandResult {
         documents.push((key, document));
     }
     let count = documents.len() as u64;
-    index(call, name).await?.put(documents).await?;
+    index(call, Right::Write, name).await?.put(documents).await?;
     call.reply.count(count);
     Ok(())
 }
@@ -96,7 +104,7 @@ async fn delete(call: &mut Call, request: Request) -> CommandResult {
     while !arguments.is_empty() {
         keys.push(text(arguments.value()?, "a key")?);
     }
-    index(call, name).await?.delete(keys).await?;
+    index(call, Right::Write, name).await?.delete(keys).await?;
     call.reply.simple("OK");
     Ok(())
 }
@@ -140,8 +148,10 @@ async fn query(call: &mut Call, request: Request) -> CommandResult {
         false => text(query, "a query")?,
     };
     let (counts, highlights) = (!search.counts.is_empty(), search.highlights);
-    let search = search.on(&index(call, name).await?);
+    let search = search.on(&index(call, Right::Read, name.clone()).await?);
     let Found { total, hits, counts: counted, .. } = search.await?;
+    // The index may have been replaced by one with another source since the first check.
+    check_index(&call.kvs(), &call.user, Right::Read, &self::name(name)?).await??;
     let reply = &mut call.reply;
     reply.map(if counts { 3 } else { 2 });
     reply.bulk("total");
@@ -185,7 +195,7 @@ fn reply_hit(reply: &mut Reply, hit: &Hit<Document>, highlights: bool) {
 /// `SEARCH.INFO index`
 async fn info(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "search.info")?;
-    let index = index(call, name).await?;
+    let index = index(call, Right::Read, name).await?;
     let (documents, fields) = (index.len().await?, index.fields().await?);
     call.reply.map(2);
     call.reply.bulk("documents");
@@ -197,7 +207,7 @@ async fn info(call: &mut Call, request: Request) -> CommandResult {
 
 /// `SEARCH.LIST`
 async fn list(call: &mut Call, _: Request) -> CommandResult {
-    let names = call.kvs().indexes().await?;
+    let names = readable_indexes(&call.kvs(), &call.user).await?;
     call.reply.array(names.len());
     names.iter().for_each(|name| call.reply.bulk(name));
     Ok(())
@@ -207,7 +217,7 @@ async fn list(call: &mut Call, _: Request) -> CommandResult {
 async fn verify(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "search.verify")?;
     let Verified { documents, files, bytes, mended, .. } =
-        index(call, name).await?.verify().await?;
+        index(call, Right::Read, name).await?.verify().await?;
     call.reply.map(4);
     let numbers = [("documents", documents), ("files", files), ("bytes", bytes)];
     for (name, number) in numbers.into_iter().chain([("mended", mended.len() as u64)]) {
@@ -220,7 +230,7 @@ async fn verify(call: &mut Call, request: Request) -> CommandResult {
 /// `SEARCH.REBUILD index`
 async fn rebuild(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "search.rebuild")?;
-    let rebuilt = index(call, name).await?.rebuild().await?;
+    let rebuilt = index(call, Right::Write, name).await?.rebuild().await?;
     call.reply.integer(rebuilt.into());
     Ok(())
 }
@@ -229,6 +239,7 @@ async fn rebuild(call: &mut Call, request: Request) -> CommandResult {
 async fn drop(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "search.drop")?;
     let (kvs, name) = locate(call, &name)?;
+    check_index(&kvs, &call.user, Right::Write, &name).await??;
     let existed = kvs.remove_index(&name).await?;
     call.reply.integer(existed.into());
     Ok(())
@@ -239,7 +250,13 @@ async fn exec(call: &mut Call, request: Request) -> CommandResult {
     let [_, name, request] = args(request, "search.exec")?;
     let request = Search::from_bytes(&request)?;
     let (kvs, name) = locate(call, &name)?;
+    let right = if request.is_query() { Right::Read } else { Right::Write };
+    check_index(&kvs, &call.user, right, &name).await??;
     let response = kvs.answer_search(&name, request).await;
+    if right == Right::Read {
+        // The index may have been replaced by one with another source since the first check.
+        check_index(&kvs, &call.user, right, &name).await??;
+    }
     match response.retryable() {
         // An error reply makes the client retry, possibly on another node.
         Some(error) => Err(error.into()),
@@ -257,31 +274,37 @@ fn is_query(request: &Request) -> bool {
         .is_some_and(|bytes| Search::from_bytes(bytes).is_ok_and(|search| search.is_query()))
 }
 
+/// The database that [`locate`] finds.
+const LOCATED: Needs = Needs::Custom(|user, selected, request| {
+    let database = Database::of(first_argument(request));
+    user.check_database(if database.is_zero() { selected } else { database })
+});
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "search",
     commands: &[
         Command::new("SEARCH.CREATE", -2, "index [TEXT field|KEYWORD field|INTEGER field|NUMBER field…] [TABLE table]",
             "Creates a full-text index of JSON documents.",
-            &[Write, DenyOom, NoMulti], &[], run!(create)),
+            &[Write, DenyOom, NoMulti], &[], run!(create)).needs(Needs::Database),
         Command::new("SEARCH.DELETE", -3, "index key…", "Deletes documents from an index.",
-            &[Write, NoMulti], &[], run!(delete)),
+            &[Write, NoMulti], &[], run!(delete)).needs(Needs::Database),
         Command::new("SEARCH.DROP", 2, "index", "Drops an index and its documents.",
-            &[Write, NoMulti], &[], run!(drop)),
+            &[Write, NoMulti], &[], run!(drop)).needs(LOCATED),
         Command::new("SEARCH.EXEC", 3, "index request", "Executes an encoded search request from a typed client.",
-            &[Write, DenyOom, NoMulti], &[], run!(exec)).read_only_if(is_query),
+            &[Write, DenyOom, NoMulti], &[], run!(exec)).read_only_if(is_query).needs(LOCATED),
         Command::new("SEARCH.INFO", 2, "index", "Returns an index's document count and fields.",
-            &[ReadOnly, NoMulti], &[], run!(info)),
+            &[ReadOnly, NoMulti], &[], run!(info)).needs(Needs::Database),
         Command::new("SEARCH.LIST", 1, "", "Returns the names of all indexes.",
-            &[ReadOnly, NoMulti], &[], run!(list)),
+            &[ReadOnly, NoMulti], &[], run!(list)).needs(Needs::Database),
         Command::new("SEARCH.PUT", -4, "index key document [key document…]", "Adds or replaces documents in an index.",
-            &[Write, DenyOom, NoMulti], &[], run!(put)),
+            &[Write, DenyOom, NoMulti], &[], run!(put)).needs(Needs::Database),
         Command::new("SEARCH.QUERY", -3, "index query [TEXT [WEIGHT field weight] [TIEBREAK field]] [FILTER query] [FRESH] [LIMIT n] [OFFSET n] [SORT field [DESC]] [COUNT field] [HIGHLIGHT]",
             "Searches an index.",
-            &[ReadOnly, NoMulti], &[], run!(query)),
+            &[ReadOnly, NoMulti], &[], run!(query)).needs(Needs::Database),
         Command::new("SEARCH.REBUILD", 2, "index", "Moves an index to the newest text analysis.",
-            &[Write, DenyOom, NoMulti], &[], run!(rebuild)),
+            &[Write, DenyOom, NoMulti], &[], run!(rebuild)).needs(Needs::Database),
         Command::new("SEARCH.VERIFY", 2, "index", "Verifies an index's files, and repairs this node's copy.",
-            &[ReadOnly, NoMulti], &[], run!(verify)),
+            &[ReadOnly, NoMulti], &[], run!(verify)).needs(Needs::Database),
     ],
 };

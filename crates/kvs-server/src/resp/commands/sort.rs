@@ -1,7 +1,7 @@
 //! `SORT` and `SORT_RO`, over lists, sets and sorted sets.
 //!
-//! The command runs in a transaction, which locks the keys of `BY` and `GET` as it reaches them. Text is compared by its bytes,
-//! as Redis does in the `C` locale.
+//! The command runs in a transaction, which locks the keys of `BY` and `GET` as it reaches them. The user must be
+//! allowed to read each. Text is compared by its bytes, as Redis does in the `C` locale.
 
 use std::cmp::Ordering;
 
@@ -19,6 +19,7 @@ use super::spec::{Command, Group, run_atomic};
 use super::util::args::{Options, args_and_options, integer};
 use super::util::float;
 use super::{CommandResult, ErrorReply, Request, is, string};
+use crate::frontend::users::{Categories, Right};
 use crate::resp::client::Call;
 
 /// The maximum number of keys and fields that `BY` and `GET` read for one command.
@@ -169,7 +170,7 @@ impl<'a> Lookup<'a> {
 
     /// Returns the value that `pattern` names for `element`: the element itself for `#`, the string `key*`, or the hash field
     /// `key*->field`. The first `*` stands for the element.
-    async fn get(&mut self, pattern: &[u8], element: &[u8]) -> Result<Option<Vec<u8>>, DbaError> {
+    async fn get(&mut self, pattern: &[u8], element: &[u8]) -> Result<Option<Vec<u8>>, ErrorReply> {
         let mut parts = pattern.splitn(2, |byte| *byte == b'*');
         let value = match (parts.next(), parts.next()) {
             (Some(b"#"), None) => Some(element.to_vec()),
@@ -177,13 +178,17 @@ impl<'a> Lookup<'a> {
                 let arrow = rest.windows(3).position(|window| window.starts_with(b"->"));
                 let (suffix, field) = rest.split_at(arrow.unwrap_or(rest.len()));
                 self.count += 1;
-                at_most("number of keys that the patterns read", self.count, LOOKUPS_MAX)?;
-                read(self.call, [prefix, element, suffix].concat(), field.get(2..)).await?
+                at_most("number of keys that the patterns read", self.count, LOOKUPS_MAX)
+                    .map_err(DbaError::from)?;
+                let key = [prefix, element, suffix].concat();
+                self.call.check_key(Right::Read, &key)?;
+                read(self.call, key, field.get(2..)).await?
             }
             _ => None,
         };
         self.bytes += value.as_ref().map_or(0, Vec::len) + OVERHEAD_BYTES;
-        at_most("size in bytes of the values of the patterns", self.bytes, VALUE_BYTES_MAX)?;
+        at_most("size in bytes of the values of the patterns", self.bytes, VALUE_BYTES_MAX)
+            .map_err(DbaError::from)?;
         Ok(value)
     }
 }
@@ -249,6 +254,9 @@ fn destination(request: &[Vec<u8>]) -> Option<usize> {
 /// The keys that `BY` and `GET` read, which only running the command reveals.
 const PATTERNS: KeySpec = KeySpec::custom(|_| None, &[RO, Access]);
 
+const CATEGORIES: Categories =
+    Categories::SET.with(Categories::SORTEDSET).with(Categories::LIST).with(Categories::DANGEROUS);
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "generic",
@@ -256,9 +264,11 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("SORT", -2, "key [BY pattern] [LIMIT offset count] [GET pattern…] [ASC|DESC] [ALPHA] [STORE destination]",
             "Sorts a list, set or sorted set, and returns or stores the result.",
             &[Write, DenyOom, Ordered, ReadsOtherKeys],
-            &[key(1, &[RO, Access]), PATTERNS, KeySpec::custom(destination, &[OW, Update])], run_atomic!(sort)),
+            &[key(1, &[RO, Access]), PATTERNS, KeySpec::custom(destination, &[OW, Update])], run_atomic!(sort))
+            .categories(CATEGORIES),
         Command::new("SORT_RO", -2, "key [BY pattern] [LIMIT offset count] [GET pattern…] [ASC|DESC] [ALPHA]",
             "Returns the sorted elements of a list, set or sorted set.",
-            &[ReadOnly, Ordered, ReadsOtherKeys], &[key(1, &[RO, Access]), PATTERNS], run_atomic!(sort)),
+            &[ReadOnly, Ordered, ReadsOtherKeys], &[key(1, &[RO, Access]), PATTERNS], run_atomic!(sort))
+            .categories(CATEGORIES),
     ],
 };

@@ -3,8 +3,11 @@
 //! Permission checks, transactions, admission control and pipeline ordering read these rows, and keep no lists of
 //! commands of their own.
 
+use kvs::Database;
+
 use super::key_spec::{KeyFlag, KeySpec};
-use super::{CommandResult, ReplyFuture, Request};
+use super::{CommandResult, ReplyFuture, Request, is};
+use crate::frontend::users::{Categories, Denied, User};
 use crate::resp::client::{Call, Client};
 
 /// The command table of one file.
@@ -30,6 +33,27 @@ pub(crate) struct Command {
     /// The name of its [`Group`], filled in by the registry.
     pub(crate) group: &'static str,
     read_only_if: Option<fn(&Request) -> bool>,
+    /// The declared [`Needs`]. Without any, a command needs an admin unless it has keys.
+    pub(crate) needs: Option<Needs>,
+    /// The ACL categories that replace those of its group.
+    pub(super) categories: Option<Categories>,
+}
+
+/// What a user needs for a command. Every command but a [`Login`](Self::Login) one must also be allowed by the user's rules.
+#[derive(Clone, Copy)]
+pub(crate) enum Needs {
+    /// The keys of its key specs. Every user has the command unless a rule denies it, because clients need it to work at all.
+    Login,
+    /// The keys of its key specs.
+    Keys,
+    /// The selected database. The handler checks or filters the keys that it finds there.
+    Database,
+    /// Whatever this function checks, in place of the key specs.
+    Custom(fn(&User, Database, &Request) -> Result<(), Denied>),
+    /// An admin.
+    Admin,
+    /// What each subcommand needs. One that isn't listed needs an admin.
+    Subcommands(&'static [(&'static str, Needs)]),
 }
 
 /// A property of a command. Those with a [name](Self::name) are Redis' command flags.
@@ -174,12 +198,49 @@ impl Command {
             handler,
             group: "",
             read_only_if: None,
+            needs: None,
+            categories: None,
         }
     }
 
     /// Lets read-only clients send exactly the requests that `predicate` accepts, whatever the command's flags.
     pub(crate) const fn read_only_if(self, predicate: fn(&Request) -> bool) -> Self {
         Self { read_only_if: Some(predicate), ..self }
+    }
+
+    /// Declares what a user needs for the command.
+    pub(crate) const fn needs(self, needs: Needs) -> Self {
+        Self { needs: Some(needs), ..self }
+    }
+
+    /// Replaces the ACL categories that follow from the command's group. Those that follow from its flags stay.
+    pub(crate) const fn categories(self, categories: Categories) -> Self {
+        Self { categories: Some(categories), ..self }
+    }
+
+    /// Returns whether the first argument is a subcommand.
+    pub(crate) fn has_subcommands(&self) -> bool {
+        let starts_with_keyword = self.syntax.starts_with(|first: char| first.is_ascii_uppercase());
+        (self.arity == -2 && starts_with_keyword) || self.name == "COMMAND"
+    }
+
+    /// Returns what a user needs for `subcommand`, or for a command that has none. It is never [`Needs::Subcommands`].
+    pub(crate) fn needs_for(&self, subcommand: Option<&[u8]>) -> Needs {
+        match (self.needs, subcommand) {
+            (Some(Needs::Subcommands(_)), None) => Needs::Keys,
+            (Some(Needs::Subcommands(_)), Some(name)) if is(name, "HELP") => Needs::Login,
+            (Some(Needs::Subcommands(listed)), Some(name)) => {
+                listed.iter().find(|(it, _)| is(name, it)).map_or(Needs::Admin, |(_, needs)| *needs)
+            }
+            (Some(needs), _) => needs,
+            (None, _) if self.has_keys() && !self.has(Flag::Admin) => Needs::Keys,
+            (None, _) => Needs::Admin,
+        }
+    }
+
+    /// Returns whether a key spec locates real keys.
+    pub(crate) fn has_keys(&self) -> bool {
+        self.key_specs.iter().any(KeySpec::is_key)
     }
 
     /// Returns this row as a member of `group`.

@@ -1,7 +1,8 @@
-//! Timelines: `TIMELINE.*`.
+//! Timelines: `TIMELINE.*`. A user sees only the followed feeds that it may read, and can follow no others.
 
-use kvs::Raw;
+use futures_util::future::try_join;
 use kvs::timeline::{Merge, Timeline, TimelineCursor};
+use kvs::{DbaError, Raw};
 
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
@@ -10,16 +11,23 @@ use super::spec::{Command, Group, run};
 use super::util::args::{Options, args, args_and_options, number};
 use super::{CommandResult, ErrorReply, Request};
 use crate::common::timeline::{COUNT_DEFAULT, Page};
+use crate::frontend::users::Right;
 use crate::resp::client::Call;
 
 fn handle(call: &Call, name: Vec<u8>) -> Timeline<Raw> {
     call.entities().timeline(name).with(call.options())
 }
 
+/// Returns the merge of the followed feeds that the user may read.
+async fn readable(call: &Call, timeline: &Timeline<Raw>) -> Result<Merge<Raw>, DbaError> {
+    Ok(timeline.merge().await?.retain(|feed| call.may_read(feed)))
+}
+
 /// `TIMELINE.FOLLOW key feed…`
 async fn follow(call: &mut Call, mut request: Request) -> CommandResult {
     let feeds = request.split_off(request.len().min(2));
     let [_, name] = args(request, "timeline.follow")?;
+    feeds.iter().try_for_each(|feed| call.check_key(Right::Read, feed))?;
     let added = handle(call, name).follow(feeds).await?;
     call.reply.count(added);
     Ok(())
@@ -37,7 +45,8 @@ async fn unfollow(call: &mut Call, mut request: Request) -> CommandResult {
 /// `TIMELINE.FOLLOWING key`
 async fn following(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "timeline.following")?;
-    let feeds = handle(call, name).following().await?;
+    let mut feeds = handle(call, name).following().await?;
+    feeds.retain(|feed| call.may_read(feed));
     call.reply.array(feeds.len());
     feeds.iter().for_each(|feed| call.reply.bulk(feed));
     Ok(())
@@ -46,7 +55,7 @@ async fn following(call: &mut Call, request: Request) -> CommandResult {
 /// `TIMELINE.PAGE key [COUNT n] [CURSOR cursor] [RAW]`
 async fn page(call: &mut Call, request: Request) -> CommandResult {
     let ([_, name], options) = args_and_options(request, "timeline.page")?;
-    let merge = handle(call, name).merge().await?;
+    let merge = readable(call, &handle(call, name)).await?;
     reply_page(call, &merge, options).await
 }
 
@@ -95,7 +104,11 @@ async fn mark(call: &mut Call, request: Request) -> CommandResult {
 /// `TIMELINE.MARKALL key`
 async fn mark_all(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "timeline.markall")?;
-    let has_moved = handle(call, name).mark_all().await?;
+    let timeline = handle(call, name);
+    let has_moved = match readable(call, &timeline).await?.newest().await? {
+        Some(newest) => timeline.mark(&newest).await?,
+        None => false,
+    };
     call.reply.integer(has_moved.into());
     Ok(())
 }
@@ -111,7 +124,9 @@ async fn marker(call: &mut Call, request: Request) -> CommandResult {
 /// `TIMELINE.UNREAD key`
 async fn unread(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "timeline.unread")?;
-    let unread = handle(call, name).unread().await?;
+    let timeline = handle(call, name);
+    let (merge, marker) = try_join(readable(call, &timeline), timeline.marker()).await?;
+    let unread = merge.unread(marker.as_ref()).await?;
     call.reply.count(unread);
     Ok(())
 }

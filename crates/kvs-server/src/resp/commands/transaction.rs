@@ -14,11 +14,12 @@ use kvs::{Database, DbaError, IdempotencyKey};
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
-use super::spec::{Command, Group, Handler};
+use super::spec::{Command, Group, Handler, Needs};
 use super::{
-    CommandResult, ErrorReply, ReplyFuture, Request, database, finish_reply, is, ordering,
+    CommandResult, ErrorReply, ReplyFuture, Request, access, database, finish_reply, is, ordering,
 };
 use crate::frontend::RedisStrings;
+use crate::frontend::users::{Denied, User};
 use crate::resp::client::{Call, Client};
 use crate::resp::exec::{Batch, Step};
 use crate::resp::key_count::locked;
@@ -32,7 +33,8 @@ pub(crate) type Watching = Arc<Mutex<Unchanged>>;
 
 /// The commands between `MULTI` and `EXEC`.
 pub(crate) struct Queue {
-    commands: Vec<(Handler, Request)>,
+    /// Each command with its database, or for `SELECT`, with the one that it selects.
+    commands: Vec<(&'static Command, Database, Request)>,
     /// The stored names of their keys.
     keys: BTreeSet<Vec<u8>>,
     /// The database of the next command.
@@ -55,14 +57,20 @@ impl Queue {
     }
 
     /// Queues a command that has passed the arity and permission checks.
-    fn add(&mut self, server: &Server, command: &Command, request: Request) -> CommandResult {
+    fn add(
+        &mut self,
+        server: &Server,
+        user: &User,
+        command: &'static Command,
+        request: Request,
+    ) -> CommandResult {
         if command.has(NoMulti) {
             let name = command.name;
             return Err(ErrorReply(format!("ERR {name} is not allowed in a transaction")));
         }
         if command.name == "SELECT" {
             // An invalid index aborts the transaction, because the commands that follow are meant for that database.
-            self.database = database::selected_by(server, &request)?;
+            self.database = database::selected_by(server, user, &request)?;
         }
         self.bytes +=
             request.iter().map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES).sum::<usize>();
@@ -78,15 +86,21 @@ impl Queue {
             ));
         }
         self.keys.extend(command.keys(&request).map(|key| self.database.qualify(key)));
-        self.commands.push((command.handler, request));
+        self.commands.push((command, self.database, request));
         Ok(())
+    }
+
+    /// Checks the queued commands again, because the user's rights may have changed.
+    fn check_rights(&self, user: &User) -> Result<(), Denied> {
+        let mut commands = self.commands.iter();
+        commands.try_for_each(|(command, database, it)| access::check(user, *database, command, it))
     }
 
     /// Pairs `key` with the queued commands. The protocol counts as an argument, because the reply is stored in it.
     fn request(&self, key: &IdempotencyKey, protocol: Protocol) -> IdempotentRequest {
         let mut encoded = Reply::default();
         encoded.integer(i64::from(protocol == Protocol::Resp3));
-        for (name, arguments) in self.commands.iter().filter_map(|(_, it)| it.split_first()) {
+        for (name, arguments) in self.commands.iter().filter_map(|(_, _, it)| it.split_first()) {
             encoded.array(1 + arguments.len());
             encoded.bulk(name.to_ascii_uppercase());
             arguments.iter().for_each(|argument| encoded.bulk(argument));
@@ -116,7 +130,7 @@ pub(super) fn queue(
         return Err(request);
     }
     let queued = match client.server.strings {
-        RedisStrings::Entity => queue.add(&client.server, command, request),
+        RedisStrings::Entity => queue.add(&client.server, &client.user, command, request),
         RedisStrings::Ring => Err(ordering::unavailable("MULTI")),
     };
     match &queued {
@@ -193,7 +207,8 @@ async fn watch_keys(call: &mut Call, request: Request) -> CommandResult {
 /// `EXEC [ID text]`
 fn exec(client: &mut Client, request: Request) -> ReplyFuture {
     let watching = mem::take(&mut client.watching);
-    let error = match (client.transaction.take(), exec_key(&client.server, &request)) {
+    let error = match (client.transaction.take(), exec_key(&client.server, &client.user, &request))
+    {
         (None, Err(error)) => error,
         (Some(_), Err(error)) => discarded(&error),
         (None, Ok(_)) => ErrorReply::new("ERR EXEC without MULTI"),
@@ -208,13 +223,20 @@ fn exec(client: &mut Client, request: Request) -> ReplyFuture {
                 "a transaction with WATCH must end in the database that it starts in",
             ))
         }
-        (Some(queue), Ok(key)) => return execute(client, queue, watching, key),
+        (Some(queue), Ok(key)) => match queue.check_rights(&client.user) {
+            Ok(()) => return execute(client, queue, watching, key),
+            Err(denied) => discarded(&denied.into()),
+        },
     };
     reject(client, &error.0)
 }
 
 /// Parses the arguments of `EXEC`.
-fn exec_key(server: &Server, request: &Request) -> Result<Option<IdempotencyKey>, ErrorReply> {
+fn exec_key(
+    server: &Server,
+    user: &User,
+    request: &Request,
+) -> Result<Option<IdempotencyKey>, ErrorReply> {
     match request.as_slice() {
         [_] => Ok(None),
         [_, keyword, text] if is(keyword, "ID") => {
@@ -223,7 +245,7 @@ fn exec_key(server: &Server, request: &Request) -> Result<Option<IdempotencyKey>
                 let (operation, on) = ("an idempotency key", "before `kvs ring upgrade`");
                 return Err(DbaError::Unsupported { operation, on }.into());
             }
-            Ok(Some(server.id_window.key(text.as_slice())?))
+            Ok(Some(server.idempotency_key(user, text)?))
         }
         _ => Err(ErrorReply::arity("exec")),
     }
@@ -243,16 +265,19 @@ fn execute(
     let Queue { commands, keys, share, .. } = queue;
     let (server, options) = (client.server.clone(), client.call().options());
     let is_resp3 = client.reply.protocol == Protocol::Resp3;
-    let mut steps = Vec::from_iter(Step::select(client.database));
-    for (handler, request) in commands {
-        let Handler::Sync(handler) = handler else {
+    let (mut steps, mut selected) = (Vec::from_iter(Step::user(&client.user)), Database::ZERO);
+    for (command, database, request) in commands {
+        // Each command runs in the database that it was checked in, even after an `AUTH` has moved the connection.
+        if mem::replace(&mut selected, database) != database {
+            steps.push(Step::Select(database));
+        }
+        let Handler::Sync(handler) = command.handler else {
             steps.push(Step::next(request));
             continue;
         };
         // Synchronous commands only affect the connection, so they run here, before the others.
-        let (before, result) = (client.database, handler(client, &request));
+        let result = handler(client, &request);
         steps.push(Step::Done(Bytes(finish_reply(&server, &mut client.reply, result))));
-        steps.extend((client.database != before).then_some(Step::Select(client.database)));
     }
     steps.extend(once);
     let keys = keys.into_iter().map(Bytes).collect();
@@ -271,14 +296,15 @@ pub(crate) const COMMANDS: Group = Group {
     name: "transactions",
     commands: &[
         Command::new("DISCARD", 1, "", "Discards the queued commands and unwatches all keys.",
-            &[NoScript, Loading, Stale, Fast, NotQueued], &[], Handler::Sync(discard)),
+            &[NoScript, Loading, Stale, Fast, NotQueued], &[], Handler::Sync(discard)).needs(Needs::Login),
         Command::new("EXEC", -1, "[ID text]", "Executes the queued commands atomically.",
-            &[NoScript, Loading, Stale, NotQueued], &[], Handler::AsyncWithClient(exec)),
+            &[NoScript, Loading, Stale, NotQueued], &[], Handler::AsyncWithClient(exec)).needs(Needs::Login),
         Command::new("MULTI", 1, "", "Starts a transaction.",
-            &[NoScript, Loading, Stale, Fast, NotQueued], &[], Handler::Sync(multi)),
+            &[NoScript, Loading, Stale, Fast, NotQueued], &[], Handler::Sync(multi)).needs(Needs::Login),
         Command::new("UNWATCH", 1, "", "Unwatches all keys.",
-            &[NoScript, Loading, Stale, Fast], &[], Handler::Sync(unwatch)),
+            &[NoScript, Loading, Stale, Fast], &[], Handler::Sync(unwatch)).needs(Needs::Login),
         Command::new("WATCH", -2, "key…", "Makes the next EXEC fail if any of the keys changes.",
-            &[NoScript, Loading, Stale, Fast, NotQueued], &[key(1, &[RO]).range(-1, 1)], Handler::AsyncWithClient(watch)),
+            &[NoScript, Loading, Stale, Fast, NotQueued], &[key(1, &[RO]).range(-1, 1)], Handler::AsyncWithClient(watch))
+            .needs(Needs::Login),
     ],
 };

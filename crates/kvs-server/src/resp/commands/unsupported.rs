@@ -1,7 +1,7 @@
 //! The Redis features that kvs doesn't have, and their errors.
 
 use super::spec::Flag::NoScript;
-use super::spec::{Command, Group, Handler};
+use super::spec::{Command, Group, Handler, Needs};
 use super::{CommandResult, ErrorReply, is};
 use crate::resp::client::Client;
 
@@ -67,6 +67,6 @@ pub(super) const COMMANDS: Group = Group {
     name: "scripting",
     commands: &[
         Command::new("FUNCTION", -2, "FLUSH|LIST", "Replies as a server without functions does.",
-            &[NoScript], &[], Handler::Sync(function)),
+            &[NoScript], &[], Handler::Sync(function)).needs(Needs::Keys),
     ],
 };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::broker::{Broker, PATTERNS_MAX};
 use super::mailbox::Mailbox;
 use super::{Kind, Name, PerKind, check_name};
+use crate::frontend::users::User;
 use crate::resp::client::{Client, ClientInfo};
 use crate::resp::commands::ErrorReply;
 use crate::resp::memory::Share;
@@ -95,6 +96,16 @@ impl Subscriber {
             self.confirm(kind, "unsubscribe", Some(&name[..]), reply);
         }
         self.update();
+    }
+
+    /// Returns whether `user` may have all of these subscriptions.
+    pub(crate) fn is_permitted(&self, user: &User) -> bool {
+        Kind::ALL.into_iter().all(|kind| {
+            self.names[kind].iter().all(|name| match kind {
+                Kind::Pattern => user.check_channel_pattern(name).is_ok(),
+                Kind::Channel | Kind::Shard => user.check_channel(name).is_ok(),
+            })
+        })
     }
 
     fn remove(&mut self, kind: Kind, name: &[u8]) {

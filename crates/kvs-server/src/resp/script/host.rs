@@ -11,8 +11,11 @@ use mlua::{AppDataRef, Error, Lua};
 use tokio::runtime::Handle;
 
 use super::listing;
+use crate::frontend::users::Denied;
 use crate::resp::client::{Call, Client, ClientInfo};
-use crate::resp::commands::{Command, ErrorReply, Flag, Handler, database, find, finish_reply};
+use crate::resp::commands::{
+    Command, ErrorReply, Flag, Handler, access, database, find, finish_reply,
+};
 use crate::resp::reply::{Protocol, Reply};
 use crate::resp::request::Request;
 
@@ -114,8 +117,15 @@ impl Host {
         if self.is_read_only && !command.is_read_only(request) {
             return refuse("ERR Write commands are not allowed from read-only scripts.");
         }
+        self.check_rights(command, request)
+            .map_err(|denied| ErrorReply::new(format!("ERR ACL failure in script: {denied}")))?;
         database::check(self.database.get(), command, request)?;
         Ok(command)
+    }
+
+    /// Checks a request against the rights of the user who runs the script.
+    pub(super) fn check_rights(&self, command: &Command, request: &Request) -> Result<(), Denied> {
+        access::check(&self.call.user, self.database.get(), command, request)
     }
 
     /// Returns the transaction's executor for the selected database.
@@ -126,8 +136,9 @@ impl Host {
     }
 
     fn call(&self, transaction: Option<Executor>) -> Call {
-        let server = self.call.server.clone();
-        let mut call = Call::new(server, transaction, self.protocol.get(), self.database.get());
+        let (server, user) = (self.call.server.clone(), self.call.user.clone());
+        let mut call =
+            Call::new(server, transaction, self.protocol.get(), self.database.get(), user);
         call.deferred.clone_from(&self.call.deferred);
         call.is_from_script = true;
         call
@@ -138,6 +149,7 @@ impl Host {
         let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
         let info = Arc::new(ClientInfo::new(0, nowhere, nowhere, Duration::ZERO));
         let mut client = Client::new(self.call.server.clone(), info);
+        client.log_in(self.call.user.clone());
         client.select(self.database.get());
         client.set_protocol(self.protocol.get());
         client

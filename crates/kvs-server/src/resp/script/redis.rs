@@ -174,10 +174,21 @@ fn set_repl(arguments: &Arguments<'_>) -> Result<()> {
     }
 }
 
-/// There are no ACLs, so a command is denied only if it writes and the script is read-only.
+/// Returns whether the user may send a request, and whether it only reads if the script is read-only.
 fn acl_check_cmd(arguments: &Arguments<'_>) -> Result<bool> {
     let Some(command) = find(&arguments.string(1)?.as_bytes()) else {
         return raise("Invalid command passed to redis.acl_check_cmd()");
     };
-    Ok(!Host::of(arguments.lua)?.is_read_only || command.is_read_only(&Vec::new()))
+    let (mut request, mut bytes) = (Vec::new(), 0);
+    for position in 1..=arguments.values.len() {
+        let word = arguments.string(position)?.as_bytes().to_vec();
+        bytes += word.len();
+        if bytes > Limits::FULL.request_bytes {
+            return raise("The command passed to redis.acl_check_cmd() is too long");
+        }
+        request.push(word);
+    }
+    let host = Host::of(arguments.lua)?;
+    Ok(host.check_rights(command, &request).is_ok()
+        && (!host.is_read_only || command.is_read_only(&request)))
 }

@@ -24,6 +24,7 @@ mod limits;
 mod lists_and_sets;
 mod multi_key;
 mod nodes;
+mod permissions;
 mod pipelines;
 mod pubsub;
 mod remote;

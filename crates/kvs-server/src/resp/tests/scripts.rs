@@ -282,7 +282,8 @@ async fn a_script_scans_its_own_writes() {
 #[tokio::test]
 async fn the_read_only_password_and_the_setting_restrict_scripts() {
     let mut restricted = server(None);
-    restricted.passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
+    restricted.users =
+        Passwords { full: Some("all".into()), read_only: Some("some".into()) }.into();
     let (_listening, mut raw) = serve(restricted).await;
     let (read, write) = (
         eval("return redis.call('EXISTS', 'k')", &["k"]),

@@ -4,7 +4,7 @@ use super::filter;
 use crate::resp::client::{Client, ReplyMode};
 use crate::resp::commands::server::command::help;
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, Handler};
+use crate::resp::commands::spec::{Command, Group, Handler, Needs};
 use crate::resp::commands::{CommandResult, ErrorReply, is, shown};
 
 /// Maximum length of a client or library name.
@@ -95,12 +95,25 @@ pub(crate) fn validate_name(what: &str, text: &[u8]) -> Result<String, ErrorRepl
     Ok(String::from_utf8_lossy(text).into_owned())
 }
 
+/// `KILL` and `UNBLOCK` need an admin.
+const NEEDS: Needs = Needs::Subcommands(&[
+    ("GETNAME", Needs::Login),
+    ("ID", Needs::Login),
+    ("INFO", Needs::Login),
+    ("LIST", Needs::Login),
+    ("NO-EVICT", Needs::Login),
+    ("NO-TOUCH", Needs::Login),
+    ("REPLY", Needs::Login),
+    ("SETINFO", Needs::Login),
+    ("SETNAME", Needs::Login),
+]);
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "connection",
     commands: &[
         Command::new("CLIENT", -2, "GETNAME|ID|INFO|KILL filter…|LIST [TYPE type] [ID id…]|NO-EVICT mode|NO-TOUCH mode|REPLY mode|SETINFO attribute value|SETNAME name|UNBLOCK id [reason]",
             "Configures this connection, or lists, unblocks or closes the node's connections.",
-            &[NoScript, Loading, Stale], &[], Handler::Sync(client)),
+            &[NoScript, Loading, Stale], &[], Handler::Sync(client)).needs(NEEDS),
     ],
 };

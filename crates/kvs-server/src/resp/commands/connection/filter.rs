@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::frontend::access::sees_everything;
 use crate::resp::client::{Client, ClientInfo};
 use crate::resp::commands::{CommandResult, ErrorReply, is, shown};
 use crate::resp::request::decimal;
@@ -69,14 +70,19 @@ pub(super) fn unblock(client: &mut Client, id: &[u8], reason: Option<&Vec<u8>>) 
 
 /// Keeps a read-only client from interfering with other connections.
 fn check_permission(client: &Client) -> CommandResult {
-    if client.is_read_only {
+    if client.user.is_read_only_password() {
         return Err(ErrorReply::new("NOPERM this password is read-only; nothing was changed"));
     }
     Ok(())
 }
 
+/// Returns the connections that the client may see. A restricted user sees only its own.
 fn all(client: &Client) -> Vec<Arc<ClientInfo>> {
-    client.server.clients().values().cloned().collect()
+    let mut clients: Vec<_> = client.server.clients().values().cloned().collect();
+    if !sees_everything(&client.user) {
+        clients.retain(|other| other.activity().user_name() == client.user.name());
+    }
+    clients
 }
 
 /// Applies the filters of `CLIENT KILL`, for the client `own_id`.

@@ -4,9 +4,10 @@ pub(super) mod client;
 mod filter;
 
 use super::spec::Flag::*;
-use super::spec::{Command, Group, Handler};
+use super::spec::{Command, Group, Handler, Needs};
 use super::{CommandResult, ErrorReply, database, is};
-use crate::frontend::auth::{Access, report_wrong_password};
+use crate::frontend::auth::report_wrong_password;
+use crate::frontend::users::DEFAULT;
 use crate::resp::client::Client;
 use crate::resp::reply::Protocol;
 
@@ -34,9 +35,9 @@ fn echo(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     Ok(())
 }
 
-/// `SELECT index`. After an invalid index, the connection rejects data commands until it selects a database.
+/// `SELECT index`. After an invalid or forbidden index, the connection rejects data commands until it selects a database.
 fn select(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
-    let selected = database::selected_by(&client.server, request);
+    let selected = database::selected_by(&client.server, &client.user, request);
     client.selected_invalid_db = selected.is_err();
     client.select(selected?);
     client.reply.simple("OK");
@@ -75,13 +76,13 @@ fn reset(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
 /// `AUTH [user] password`
 fn auth(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     match request {
-        [_, _] if !client.server.passwords.are_required() => {
+        [_, _] if !client.server.users.has_password_file() => {
             return Err(ErrorReply::new(
                 "ERR AUTH <password> called without any password configured for the default user. Are you sure \
                  your configuration is correct?",
             ));
         }
-        [_, password] => log_in(client, b"default", password)?,
+        [_, password] => log_in(client, DEFAULT.as_bytes(), password)?,
         [_, user, password] => log_in(client, user, password)?,
         _ => return Err(ErrorReply::syntax()),
     }
@@ -89,18 +90,17 @@ fn auth(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     Ok(())
 }
 
-/// Checks a password. The only user is `default`.
-fn log_in(client: &mut Client, user: &[u8], given: &[u8]) -> CommandResult {
-    let access = client.server.passwords.access(given).filter(|_| user == b"default");
-    client.auth_failed = access.is_none();
-    let Some(access) = access else {
+/// Checks a password. After a wrong one, the connection keeps its user.
+fn log_in(client: &mut Client, name: &[u8], password: &[u8]) -> CommandResult {
+    let user = client.server.users.authenticate(name, password);
+    client.auth_failed = user.is_none();
+    let Some(user) = user else {
         report_wrong_password("redis", client.info.from);
         return Err(ErrorReply::new(
             "WRONGPASS invalid username-password pair or user is disabled.",
         ));
     };
-    client.authenticated = true;
-    client.is_read_only = access == Access::ReadOnly;
+    client.log_in(user);
     Ok(())
 }
 
@@ -179,23 +179,23 @@ pub(crate) const COMMANDS: Group = Group {
     name: "connection",
     commands: &[
         Command::new("AUTH", -2, "[username] password", "Authenticates the connection.",
-            &[NoScript, Loading, Stale, Fast, NoAuth], &[], Handler::Sync(auth)),
+            &[NoScript, Loading, Stale, Fast, NoAuth], &[], Handler::Sync(auth)).needs(Needs::Login),
         Command::new("ECHO", 2, "message", "Returns its argument.",
-            &[Loading, Stale, Fast], &[], Handler::Sync(echo)),
+            &[Loading, Stale, Fast], &[], Handler::Sync(echo)).needs(Needs::Login),
         Command::new("HELLO", -1, "[protover] [AUTH username password] [SETNAME name]",
             "Selects the protocol version, and optionally authenticates.",
-            &[NoScript, Loading, Stale, Fast, NoAuth], &[], Handler::Sync(hello)),
+            &[NoScript, Loading, Stale, Fast, NoAuth], &[], Handler::Sync(hello)).needs(Needs::Login),
         Command::new("PING", -1, "[message]", "Returns PONG, or its argument.",
-            &[Fast], &[], Handler::Sync(ping)),
+            &[Fast], &[], Handler::Sync(ping)).needs(Needs::Login),
         Command::new("QUIT", -1, "", "Closes the connection.",
-            &[NoScript, Loading, Stale, Fast, NoAuth, NotQueued], &[], Handler::Sync(quit)),
+            &[NoScript, Loading, Stale, Fast, NoAuth, NotQueued], &[], Handler::Sync(quit)).needs(Needs::Login),
         Command::new("READONLY", 1, "", "Allows reads from this node's replica, which may be stale but are monotonic.",
-            &[Loading, Stale, Fast], &[], Handler::Sync(readonly)),
+            &[Loading, Stale, Fast], &[], Handler::Sync(readonly)).needs(Needs::Login),
         Command::new("READWRITE", 1, "", "Makes reads linearizable again.",
-            &[Loading, Stale, Fast], &[], Handler::Sync(readwrite)),
+            &[Loading, Stale, Fast], &[], Handler::Sync(readwrite)).needs(Needs::Login),
         Command::new("RESET", 1, "", "Resets the connection to its initial state.",
-            &[NoScript, Loading, Stale, Fast, NoAuth, NotQueued], &[], Handler::Sync(reset)),
+            &[NoScript, Loading, Stale, Fast, NoAuth, NotQueued], &[], Handler::Sync(reset)).needs(Needs::Login),
         Command::new("SELECT", 2, "index", "Selects one of the databases 0 to 15.",
-            &[Loading, Stale, Fast], &[], Handler::Sync(select)),
+            &[Loading, Stale, Fast], &[], Handler::Sync(select)).needs(Needs::Login),
     ],
 };

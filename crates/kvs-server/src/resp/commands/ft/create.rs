@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::{CommandResult, ErrorReply, Request, args_and_options, count, name, text, unsupported};
 use crate::common::index_fields::language;
+use crate::frontend::users::Right;
 use crate::resp::client::Call;
 use crate::resp::commands::util::args::Options;
 
@@ -15,6 +16,7 @@ const IGNORED_OPTIONS: [&str; 5] = ["MAXTEXTFIELDS", "NOOFFSETS", "NOHL", "NOFIE
 pub(super) async fn create(call: &mut Call, request: Request) -> CommandResult {
     let ([_, name], mut options) = args_and_options(request, "ft.create")?;
     let (name, schema) = (self::name(name)?, parse_schema(&mut options)?);
+    super::check_rights(call, Right::Write, &name, &schema)?;
     let found = async {
         let index = call.kvs().existing_index::<Value>(&name).await?;
         // This node's copy can briefly outlive a dropped index, so confirm that the index exists.

@@ -3,6 +3,7 @@
 use kvs::search::Attribute;
 
 use super::{CommandResult, Request, args, index, name, unknown};
+use crate::frontend::users::Right;
 use crate::resp::client::Call;
 use crate::resp::reply::{Protocol, Reply};
 
@@ -38,6 +39,7 @@ pub(super) async fn info(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "ft.info")?;
     let name = self::name(name)?;
     let (index, schema) = index(call, &name).await?.ok_or_else(unknown)?;
+    super::check_rights(call, Right::Read, &name, &schema)?;
     let documents = index.len().await?;
     let reply = &mut call.reply;
     reply.map(13 + REDISEARCH_STATS.len());

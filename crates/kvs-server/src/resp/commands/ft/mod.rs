@@ -10,7 +10,7 @@ mod search;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs::search::{HITS_MAX, HashQuery, HashSchema, Index, SearchError};
+use kvs::search::{HITS_MAX, HashQuery, HashSchema, Index, IndexSource, SearchError};
 use serde_json::Value;
 
 use self::create::create;
@@ -18,9 +18,11 @@ use self::info::info;
 use self::search::search;
 use super::hash::hash;
 use super::spec::Flag::*;
-use super::spec::{Command, Group, run};
+use super::spec::{Command, Group, Needs, run};
 use super::util::args::{args, args_and_options, number, text};
 use super::{CommandResult, ErrorReply, Request, shown};
+use crate::frontend::access::check_index_source;
+use crate::frontend::users::{Denied, Right};
 use crate::resp::client::Call;
 
 /// Maximum number of hashes that are read or deleted concurrently.
@@ -41,6 +43,12 @@ async fn index(call: &Call, name: &str) -> Result<Option<(Index<Value>, HashSche
         Err(_) => Ok(None),
         Ok(found) => Ok(found),
     }
+}
+
+/// Checks that the user has `right` to the index `name` of the hashes that `schema` selects.
+fn check_rights(call: &Call, right: Right, name: &str, schema: &HashSchema) -> Result<(), Denied> {
+    let source = IndexSource::Hashes(schema.prefixes().to_vec());
+    check_index_source(&call.user, right, call.database, name, &source)
 }
 
 /// Returns whether an index failed to open because it is corrupt, rather than because the store is unavailable.
@@ -75,8 +83,13 @@ async fn list(call: &mut Call, _: Request) -> CommandResult {
         match index(call, &name).await {
             Ok(None) => {}
             Err(error) if !is_corruption(&error) => return Err(error.into()),
+            Ok(Some((_, schema))) => {
+                found.extend(
+                    check_rights(call, Right::Read, &name, &schema).is_ok().then_some(name),
+                );
+            }
             // A damaged index is listed, so that it can be found and dropped.
-            Ok(Some(_)) | Err(_) => found.push(name),
+            Err(_) => found.extend(call.user.may_all(Right::Read, call.database).then_some(name)),
         }
     }
     call.reply.set(found.len());
@@ -94,7 +107,14 @@ async fn drop_index(call: &mut Call, request: Request) -> CommandResult {
     let name = self::name(name)?;
     match index(call, &name).await {
         Ok(found) => {
-            let (index, _) = found.ok_or_else(unknown)?;
+            let (index, schema) = found.ok_or_else(unknown)?;
+            check_rights(call, Right::Write, &name, &schema)?;
+            let may_write = |it: &String| {
+                call.user.may_all_with_prefix(Right::Write, call.database, it.as_bytes())
+            };
+            if with_hashes && !schema.prefixes().iter().all(may_write) {
+                return Err(Denied::Key.into());
+            }
             while with_hashes && delete_page(call, &index).await? {}
         }
         Err(error) if !is_corruption(&error) => return Err(error.into()),
@@ -103,7 +123,7 @@ async fn drop_index(call: &mut Call, request: Request) -> CommandResult {
                 "ERR the index is corrupt, so its hashes can't be listed for deletion; drop it without DD: {error}"
             )));
         }
-        Err(_) => {}
+        Err(_) => call.user.check_all_keys(Right::Write, call.database)?,
     }
     call.kvs().remove_index(&name).await?;
     call.reply.simple("OK");
@@ -132,15 +152,15 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("FT.CREATE", -4, "index [ON HASH] [PREFIX count prefix…] [LANGUAGE language] [STOPWORDS count word…] [SKIPINITIALSCAN] SCHEMA field…",
             "Creates a full-text index of hashes.",
-            &[Write, DenyOom, NoMulti, Ordered], &[], run!(create)),
+            &[Write, DenyOom, NoMulti, Ordered], &[], run!(create)).needs(Needs::Database),
         Command::new("FT.DROPINDEX", -2, "index [DD]", "Drops an index of hashes. DD also deletes the hashes.",
-            &[Write, NoMulti], &[], run!(drop_index)),
+            &[Write, NoMulti], &[], run!(drop_index)).needs(Needs::Database),
         Command::new("FT.INFO", 2, "index", "Returns the definition and statistics of an index of hashes.",
-            &[ReadOnly, NoMulti], &[], run!(info)),
+            &[ReadOnly, NoMulti], &[], run!(info)).needs(Needs::Database),
         Command::new("FT.SEARCH", -3, "index query [NOCONTENT] [VERBATIM] [NOSTOPWORDS] [WITHSCORES] [FILTER field first last] [INKEYS count key…] [INFIELDS count field…] [RETURN count field…] [SORTBY field [ASC|DESC]] [LIMIT offset count] [PARAMS count name value…] [TIMEOUT milliseconds] [DIALECT dialect]",
             "Searches an index of hashes.",
-            &[ReadOnly, NoMulti], &[], run!(search)),
+            &[ReadOnly, NoMulti], &[], run!(search)).needs(Needs::Database),
         Command::new("FT._LIST", 1, "", "Returns the names of all indexes of hashes.",
-            &[ReadOnly, NoMulti], &[], run!(list)),
+            &[ReadOnly, NoMulti], &[], run!(list)).needs(Needs::Database),
     ],
 };

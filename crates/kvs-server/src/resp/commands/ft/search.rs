@@ -10,6 +10,7 @@ use super::results::{self, Projection};
 use super::{
     CommandResult, ErrorReply, Request, args_and_options, count, index, name, text, unsupported,
 };
+use crate::frontend::users::Right;
 use crate::resp::client::Call;
 use crate::resp::commands::util::args::{Options, number};
 
@@ -20,6 +21,7 @@ pub(super) async fn search(call: &mut Call, request: Request) -> CommandResult {
     let Some((index, schema)) = index(call, &name).await? else {
         return Err(ErrorReply::new(format!("{name}: no such index")));
     };
+    super::check_rights(call, Right::Read, &name, &schema)?;
     let query = HashQuery::new(text(query, "a query")?);
     let SearchArgs { query, projection, time } = parse(query, &mut options)?;
     let future = execute(call, &index, &schema, query, &projection);

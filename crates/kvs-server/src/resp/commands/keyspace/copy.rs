@@ -8,6 +8,8 @@ use futures_util::TryStreamExt;
 use kvs::entities::Executor;
 use kvs::{Database, DbaError, Files, Outcome};
 
+use crate::frontend::access::check_key;
+use crate::frontend::users::Right;
 use crate::resp::client::Call;
 use crate::resp::commands::key_spec::KeyFlag::*;
 use crate::resp::commands::key_spec::key;
@@ -25,7 +27,7 @@ async fn copy(call: &mut Call, request: Request) -> CommandResult {
         if options.next_is("REPLACE") {
             replaces = true;
         } else if options.next_is("DB") {
-            target = database::parse(&call.server, &options.value()?)?;
+            target = database::parse(&call.server, &call.user, &options.value()?)?;
         } else {
             return Err(ErrorReply::syntax());
         }
@@ -41,7 +43,7 @@ async fn copy(call: &mut Call, request: Request) -> CommandResult {
 /// `MOVE key index`
 async fn move_key(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, target] = args(request, "move")?;
-    let target = database::parse(&call.server, &target)?;
+    let target = database::parse(&call.server, &call.user, &target)?;
     Transfer { is_moved: true, ..Transfer::new(call, &key, target, &key)? }.run(call).await
 }
 
@@ -55,6 +57,7 @@ struct Transfer {
 
 impl Transfer {
     fn new(call: &Call, from: &[u8], target: Database, to: &[u8]) -> Result<Self, ErrorReply> {
+        check_key(&call.user, Right::Write, target, to)?;
         database::check_key(target, to)?;
         let (from, to) = (call.database.qualify(from), target.qualify(to));
         if from == to {

@@ -23,10 +23,11 @@
 use std::collections::BTreeSet;
 
 use kvs::EntityName;
-use kvs::entities::{Executor, Place};
+use kvs::entities::Place;
 use kvs::limits::PARTITION_BYTES_MAX;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::frontend::access::names_from;
 use crate::resp::client::Call;
 use crate::resp::commands::ErrorReply;
 use crate::resp::commands::util::collect::REPLY_BYTES_MAX;
@@ -78,11 +79,11 @@ impl Cursor {
         let position = match position {
             Ok(position) => position,
             Err(hash) => {
-                return Self { bucket, hash }.read_by_hash(call.entities(), prefix, wanted).await;
+                return Self { bucket, hash }.read_by_hash(call, prefix, wanted).await;
             }
         };
         let limit = u32::try_from(wanted.min(REPLY_KEYS_MAX)).unwrap_or(PAGE);
-        let page = call.entities().names_from(prefix, position, limit).await?;
+        let page = names_from(call.entities(), &call.user, prefix, position, limit).await?;
         let next = page.next.map(|next| match next.after.is_empty() {
             true => Self { bucket: next.part, hash: 0 },
             false => {
@@ -95,7 +96,7 @@ impl Cursor {
     /// Like [`read`](Self::read), in hash order. Returns more than `wanted` keys from a large bucket.
     async fn read_by_hash(
         self,
-        entities: &Executor,
+        call: &Call,
         prefix: &[u8],
         wanted: usize,
     ) -> Result<(Vec<EntityName>, Option<Self>), ErrorReply> {
@@ -103,7 +104,7 @@ impl Cursor {
         let mut position = Place::part(bucket);
         let mut lowest = LowestHashes::new(hash, wanted);
         let next = loop {
-            let page = entities.names_from(prefix, position, PAGE).await?;
+            let page = names_from(call.entities(), &call.user, prefix, position, PAGE).await?;
             if page.part != bucket {
                 bucket = page.part;
                 lowest = LowestHashes::new(0, wanted);

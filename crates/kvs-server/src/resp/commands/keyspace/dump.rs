@@ -8,6 +8,7 @@ use kvs::{DbaError, Expiry, Raw, env};
 use super::expiry::{Unit, parse_time};
 use crate::common::rdb::{Payload, PayloadError, encode, is_redis_type};
 use crate::frontend::typed_values;
+use crate::frontend::users::Categories;
 use crate::resp::client::Call;
 use crate::resp::commands::key_spec::KeyFlag::*;
 use crate::resp::commands::key_spec::key;
@@ -174,6 +175,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run_atomic!(dump)),
         Command::new("RESTORE", -4, "key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
             "Creates a key from the reply of DUMP.",
-            &[Write, DenyOom, Ordered], &[key(1, &[OW, Update])], run_atomic!(restore)),
+            &[Write, DenyOom, Ordered], &[key(1, &[OW, Update])], run_atomic!(restore))
+            .categories(Categories::KEYSPACE.with(Categories::DANGEROUS)),
     ],
 };

@@ -1,6 +1,6 @@
 //! Key listing: `SCAN`, `KEYS` and `RANDOMKEY`.
 //!
-//! Keys are entity names. Records can't be listed, and so neither can strings with `redis_strings = ring`.
+//! Keys are the names of the entities that the user may read. Records can't be listed, and so neither can strings with `redis_strings = ring`.
 
 use futures_util::TryStreamExt;
 use kvs::EntityName;
@@ -9,9 +9,11 @@ use kvs::entities::Place;
 use super::cursor::{self, Cursor};
 use super::type_name;
 use crate::frontend::RedisStrings;
+use crate::frontend::access;
+use crate::frontend::users::Categories;
 use crate::resp::client::Call;
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, run};
+use crate::resp::commands::spec::{Command, Group, Needs, run};
 use crate::resp::commands::util::args::{LIMIT_MAX, args, args_and_options};
 use crate::resp::commands::util::collect::REPLY_BYTES_MAX;
 use crate::resp::commands::util::glob;
@@ -85,7 +87,7 @@ async fn scan(call: &mut Call, request: Request) -> CommandResult {
 async fn keys(call: &mut Call, request: Request) -> CommandResult {
     let [_, pattern] = args(request, "keys")?;
     check_listable(call)?;
-    let mut names = call.entities().names(glob::literal_prefix(&pattern));
+    let mut names = access::names(call.entities(), &call.user, glob::literal_prefix(&pattern));
     let (mut found, mut bytes) = (Vec::new(), 0);
     while let Some(EntityName { name, .. }) = names.try_next().await? {
         if glob::matches(&pattern, &name, false) {
@@ -118,7 +120,8 @@ async fn randomkey(call: &mut Call, _: Request) -> CommandResult {
     let mut position = Place { part, after };
     let mut is_first_round = true;
     let found = loop {
-        let page = call.entities().names_from(b"", position, RANDOM_SAMPLE).await?;
+        let page =
+            access::names_from(call.entities(), &call.user, b"", position, RANDOM_SAMPLE).await?;
         if !page.names.is_empty() {
             let after = page.next.map(|next| next.after).unwrap_or_default();
             locked(random_after).insert(database, after);
@@ -140,11 +143,12 @@ pub(crate) const COMMANDS: Group = Group {
     name: "generic",
     commands: &[
         Command::new("KEYS", 2, "pattern", "Returns all keys that match a pattern.",
-            &[ReadOnly, NoMulti], &[], run!(keys)),
+            &[ReadOnly, NoMulti], &[], run!(keys)).needs(Needs::Database)
+            .categories(Categories::KEYSPACE.with(Categories::DANGEROUS)),
         Command::new("RANDOMKEY", 1, "", "Returns a random key.",
-            &[ReadOnly, NoMulti], &[], run!(randomkey)),
+            &[ReadOnly, NoMulti], &[], run!(randomkey)).needs(Needs::Database),
         Command::new("SCAN", -2, "cursor [MATCH pattern] [COUNT count] [TYPE type]",
             "Returns a page of keys and the next cursor.",
-            &[ReadOnly, NoMulti], &[], run!(scan)),
+            &[ReadOnly, NoMulti], &[], run!(scan)).needs(Needs::Database),
     ],
 };

@@ -8,7 +8,7 @@ use kvs::cluster::{Change, Layout, Node, NodeId, ProposeError, Quorum};
 use serde_json::json;
 
 use super::spec::Flag::*;
-use super::spec::{Command, Group, run};
+use super::spec::{Command, Group, Needs, run};
 use super::util::args::{Options, args, args_and_options, number, text};
 use super::{CommandResult, ErrorReply, is};
 use crate::frontend::ring_plan::RingPlan;
@@ -216,7 +216,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[Admin, NoScript, NoMulti, Audited], &[], run!(place)),
         Command::new("RING.PLAN", -2, "LEAVE node|QUORUM n,w,r|PLACE node [WEIGHT n] [ZONE zone]",
             "Returns the data that a change would move, as JSON, without applying it.",
-            &[ReadOnly, NoMulti], &[], run!(plan)),
+            &[ReadOnly, NoMulti], &[], run!(plan)).needs(Needs::Admin),
         Command::new("RING.QUORUM", 2, "n,w,r", "Changes the replication factor and quorums, and starts a rebalance.",
             &[Admin, NoScript, NoMulti, Audited], &[], run!(quorum)),
         Command::new("RING.REMOVE", -2, "node [ACCEPT-LOSS]", "Removes a permanently lost node immediately.",
@@ -225,7 +225,7 @@ pub(crate) const COMMANDS: Group = Group {
             "Takes and reads a point-in-time snapshot for a backup.",
             &[Write, Admin, NoMulti], &[], run!(snapshot)),
         Command::new("RING.STATUS", 1, "", "Returns the state of the ring and its members, as JSON.",
-            &[Loading, Stale, NoMulti], &[], run!(status)),
+            &[Loading, Stale, NoMulti], &[], run!(status)).needs(Needs::Login),
         Command::new("RING.UPGRADE", 1, "", "Raises the feature level after all nodes have been upgraded.",
             &[Admin, NoScript, NoMulti, Audited], &[], run!(upgrade)),
         Command::new("RING.WRITES", -2, "STOP id client|KEEP id|RESUME id",

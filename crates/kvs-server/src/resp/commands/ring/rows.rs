@@ -7,15 +7,19 @@
 use std::ops::Bound;
 use std::time::Duration;
 
-use futures_util::TryStreamExt;
-use kvs::{Batch, CallOptions, Expiry, Key, Order, RecordPlace, RecordRow, Scan};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use kvs::{Batch, CallOptions, Database, Expiry, Key, Order, RecordPlace, RecordRow, Scan};
 
+use crate::frontend::access::{check_key, prefixes};
+use crate::frontend::users::{Denied, Right, User};
 use crate::resp::client::Call;
+use crate::resp::commands::access::first_argument;
+use crate::resp::commands::entity_access::check_chunk_writes;
 use crate::resp::commands::key_spec::KeyFlag::*;
 use crate::resp::commands::key_spec::key;
 use crate::resp::commands::keyspace::expiry;
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, run};
+use crate::resp::commands::spec::{Command, Group, Needs, run};
 use crate::resp::commands::util::args::{LIMIT_MAX, Options, args_and_options, number};
 use crate::resp::commands::{CommandResult, ErrorReply, Request};
 
@@ -124,10 +128,18 @@ async fn keys(call: &mut Call, request: Request) -> CommandResult {
     }
     let node =
         call.server.kvs.node().ok_or_else(|| ErrorReply::new("ERR this server has no ring"))?;
-    let mut found = node.ring().keys_after(&prefix, after);
+    let mut prefixes = prefixes(&call.user, &prefix);
+    if let Some(after) = after.as_ref().map(Key::partition) {
+        prefixes.retain(|prefix| after < prefix.as_slice() || after.starts_with(prefix));
+    }
+    let listings = prefixes.iter().map(|prefix| {
+        let after = after.clone().filter(|after| after.partition().starts_with(prefix));
+        node.ring().keys_after(prefix, after)
+    });
+    let mut found = stream::iter(Vec::from_iter(listings)).flatten();
     let (mut keys, mut more) = (Vec::new(), false);
     while let Some(key) = found.try_next().await? {
-        if key.partition() == kvs::SCRIPTS_PARTITION {
+        if key.partition() == kvs::SCRIPTS_PARTITION || !call.may_read(key.partition()) {
             continue;
         }
         more = keys.len() == limit;
@@ -228,27 +240,52 @@ async fn scan(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+/// Checks that the user has database 0, the only one with records.
+fn check_records(user: &User) -> Result<(), Denied> {
+    user.check_database(Database::ZERO).map_err(|denied| {
+        Denied::Command(format!(
+            "{denied} 0, the only one with records; use a register or a string"
+        ))
+    })
+}
+
+/// Checks access to a record, or to a chunk of a file in any database.
+fn check_partition(user: &User, right: Right, partition: &[u8]) -> Result<(), Denied> {
+    match (partition.starts_with(kvs::CHUNKS_PREFIX), right) {
+        (true, Right::Read) => Ok(()),
+        (true, Right::Write) => user.check_admin().or_else(|_| check_chunk_writes(user)),
+        (false, _) => {
+            check_records(user).and_then(|()| check_key(user, right, Database::ZERO, partition))
+        }
+    }
+}
+
+const READS: Needs =
+    Needs::Custom(|user, _, request| check_partition(user, Right::Read, first_argument(request)));
+const WRITES: Needs =
+    Needs::Custom(|user, _, request| check_partition(user, Right::Write, first_argument(request)));
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "ring",
     commands: &[
         Command::new("RING.DELETE", -2, "key [ROW row]", "Deletes a record, or one row of its partition.",
-            &[Write, NoMulti], &[key(1, &[RW, Delete])], run!(delete)),
+            &[Write, NoMulti], &[key(1, &[RW, Delete])], run!(delete)).needs(WRITES),
         Command::new("RING.GET", -2, "key [ROW row]", "Returns a record, or one row of its partition.",
-            &[ReadOnly, Fast, NoMulti], &[key(1, &[RO, Access])], run!(get)),
+            &[ReadOnly, Fast, NoMulti], &[key(1, &[RO, Access])], run!(get)).needs(READS),
         Command::new("RING.KEYS", -2, "prefix [AFTER key row] [LIMIT n]", "Returns a page of record keys in order.",
-            &[ReadOnly, NoMulti], &[], run!(keys)),
+            &[ReadOnly, NoMulti], &[], run!(keys)).needs(Needs::Custom(|user, _, _| check_records(user))),
         Command::new("RING.PAGE", -2, "bucket [AFTER key row]",
             "Returns a page of all records and the next cursor, for backups.",
-            &[ReadOnly, NoMulti], &[], run!(page)),
+            &[ReadOnly, NoMulti], &[], run!(page)).needs(Needs::Admin),
         Command::new("RING.PUT", -3, "key value [ROW row] [EX seconds|PX milliseconds|EXAT time|PXAT time]",
             "Sets a record, or one row of its partition.",
-            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Update])], run!(put)),
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Update])], run!(put)).needs(WRITES),
         Command::new("RING.SCAN", -2, "key [FROM row|AFTER row] [TO row|BEFORE row] [DESC] [LIMIT n]",
             "Returns the rows of a partition in order.",
-            &[ReadOnly, NoMulti], &[key(1, &[RO, Access])], run!(scan)),
+            &[ReadOnly, NoMulti], &[key(1, &[RO, Access])], run!(scan)).needs(READS),
         Command::new("RING.WRITE", -2, "key [EX seconds|PX milliseconds|EXAT time|PXAT time] [PUT row value|DELETE row…]",
             "Writes and deletes rows of one partition atomically.",
-            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Update, Delete])], run!(write)),
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Update, Delete])], run!(write)).needs(WRITES),
     ],
 };

@@ -6,7 +6,7 @@ use kvs::cluster::group;
 use super::command::help;
 use crate::resp::client::Client;
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, Handler};
+use crate::resp::commands::spec::{Command, Group, Handler, Needs};
 use crate::resp::commands::{CommandResult, ErrorReply, is, shown};
 use crate::resp::reply::Reply;
 use crate::resp::topology::ClusterNode;
@@ -147,9 +147,9 @@ pub(crate) const COMMANDS: Group = Group {
     name: "cluster",
     commands: &[
         Command::new("ASKING", 1, "", "Has no effect, because no command is redirected.",
-            &[Fast], &[], Handler::Sync(asking)),
+            &[Fast], &[], Handler::Sync(asking)).needs(Needs::Login),
         Command::new("CLUSTER", -2, "INFO|KEYSLOT key|MYID|NODES|REPLICAS id|SHARDS|SLOTS",
             "Describes the ring to Redis Cluster clients.",
-            &[Stale], &[], Handler::Sync(cluster)),
+            &[Stale], &[], Handler::Sync(cluster)).needs(Needs::Login),
     ],
 };

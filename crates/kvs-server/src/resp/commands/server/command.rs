@@ -1,11 +1,12 @@
 //! `COMMAND`: introspection of the command tables.
 
+use crate::frontend::users::{Categories, CommandInfo};
 use crate::resp::client::Client;
 use crate::resp::commands::key_spec::{BeginSearch, FindKeys, KeyFlag, KeySpec};
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, Handler};
+use crate::resp::commands::spec::{Command, Group, Handler, Needs};
 use crate::resp::commands::util::glob;
-use crate::resp::commands::{CommandResult, ErrorReply, Flag, is, registry, syntax};
+use crate::resp::commands::{CommandResult, ErrorReply, Flag, categories, is, registry, syntax};
 use crate::resp::reply::Reply;
 
 /// `COMMAND [subcommand [argument…]]`
@@ -40,7 +41,7 @@ fn command(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     Ok(())
 }
 
-/// `COMMAND LIST [FILTERBY PATTERN pattern|FILTERBY MODULE name]`
+/// `COMMAND LIST [FILTERBY PATTERN pattern|FILTERBY ACLCAT category|FILTERBY MODULE name]`
 fn list(filter: &[Vec<u8>], reply: &mut Reply) -> CommandResult {
     let mut names: Vec<_> = registry::all().iter().map(lowercase_name).collect();
     match filter {
@@ -49,8 +50,11 @@ fn list(filter: &[Vec<u8>], reply: &mut Reply) -> CommandResult {
             names.retain(|name| glob::matches(pattern, name.as_bytes(), true));
         }
         [by, kind, _] if is(by, "FILTERBY") && is(kind, "MODULE") => names.clear(),
-        [by, kind, _] if is(by, "FILTERBY") && is(kind, "ACLCAT") => {
-            return Err(ErrorReply::new("ERR ACL categories are not supported"));
+        [by, kind, name] if is(by, "FILTERBY") && is(kind, "ACLCAT") => {
+            let category = Categories::named(name).unwrap_or(Categories::NONE);
+            let found =
+                categories::catalog().iter().filter(|it| it.categories.intersects(category));
+            names = found.map(CommandInfo::full_name).collect();
         }
         _ => return Err(ErrorReply::syntax()),
     }
@@ -106,7 +110,7 @@ type KeyWithFlags<'a> = (&'a Vec<u8>, &'static [KeyFlag]);
 fn keys_of(request: &[Vec<u8>]) -> Result<Vec<KeyWithFlags<'_>>, ErrorReply> {
     let command = request.first().and_then(|name| registry::find(name));
     let command = command.ok_or_else(|| ErrorReply::new("ERR Invalid command specified"))?;
-    if !command.key_specs.iter().any(KeySpec::is_key) {
+    if !command.has_keys() {
         return Err(ErrorReply::new("ERR The command has no key arguments"));
     }
     if !command.accepts_arity(request.len()) {
@@ -133,8 +137,11 @@ pub(crate) fn write_info(command: &Command, reply: &mut Reply) {
     let flags = command.flags.iter().filter_map(|flag| flag.name());
     write_flags(flags.chain(legacy.is_incomplete.then_some("movablekeys")), reply);
     [legacy.first, legacy.last, legacy.step].into_iter().for_each(|number| reply.integer(number));
-    // No ACL categories and no tips.
-    (0..2).for_each(|_| reply.set(0));
+    let categories = Vec::from_iter(command.info(None).categories.names());
+    reply.set(categories.len());
+    categories.into_iter().for_each(|name| reply.simple(&format!("@{name}")));
+    // No tips.
+    reply.set(0);
     reply.set(command.key_specs.len());
     command.key_specs.iter().for_each(|spec| write_key_spec(spec, reply));
     // Subcommands have no entries of their own.
@@ -242,6 +249,6 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("COMMAND", -1, "[COUNT|DOCS [name…]|GETKEYS command [argument…]|GETKEYSANDFLAGS command [argument…]|INFO [name…]|LIST [FILTERBY PATTERN pattern]]",
             "Describes commands, or extracts the keys of a request.",
-            &[Loading, Stale], &[], Handler::Sync(command)),
+            &[Loading, Stale], &[], Handler::Sync(command)).needs(Needs::Login).categories(Categories::CONNECTION),
     ],
 };

@@ -6,7 +6,7 @@ use super::command::help;
 use super::info::{EVICTION_POLICY, max_memory};
 use crate::resp::client::Client;
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, Handler};
+use crate::resp::commands::spec::{Command, Group, Handler, Needs};
 use crate::resp::commands::util::glob;
 use crate::resp::commands::{CommandResult, ErrorReply, Request, is, shown, unsupported};
 use crate::resp::request::Limits;
@@ -109,6 +109,7 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("CONFIG", -2, "GET pattern…|RESETSTAT|SET parameter value",
             "Returns configuration parameters, or resets the statistics.",
-            &[Admin, NoScript, Loading, Stale], &[], Handler::Sync(config)).read_only_if(changes_nothing),
+            &[Admin, NoScript, Loading, Stale], &[], Handler::Sync(config)).read_only_if(changes_nothing)
+            .needs(Needs::Subcommands(&[("GET", Needs::Keys)])),
     ],
 };

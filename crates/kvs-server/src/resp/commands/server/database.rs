@@ -1,25 +1,33 @@
 //! Commands on whole databases: `DBSIZE`, `FLUSHDB` and `FLUSHALL`.
 
+use std::future::ready;
 use std::pin::pin;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::{CallOptions, Consistency, Database, EntityName, Kvs};
 
+use crate::frontend::access;
+use crate::frontend::users::{Categories, Right};
 use crate::resp::client::Call;
 use crate::resp::commands::keyspace::scan::check_listable;
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, run};
+use crate::resp::commands::spec::{Command, Group, Needs, run};
 use crate::resp::commands::{CommandResult, ErrorReply, Request, is};
 use crate::resp::key_count::Count;
 
 /// Maximum number of concurrent deletions in a key-by-key flush.
 const CONCURRENT_DELETES_MAX: usize = 64;
 
-/// `DBSIZE`. The owners read every key's header.
+/// `DBSIZE`. Counts the keys that the user may read. The owners read the header of each.
 async fn dbsize(call: &mut Call, _: Request) -> CommandResult {
     check_listable(call)?;
-    let count = Count::of(call.entities()).await?;
-    call.reply.count(count.keys);
+    let count = if call.user.may_all(Right::Read, call.database) {
+        Count::of(call.entities()).await?.keys
+    } else {
+        let names = access::names(call.entities(), &call.user, b"");
+        names.try_fold(0, |count, _| ready(Ok(count + 1))).await?
+    };
+    call.reply.count(count);
     Ok(())
 }
 
@@ -88,10 +96,12 @@ pub(crate) const COMMANDS: Group = Group {
     name: "server",
     commands: &[
         Command::new("DBSIZE", 1, "", "Returns the number of keys.",
-            &[ReadOnly, Fast, NoMulti], &[], run!(dbsize)),
+            &[ReadOnly, Fast, NoMulti], &[], run!(dbsize)).needs(Needs::Database).categories(Categories::KEYSPACE),
         Command::new("FLUSHALL", -1, "[ASYNC|SYNC]", "Deletes the keys of all databases.",
-            &[Write, NoMulti, Audited], &[], run!(flushall)),
+            &[Write, NoMulti, Audited], &[], run!(flushall)).needs(Needs::Admin).categories(Categories::KEYSPACE),
         Command::new("FLUSHDB", -1, "[ASYNC|SYNC]", "Deletes the keys of the selected database.",
-            &[Write, NoMulti, Audited], &[], run!(flushdb)),
+            &[Write, NoMulti, Audited], &[], run!(flushdb))
+            .needs(Needs::Custom(|user, database, _| user.check_all_keys(Right::Write, database)))
+            .categories(Categories::KEYSPACE.with(Categories::DANGEROUS)),
     ],
 };

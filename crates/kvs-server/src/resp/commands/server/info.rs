@@ -5,10 +5,11 @@ use kvs::memory::MemoryBudget;
 use super::usage::Usage;
 use crate::frontend::RedisStrings;
 use crate::frontend::ring_status::EntityStatus;
+use crate::frontend::users::{Categories, Right, User};
 use crate::resp::client::Client;
 use crate::resp::commands::connection::REDIS_VERSION;
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, Handler};
+use crate::resp::commands::spec::{Command, Group, Handler, Needs};
 use crate::resp::commands::{CommandResult, is};
 use crate::resp::pubsub::Kind;
 use crate::resp::server::Server;
@@ -65,7 +66,7 @@ const SECTIONS: &[Section] = &[
     ("Commandstats", |client| client.server.stats.command_lines()),
     ("Errorstats", |client| client.server.stats.error_lines()),
     ("Cluster", |client| lines!["cluster_enabled": u8::from(client.server.topology.is_some())]),
-    ("Keyspace", |client| keyspace(&client.server)),
+    ("Keyspace", |client| keyspace(&client.server, &client.user)),
 ];
 
 fn general(client: &Client) -> Lines {
@@ -154,13 +155,15 @@ fn cpu() -> Lines {
     ]
 }
 
-/// Returns the latest background key counts, one line per database.
-fn keyspace(server: &Server) -> Lines {
+/// Returns the latest background key counts, one line per database whose keys the user may all read.
+fn keyspace(server: &Server, user: &User) -> Lines {
     let counts = match server.strings {
         RedisStrings::Entity => server.keys.counts(&server.kvs, &server.env),
         RedisStrings::Ring => Vec::new(),
     };
-    let lines = counts.into_iter().map(|(database, count)| {
+    let counts = counts.into_iter().filter(|(database, _)| user.may_all(Right::Read, *database));
+    let lines = counts.map(|(database, count)| {
+        let database = if database == user.home() { 0 } else { database.number() };
         let expires = count.expiring.map(|it| format!(",expires={it}")).unwrap_or_default();
         // In Redis an average TTL of 0 means that it is unknown.
         (format!("db{database}"), format!("keys={}{expires},avg_ttl=0", count.keys))
@@ -189,8 +192,8 @@ pub(crate) const COMMANDS: Group = Group {
     name: "server",
     commands: &[
         Command::new("INFO", -1, "[section…]", "Returns server information and statistics.",
-            &[Loading, Stale], &[], Handler::Sync(info)),
+            &[Loading, Stale], &[], Handler::Sync(info)).needs(Needs::Login).categories(Categories::DANGEROUS),
         Command::new("TIME", 1, "", "Returns the server's current time.",
-            &[Loading, Stale, Fast], &[], Handler::Sync(time)),
+            &[Loading, Stale, Fast], &[], Handler::Sync(time)).needs(Needs::Login),
     ],
 };

@@ -4,9 +4,10 @@ use std::future::pending;
 use std::time::Duration;
 
 use crate::frontend::RedisStrings;
+use crate::frontend::users::Categories;
 use crate::resp::client::{Call, Client};
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, Handler, run};
+use crate::resp::commands::spec::{Command, Group, Handler, Needs, run};
 use crate::resp::commands::util::args::args;
 use crate::resp::commands::{CommandResult, ErrorReply};
 use crate::resp::request::{Request, decimal};
@@ -59,8 +60,8 @@ pub(crate) const COMMANDS: Group = Group {
     name: "server",
     commands: &[
         Command::new("ROLE", 1, "", "Returns the replication role, which is always master.",
-            &[NoScript, Loading, Stale, Fast], &[], Handler::Sync(role)),
+            &[NoScript, Loading, Stale, Fast], &[], Handler::Sync(role)).needs(Needs::Login),
         Command::new("WAIT", 3, "numreplicas timeout", "Returns how many replicas have every acknowledged write.",
-            &[NoScript, Blocking], &[], run!(wait)),
+            &[NoScript, Blocking], &[], run!(wait)).needs(Needs::Login).categories(Categories::CONNECTION),
     ],
 };

@@ -7,10 +7,11 @@ use kvs::limits::at_most;
 
 use super::{Entry, GROUP, clamped, id, no_key_or_group, refusal, stream, write_entries, write_id};
 use crate::resp::client::Call;
+use crate::resp::commands::access::{check_read_write, first_argument};
 use crate::resp::commands::key_spec::KeyFlag::*;
 use crate::resp::commands::key_spec::key;
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, run};
+use crate::resp::commands::spec::{Command, Group, Needs, run};
 use crate::resp::commands::util::args::args_and_options;
 use crate::resp::commands::util::collect::REPLY_BYTES_MAX;
 use crate::resp::commands::{CommandResult, ErrorReply, Request, is, shown};
@@ -190,6 +191,11 @@ async fn xautoclaim(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+/// A claim returns entries, although its key spec doesn't say so.
+const READS_AND_WRITES: Needs = Needs::Custom(|user, database, request| {
+    check_read_write(user, database, first_argument(request))
+});
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: GROUP,
@@ -198,10 +204,10 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write, Fast, Ordered], &[key(1, &[RW, Update])], run!(xack)),
         Command::new("XAUTOCLAIM", -6, "key group consumer min-idle-time start [COUNT count] [JUSTID]",
             "Finds idle pending entries and transfers them to a consumer.",
-            &[Write, Fast, Ordered], &[key(1, &[RW, Delete])], run!(xautoclaim)),
+            &[Write, Fast, Ordered], &[key(1, &[RW, Delete])], run!(xautoclaim)).needs(READS_AND_WRITES),
         Command::new("XCLAIM", -6, "key group consumer min-idle-time id… [IDLE ms] [TIME unix-ms] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
             "Transfers pending entries to a consumer.",
-            &[Write, Fast, Ordered], &[key(1, &[RW, Update])], run!(xclaim)),
+            &[Write, Fast, Ordered], &[key(1, &[RW, Update])], run!(xclaim)).needs(READS_AND_WRITES),
         Command::new("XPENDING", -3, "key group [[IDLE min-idle-time] start end count [consumer]]",
             "Summarizes or lists a group's pending entries.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(xpending)),

@@ -7,10 +7,11 @@ use kvs::{DbaError, Order, Outcome};
 
 use super::{Entry, GROUP, clamped, id, no_key_or_group, refusal, size, stream, write_entries};
 use crate::resp::client::Call;
+use crate::resp::commands::access::check_read_write;
 use crate::resp::commands::key_spec::KeyFlag::*;
 use crate::resp::commands::key_spec::KeySpec;
 use crate::resp::commands::spec::Flag::*;
-use crate::resp::commands::spec::{Command, Group, run};
+use crate::resp::commands::spec::{Command, Group, Needs, run};
 use crate::resp::commands::util::pop;
 use crate::resp::commands::util::watch::Watch;
 use crate::resp::commands::{CommandResult, ErrorReply, Request, is};
@@ -345,6 +346,12 @@ async fn xreadgroup(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+/// `XREADGROUP` changes its streams, although its key spec doesn't say so. The handler rejects a request that doesn't parse.
+const READS_AND_WRITES: Needs = Needs::Custom(|user, database, request| {
+    let streams = Arguments::parse(request, true).unwrap_or_default().streams;
+    streams.into_iter().try_for_each(|(key, _)| check_read_write(user, database, key))
+});
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: GROUP,
@@ -354,6 +361,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, Blocking, Ordered], &[KeySpec::after_keyword("STREAMS", 1, &[RO, Access]).first_part(2)], run!(xread)),
         Command::new("XREADGROUP", -7, "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key… id…",
             "Delivers a group's unread entries to a consumer, or waits for some; or returns the consumer's pending entries.",
-            &[Write, Blocking, Ordered], &[KeySpec::after_keyword("STREAMS", 4, &[RO, Access]).first_part(2)], run!(xreadgroup)),
+            &[Write, Blocking, Ordered], &[KeySpec::after_keyword("STREAMS", 4, &[RO, Access]).first_part(2)], run!(xreadgroup))
+            .needs(READS_AND_WRITES),
     ],
 };

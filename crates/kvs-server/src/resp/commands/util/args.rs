@@ -91,7 +91,8 @@ impl Call {
     pub(crate) fn take_id(&mut self, options: &mut Options) -> Result<bool, ErrorReply> {
         let found = self.idempotency_key.is_none() && options.next_is("ID");
         if found {
-            self.idempotency_key = Some(self.server.id_window.key(options.value()?)?);
+            self.idempotency_key =
+                Some(self.server.idempotency_key(&self.user, &options.value()?)?);
         }
         Ok(found)
     }

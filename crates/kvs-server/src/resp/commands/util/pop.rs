@@ -232,6 +232,7 @@ mod tests {
     use kvs::{Database, End};
 
     use super::*;
+    use crate::frontend::users::User;
     use crate::resp::reply::Protocol;
     use crate::resp::tests::server;
 
@@ -254,7 +255,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_lost_reply_loses_no_element() {
-        let call = Call::new(Arc::new(server(None)), None, Protocol::Resp2, Database::ZERO);
+        let (server, user) = (Arc::new(server(None)), User::full());
+        let call = Call::new(server, None, Protocol::Resp2, Database::ZERO, user);
         let list = |name| call.entities().list::<String>(name);
         let set = || call.entities().set::<String>("set");
         list("jobs").push_all(End::Back, ["a", "b", "c"]).await.unwrap();

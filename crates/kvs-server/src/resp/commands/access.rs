@@ -1,0 +1,91 @@
+//! Checks a request against the rights of a user, as its row [declares](Needs).
+//!
+//! A connection checks each request before it runs or queues it, and a script checks each of its calls. Keys that a request
+//! doesn't name are left to its handler, which has the user in its [`Call`].
+
+use kvs::Database;
+
+use super::key_spec::KeyFlag;
+use super::{Command, ErrorReply, Flag, Needs, Request};
+use crate::frontend::access::{check_key, may_read};
+use crate::frontend::users::{Denied, Right, User};
+use crate::resp::client::Call;
+
+impl From<Denied> for ErrorReply {
+    fn from(denied: Denied) -> Self {
+        Self(format!("NOPERM {denied}"))
+    }
+}
+
+/// Checks that `user` may send `request` in `database`. For the read-only password, see [`Command::is_read_only`] instead.
+pub(crate) fn check(
+    user: &User,
+    database: Database,
+    command: &Command,
+    request: &Request,
+) -> Result<(), Denied> {
+    if user.is_unrestricted() || user.is_read_only_password() || command.has(Flag::NoAuth) {
+        return Ok(());
+    }
+    let info = command.info_of(request);
+    user.check_command(&info)?;
+    match command.needs_for(info.subcommand) {
+        Needs::Login | Needs::Keys => check_keys(user, database, command, request),
+        Needs::Database => user.check_database(database),
+        Needs::Custom(check) => check(user, database, request),
+        Needs::Admin | Needs::Subcommands(_) => user.check_admin(),
+    }
+}
+
+fn check_keys(
+    user: &User,
+    database: Database,
+    command: &Command,
+    request: &Request,
+) -> Result<(), Denied> {
+    for spec in command.key_specs.iter().filter(|spec| spec.is_key()) {
+        let Some(keys) = spec.keys(request) else {
+            // A handler may accept a count that the spec doesn't, such as `01`. `OBJECT HELP` is too short for a key.
+            return if request.len() > 2 {
+                user.check_admin().or(Err(Denied::Key))
+            } else {
+                Ok(())
+            };
+        };
+        let flags = spec.flags_for(request);
+        let writes = !flags.contains(&KeyFlag::RO);
+        let reads = !writes || flags.contains(&KeyFlag::Access);
+        // Scripts get an empty key in place of one that they won't use.
+        for key in keys.filter(|key| !key.is_empty() || !command.has(Flag::RunsScript)) {
+            if reads {
+                check_key(user, Right::Read, database, key)?;
+            }
+            if writes {
+                check_key(user, Right::Write, database, key)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the user may both read and write `key`.
+pub(super) fn check_read_write(user: &User, database: Database, key: &[u8]) -> Result<(), Denied> {
+    [Right::Read, Right::Write].into_iter().try_for_each(|it| check_key(user, it, database, key))
+}
+
+/// Returns the first argument of a request, which most commands take as their key.
+pub(super) fn first_argument(request: &Request) -> &[u8] {
+    request.get(1).map_or(&[], Vec::as_slice)
+}
+
+impl Call {
+    /// Checks that the user has `right` to a key of the selected database.
+    pub(super) fn check_key(&self, right: Right, key: &[u8]) -> Result<(), Denied> {
+        check_key(&self.user, right, self.database, key)
+    }
+
+    /// Returns whether the user may read a key of the selected database.
+    pub(super) fn may_read(&self, key: &[u8]) -> bool {
+        may_read(&self.user, self.database, key)
+    }
+}

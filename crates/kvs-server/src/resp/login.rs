@@ -1,0 +1,94 @@
+//! The user of a connection: logging in and out, and following changes to its rights.
+
+use std::mem;
+use std::sync::Arc;
+
+use kvs::IdempotencyKey;
+
+use super::client::{Call, Client};
+use super::commands::{ErrorReply, access};
+use super::server::Server;
+use crate::frontend::access::idempotency_text;
+use crate::frontend::users::User;
+
+impl Client {
+    /// Continues as `user`, who has authenticated.
+    pub(crate) fn log_in(&mut self, user: Arc<User>) {
+        // The user may have changed since it was looked up.
+        (self.authenticated, self.users_version) = (true, None);
+        self.set_user(user);
+    }
+
+    /// Continues as a client that hasn't authenticated, which may have rights of its own.
+    pub(super) fn log_in_anonymously(&mut self) {
+        match self.server.users.anonymous() {
+            Some(user) => self.log_in(user),
+            None => self.log_out(),
+        }
+    }
+
+    fn log_out(&mut self) {
+        self.authenticated = false;
+        self.set_user(User::nobody());
+    }
+
+    /// Replaces the user. A connection in the previous user's database 0 moves to that of the new one.
+    fn set_user(&mut self, user: Arc<User>) {
+        if self.database == self.user.home() {
+            self.database = user.home();
+        }
+        let mut activity = self.info.activity();
+        (activity.database, activity.user) = (self.database, Some(user.clone()));
+        self.user = user;
+    }
+
+    /// Applies changes to the users. If there are none, it costs one atomic load.
+    ///
+    /// The connection closes if its user was removed or disabled, or has lost one of its subscribed channels.
+    pub(super) fn refresh_user(&mut self) {
+        let version = Some(self.server.users.version());
+        if mem::replace(&mut self.users_version, version) == version || !self.authenticated {
+            return;
+        }
+        let may_stay =
+            |user: &Arc<User>| self.subscriber.as_ref().is_none_or(|it| it.is_permitted(user));
+        match self.server.users.current(&self.user).filter(may_stay) {
+            Some(user) => self.set_user(user),
+            None => {
+                self.log_out();
+                self.closing = true;
+            }
+        }
+    }
+}
+
+impl Call {
+    /// Waits until the user may no longer run this blocking command, and returns the error.
+    pub(super) async fn revoked(&self) -> ErrorReply {
+        let users = &self.server.users;
+        let mut changes = users.changes();
+        loop {
+            let Some(user) = users.current(&self.user) else {
+                return ErrorReply::new("NOAUTH the user was removed or disabled");
+            };
+            if let Some((command, request)) = self.blocking_request.as_deref()
+                && let Err(denied) = access::check(&user, self.database, command, request)
+            {
+                return denied.into();
+            }
+            // The channel can't close, because the server holds its sender.
+            let _ = changes.changed().await;
+        }
+    }
+}
+
+impl Server {
+    /// Returns the idempotency key that `user` means by `text`.
+    pub(crate) fn idempotency_key(
+        &self,
+        user: &User,
+        text: &[u8],
+    ) -> Result<IdempotencyKey, ErrorReply> {
+        Ok(self.id_window.key(idempotency_text(user, text))?)
+    }
+}

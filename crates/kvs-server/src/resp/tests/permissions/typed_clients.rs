@@ -1,0 +1,108 @@
+//! `Kvs::connect_as`, whose commands are encoded and have stored names.
+
+use std::fmt::Debug;
+
+use futures_util::TryStreamExt;
+use kvs::Database;
+
+use super::*;
+
+impl Fixture {
+    async fn connect(&self, name: &str, rules: &str) -> Kvs {
+        self.set(name, rules);
+        Kvs::connect_as([self.listening.address().to_string()], name, "pw").await.unwrap()
+    }
+}
+
+#[track_caller]
+fn assert_refused<T>(result: Result<T, impl Debug>) {
+    let error = format!("{:?}", result.map(drop).unwrap_err());
+    assert!(error.contains("NOPERM"), "{error}");
+}
+
+async fn names(kvs: &Kvs) -> Vec<String> {
+    let names = kvs.names("").map_ok(|found| String::from_utf8(found.name).unwrap());
+    let mut names: Vec<_> = names.try_collect().await.unwrap();
+    names.sort();
+    names
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_typed_client_works_inside_its_prefix_and_nowhere_else() {
+    let directory = tempfile::tempdir().unwrap();
+    let fixture = Fixture::on(node_in(directory.path()).await).await;
+    for (home, rules) in [(0, "db=0"), (3, "home=3")] {
+        let store = fixture.server.kvs.database(Database::new(home).unwrap());
+        store.feed::<u8>("{app}").add(&1).await.unwrap();
+        store.timeline::<u8>("{app}:home").follow(["{app}", "{app}:feed"]).await.unwrap();
+        let kvs = fixture.connect("app", &format!("~{{app}}:* +@all {rules}")).await;
+
+        let step = kvs.transaction(["{app}:count", "{app}:feed"]).await.unwrap();
+        step.register::<i64>("{app}:count").increment(7).await.unwrap();
+        step.feed::<u8>("{app}:feed").add(&2).await.unwrap();
+        step.commit().await.unwrap();
+        assert_eq!(store.register::<i64>("{app}:count").get().await.unwrap(), Some(7));
+        kvs.files("{app}:files").put_bytes("a", b"bytes").await.unwrap();
+        let file = kvs.files("{app}:files").read_range("a", ..).await.unwrap();
+        assert_eq!(file.try_concat().await.unwrap(), b"bytes");
+        let page = kvs.timeline::<u8>("{app}:home").page(None, 10).await.unwrap();
+        assert_eq!(Vec::from_iter(page.entries.iter().map(|it| it.item.value)), [2]);
+        assert_eq!(names(&kvs).await, ["{app}:count", "{app}:feed", "{app}:files", "{app}:home"]);
+
+        assert_refused(kvs.feed::<u8>("{app}").head().await);
+        assert_refused(kvs.timeline::<u8>("{app}:home").follow(["{app}"]).await);
+        assert_refused(kvs.files("photos").put_bytes("a", b"bytes").await);
+        assert_refused(kvs.database(Database::new(1).unwrap()).increment("{app}:count", 1).await);
+        let outside = async {
+            let step = kvs.transaction(["{app}:count", "{app}"]).await?;
+            step.feed::<u8>("{app}").add(&3).await?;
+            Ok::<_, kvs::Error>(step.commit().await?)
+        };
+        assert_refused(outside.await);
+        assert_eq!(store.feed::<u8>("{app}").len().await.unwrap(), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_reader_sends_queries_but_no_writes() {
+    let fixture = Fixture::start().await;
+    fixture.server.kvs.increment("app:count", 7).await.unwrap();
+    for rules in ["~app:* +@read", "~app:* +@all -@write", "%R~app:* +@all"] {
+        let kvs = fixture.connect("reader", rules).await;
+        assert_eq!(kvs.register::<i64>("app:count").get().await.unwrap(), Some(7), "{rules}");
+        assert_refused(kvs.increment("app:count", 1).await);
+    }
+}
+
+#[tokio::test]
+async fn all_keys_include_no_internal_ones() {
+    let fixture = Fixture::start().await;
+    let mut app = fixture.user("app", "~* &* +@all -@admin").await;
+    for request in [
+        // The users, the stored scripts, and `Flush`.
+        r#"ENTITY.EXEC "\xff\xffkvsdb\x0f" "\x01\x04\x00""#,
+        r#"RING.GET "\xffkvs/scripts""#,
+        r#"ENTITY.EXEC key "\x01\x14""#,
+    ] {
+        assert!(app.run(request).await.starts_with("-NOPERM "), "{request}");
+    }
+    // A reader of a directory learns the ids of its chunks, and must not change them.
+    let mut mixed = fixture.user("mixed", "~app:* %R~shared:* +@all").await;
+    assert!(mixed.run(r#"RING.PUT "\xffkvs/chunk/id" x"#).await.starts_with("-NOPERM "));
+}
+
+#[cfg(feature = "search")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_typed_client_has_the_indexes_in_its_prefix() {
+    let directory = tempfile::tempdir().unwrap();
+    let fixture = Fixture::on(node_in(directory.path()).await).await;
+    fixture.admin().await.prepare("FT.CREATE app:all SCHEMA name TEXT").await;
+    let (kvs, fields) =
+        (fixture.connect("app", APP).await, kvs::search::Fields::new().text("name"));
+    let index = kvs.index::<Value>("app:index", &fields).await.unwrap();
+    index.put([("1", json!({ "name": "open" }))]).await.unwrap();
+    assert_eq!(index.search("open").await.unwrap().total, 1);
+    assert_eq!(kvs.indexes().await.unwrap(), ["app:index"]);
+    assert_refused(kvs.index::<Value>("other", &fields).await);
+    assert_refused(kvs.files("search/app:all").stat("manifest").await);
+}
