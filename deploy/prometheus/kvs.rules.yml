@@ -32,7 +32,21 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A backup is blocking all writes; kvs ring status shows which process started it"
-          manual: docs/OPERATIONS.md#backups-without-snapshots
+          manual: docs/OPERATIONS.md#writes-are-blocked
+      # The timestamp is 0 if there has never been a good scheduled backup, so this also fires then.
+      - alert: KvsBackupTooOld
+        expr: time() - max by (job) (kvs_backup_last_success_timestamp_seconds) > 2 * max by (job) (kvs_backup_interval_seconds) + 600
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster has no recent good backup; `kvs dump status` says why"
+          manual: docs/OPERATIONS.md#backups-fail
+      - alert: KvsBackupFails
+        expr: max by (job) (kvs_backup_consecutive_failures) >= 3
+        labels: { severity: warning }
+        annotations:
+          summary: "The last {{ $value }} backups have failed; `kvs dump status` says why"
+          manual: docs/OPERATIONS.md#backups-fail
       - alert: KvsOutOfReach
         expr: max by (job) (kvs_ring_buckets_out_of_reach) > 0
         for: 2m

@@ -20,6 +20,7 @@ mod root {
         ring_writes(_, &[&str]), scan, search, set_quorum, strange, time_ms, upgrade_ring,
         write_batch, write_batch_lasting,
     } }
+    methods! { Connection { backup_status } }
     methods! { Link { answering_within, connection, move_on, new } }
     methods! { RemoteEntities { new } }
     methods! { RemoteRecords { new } }

@@ -264,6 +264,14 @@ impl Connection {
         self.query(&cmd("RING.STATUS"), false).await
     }
 
+    /// Returns the status of scheduled backups, as JSON.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn backup_status(&self) -> Result<String> {
+        self.query(&cmd("RING.BACKUPS"), false).await
+    }
+
     /// Compacts the server's store to reclaim disk space from deleted data.
     ///
     /// # Errors

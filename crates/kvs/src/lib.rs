@@ -169,6 +169,11 @@ pub const CHUNKS_PREFIX: &[u8] = b"\xffkvs/chunk/";
 #[doc(hidden)]
 pub const SCRIPTS_PARTITION: &[u8] = b"\xffkvs/scripts";
 
+/// The stored name of the register in which servers coordinate scheduled backups: the empty key of database 14, which no
+/// client can name and no listing of a database includes. Archives leave it out.
+#[doc(hidden)]
+pub const BACKUP_STATE: &[u8] = b"\xFF\xFFkvsdb\x0E";
+
 #[cfg(doctest)]
 #[doc = include_str!("../../../README.md")]
 struct Readme;

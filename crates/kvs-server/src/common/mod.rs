@@ -6,7 +6,7 @@
 //! - [`records`]: JSON and CSV files. [`columns`]: column types. [`documents`]: typed records.
 //! - [`table`]: loading a table. [`coverage`]: records that an index leaves out.
 //! - [`export`]: export and import, with a plug-in per data type. [`rdb`]: Redis' files and `DUMP` payloads.
-//! - [`search_request`]: the options of a search.
+//! - [`location`]: archives in files, pipes and object storage. [`search_request`]: the options of a search.
 //! - [`codec`]: the values of any Rust type as text. [`leaderboard`], [`sorted`]: handles that use it.
 //! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
 
@@ -25,6 +25,7 @@ pub(crate) mod index_fields;
 pub(crate) mod json;
 pub(crate) mod leaderboard;
 pub(crate) mod limits;
+pub(crate) mod location;
 pub(crate) mod output;
 pub(crate) mod paths;
 pub(crate) mod period;

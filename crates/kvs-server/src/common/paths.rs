@@ -7,17 +7,20 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 /// Returns a parser for path arguments. It expands `~`, which shells leave alone in `--flag=~/x` and which also appears
 /// in config files. It rejects other shell syntax and URLs, unless such a path exists.
 pub(crate) fn parser() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().try_map(|path| {
-        let text = path.to_string_lossy();
-        let has_shell_syntax = text.starts_with(['"', '\'', '$']) || text.trim() != text;
-        if (has_shell_syntax || text.contains("://")) && !path.exists() {
-            return Err(format!(
-                "{text:?} would be used literally; give a plain path without quotes, variables, surrounding \
+    PathBufValueParser::new().try_map(|path| parse(&path))
+}
+
+/// Checks and expands one path, as [`parser`] does.
+pub(crate) fn parse(path: &Path) -> Result<PathBuf, String> {
+    let text = path.to_string_lossy();
+    let has_shell_syntax = text.starts_with(['"', '\'', '$']) || text.trim() != text;
+    if (has_shell_syntax || text.contains("://")) && !path.exists() {
+        return Err(format!(
+            "{text:?} would be used literally; give a plain path without quotes, variables, surrounding \
                  whitespace or a URL scheme"
-            ));
-        }
-        Ok(expand_tilde(&path))
-    })
+        ));
+    }
+    Ok(expand_tilde(path))
 }
 
 /// Replaces a leading `~` with the home directory.

@@ -5,10 +5,13 @@
 //! - [`access`]: which keys, listings and indexes a user gets.
 //! - [`shutdown`]: the signal to stop serving.
 //! - [`Node`]: the status of the local node. [`ring_status`] and [`ring_plan`]: reports that both ports return.
+//! - [`backups`]: the state of scheduled backups. [`disk_reserve`]: stops an archive before it fills the disk.
 //! - [`file_gc`]: background cleanup of deleted files. [`log_throttle`]: a rate limit for log lines.
 
 pub(crate) mod access;
 pub(crate) mod auth;
+pub(crate) mod backups;
+pub(crate) mod disk_reserve;
 pub(crate) mod file_gc;
 pub(crate) mod glob;
 pub(crate) mod log_throttle;

@@ -3,6 +3,8 @@
 use futures_util::future::BoxFuture;
 use kvs::Kvs;
 
+use super::backups::Backups;
+
 /// The status and the store of the local node.
 pub(crate) trait Node: Send + Sync + 'static {
     /// Returns `Ok` if the cluster serves reads and writes and this node is healthy, and the reason otherwise.
@@ -10,6 +12,11 @@ pub(crate) trait Node: Send + Sync + 'static {
 
     /// Returns this node's view of the ring, or null if the node has not joined one yet.
     fn ring(&self) -> BoxFuture<'_, serde_json::Value>;
+
+    /// Returns the state of scheduled backups, or `None` while the node is starting.
+    fn backups(&self) -> Option<&Backups> {
+        None
+    }
 
     /// Returns the store, or `None` while the node is starting.
     fn kvs(&self) -> Option<Kvs> {

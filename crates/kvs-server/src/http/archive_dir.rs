@@ -1,17 +1,12 @@
 //! The directory that holds this node's backup archives.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use kvs::Kvs;
-use tokio::time::sleep;
 
 use super::response::ApiError;
+pub(super) use crate::frontend::disk_reserve::unless_disk_full;
 
 /// The maximum length of an archive name.
 const NAME_BYTES_MAX: usize = 200;
-/// How often free disk space is checked while an archive is written.
-const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The file name suffix of an archive that is still being written.
 const PARTIAL_SUFFIX: &str = ".partial";
@@ -33,30 +28,6 @@ pub(super) fn path(dir: &Path, name: &str) -> Result<PathBuf, ApiError> {
         "invalid archive name {name:?}: use up to {NAME_BYTES_MAX} letters, digits, `-`, `_` and `.`, e.g. monday.zip; \
          it must not start with `.` or end with `{PARTIAL_SUFFIX}`"
     )))
-}
-
-/// Runs `work`, which writes to disk, and cancels it before it uses up the space that the store needs.
-///
-/// # Errors
-/// Fails once free disk space drops below the store's reserve.
-pub(super) async fn unless_disk_full<T>(
-    kvs: &Kvs,
-    work: impl Future<Output = T>,
-) -> Result<T, String> {
-    let is_full = || {
-        let space = kvs.node().and_then(|node| node.store().disk_room());
-        space.is_some_and(|space| space.free < space.reserve)
-    };
-    let filled = async {
-        while !is_full() {
-            sleep(CHECK_INTERVAL).await;
-        }
-    };
-    tokio::select! {
-        biased;
-        () = filled => Err("free disk space is below the store's reserve".to_owned()),
-        done = work => Ok(done),
-    }
 }
 
 #[cfg(test)]

@@ -6,9 +6,10 @@
 //!
 //! - [`options`]: the flags and the config file. [`values`]: their value types. [`settings`]: the validated result.
 //! - [`reload`]: SIGHUP. [`certificates`], [`cluster_keys`]: their files. [`certificate_expiry`]: expiry warnings.
-//! - [`memory`]: the memory budget.
+//! - [`memory`]: the memory budget. [`backups`]: scheduled backups.
 //! - [`logging`]: the log. [`status`]: the readiness and ring status that the front ends report.
 
+mod backups;
 mod certificate_expiry;
 mod certificates;
 mod cluster_keys;
@@ -41,6 +42,7 @@ use crate::frontend::users::Users;
 use crate::http;
 use crate::resp;
 use crate::telemetry::Telemetry;
+use backups::{Schedule, Scheduler};
 use certificates::CertificateFiles;
 use logging::Logger;
 use reload::Reloader;
@@ -93,6 +95,7 @@ pub(crate) async fn run_with(
         cluster.node.security = Security::Tls(tls);
     }
     let (passwords, tls) = (settings.passwords()?, certificates.load_client(&settings)?);
+    settings.backup.as_ref().map_or(Ok(()), Schedule::check_destination)?;
     let data_dir = (!settings.is_in_memory()).then_some(settings.data_dir.as_path());
     let users = Users::open(passwords.clone(), data_dir).await;
     let mut signals = Signals::new()?;
@@ -145,7 +148,8 @@ pub(crate) async fn run_with(
         }
     };
     let following_users = users.follow(&kvs).await;
-    let member = Member(kvs.clone());
+    let (scheduler, backups) = Scheduler::start(&kvs, &settings);
+    let member = Member(kvs.clone(), backups);
     let records = Arc::new(kvs.records());
     let server = resp::Server::new(
         records,
@@ -187,7 +191,7 @@ pub(crate) async fn run_with(
             Ok(())
         }
     };
-    tokio::join!(resp.stop(), http.stop());
+    tokio::join!(resp.stop(), http.stop(), scheduler.stop());
     drop(following_users);
     kvs.shutdown().await;
     tracing::info!("stopped");

@@ -7,6 +7,7 @@ use clap::{ArgAction, Args, Command, FromArgMatches};
 use kvs::cluster::Quorum;
 use toml::{Table, Value};
 
+use super::backups::BackupOptions;
 use super::logging::LogFormat;
 use super::memory::Memory;
 use super::values::{Lease, Listen};
@@ -149,7 +150,8 @@ pub(crate) struct ServeOptions {
     #[arg(long, env = "KVS_CLIENT_KEY", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) client_key: Option<PathBuf>,
-    /// Directory for backups that are saved and loaded over HTTP [default: archives in the data directory]
+    /// Directory for backups that are saved and loaded over HTTP, and for a scheduled backup until it is stored [default:
+    /// archives in the data directory]
     #[arg(long, env = "KVS_ARCHIVE_DIR", hide_env_values = true, value_name = "DIR")]
     #[arg(value_parser = paths::parser())]
     pub(crate) archive_dir: Option<PathBuf>,
@@ -200,6 +202,9 @@ pub(crate) struct ServeOptions {
     /// [default: 1h]
     #[arg(long, env = "KVS_ID_WINDOW", hide_env_values = true, value_name = "TIME")]
     pub(crate) id_window: Option<IdWindow>,
+
+    #[command(flatten)]
+    pub(crate) backup: BackupOptions,
 }
 
 impl ServeOptions {
@@ -288,6 +293,7 @@ impl ServeOptions {
             client_cert: self.client_cert.or(fallback.client_cert),
             client_key: self.client_key.or(fallback.client_key),
             archive_dir: self.archive_dir.or(fallback.archive_dir),
+            backup: self.backup.or(fallback.backup),
             tls_cert: self.tls_cert.or(fallback.tls_cert),
             tls_key: self.tls_key.or(fallback.tls_key),
             tls_ca: self.tls_ca.or(fallback.tls_ca),

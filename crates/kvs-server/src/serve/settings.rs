@@ -10,6 +10,7 @@ use kvs::cluster::{CLUSTER_NAME_MAX, Exposed, Hashing, Quorum};
 use kvs::env::open_files_max;
 use serde::Serialize;
 
+use super::backups::Schedule;
 use super::cluster_keys::{self, ClusterKeys};
 use super::logging::LogFormat;
 use super::memory::Memory;
@@ -62,6 +63,7 @@ pub(super) struct Settings {
     pub(super) client_cert: Option<PathBuf>,
     pub(super) client_key: Option<PathBuf>,
     pub(super) archive_dir: PathBuf,
+    pub(super) backup: Option<Schedule>,
     pub(super) tls_cert: Option<PathBuf>,
     pub(super) tls_key: Option<PathBuf>,
     pub(super) tls_ca: Option<PathBuf>,
@@ -88,6 +90,7 @@ impl Settings {
         let data_dir = options.data_dir.unwrap_or_else(|| DATA_DIR.into());
         let settings = Self {
             archive_dir: options.archive_dir.unwrap_or_else(|| data_dir.join("archives")),
+            backup: options.backup.schedule().map_err(Failure::Refused)?,
             data_dir,
             backend: options.backend,
             durability: options.durability.unwrap_or_default(),

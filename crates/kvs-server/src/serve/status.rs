@@ -11,6 +11,7 @@ use kvs::env::blocking;
 use serde_json::{Value, json};
 
 use crate::frontend::Node;
+use crate::frontend::backups::Backups;
 use crate::frontend::ring_status::{
     EntityStatus, MemberRole, MemberState, MemberStatus, MovingStatus, QuorumStatus, RingState,
     RingStatus,
@@ -49,6 +50,10 @@ impl Node for Startup {
         member.ready()
     }
 
+    fn backups(&self) -> Option<&Backups> {
+        self.member.get().and_then(Member::backups)
+    }
+
     fn kvs(&self) -> Option<Kvs> {
         self.member.get().and_then(Member::kvs)
     }
@@ -63,7 +68,7 @@ impl Node for Startup {
 
 /// A node that has joined a ring.
 #[derive(Clone)]
-pub(super) struct Member(pub(super) Kvs);
+pub(super) struct Member(pub(super) Kvs, pub(super) Backups);
 
 impl Node for Member {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
@@ -75,6 +80,10 @@ impl Node for Member {
             if problems.is_empty() { Ok(()) } else { Err(problems.join(". Also: ")) }
         }
         .boxed()
+    }
+
+    fn backups(&self) -> Option<&Backups> {
+        Some(&self.1)
     }
 
     fn kvs(&self) -> Option<Kvs> {

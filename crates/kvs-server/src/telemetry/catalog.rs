@@ -80,6 +80,29 @@ const METRICS: &[(&str, Kind, &str)] = &[
         "1 while a backup without snapshots blocks all writes to the ring.",
     ),
     ("kvs_backup_snapshots", Gauge, "Engine snapshots that this node holds for running backups."),
+    (
+        "kvs_backup_interval_seconds",
+        Gauge,
+        "Interval of this node's backup schedule; 0 without a schedule.",
+    ),
+    (
+        "kvs_backup_last_success_timestamp_seconds",
+        Gauge,
+        "Start of the cluster's last good scheduled backup, in seconds since 1970; 0 if there never was one.",
+    ),
+    ("kvs_backup_last_duration_seconds", Gauge, "Time that the last good scheduled backup took."),
+    ("kvs_backup_last_size_bytes", Gauge, "Size of the last good scheduled backup."),
+    (
+        "kvs_backup_consecutive_failures",
+        Gauge,
+        "Failed attempts in the cluster since the last good scheduled backup.",
+    ),
+    ("kvs_backup_failures_total", Counter, "Scheduled backups that failed on this node."),
+    (
+        "kvs_backup_retention_failures_total",
+        Counter,
+        "Times that this node failed to delete old backups.",
+    ),
     ("kvs_ring_layout_version", Gauge, "This node's layout version."),
     ("kvs_ring_member_up", Gauge, "1 if this node considers the member up."),
     ("kvs_ring_member_buckets", Gauge, "Buckets with a replica on the member."),
@@ -282,6 +305,8 @@ const METRICS: &[(&str, Kind, &str)] = &[
 /// would otherwise miss their first increase.
 const RARE: &[(&str, &[&str])] = &[
     ("kvs_authentication_failures_total", &[]),
+    ("kvs_backup_failures_total", &[]),
+    ("kvs_backup_retention_failures_total", &[]),
     ("kvs_http_token_refusals_total", &[]),
     ("kvs_http_streams_refused_total", &[]),
     ("kvs_http_streams_dropped_total", &[]),

@@ -5,6 +5,7 @@ use kvs::cluster::{DiskRoom, EngineStats, Node, PeerCounters, RingState, State, 
 use metrics::{counter, gauge};
 
 use crate::frontend;
+use crate::frontend::backups::BackupStatus;
 
 /// Updates the metrics that are read from the node's current state.
 pub(super) async fn update(local: &dyn frontend::Node) {
@@ -14,6 +15,9 @@ pub(super) async fn update(local: &dyn frontend::Node) {
     flag("kvs_ready", is_ready);
     if let Some(budget) = kvs::memory::MemoryBudget::current() {
         gauge!("kvs_memory_budget_bytes").set(budget.bytes() as f64);
+    }
+    if let Some(backups) = local.backups() {
+        scheduled_backups(backups.last_seen());
     }
     let Some(node) = kvs.as_ref().and_then(Kvs::node) else { return };
     gauge!("kvs_build_info", "version" => env!("CARGO_PKG_VERSION"),
@@ -48,6 +52,22 @@ pub(super) async fn update(local: &dyn frontend::Node) {
 
 fn flag(name: &'static str, is_set: bool) {
     gauge!(name).set(u8::from(is_set));
+}
+
+fn scheduled_backups(status: BackupStatus) {
+    let good = status.last_good.as_ref();
+    for (name, ms) in [
+        ("kvs_backup_interval_seconds", status.schedule.map(|it| it.every_ms)),
+        ("kvs_backup_last_success_timestamp_seconds", good.map(|it| it.started_ms)),
+        (
+            "kvs_backup_last_duration_seconds",
+            good.map(|it| it.finished_ms.saturating_sub(it.started_ms)),
+        ),
+    ] {
+        gauge!(name).set(ms.unwrap_or(0) as f64 / 1_000.0);
+    }
+    gauge!("kvs_backup_last_size_bytes").set(good.map_or(0, |it| it.size) as f64);
+    gauge!("kvs_backup_consecutive_failures").set(status.failures);
 }
 
 fn disk(DiskRoom { total, free, reserve, .. }: &DiskRoom) {

@@ -1,4 +1,4 @@
-use crate::store::Store;
+use crate::store::{Store, ended};
 
 /// Returns a store with data of every type.
 fn filled() -> Store {
@@ -63,10 +63,44 @@ fn a_full_disk_is_reported_in_one_line() {
 }
 
 #[test]
-fn an_archive_is_a_file() {
-    for way in ["save", "load"] {
-        filled().run(["dump", way, "-"]).failed(2, "dump needs a file");
-    }
+fn an_archive_passes_through_pipes() {
+    let (store, other) = (filled(), Store::new());
+    let archive = store.run(["dump", "save", "-"]).noted("saved ").out;
+    other.run_with(&["dump", "load", "-"], &archive[..99]).failed(1, "archive - is refused");
+    other.run_with(&["dump", "load", "-"], &archive).done();
+    other.play(EVERYTHING);
+
+    let (fifo, other) = (store.path("fifo"), Store::new());
+    assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
+    let loading = other.command(["dump", "load", fifo.to_str().unwrap()]).spawn().unwrap();
+    store.run(["dump", "save", "fifo"]).done();
+    ended(loading).done();
+    other.play(EVERYTHING);
+
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let closed = store.command(["dump", "save", "-"]).stdout(writer).output().unwrap();
+    let error = String::from_utf8_lossy(&closed.stderr);
+    assert!(closed.status.code() == Some(1) && error.contains("Broken pipe"), "{closed:?}");
+}
+
+#[test]
+fn a_listing_tells_clusters_apart() {
+    let store = Store::new();
+    store.run(["dump", "list", "."]).noted("there are no archives");
+    store.write("kvs-bbbbbbbbbbbb-20200101T000000Z.zip", "full of data");
+    store.write("kvs-aaaaaaaaaaaa-20200102T000000Z.zip", "empty");
+    store.write("kvs-aaaaaaaaaaaa-20200103T000000Z.zip.partial", "");
+    store.write("manual.zip", "");
+    let listing = store.run(["dump", "list", "."]).noted("from 2 clusters");
+    let rows: Vec<Vec<_>> =
+        listing.text().lines().map(|it| it.split_whitespace().collect()).collect();
+    assert_eq!(rows.len(), 4, "{rows:?}");
+    assert_eq!(rows[1][..5], ["2020-01-01T00:00:00Z", "kvs", "bbbbbbbbbbbb", "12", "B"]);
+    assert_eq!(rows[3][1..], ["-", "-", "0", "B", "./manual.zip"]);
+    store.run(["dump", "list", "none"]).failed(1, "cannot list none: No such file");
+    store.run(["dump", "save", "s3://bucket/"]).failed(2, "is not an archive");
+    store.run(["dump", "status"]).failed(2, "needs a server");
 }
 
 #[test]

@@ -1,25 +1,28 @@
 //! Arguments of `kvs dump`.
 
-use std::path::PathBuf;
-
 use clap::Subcommand;
+
+use super::{ListBackupsArgs, SaveArgs};
+use crate::common::location::ArchiveArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DumpCommand {
-    /// Back up the whole store, with all databases, to the zip file PATH
+    /// Back up the whole store, with all databases, to a zip archive in a file, a pipe or S3
     ///
     /// The backup is a point-in-time snapshot, and writes continue. A cluster that cannot take snapshots (it has older
     /// nodes, or uses the fs or leveldb backend) refuses writes until the backup is done.
-    Save {
-        /// File to write; an existing file is replaced only when the new one is complete
-        path: PathBuf,
-        /// Never refuse writes. On a cluster that cannot take snapshots, the backup is then not point-in-time
-        #[arg(long)]
-        online: bool,
-    },
-    /// Restore the zip file PATH on top of the store's current contents
+    ///
+    /// An existing archive is replaced only when the new one is complete. For a pipe or S3, the archive is first written
+    /// to TMPDIR. S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    Save(SaveArgs),
+    /// List the archives in a directory or under an S3 prefix, oldest first
+    List(ListBackupsArgs),
+    /// Show a cluster's backup schedule, its last good backup and its last failure
+    #[cfg(feature = "server")]
+    Status,
+    /// Restore an archive on top of the store's current contents, after verifying all of it
     Load {
-        /// File to read; it is verified in full before anything is loaded
-        path: PathBuf,
+        #[command(flatten)]
+        archive: ArchiveArgs,
     },
 }

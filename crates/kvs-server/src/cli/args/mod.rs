@@ -1,5 +1,6 @@
 //! Subcommands and flags, with a module per command group. The doc comments are the `--help` text.
 
+mod backups;
 pub(crate) mod board;
 mod columns;
 mod demo;
@@ -36,6 +37,7 @@ use crate::serve::ServeOptions;
 #[cfg(feature = "server")]
 use ring::RingCommand;
 
+pub(crate) use backups::{ListBackupsArgs, SaveArgs};
 pub(crate) use demo::DemoArgs;
 pub(crate) use dump::DumpCommand;
 pub(crate) use export::{ExportArgs, ImportArgs, RdbArgs};
@@ -58,7 +60,7 @@ pub(crate) use token::TokenArgs;
     name = "kvs",
     version,
     after_help = "Commands run against the embedded store in --data-dir, or against a server with --connect.\n\
-                  Values are UTF-8. Except in dump, `-` as a value or path means stdin or stdout, byte for byte.\n\
+                  Values are UTF-8. `-` as a value or path means stdin or stdout, byte for byte.\n\
                   Exit codes: 0 success, 1 failure, 2 usage error, 3 not found."
 )]
 pub(crate) struct Cli {
@@ -270,6 +272,8 @@ impl Command {
             Self::Search(_) => "search",
             Self::Export(_) => "export",
             Self::Import(_) => "import",
+            #[cfg(feature = "server")]
+            Self::Dump(DumpCommand::Status) => "dump status",
             Self::Dump(_) => "dump",
             Self::Compact => "compact",
             Self::Load(_) => "load",
@@ -325,6 +329,8 @@ impl Command {
             Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } => Supports::Both,
             Self::Feed(FeedCommand::Watch { .. } | FeedCommand::Changes { .. }) => Supports::Server,
             Self::Feed(_) | Self::Sorted(_) | Self::Leaderboard(_) => Supports::Both,
+            #[cfg(feature = "server")]
+            Self::Dump(DumpCommand::Status) => Supports::Server,
             Self::Board(_)
             | Self::Timeline(_)
             | Self::Table(_)

@@ -1,5 +1,6 @@
 //! The implementations of the subcommands, with a module per command group.
 
+mod backups;
 mod board;
 mod dump;
 mod export;

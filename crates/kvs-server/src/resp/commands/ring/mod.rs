@@ -11,6 +11,7 @@ use super::spec::Flag::*;
 use super::spec::{Command, Group, Needs, run};
 use super::util::args::{Options, args, args_and_options, number, text};
 use super::{CommandResult, ErrorReply, is};
+use crate::frontend::backups;
 use crate::frontend::ring_plan::RingPlan;
 use crate::resp::client::Call;
 use crate::resp::request::Request;
@@ -201,10 +202,19 @@ async fn status(call: &mut Call, _: Request) -> CommandResult {
     Ok(())
 }
 
+/// `RING.BACKUPS`: the same JSON as `GET /v1/backups` on the HTTP port.
+async fn backup_status(call: &mut Call, _: Request) -> CommandResult {
+    let status = backups::status(&*call.server.node).await;
+    call.reply.bulk(json!(status).to_string());
+    Ok(())
+}
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "ring",
     commands: &[
+        Command::new("RING.BACKUPS", 1, "", "Returns the status of scheduled backups, as JSON.",
+            &[Admin, NoScript, NoMulti], &[], run!(backup_status)),
         Command::new("RING.CANCEL", 1, "", "Cancels the current rebalance.",
             &[Admin, NoScript, NoMulti, Audited], &[], run!(cancel)),
         Command::new("RING.COMPACT", 1, "", "Reclaims the disk space of deleted data on this node.",

@@ -1,0 +1,81 @@
+//! The file names of scheduled backups, such as `kvs-1a2b3c4d5e6f-20261226T150000Z.zip`.
+
+use std::fmt;
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+
+/// The number of hex digits of a cluster's id in a name.
+const ID_DIGITS: usize = 12;
+const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
+
+/// The name of a scheduled backup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct BackupName {
+    /// The cluster's name, with `_` in place of characters that are unsafe in file names.
+    pub(crate) cluster: String,
+    /// The start of the cluster's id. A cluster that is bootstrapped again keeps its name, but gets a new id.
+    pub(crate) cluster_id: String,
+    /// When the backup started, to the second.
+    pub(crate) time: Timestamp,
+}
+
+impl BackupName {
+    /// Names the backup that a cluster starts at `now_ms`.
+    #[cfg(feature = "server")]
+    pub(crate) fn new(cluster: &str, id: kvs::cluster::ClusterId, now_ms: u64) -> Self {
+        let safe = |c: char| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' };
+        Self {
+            cluster: cluster.chars().map(safe).collect(),
+            cluster_id: id.to_string().chars().filter(|c| *c != '-').take(ID_DIGITS).collect(),
+            time: timestamp(now_ms),
+        }
+    }
+
+    /// Parses a file name. Returns `None` unless a schedule could have written exactly this name.
+    pub(crate) fn parse(file: &str) -> Option<Self> {
+        let (rest, time) = file.strip_suffix(".zip")?.rsplit_once('-')?;
+        let (cluster, id) = rest.rsplit_once('-')?;
+        let time = DateTime::strptime(TIME_FORMAT, time).ok()?.to_zoned(TimeZone::UTC).ok()?;
+        let name =
+            Self { cluster: cluster.to_owned(), cluster_id: id.to_owned(), time: time.timestamp() };
+        let is_id = id.len() == ID_DIGITS && id.bytes().all(|digit| digit.is_ascii_hexdigit());
+        (is_id && name.to_string() == file).then_some(name)
+    }
+}
+
+impl fmt::Display for BackupName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}-{}.zip", self.cluster, self.cluster_id, self.time.strftime(TIME_FORMAT))
+    }
+}
+
+/// Converts a Unix time in milliseconds, rounding down to the second.
+pub(crate) fn timestamp(ms: u64) -> Timestamp {
+    Timestamp::from_second((ms / 1_000).cast_signed()).unwrap_or(Timestamp::MAX)
+}
+
+#[cfg(all(test, feature = "server"))]
+mod tests {
+    use kvs::cluster::ClusterId;
+
+    use super::*;
+
+    #[test]
+    fn names_are_pinned_and_reversible() {
+        let name = BackupName::new("eu-1/ä", ClusterId::from_bytes([0xAB; 16]), 86_461_999);
+        let file = "eu-1__-abababababab-19700102T000101Z.zip";
+        assert_eq!(name.to_string(), file);
+        assert_eq!(BackupName::parse(file), Some(name));
+        for other in [
+            "monday.zip",
+            "kvs-abab-19700102T000101Z.zip",
+            "kvs-abababababab-19701302T000101Z.zip",
+            "kvs-abababababab-19700102T000101Z.zip.keep",
+            "kvs-abababababab-19700102T000101Z-copy.zip",
+        ] {
+            assert_eq!(BackupName::parse(other), None, "{other}");
+        }
+    }
+}

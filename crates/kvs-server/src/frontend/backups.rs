@@ -1,0 +1,308 @@
+//! The cluster-wide state of scheduled backups: which node runs one now, the last good one, and the last failure.
+//!
+//! The state is JSON in a register that clients can't name or list, and nodes change it by compare-and-set. Archives
+//! leave it out. A flush or a replacing restore may still delete it, so each node remembers the newest version that it
+//! has seen, and writes that back.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use kvs::{BACKUP_STATE, DbaError, Kvs, Raw, Register};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use utoipa::ToSchema;
+
+use super::Node;
+
+/// How long a status request waits for the cluster before it uses the state that this node last saw.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause after a failed backup. It doubles with each further failure, up to [`BACKOFF_MAX_MS`] or the interval.
+const FIRST_BACKOFF_MS: u64 = 5_000;
+const BACKOFF_MAX_MS: u64 = 600_000;
+/// A recorded time that is further ahead than this came from a wrong clock, and doesn't delay the next backup.
+const CLOCK_SKEW_MAX_MS: u64 = 600_000;
+
+/// The status of scheduled backups. Times are Unix times in milliseconds.
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub(crate) struct BackupStatus {
+    /// This node's schedule. All other fields describe the cluster.
+    #[schema(required)]
+    pub(crate) schedule: Option<BackupSchedule>,
+    #[schema(required)]
+    pub(crate) running: Option<RunningBackup>,
+    #[schema(required)]
+    pub(crate) last_good: Option<GoodBackup>,
+    #[schema(required)]
+    pub(crate) last_failure: Option<FailedBackup>,
+    /// The number of failed attempts since the last good backup.
+    pub(crate) failures: u32,
+    /// When the next attempt is due. Null without a schedule, and while a backup is running.
+    #[schema(required)]
+    pub(crate) next_ms: Option<u64>,
+}
+
+/// A node's backup settings.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct BackupSchedule {
+    /// A directory, an `s3://` prefix, or `pipe` for a command.
+    pub(crate) to: String,
+    pub(crate) every_ms: u64,
+    /// The number of archives that retention keeps. Null for a command.
+    #[schema(required)]
+    pub(crate) keep: Option<u32>,
+}
+
+/// A backup in progress.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct RunningBackup {
+    pub(crate) node: String,
+    pub(crate) started_ms: u64,
+}
+
+/// A backup that was verified and completely stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct GoodBackup {
+    /// The archive's path or URL, or only its name if a command received it.
+    pub(crate) location: String,
+    pub(crate) node: String,
+    pub(crate) started_ms: u64,
+    pub(crate) finished_ms: u64,
+    /// The archive's size in bytes.
+    pub(crate) size: u64,
+    pub(crate) rows: u64,
+}
+
+/// A failed attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct FailedBackup {
+    pub(crate) node: String,
+    pub(crate) at_ms: u64,
+    pub(crate) error: String,
+}
+
+/// A node's exclusive right to run a backup. It lapses when the node stops renewing it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Claim {
+    /// A random number that identifies the attempt.
+    pub(crate) id: u64,
+    pub(crate) renewals: u64,
+    pub(crate) backup: RunningBackup,
+}
+
+/// The value of the register.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BackupState {
+    /// The id of the cluster that wrote it.
+    cluster: String,
+    /// Increases with every change.
+    version: u64,
+    pub(crate) claim: Option<Claim>,
+    pub(crate) last_good: Option<GoodBackup>,
+    pub(crate) last_failure: Option<FailedBackup>,
+    /// The number of failed attempts since the last good backup.
+    pub(crate) failures: u32,
+}
+
+impl BackupState {
+    /// Returns when the next attempt is due, which may be in the past. Time is divided into slots of `every_ms` that
+    /// start at the Unix epoch, and each slot gets one good backup.
+    pub(crate) fn due_ms(&self, every_ms: u64, now_ms: u64) -> u64 {
+        let is_plausible = |ms: &u64| *ms <= now_ms + CLOCK_SKEW_MAX_MS;
+        let good = self.last_good.as_ref().map(|good| good.started_ms).filter(is_plausible);
+        let next_slot = good.map(|ms| (ms / every_ms + 1).saturating_mul(every_ms));
+        let failed = self.last_failure.as_ref().map(|failure| failure.at_ms).filter(is_plausible);
+        let retry = failed.zip(self.failures.checked_sub(1)).map(|(ms, earlier_failures)| {
+            ms + (FIRST_BACKOFF_MS << earlier_failures.min(16)).min(BACKOFF_MAX_MS).min(every_ms)
+        });
+        next_slot.max(retry).unwrap_or(0)
+    }
+
+    /// Records a good backup, unless a later one is already recorded.
+    pub(crate) fn record_good(&mut self, good: &GoodBackup) {
+        let later = good.started_ms..=good.finished_ms + CLOCK_SKEW_MAX_MS;
+        if !self.last_good.as_ref().is_some_and(|last| later.contains(&last.started_ms)) {
+            (self.last_good, self.failures) = (Some(good.clone()), 0);
+        }
+    }
+
+    pub(crate) fn record_failure(&mut self, failure: FailedBackup) {
+        (self.last_failure, self.failures) = (Some(failure), self.failures.saturating_add(1));
+    }
+
+    /// Returns the claim if it belongs to the attempt `id`.
+    pub(crate) fn claim_of(&mut self, id: u64) -> Option<&mut Claim> {
+        self.claim.as_mut().filter(|claim| claim.id == id)
+    }
+}
+
+/// A node's handle to the state. Clones share what the node has seen.
+#[derive(Clone)]
+pub(crate) struct Backups {
+    kvs: Kvs,
+    schedule: Option<BackupSchedule>,
+    newest: Arc<Mutex<BackupState>>,
+}
+
+impl Backups {
+    pub(crate) fn new(kvs: Kvs, schedule: Option<BackupSchedule>) -> Self {
+        Self { kvs, schedule, newest: Arc::default() }
+    }
+
+    /// Returns the time, by the ring's clock.
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.kvs.node().map_or(0, |node| node.env().clock.now_ms())
+    }
+
+    /// Returns the status as this node last saw it.
+    pub(crate) fn last_seen(&self) -> BackupStatus {
+        let (state, now_ms) = (self.remember(None), self.now_ms());
+        let waiting = self.schedule.as_ref().filter(|_| state.claim.is_none());
+        BackupStatus {
+            schedule: self.schedule.clone(),
+            next_ms: waiting.map(|schedule| state.due_ms(schedule.every_ms, now_ms).max(now_ms)),
+            running: state.claim.map(|claim| claim.backup),
+            last_good: state.last_good,
+            last_failure: state.last_failure,
+            failures: state.failures,
+        }
+    }
+
+    /// Reads the state, if the cluster answers in time.
+    pub(crate) async fn refresh(&self) {
+        let _ = timeout(READ_TIMEOUT, self.read()).await;
+    }
+
+    /// Applies `change` atomically, and returns its result. It is called again whenever another node wrote first.
+    pub(crate) async fn update<T>(
+        &self,
+        mut change: impl FnMut(&mut BackupState) -> T,
+    ) -> Result<T, DbaError> {
+        loop {
+            let (stored, current) = self.read().await?;
+            let mut next = current.clone();
+            let result = change(&mut next);
+            if next != current {
+                (next.cluster, next.version) = (self.cluster(), current.version.saturating_add(1));
+            }
+            let encoded = Raw(serde_json::to_vec(&next).unwrap_or_default());
+            if stored.as_ref() == Some(&encoded)
+                || self.register().compare_and_set(stored.as_ref(), Some(&encoded)).await?
+            {
+                self.remember(Some(next));
+                return Ok(result);
+            }
+        }
+    }
+
+    /// Returns the register's bytes, and the newest state.
+    async fn read(&self) -> Result<(Option<Raw>, BackupState), DbaError> {
+        let stored = self.register().get().await?;
+        let state = stored.as_ref().and_then(|raw| serde_json::from_slice(&raw.0).ok());
+        let own = state.filter(|state: &BackupState| state.cluster == self.cluster());
+        Ok((stored, self.remember(own)))
+    }
+
+    /// Keeps `seen` unless this node has seen a newer state, and returns the newest.
+    fn remember(&self, seen: Option<BackupState>) -> BackupState {
+        let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(seen) = seen.filter(|seen| seen.version >= newest.version) {
+            *newest = seen;
+        }
+        newest.clone()
+    }
+
+    fn register(&self) -> Register<Raw> {
+        self.kvs.register(BACKUP_STATE)
+    }
+
+    fn cluster(&self) -> String {
+        let layout = self.kvs.node().and_then(|node| node.layout());
+        layout.map(|layout| layout.cluster().to_string()).unwrap_or_default()
+    }
+}
+
+/// Returns the current status, or the last one that `node` saw if the cluster doesn't answer.
+pub(crate) async fn status(node: &dyn Node) -> BackupStatus {
+    let Some(backups) = node.backups() else { return BackupStatus::default() };
+    backups.refresh().await;
+    backups.last_seen()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    fn good(started_ms: u64) -> GoodBackup {
+        let (location, node) = ("a.zip".to_owned(), "n1".to_owned());
+        GoodBackup { location, node, started_ms, finished_ms: started_ms + 1, size: 3, rows: 4 }
+    }
+
+    fn failure(at_ms: u64) -> FailedBackup {
+        FailedBackup { node: "n2".to_owned(), at_ms, error: "full".to_owned() }
+    }
+
+    #[test]
+    fn each_slot_gets_one_backup_and_failures_back_off() {
+        let (mut state, now_ms) = (BackupState::default(), 10 * HOUR_MS);
+        assert_eq!(state.due_ms(HOUR_MS, now_ms), 0);
+        state.record_good(&good(9 * HOUR_MS + 17));
+        state.record_good(&good(9 * HOUR_MS - 5));
+        assert_eq!(state.due_ms(HOUR_MS, now_ms), 10 * HOUR_MS);
+        for seconds in [5, 10, 20, 40, 80, 160, 320, 600, 600] {
+            state.record_failure(failure(now_ms));
+            assert_eq!(state.due_ms(HOUR_MS, now_ms), now_ms + seconds * 1_000);
+        }
+        assert_eq!(state.due_ms(2_000, now_ms), now_ms + 2_000);
+        state.record_good(&good(now_ms));
+        assert_eq!((state.failures, state.due_ms(HOUR_MS, now_ms)), (0, 11 * HOUR_MS));
+    }
+
+    #[test]
+    fn a_time_from_a_wrong_clock_does_not_stop_backups() {
+        let mut state = BackupState::default();
+        state.record_good(&good(1_000 * HOUR_MS));
+        assert_eq!(state.due_ms(HOUR_MS, HOUR_MS), 0);
+        state.record_good(&good(HOUR_MS));
+        assert_eq!(state.due_ms(HOUR_MS, HOUR_MS), 2 * HOUR_MS);
+    }
+
+    #[test]
+    fn the_format_is_pinned() {
+        let backup = RunningBackup { node: "n0".to_owned(), started_ms: 9 };
+        let state = BackupState {
+            cluster: "c".to_owned(),
+            version: 6,
+            claim: Some(Claim { id: 7, renewals: 8, backup }),
+            last_good: Some(good(1)),
+            last_failure: Some(failure(5)),
+            failures: 1,
+        };
+        let json = concat!(
+            r#"{"cluster":"c","version":6,"claim":{"id":7,"renewals":8,"backup":{"node":"n0","started_ms":9}},"#,
+            r#""last_good":{"location":"a.zip","node":"n1","started_ms":1,"finished_ms":2,"size":3,"rows":4},"#,
+            r#""last_failure":{"node":"n2","at_ms":5,"error":"full"},"failures":1}"#,
+        );
+        assert_eq!(serde_json::to_string(&state).unwrap(), json);
+        assert_eq!(BACKUP_STATE, b"\xFF\xFFkvsdb\x0E");
+    }
+
+    #[tokio::test]
+    async fn a_deleted_outdated_or_foreign_state_is_replaced() {
+        let kvs = Kvs::memory();
+        let backups = Backups::new(kvs.clone(), None);
+        backups.update(|state| state.record_good(&good(1))).await.unwrap();
+        let outdated = backups.register().get().await.unwrap();
+        backups.update(|state| state.record_good(&good(2))).await.unwrap();
+        let foreign = Raw(br#"{"cluster":"other","version":99,"failures":0}"#.to_vec());
+        for stored in [None, outdated, Some(foreign), Some(Raw(b"junk".to_vec()))] {
+            backups.register().delete().await.unwrap();
+            backups.register().compare_and_set(None, stored.as_ref()).await.unwrap();
+            backups.update(|_| ()).await.unwrap();
+            let restarted = Backups::new(kvs.clone(), None);
+            restarted.refresh().await;
+            assert_eq!(restarted.last_seen().last_good, Some(good(2)));
+        }
+    }
+}

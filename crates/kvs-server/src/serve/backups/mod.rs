@@ -1,0 +1,87 @@
+//! Scheduled backups.
+//!
+//! Every node with a schedule reads the [shared state](crate::frontend::backups) once a second. When a backup is due,
+//! the node that claims it first writes the archive to a local file, verifies it, stores it, records it, and applies
+//! retention. It renews its claim during that work. Another node takes over a claim that is no longer renewed.
+//!
+//! - [`options`]: the settings. [`runner`]: claims and attempts. [`retention`]: which archives to delete.
+//! - [`command`]: a shell command as the destination.
+
+mod command;
+mod options;
+mod retention;
+mod runner;
+
+use std::time::Duration;
+
+use kvs::{Kvs, env};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use super::settings::Settings;
+use crate::frontend::backups::Backups;
+use crate::frontend::shutdown::stopped;
+pub(crate) use options::BackupOptions;
+pub(super) use options::Schedule;
+use runner::Runner;
+
+/// How long a shutdown waits for a running backup to abort its upload and release its claim.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a node without a schedule reads the state, for its metrics.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The background task of scheduled backups. Dropping it cancels the task.
+pub(super) struct Scheduler {
+    stop: watch::Sender<bool>,
+    task: JoinHandle<()>,
+}
+
+impl Scheduler {
+    /// Starts the task, and returns it with the handle through which the front ends read the state.
+    pub(super) fn start(kvs: &Kvs, settings: &Settings) -> (Self, Backups) {
+        let backups = Backups::new(kvs.clone(), settings.backup.as_ref().map(Schedule::summary));
+        let (stop, stopping) = watch::channel(false);
+        let task = match settings.backup.clone() {
+            Some(schedule) => {
+                let runner = Runner {
+                    kvs: kvs.clone(),
+                    backups: backups.clone(),
+                    schedule,
+                    node: settings.node_name.clone(),
+                    archive_dir: settings.archive_dir.clone(),
+                };
+                env::spawn(runner.run(stopping))
+            }
+            None => env::spawn(observe(backups.clone(), stopping)),
+        };
+        (Self { stop, task }, backups)
+    }
+
+    /// Stops a running backup, and lets another node start one at once.
+    pub(super) async fn stop(mut self) {
+        self.stop.send_replace(true);
+        let _ = timeout(STOP_TIMEOUT, &mut self.task).await;
+    }
+}
+
+impl Drop for Scheduler {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// Follows the backups that other nodes run.
+async fn observe(backups: Backups, mut stop: watch::Receiver<bool>) {
+    let refreshing = async {
+        loop {
+            sleep(REFRESH_INTERVAL).await;
+            backups.refresh().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = stopped(&mut stop) => {}
+        () = refreshing => {}
+    }
+}

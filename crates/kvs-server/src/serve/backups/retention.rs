@@ -1,0 +1,52 @@
+//! Selects the scheduled backups to delete after a good one.
+
+use crate::common::location::name::BackupName;
+
+/// Returns the `files` to delete so that `keep` backups remain, counting `new`.
+///
+/// Only older backups of the same cluster, by name and id, are candidates. So a cluster that starts empty after a
+/// disaster never deletes its predecessor's backups. Unfinished copies that a crash left behind are always deleted.
+pub(super) fn obsolete(
+    files: impl IntoIterator<Item = String>,
+    new: &BackupName,
+    keep: u32,
+) -> Vec<String> {
+    let is_earlier = |file: &str| {
+        BackupName::parse(file).is_some_and(|old| {
+            old.cluster == new.cluster && old.cluster_id == new.cluster_id && old.time < new.time
+        })
+    };
+    let (mut complete, unfinished): (Vec<_>, Vec<_>) = files
+        .into_iter()
+        .filter(|file| is_earlier(file.strip_suffix(".partial").unwrap_or(file)))
+        .partition(|file| file.ends_with(".zip"));
+    // These names differ only in their times, which sort like strings.
+    complete.sort_unstable();
+    complete.truncate((complete.len() + 1).saturating_sub(keep as usize));
+    [complete, unfinished].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_older_backups_of_the_same_cluster_are_deleted() {
+        let own = |day: u8| format!("kvs-aaaaaaaaaaaa-202601{day:02}T000000Z.zip");
+        let others = [
+            "kvs-bbbbbbbbbbbb-20250101T000000Z.zip",
+            "eu-kvs-aaaaaaaaaaaa-20250101T000000Z.zip",
+            "kvs-aaaaaaaaaaaa-20250101T000000Z.zip.keep",
+            "manual.zip",
+        ];
+        let partial = own(4) + ".partial";
+        let mut files = [3, 1, 5, 2, 6].map(own).to_vec();
+        files.extend(others.map(str::to_owned));
+        files.extend([partial.clone(), own(7) + ".partial"]);
+        let new = BackupName::parse(&own(5)).unwrap();
+        for (keep, days) in [(1, &[1, 2, 3][..]), (3, &[1]), (4, &[]), (100, &[])] {
+            let expected: Vec<_> = days.iter().copied().map(own).chain([partial.clone()]).collect();
+            assert_eq!(obsolete(files.clone(), &new, keep), expected, "{keep}");
+        }
+    }
+}

@@ -1,0 +1,299 @@
+//! Claims the backups that are due, and runs them.
+
+use std::io;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::time::Duration;
+
+use kvs::env::{Env, blocking};
+use kvs::{DbaError, Kvs};
+use metrics::counter;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::options::{Destination, Schedule};
+use super::{command, retention};
+use crate::common::error::{Result, one_line};
+use crate::common::location::name::BackupName;
+use crate::common::location::{Location, local, until};
+use crate::common::period::Period;
+use crate::frontend::backups::{
+    BackupState, Backups, Claim, FailedBackup, GoodBackup, RunningBackup,
+};
+use crate::frontend::disk_reserve::unless_disk_full;
+use crate::frontend::shutdown::stopped;
+
+/// How often a running backup renews its claim.
+const RENEW_INTERVAL: Duration = Duration::from_secs(1);
+/// A claim lapses once another node has seen it unchanged for this long, so clocks need not agree.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
+/// How much longer than the others a node waits after its own failure, in case the cause is local to it.
+const YIELD_MS: u64 = 2_000;
+/// How often recording a result is tried, a second apart. After that the claim lapses, and the backup is repeated.
+const RECORD_ATTEMPTS: u32 = 10;
+/// How long retention may take. The next backup deletes what is left.
+const RETENTION_TIMEOUT: Duration = Duration::from_secs(300);
+/// While the state is unreachable, a warning is logged at the fifth poll, and then once in this many polls.
+const POLLS_PER_WARNING: u64 = 600;
+
+/// Runs a node's schedule.
+pub(super) struct Runner {
+    pub(super) kvs: Kvs,
+    pub(super) backups: Backups,
+    pub(super) schedule: Schedule,
+    /// This node's name.
+    pub(super) node: String,
+    /// The directory in which archives are written before they are stored.
+    pub(super) archive_dir: PathBuf,
+}
+
+/// Why an attempt was stopped.
+enum Interruption {
+    Shutdown,
+    Timeout,
+    TakenOver,
+}
+
+/// Measures how long a claim has gone without a renewal.
+#[derive(Default)]
+struct ClaimTimer(Option<(Claim, Instant)>);
+
+impl ClaimTimer {
+    fn has_lapsed(&mut self, claim: &Claim) -> bool {
+        self.0.take_if(|(seen, _)| seen != claim);
+        let (_, since) = self.0.get_or_insert_with(|| (claim.clone(), Instant::now()));
+        since.elapsed() >= CLAIM_TIMEOUT
+    }
+}
+
+/// A file that is deleted on drop.
+struct StagedFile(PathBuf);
+
+impl Drop for StagedFile {
+    fn drop(&mut self) {
+        // The next backup on this node replaces a file that remains.
+        let _ = std::fs::remove_file(&self.0);
+    }
+}
+
+impl Runner {
+    /// Polls the state at the start of every second, until `stop` is set.
+    pub(super) async fn run(self, mut stop: watch::Receiver<bool>) {
+        if self.kvs.node().is_some_and(|it| matches!(it.store().engine_name(), "fs" | "leveldb")) {
+            tracing::warn!(
+                "this backend has no snapshots, so scheduled backups are not point-in-time"
+            );
+        }
+        let (mut timer, mut errors) = (ClaimTimer::default(), 0);
+        loop {
+            let next = async {
+                sleep(Duration::from_millis(1_000 - self.backups.now_ms() % 1_000)).await;
+                self.claim(&mut timer).await
+            };
+            let claimed = tokio::select! {
+                biased;
+                () = stopped(&mut stop) => return,
+                claimed = next => claimed,
+            };
+            errors = if claimed.is_err() { errors + 1 } else { 0 };
+            match claimed {
+                Ok(Some(claim)) => Box::pin(self.back_up(&claim, &mut stop)).await,
+                Err(DbaError::Unsupported { .. }) if errors % POLLS_PER_WARNING == 5 => {
+                    tracing::warn!("scheduled backups start only after `kvs ring upgrade`");
+                }
+                Err(error) if errors % POLLS_PER_WARNING == 5 => {
+                    tracing::warn!(%error, "scheduled backups are waiting for the cluster");
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Claims a backup if one is due and no live node is running it.
+    async fn claim(&self, timer: &mut ClaimTimer) -> Result<Option<Claim>, DbaError> {
+        let id = Env::system().random.next_u64();
+        let claim = |state: &mut BackupState| {
+            let now_ms = self.backups.now_ms();
+            if let Some(lapsed) = state.claim.take_if(|claim| timer.has_lapsed(claim)) {
+                let error = "the node stopped responding during the backup".to_owned();
+                state.record_failure(FailedBackup {
+                    node: lapsed.backup.node,
+                    at_ms: now_ms,
+                    error,
+                });
+            } else if state.claim.is_some() || now_ms < self.due_ms(state, now_ms) {
+                return None;
+            }
+            let backup = RunningBackup { node: self.node.clone(), started_ms: now_ms };
+            state.claim = Some(Claim { id, renewals: 0, backup });
+            state.claim.clone()
+        };
+        self.backups.update(claim).await
+    }
+
+    /// Returns when this node may start the next attempt.
+    fn due_ms(&self, state: &BackupState, now_ms: u64) -> u64 {
+        let has_failed_here = state.failures > 0
+            && state.last_failure.as_ref().is_some_and(|it| it.node == self.node);
+        let delay_ms = if has_failed_here { YIELD_MS } else { 0 };
+        state.due_ms(self.schedule.every_ms, now_ms).saturating_add(delay_ms)
+    }
+
+    /// Runs a claimed backup, records its result, and applies retention.
+    async fn back_up(&self, claim: &Claim, stop: &mut watch::Receiver<bool>) {
+        let Some(layout) = self.kvs.node().and_then(|node| node.layout()) else { return };
+        let name = BackupName::new(layout.name(), layout.cluster(), claim.backup.started_ms);
+        let mut interruption = None;
+        let interrupted = async {
+            interruption = Some(tokio::select! {
+                biased;
+                () = stopped(stop) => Interruption::Shutdown,
+                () = sleep(self.schedule.timeout) => Interruption::Timeout,
+                () = self.renew(claim.id) => Interruption::TakenOver,
+            });
+        };
+        let attempt = self.attempt(&name, claim.backup.started_ms, interrupted).await;
+        let error = match (attempt, interruption) {
+            (Ok(good), _) => {
+                tracing::info!(
+                    archive = good.location,
+                    bytes = good.size,
+                    rows = good.rows,
+                    "backup stored"
+                );
+                self.release(claim.id, |state| state.record_good(&good)).await;
+                return self.apply_retention(&name, stop).await;
+            }
+            (Err(_), Some(Interruption::Shutdown)) => return self.release(claim.id, |_| ()).await,
+            (Err(_), Some(Interruption::TakenOver)) => {
+                tracing::warn!("backup stopped, because another node has taken it over");
+                return;
+            }
+            (Err(_), Some(Interruption::Timeout)) => {
+                format!(
+                    "the backup took longer than --backup-timeout ({})",
+                    Period(self.schedule.timeout)
+                )
+            }
+            (Err(error), None) => one_line(&error),
+        };
+        tracing::error!(%error, "backup failed; it will be retried");
+        counter!("kvs_backup_failures_total").increment(1);
+        let failure = FailedBackup { node: self.node.clone(), at_ms: self.backups.now_ms(), error };
+        let record = |state: &mut BackupState| {
+            // A repeated call must not count the failure twice.
+            if state.claim_of(claim.id).is_some() {
+                state.record_failure(failure.clone());
+            }
+        };
+        self.release(claim.id, record).await;
+    }
+
+    /// Writes, verifies and stores one archive, unless `stop` completes first.
+    async fn attempt(
+        &self,
+        name: &BackupName,
+        started_ms: u64,
+        stop: impl Future<Output = ()>,
+    ) -> io::Result<GoodBackup> {
+        let (mut stop, name) = (pin!(stop), name.to_string());
+        // Several nodes may share the directory.
+        let node = self.kvs.node().map(|node| node.id().to_string()).unwrap_or_default();
+        let staged = StagedFile(self.archive_dir.join(format!(".scheduled-{node}.zip")));
+        let (rows, size) = until(stop.as_mut(), self.write(&staged)).await?;
+        let location = match &self.schedule.to {
+            Destination::Directory { location, .. } => {
+                let location = location.join(&name);
+                let stored = location.store(&staged.0, &self.schedule.s3, stop).await;
+                stored.map_err(|failure| io::Error::other(one_line(&failure)))?;
+                location.to_string()
+            }
+            Destination::Command(line) => {
+                until(stop, command::send(&staged.0, line, &name)).await?;
+                name
+            }
+        };
+        let (node, finished_ms) = (self.node.clone(), self.backups.now_ms());
+        Ok(GoodBackup { location, node, started_ms, finished_ms, size, rows })
+    }
+
+    /// Writes and verifies the archive, without ever blocking writes. Returns its numbers of rows and bytes.
+    async fn write(&self, StagedFile(path): &StagedFile) -> io::Result<(u64, u64)> {
+        let dir = self.archive_dir.clone();
+        blocking(move || std::fs::create_dir_all(dir)).await.map_err(|error| {
+            io::Error::other(format!("cannot create {}: {error}", self.archive_dir.display()))
+        })?;
+        let saved = unless_disk_full(&self.kvs, self.kvs.save_online(path.clone(), |_| {})).await;
+        let rows = saved.map_err(io::Error::other)?.map_err(io::Error::other)?;
+        local::verify(path.clone()).await?;
+        Ok((rows, std::fs::metadata(path)?.len()))
+    }
+
+    /// Renews the claim `id`, and returns once it is lost. A cluster that doesn't answer doesn't stop the backup.
+    async fn renew(&self, id: u64) {
+        loop {
+            sleep(RENEW_INTERVAL).await;
+            let renew = |state: &mut BackupState| state.claim_of(id).map(|it| it.renewals += 1);
+            if matches!(self.backups.update(renew).await, Ok(None)) {
+                return;
+            }
+        }
+    }
+
+    /// Atomically applies `record` and gives up the claim `id`. `record` must be idempotent.
+    async fn release(&self, id: u64, record: impl Fn(&mut BackupState)) {
+        for _ in 0..RECORD_ATTEMPTS {
+            let release = |state: &mut BackupState| {
+                record(state);
+                state.claim.take_if(|claim| claim.id == id);
+            };
+            if self.backups.update(release).await.is_ok() {
+                return;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        tracing::warn!("cannot record the result of the backup; it will be repeated");
+    }
+
+    /// Deletes the backups that `new` has made obsolete. A failure leaves `new` a good backup.
+    async fn apply_retention(&self, new: &BackupName, stop: &mut watch::Receiver<bool>) {
+        let Destination::Directory { location, keep } = &self.schedule.to else { return };
+        let deleted = tokio::select! {
+            biased;
+            () = stopped(stop) => return,
+            deleted = timeout(RETENTION_TIMEOUT, self.delete_obsolete(location, new, *keep)) => deleted,
+        };
+        let error = match deleted {
+            Ok(Ok(())) => return,
+            Ok(Err(failure)) => one_line(&failure),
+            Err(elapsed) => elapsed.to_string(),
+        };
+        tracing::warn!(%error, "cannot delete old backups; the next backup will try again");
+        counter!("kvs_backup_retention_failures_total").increment(1);
+    }
+
+    async fn delete_obsolete(&self, dir: &Location, new: &BackupName, keep: u32) -> Result {
+        let files = dir.list(&self.schedule.s3).await?;
+        let obsolete = retention::obsolete(files.into_iter().map(|file| file.name), new, keep);
+        dir.delete(obsolete, &self.schedule.s3).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_claim_lapses_only_without_renewals() {
+        let backup = RunningBackup { node: "n1".to_owned(), started_ms: 0 };
+        let (mut timer, mut claim) = (ClaimTimer::default(), Claim { id: 1, renewals: 0, backup });
+        for _ in 0..3 {
+            claim.renewals += 1;
+            assert!(!timer.has_lapsed(&claim));
+            sleep(CLAIM_TIMEOUT / 2).await;
+            assert!(!timer.has_lapsed(&claim));
+            sleep(CLAIM_TIMEOUT / 2).await;
+        }
+        assert!(timer.has_lapsed(&claim));
+    }
+}
