@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::cargo::{Metadata, cargo};
 use crate::releases::{self, RELEASES};
-use crate::setup::{self, libraries, redis};
+use crate::setup::{self, libraries, redis, seaweedfs};
 use crate::sh::{self, Error, Result};
 
 /// The flag that includes the slow tests, which are otherwise ignored.
@@ -29,6 +29,7 @@ pub(crate) fn run(args: &[OsString]) -> Result {
     for (tests, variable, path) in [
         ("the tests in tests/libraries", libraries::DIR_VARIABLE, libraries::ready(&metadata)),
         ("the comparisons with Redis", redis::SERVER_VARIABLE, redis::ready(&metadata)),
+        ("the tests of S3 storage", seaweedfs::SERVER_VARIABLE, seaweedfs::ready(&metadata)),
     ] {
         match path {
             Ok(path) => _ = test.env(variable, path),

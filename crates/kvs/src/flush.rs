@@ -15,6 +15,8 @@ use crate::database::USERS;
 use crate::error::{Error, Result};
 use crate::kvs::Kvs;
 
+/// The servers' own entities, which a flush leaves alone.
+const SPARED: [&[u8]; 2] = [USERS, crate::BACKUP_STATE];
 /// The number of concurrent bucket flushes, and of concurrent chunk deletions.
 const AT_ONCE: usize = 64;
 /// The number of chunks per deletion.
@@ -108,8 +110,10 @@ impl Kvs {
                     return Ok(());
                 }
                 has_begun.store(true, Ordering::Relaxed);
-                if store.part_of(USERS) == Some(bucket) && self.has_users().await? {
-                    return self.remove_all_but_users(bucket, options).await;
+                for spared in SPARED {
+                    if store.part_of(spared) == Some(bucket) && self.has_entity(spared).await? {
+                        return self.remove_all_but_spared(bucket, options).await;
+                    }
                 }
                 Ok(self.flush_bucket(name, options).await?)
             }
@@ -122,18 +126,18 @@ impl Kvs {
         Ok(deleted.await?)
     }
 
-    async fn has_users(&self) -> Result<bool, DbaError> {
+    async fn has_entity(&self, name: &[u8]) -> Result<bool, DbaError> {
         let until = Instant::now() + RETRY_MAX;
         loop {
-            match self.entities().all_databases().type_of(USERS).await {
+            match self.entities().all_databases().type_of(name).await {
                 Err(error) if error.is_retryable() && Instant::now() < until => sleep(PAUSE).await,
                 kind => return Ok(kind?.is_some()),
             }
         }
     }
 
-    /// Empties the bucket of the users key by key.
-    async fn remove_all_but_users(&self, bucket: u32, options: &CallOptions) -> Result<()> {
+    /// Empties a bucket key by key, except for [`SPARED`].
+    async fn remove_all_but_spared(&self, bucket: u32, options: &CallOptions) -> Result<()> {
         let (entities, mut next) = (self.entities().all_databases(), Some(Place::part(bucket)));
         while let Some(place) = next.filter(|place| place.part == bucket) {
             let page = entities.names_from(b"", place, NAMES).await?;
@@ -142,7 +146,7 @@ impl Kvs {
             }
             let names = stream::iter(page.names).map(Ok);
             let removed = names.try_for_each_concurrent(AT_ONCE, |found| async move {
-                if found.name == USERS {
+                if SPARED.contains(&found.name.as_slice()) {
                     return Ok(());
                 }
                 let (database, name) = Database::split(&found.name);

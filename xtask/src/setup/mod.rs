@@ -3,6 +3,7 @@
 //! RocksDB needs a C++ compiler, and libclang to generate its Rust bindings. Nothing else in the workspace needs
 //! either.
 
+use std::env;
 use std::path::PathBuf;
 
 use crate::cargo::Metadata;
@@ -14,6 +15,7 @@ mod libclang;
 pub(crate) mod libraries;
 pub(crate) mod redis;
 pub(crate) mod rocksdb;
+pub(crate) mod seaweedfs;
 pub(crate) mod shell_tools;
 
 const MANUAL_INSTALL: &str = "\
@@ -26,6 +28,11 @@ RocksDB needs libclang (with its headers) and a C++20 compiler. Install them wit
 
 To use other locations, set LIBCLANG_PATH and CXX.
 `cargo xtask demo` needs none of this.";
+
+/// Searches `PATH` for a binary.
+fn find(name: &str) -> Option<PathBuf> {
+    env::split_paths(&env::var_os("PATH")?).map(|dir| dir.join(name)).find(|path| path.is_file())
+}
 
 /// Sets up the machine, and prints what was found.
 pub(crate) fn run() -> Result {

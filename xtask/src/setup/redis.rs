@@ -8,6 +8,7 @@ use std::process::Command;
 use std::{env, fs, io};
 
 use super::apt::Apt;
+use super::find;
 use crate::cargo::Metadata;
 use crate::sh::{self, Error, Result};
 
@@ -34,9 +35,4 @@ pub(crate) fn ready(metadata: &Metadata) -> Result<PathBuf> {
         fs::copy(binary, &server).map_err(failed)?;
     }
     Ok(server)
-}
-
-/// Searches `PATH` for a binary.
-fn find(name: &str) -> Option<PathBuf> {
-    env::split_paths(&env::var_os("PATH")?).map(|dir| dir.join(name)).find(|path| path.is_file())
 }

@@ -1,8 +1,8 @@
 //! The cluster-wide state of scheduled backups: which node runs one now, the last good one, and the last failure.
 //!
-//! The state is JSON in a register that clients can't name or list, and nodes change it by compare-and-set. Archives
-//! leave it out. A flush or a replacing restore may still delete it, so each node remembers the newest version that it
-//! has seen, and writes that back.
+//! The state is JSON in a register that clients can't name or list, and nodes change it by compare-and-set. Flushes
+//! spare it, and archives leave it out. An archive that an older release wrote may still contain it, so each node
+//! remembers the newest version that it has seen, and writes that back.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

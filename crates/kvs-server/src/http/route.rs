@@ -10,7 +10,7 @@ pub(super) use super::parameter::Parameter;
 use super::router::App;
 
 /// The paths under `/v1` that belong to no numbered database. All other routes take [`Parameter::DATABASE`].
-const WITHOUT_DATABASE: &[&str] = &["archives", "jobs", "records", "ring"];
+const WITHOUT_DATABASE: &[&str] = &["archives", "backups", "jobs", "records", "ring"];
 
 /// A route, with an example request that a test runs.
 pub(super) struct Route {

@@ -29,6 +29,7 @@ pub(super) fn routes() -> Vec<Route> {
         api::files::routes(),
         api::archives::routes(),
         api::jobs::routes(),
+        api::backups::routes(),
     ];
     routes.into_iter().flatten().collect()
 }

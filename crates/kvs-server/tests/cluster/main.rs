@@ -55,8 +55,10 @@ mod partitions;
 mod pops;
 mod rejoin;
 mod reload;
+mod scheduled_backups;
 #[cfg(feature = "search")]
 mod search;
+mod seaweedfs;
 mod startup;
 mod tables;
 mod transactions;

@@ -30,6 +30,8 @@ pub(crate) struct Node {
     pub(crate) data: PathBuf,
     /// The command-line flags, apart from the addresses.
     pub(crate) flags: Vec<String>,
+    /// Additional environment variables.
+    pub(crate) variables: Vec<(&'static str, String)>,
     /// The `ulimit` arguments that limit its open files.
     pub(crate) open_files: Option<&'static str>,
     log: PathBuf,
@@ -50,6 +52,7 @@ impl Node {
             program: env!("CARGO_BIN_EXE_kvs").into(),
             data: directory.join(name),
             flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
+            variables: Vec::new(),
             open_files: None,
             log: directory.join(format!("{name}.log")),
             addresses,
@@ -76,6 +79,7 @@ impl Node {
             // These can't override the flags above, because each flag is accepted only once.
             .args(&self.flags)
             .env_remove("KVS_LOG")
+            .envs(self.variables.clone())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log)

@@ -37,9 +37,8 @@ impl BackupName {
     pub(crate) fn parse(file: &str) -> Option<Self> {
         let (rest, time) = file.strip_suffix(".zip")?.rsplit_once('-')?;
         let (cluster, id) = rest.rsplit_once('-')?;
-        let time = DateTime::strptime(TIME_FORMAT, time).ok()?.to_zoned(TimeZone::UTC).ok()?;
-        let name =
-            Self { cluster: cluster.to_owned(), cluster_id: id.to_owned(), time: time.timestamp() };
+        let time = TimeZone::UTC.to_timestamp(DateTime::strptime(TIME_FORMAT, time).ok()?).ok()?;
+        let name = Self { cluster: cluster.to_owned(), cluster_id: id.to_owned(), time };
         let is_id = id.len() == ID_DIGITS && id.bytes().all(|digit| digit.is_ascii_hexdigit());
         (is_id && name.to_string() == file).then_some(name)
     }

@@ -4,6 +4,7 @@
 //! Each module lists its routes in `routes()`. [`replies`] and [`schemas`] have the JSON types that belong to no single one.
 
 pub(super) mod archives;
+pub(super) mod backups;
 pub(super) mod boards;
 pub(super) mod export;
 pub(super) mod feed_entries;

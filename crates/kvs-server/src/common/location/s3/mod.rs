@@ -3,6 +3,9 @@
 //! Archives are transferred in parts, so memory use and the length of a request don't depend on their size. A request
 //! times out after 30 s, or after `AWS_TIMEOUT`.
 
+#[cfg(test)]
+mod tests;
+
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -48,6 +51,14 @@ impl Bucket {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
+        Self::with_variables(bucket, args, variables.collect())
+    }
+
+    fn with_variables(
+        bucket: &str,
+        args: &S3Args,
+        variables: Vec<(String, String)>,
+    ) -> Result<Self> {
         let refused = |problem| Failure::Refused(format!("cannot use s3://{bucket}: {problem}"));
         let builder = configure(args, variables).map_err(refused)?;
         // The HTTP client needs a process-wide provider. This fails if one is already installed.
@@ -135,10 +146,7 @@ impl Bucket {
 }
 
 /// Applies the environment `variables` and then the flags. An error never quotes a value.
-fn configure(
-    args: &S3Args,
-    variables: impl Iterator<Item = (String, String)>,
-) -> Result<AmazonS3Builder, String> {
+fn configure(args: &S3Args, variables: Vec<(String, String)>) -> Result<AmazonS3Builder, String> {
     let backoff = BackoffConfig { init_backoff: FIRST_BACKOFF, ..BackoffConfig::default() };
     let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_WINDOW };
     // Not every server has bulk deletes.
@@ -257,62 +265,4 @@ fn without_xml(text: &str) -> String {
     let pieces: Vec<_> =
         [Some(start), element("Code"), element("Message")].into_iter().flatten().collect();
     pieces.join(": ").chars().take(ERROR_CHARS_MAX).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const KEYS: [(&str, &str); 2] =
-        [("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "hunter2")];
-
-    /// Returns the endpoint that the settings select. No client is built.
-    fn endpoint(flag: Option<&str>, variables: &[(&str, &str)]) -> Result<Option<String>, String> {
-        let args = S3Args { s3_endpoint: flag.map(str::to_owned), ..S3Args::default() };
-        let variables = variables.iter().map(|(name, value)| ((*name).into(), (*value).into()));
-        Ok(configure(&args, variables)?.get_config_value(&Setting::S3Endpoint))
-    }
-
-    #[test]
-    fn credentials_are_required() {
-        for variables in [&[][..], &KEYS[..1], &[KEYS[0], ("AWS_SECRET_ACCESS_KEY", "")]] {
-            assert!(endpoint(None, variables).unwrap_err().contains("there are no credentials"));
-        }
-        assert_eq!(endpoint(None, &KEYS), Ok(None));
-    }
-
-    #[test]
-    fn the_flag_overrides_the_variable() {
-        let variables = [KEYS[0], KEYS[1], ("AWS_ENDPOINT_URL", "http://127.0.0.1:1/")];
-        assert_eq!(endpoint(None, &variables).unwrap().unwrap(), "http://127.0.0.1:1");
-        let flag = "https://127.0.0.1:2";
-        assert_eq!(endpoint(Some(flag), &variables).unwrap().unwrap(), flag);
-    }
-
-    #[test]
-    fn invalid_settings_are_refused_without_quoting_them() {
-        for flag in ["", "127.0.0.1:1", "localhost:1", "http://a b", "http://id:hunter2@localhost"]
-        {
-            let problem = endpoint(Some(flag), &KEYS).unwrap_err();
-            assert!(problem.contains("must have the form") && !problem.contains("hunter2"));
-        }
-        for variable in [("AWS_SESSION_TOKEN", "hunter2\n"), ("AWS_REGION", "eu west")] {
-            let problem = endpoint(None, &[KEYS[0], KEYS[1], variable]).unwrap_err();
-            assert!(problem.starts_with(variable.0) && !problem.contains("hunter2"));
-        }
-    }
-
-    #[test]
-    fn errors_keep_only_the_code_and_message_of_a_response() {
-        let text = "403 Forbidden: <?xml?><Error><Code>Bad</Code><Message>No.</Message>\
-                    <CanonicalRequest>token:hunter2</CanonicalRequest></Error>";
-        assert_eq!(without_xml(text), "403 Forbidden: Bad: No.");
-        assert_eq!(without_xml("connection refused"), "connection refused");
-    }
-
-    #[test]
-    fn parts_cover_the_file() {
-        assert_eq!(parts(10, 4).collect::<Vec<_>>(), [0..4, 4..8, 8..10]);
-        assert_eq!(parts(0, 4).count(), 0);
-    }
 }

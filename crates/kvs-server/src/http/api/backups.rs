@@ -1,0 +1,17 @@
+//! `/v1/backups`: the status of scheduled backups.
+
+use axum::extract::State;
+
+use crate::frontend::backups::{self, BackupStatus};
+use crate::http::response::{ApiResult, Json};
+use crate::http::route::Route;
+use crate::http::router::App;
+
+async fn status(State(app): State<App>) -> ApiResult<Json<BackupStatus>> {
+    Ok(Json(backups::status(&*app.node).await))
+}
+
+pub(in crate::http) fn routes() -> Vec<Route> {
+    let summary = "Returns the backup schedule, the last good backup and the last failure";
+    vec![Route::get("/v1/backups", "get_backup_status", summary, status)]
+}

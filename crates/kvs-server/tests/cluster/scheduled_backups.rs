@@ -1,0 +1,204 @@
+//! Scheduled backups, and archives in S3-compatible storage.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::TcpListener;
+use std::process::{Command, Output};
+
+use redis::cmd;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::client::Client;
+use crate::cluster::{Cluster, stdout_of};
+use crate::node::Node;
+use crate::seaweedfs::{self, SeaweedFs};
+use crate::startup::get;
+use crate::until;
+
+/// Returns the flags of a small ring that is backed up every second.
+fn schedule(to: &str) -> [&str; 6] {
+    ["--buckets", "8", "--backup-every", "1s", "--backup-to", to]
+}
+
+/// Runs the CLI against a node, in that node's environment.
+fn run(node: &Node, words: &[&str]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
+    command.args(words).args(["--connect", &node.addresses().resp.to_string()]);
+    command.env_clear().envs(node.variables.clone()).output().unwrap()
+}
+
+/// Waits until a node's backup status satisfies `is_reached`, and returns it.
+#[track_caller]
+fn wait_for(node: &Node, is_reached: impl Fn(&Value) -> bool) -> Value {
+    let status = || -> Value {
+        let mut client = Client::new(node.addresses().resp);
+        let json: String = client.send(&cmd("RING.BACKUPS")).unwrap();
+        serde_json::from_str(&json).unwrap()
+    };
+    until(|| format!("unexpected status {}", status()), || Some(status()).filter(&is_reached))
+}
+
+/// Waits for a good backup that is later than the last one and than the running one, and returns it.
+#[track_caller]
+fn next_backup(node: &Node) -> Value {
+    let now = wait_for(node, |_| true);
+    let started = |status: &Value, field: &str| status[field]["started_ms"].as_u64();
+    let before = started(&now, "running").max(started(&now, "last_good"));
+    wait_for(node, |status| started(status, "last_good") > before)["last_good"].clone()
+}
+
+/// Returns the locations of the archives in a directory, oldest first.
+fn list(node: &Node, directory: &str) -> Vec<String> {
+    let listing = stdout_of(run(node, &["dump", "list", directory, "--json"]));
+    let archives = listing.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    archives.map(|archive| archive["location"].as_str().unwrap().to_owned()).collect()
+}
+
+#[test]
+fn a_cluster_runs_each_backup_once_and_hides_its_state() {
+    let output = TempDir::new().unwrap();
+    let (log, broken) = (output.path().join("log"), output.path().join("broken"));
+    let to = format!(
+        "pipe:cd '{}'; cat > last.zip; if [ -e broken ]; then echo no tape >&2; exit 3; fi; echo $KVS_BACKUP_NAME >> log",
+        output.path().display()
+    );
+    let cluster = Cluster::start(3, &schedule(&to));
+    next_backup(&cluster[0]);
+    assert_eq!(next_backup(&cluster[1])["rows"], 0, "archives leave out the state");
+    let names = fs::read_to_string(log).unwrap();
+    assert_eq!(names.lines().collect::<BTreeSet<_>>().len(), names.lines().count(), "{names}");
+    for database in ["0", "14"] {
+        assert_eq!(stdout_of(run(&cluster[2], &["ls", "--db", database])), "");
+    }
+
+    fs::write(broken, "").unwrap();
+    let failed = wait_for(&cluster[2], |status| status["failures"] != 0);
+    let error = failed["last_failure"]["error"].as_str().unwrap();
+    assert!(error.starts_with("the command failed (exit status: 3)"), "{error}");
+    let mut client = Client::new(cluster[0].addresses().resp);
+    until(|| "no flush".to_owned(), || client.send::<()>(&cmd("FLUSHALL")).ok());
+    let seconds = failed["last_good"]["started_ms"].as_f64().unwrap() / 1_000.0;
+    let metric = format!("\nkvs_backup_last_success_timestamp_seconds {seconds}\n");
+    for node in cluster.nodes() {
+        let is_exported = || get(node.addresses().http, "/metrics").contains(&metric);
+        until(|| format!("{} does not export {metric}", node.name), || is_exported().then_some(()));
+    }
+    let status = stdout_of(run(&cluster[0], &["dump", "status"]));
+    assert!(status.contains("every 1s to pipe\n") && status.contains("last failure:"), "{status}");
+}
+
+#[test]
+fn a_cluster_that_restarts_empty_keeps_its_predecessors_backups() {
+    let Some(s3) = SeaweedFs::start() else { return };
+    let (directory, to) = (TempDir::new().unwrap(), "s3://backups/kvs");
+    let flags = [&schedule(to)[..], &["--backup-keep", "1"]].concat();
+    let mut node = Node::new(directory.path(), "n0", &flags);
+    node.variables = s3.variables();
+    node.start();
+    stdout_of(run(&node, &["put", "greeting", "hello"]));
+    next_backup(&node);
+    assert_eq!(node.terminate(), Some(0));
+    let before = list(&node, to);
+
+    node.wipe();
+    node.start();
+    let first = next_backup(&node)["location"].as_str().unwrap().to_owned();
+    until(
+        || format!("{first} is not deleted"),
+        || (!list(&node, to).contains(&first)).then_some(()),
+    );
+    assert!(list(&node, to).starts_with(&before));
+    stdout_of(run(&node, &["dump", "load", before.last().unwrap()]));
+    assert_eq!(stdout_of(run(&node, &["get", "greeting"])), "hello\n");
+
+    let error = |node: &Node| {
+        String::from_utf8(run(node, &["dump", "load", "s3://backups/none.zip"]).stderr).unwrap()
+    };
+    assert!(error(&node).contains("does not exist"), "{}", error(&node));
+    node.variables.push(("AWS_SECRET_ACCESS_KEY", "wrong".to_owned()));
+    assert!(error(&node).contains("access is denied"), "{}", error(&node));
+    assert!(!node.log().contains("test-secret"));
+}
+
+#[test]
+#[ignore = "compresses 20 MB"]
+fn a_large_archive_moves_to_and_from_s3_in_parts() {
+    let Some(s3) = SeaweedFs::start() else { return };
+    let directory = TempDir::new().unwrap();
+    let mut node = Node::new(directory.path(), "n0", &["--buckets", "8"]);
+    node.variables = s3.variables();
+    node.start();
+    let mut bytes = vec![0; 20_000_000];
+    kvs::env::Env::manual(0, 1).0.random.fill(&mut bytes);
+    let file = directory.path().join("noise");
+    fs::write(&file, &bytes).unwrap();
+    stdout_of(run(&node, &["file", "put", "files", "noise", file.to_str().unwrap()]));
+    stdout_of(run(&node, &["dump", "save", "s3://backups/large.zip"]));
+    Client::new(node.addresses().resp).send::<()>(&cmd("FLUSHALL")).unwrap();
+    stdout_of(run(&node, &["dump", "load", "s3://backups/large.zip"]));
+    assert!(run(&node, &["file", "get", "files", "noise"]).stdout == bytes);
+}
+
+#[test]
+fn a_node_serves_and_stops_while_the_object_store_hangs() {
+    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+    hanging.set_nonblocking(true).unwrap();
+    let directory = TempDir::new().unwrap();
+    let mut node = Node::new(directory.path(), "n0", &schedule("s3://backups"));
+    node.variables = seaweedfs::variables(&format!("http://{}", hanging.local_addr().unwrap()));
+    node.variables.push(("AWS_TIMEOUT", "1h".to_owned()));
+    node.start();
+    let _upload = until(|| "no upload starts".to_owned(), || hanging.accept().ok());
+    stdout_of(run(&node, &["put", "greeting", "hello"]));
+    let http = node.addresses().http;
+    assert!(get(http, "/v1/backups").contains(r#""running":{"node":"n0""#));
+    assert!(get(http, "/metrics").contains("\nkvs_backup_last_success_timestamp_seconds 0\n"));
+    assert_eq!(node.terminate(), Some(0));
+    assert_eq!(fs::read_dir(node.data.join("archives")).unwrap().count(), 0);
+}
+
+#[test]
+fn a_directory_keeps_the_newest_backups_and_other_files() {
+    let directory = TempDir::new().unwrap();
+    let to = directory.path().join("backups").to_str().unwrap().to_owned();
+    let mut node =
+        Node::new(directory.path(), "n0", &[&schedule(&to)[..], &["--backup-keep", "2"]].concat());
+    node.start();
+    let first = next_backup(&node)["location"].as_str().unwrap().to_owned();
+    let copy = format!("{first}.copy");
+    fs::write(&copy, "").unwrap();
+    until(
+        || format!("{first} is not deleted"),
+        || (!list(&node, &to).contains(&first)).then_some(()),
+    );
+    assert_eq!(node.terminate(), Some(0));
+    let archives = list(&node, &to);
+    assert!(archives.contains(&copy) && archives.len() >= 3, "{archives:?}");
+}
+
+#[test]
+#[ignore = "waits for a claim to lapse"]
+fn another_node_takes_over_from_a_dead_one() {
+    let output = TempDir::new().unwrap();
+    let to = format!(
+        "pipe:cd '{}'; while [ -e hold ]; do sleep 0.1; done; cat > last.zip",
+        output.path().display()
+    );
+    let mut cluster = Cluster::start(3, &schedule(&to));
+    let hold = output.path().join("hold");
+    fs::write(&hold, "").unwrap();
+    let running = wait_for(&cluster[0], |status| {
+        // Only a held backup outlasts its interval by this much.
+        let started = status["running"]["started_ms"].as_u64();
+        started.is_some_and(|ms| kvs::env::Env::system().clock.now_ms() > ms + 3_000)
+    });
+    let name = &running["running"]["node"];
+    let dead = cluster.nodes().iter().position(|node| *name == node.name).unwrap();
+    cluster[dead].kill();
+    fs::remove_file(hold).unwrap();
+    let status = wait_for(&cluster[(dead + 1) % 3], |status| {
+        status["last_failure"]["node"] == *name && status["failures"] == 0
+    });
+    assert_ne!(status["last_good"]["node"], *name);
+}
