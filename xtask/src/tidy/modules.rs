@@ -118,7 +118,6 @@ pub(super) const MODULES: &[Layer] = &[
 
 /// The modules of `kvs-consistency`, in the same order.
 pub(super) const COMMANDS: &[Layer] = &[
-    module("memory", "the memory budget of the process, and its pools", &[]),
     module("limits", "size limits of commands and replies", &[]),
     module("protocol", "the payloads of the commands that belong to no data type", &[]),
     module(
@@ -203,6 +202,7 @@ pub(super) const SERVER: &[Layer] = &[
 pub(super) const CORE: &[Layer] = &[
     module("batch", "atomic batches of puts and deletes", &[]),
     module("limits", "size limits of keys, values, batches and pages", &["batch"]),
+    module("memory", "the memory budget of the process, and its pools", &[]),
     module("error", "`DbaError`, and whether a failed write may have been applied", &["limits"]),
     module("key", "partition and clustering keys", &["limits"]),
     module("database", "the numbered databases and their reserved prefix", &["error"]),
