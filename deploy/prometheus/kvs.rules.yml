@@ -31,7 +31,7 @@ groups:
         expr: max by (job) (kvs_ring_writes_blocked) == 1
         labels: { severity: critical }
         annotations:
-          summary: "A backup is blocking all writes; kvs ring status shows which process started it"
+          summary: "A backup or a restore is blocking all writes; kvs ring status shows which process started it"
           manual: docs/OPERATIONS.md#writes-are-blocked
       # The timestamp is 0 if there has never been a good scheduled backup, so this also fires then.
       - alert: KvsBackupTooOld

@@ -20,7 +20,7 @@ mod root {
     variants! { DbaError {
         Limit, Deadline, WrongType, Encode, Decode, ResumeToken, CommandForgotten, CommandReused,
         CommandAhead, Changed, Apart, DiskFull, MemoryFull, Halfway, Folder, LostWrites, Engine, Poisoned,
-        Unsupported, Quorum, Ring, WritesBlocked, NotOwner, Io, TypeMismatch, ..
+        Unsupported, Quorum, Ring, WritesBlocked, Restoring, NotOwner, Io, TypeMismatch, ..
     } }
     methods! { DbaError { decode(_, &str), encode(_, &str), is_conflict, is_retryable, outcome } }
     methods! { Key { check, clustering, new(&str, &str), partition } }

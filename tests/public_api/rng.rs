@@ -115,7 +115,7 @@ mod layout {
     } }
     variants! { LayoutError {
         AlreadyMember, AddressTaken, OtherPlace, UnknownNode, LastNode, Unchanged, Resting, Moving,
-        Mixed, Leaving, Joint, Restoring, Collecting, Saving, NotSaving, SaverName, Outdated, Stage,
+        Mixed, Leaving, Joint, Restoring, Collecting, Saving, RestoreUnfinished, NotSaving, SaverName, Outdated, Stage,
         TooManyMembers, Member, ClusterName, VirtualNodes, Level, Hashing, Quorum, Decode, ..
     } }
     methods! { LayoutError { is_passing } }
@@ -132,6 +132,7 @@ mod layout {
     } }
     fields! { ReplicaSet { nodes, quorum, gone } }
     fields! { Saver { id, name, absent } }
+    methods! { Saver { is_interrupted, is_restore } }
     fields! { Share { primaries, replicas } }
     variants! { Stage { Copying, Joint, Settled } }
     methods! { Table { buckets, copies, lists, moved, nodes, replicas } }

@@ -23,6 +23,7 @@ mod entities;
 mod error;
 mod link;
 mod records;
+mod restore;
 mod servers;
 mod snapshot;
 mod subscription;

@@ -10,6 +10,7 @@ mod node;
 mod probe;
 mod region;
 mod remote_transaction;
+mod restore;
 mod session;
 mod throttle;
 

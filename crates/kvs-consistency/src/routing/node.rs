@@ -70,6 +70,11 @@ impl NodeEntities {
         }
     }
 
+    /// Fails if the cluster blocks writes. Only the owner checks the writes of a restore.
+    fn check_writable(&self, options: &CallOptions) -> Result<()> {
+        if options.restore.is_some() { Ok(()) } else { self.store.check_writable() }
+    }
+
     /// Serves a query from the local replica. Returns `None` if it must go to the owner.
     async fn query(
         &self,
@@ -144,7 +149,7 @@ impl NodeEntities {
             sent.push(index);
         }
         // Each command is then refused individually.
-        if !batch.is_query && self.store.check_writable().is_err() {
+        if !batch.is_query && self.check_writable(options).is_err() {
             return Vec::new();
         }
         let Some((Bytes(first), _)) = batch.commands.first() else { return Vec::new() };
@@ -289,7 +294,7 @@ impl Entities for NodeEntities {
         {
             return Ok(answer);
         }
-        if let Err(blocked) = self.store.check_writable()
+        if let Err(blocked) = self.check_writable(options)
             && !Command::from_bytes(&command)?.is_query()
         {
             return Err(blocked);
@@ -331,7 +336,7 @@ impl Entities for NodeEntities {
             } else {
                 // Fail early: with an owner on an older release, the region would retry until the deadline.
                 if !command.is_query() {
-                    store.check_writable()?;
+                    self.check_writable(&options)?;
                 }
                 return self.forward(name, command, &options).await;
             };

@@ -9,7 +9,7 @@ use kvs_core::{CallOptions, DbaError, EntityStore, Result};
 use kvs_sharding::{Call, Handled, Handler, Region};
 
 use super::entities::Entities;
-use super::session;
+use super::{restore, session};
 use crate::execute::{finish, start};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
@@ -76,11 +76,13 @@ impl Handler for EntityHandler {
     async fn activate(&self, _entity: &[u8]) {}
 
     async fn handle(&self, (): &mut (), Raw(message): Raw, call: &Call) -> Handled<Raw> {
-        let (command, session) = session::command(&message);
+        let (restore, command) = restore::split(&message);
+        let (command, session) = session::command(command);
         if Command::is_lease(command) {
             return self.lease(message, call);
         }
         let mut options = call.options();
+        options.restore = restore;
         options.session.clone_from(&session);
         let name = call.entity().clone();
         let started = start(&*self.store, name, command, &options, &self.env).await;
@@ -147,6 +149,7 @@ impl Entities for EntityRegion {
     ) -> Result<Answer> {
         let session = options.session.as_ref();
         let message = if session.is_some() { session::message(command) } else { command };
+        let message = restore::wrap(options.restore, message);
         let reply = self.send_with(name, Raw(message), options).await;
         let Raw(reply) = reply.map_err(DbaError::from)?;
         session::answer(reply, session)

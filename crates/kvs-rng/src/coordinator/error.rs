@@ -20,7 +20,7 @@ pub enum RingError {
     #[error(transparent)]
     Limit(#[from] LimitError),
 
-    /// The request is invalid, for example because its token belongs to another key. Not applied; not retryable.
+    /// The request was refused, for example because its token belongs to another key. Not applied.
     #[error(transparent)]
     Request(DbaError),
 

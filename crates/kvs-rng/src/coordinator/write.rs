@@ -42,10 +42,10 @@ impl Coordinator {
         let until = self.until("write", options)?;
         let permit = self.inner.in_flight.write(bytes, until).await?;
         self.inner.meters.writes(bytes);
-        let (this, partition) = (self.clone(), partition.to_vec());
+        let (this, partition, restore) = (self.clone(), partition.to_vec(), options.restore);
         uncancelled(async move {
             let _permit = permit;
-            let writing = this.write_until(&partition, writes, until);
+            let writing = this.write_until(&partition, writes, restore, until);
             this.inner.meters.write.measure(writing).await
         })
         .await
@@ -55,11 +55,16 @@ impl Coordinator {
         &self,
         partition: &[u8],
         writes: Vec<Write>,
+        restore: Option<u64>,
         until: Instant,
     ) -> Result<(), RingError> {
         let mut tries = 0;
         loop {
             let layout = self.layout_for("write")?;
+            if let Some(saver) = layout.saver().filter(|saver| !saver.is_restore()) {
+                return Err(RingError::Saved { operation: "write", saver: saver.clone() });
+            }
+            layout.check_writer(restore).map_err(RingError::Request)?;
             match self.write_under(layout, partition, &writes, until).await {
                 Err(RingError::LayoutChanged { from, .. }) if tries < LAYOUT_TRIES => {
                     tries += 1;
@@ -77,9 +82,6 @@ impl Coordinator {
         writes: &[Write],
         until: Instant,
     ) -> Result<(), RingError> {
-        if let Some(saver) = layout.saver() {
-            return Err(RingError::Saved { operation: "write", saver: saver.clone() });
-        }
         let bucket = layout.bucket_of(partition);
         self.check_quorum(&layout, bucket, until).await?;
         let mut nodes = self.preferred(layout.replicas(bucket));

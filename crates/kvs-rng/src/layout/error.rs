@@ -119,6 +119,13 @@ pub enum LayoutError {
         by: String,
     },
 
+    /// A restore is blocking writes.
+    #[error("{reason}")]
+    RestoreUnfinished {
+        /// The state of that restore, and what to do.
+        reason: String,
+    },
+
     /// This backup is not the one blocking writes.
     #[error("the ring has resumed writes since this backup began")]
     NotSaving,

@@ -42,6 +42,7 @@ mod read_only;
 mod rebalance;
 mod rebalance_steps;
 mod required_replies;
+mod restore;
 mod tokens;
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Blocking writes during a backup, to make it point-in-time.
+//! Blocking writes during a backup, to make it point-in-time, or during a [restore](super::restore).
 //!
 //! A layout version names the [`Saver`]. Nodes on that version reject writes, and reject record requests from nodes on
 //! older versions. Entity logs ignore versions that don't change their replicas. A member that was absent when writes
@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+use kvs_core::{DbaError, Outcome};
 use serde::{Deserialize, Serialize};
 
 use super::{Layout, LayoutError, NAME_LEN_MAX};
 use crate::identity::NodeId;
 
-/// A backup that blocks writes on the ring.
+/// A backup or a [restore](Self::is_restore) that blocks writes on the ring.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Saver {
     /// Unique for each backup.
@@ -27,7 +28,17 @@ pub struct Saver {
 /// The error message for a blocked write.
 impl fmt::Display for Saver {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(to, "the ring is read-only while {} backs it up", self.name)
+        let name = &self.name;
+        if self.is_interrupted() {
+            write!(
+                to,
+                "the ring is read-only after an {name}; run `kvs dump load --replace` again, or keep the incomplete data with `kvs dump abort`"
+            )
+        } else if self.is_restore() {
+            write!(to, "the ring is read-only during a {name}; retry when it has finished")
+        } else {
+            write!(to, "the ring is read-only while {name} backs it up")
+        }
     }
 }
 
@@ -37,6 +48,26 @@ impl Layout {
         self.saver.as_ref()
     }
 
+    /// Checks that a client may write, or the restore with the id `restore`.
+    pub(crate) fn check_writer(&self, restore: Option<u64>) -> Result<(), DbaError> {
+        match (self.saver.as_deref(), restore) {
+            (None, None) => Ok(()),
+            (Some(saver), Some(id)) if saver.id == id && saver.is_restore() => Ok(()),
+            (_, Some(_)) => Err(DbaError::Ring {
+                operation: "write",
+                reason:
+                    "the ring considers this restore interrupted, because its heartbeats stopped"
+                        .to_owned(),
+                outcome: Outcome::NotApplied,
+                is_retryable: false,
+            }),
+            (Some(saver), None) if saver.is_restore() => {
+                Err(DbaError::Restoring { reason: saver.to_string() })
+            }
+            (Some(saver), None) => Err(DbaError::WritesBlocked { by: saver.name.clone() }),
+        }
+    }
+
     /// Returns whether writes were ever blocked. Releases without that feature can't decode such a layout.
     pub fn has_stopped(&self) -> bool {
         self.stopped > 0
@@ -44,11 +75,17 @@ impl Layout {
 
     /// Returns the next layout, which blocks writes.
     pub(super) fn stopping(&self, saver: &Saver) -> Result<Self, LayoutError> {
-        if let Some(other) = &self.saver {
-            return Err(LayoutError::Saving { by: other.name.clone() });
-        }
-        if saver.name.len() > NAME_LEN_MAX {
-            return Err(LayoutError::SaverName);
+        match self.saver.as_deref() {
+            Some(other) if other.interrupted().as_ref() == Some(saver) => {}
+            Some(other) if !other.is_restore() => {
+                return Err(LayoutError::Saving { by: other.name.clone() });
+            }
+            Some(other) if !saver.may_take_over(other) => {
+                return Err(LayoutError::RestoreUnfinished { reason: other.to_string() });
+            }
+            None if saver.is_interrupted() => return Err(LayoutError::NotSaving),
+            _ if saver.name.len() > NAME_LEN_MAX => return Err(LayoutError::SaverName),
+            _ => {}
         }
         let mut next = self.clone();
         next.version += 1;

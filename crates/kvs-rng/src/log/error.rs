@@ -3,18 +3,12 @@
 use kvs_core::{DbaError, Outcome};
 
 use crate::identity::NodeId;
-use crate::layout::Saver;
 
 const COMMAND: &str = "command";
 
 /// This node can't serve the request, but another node may.
 pub(super) fn unavailable(reason: &str) -> DbaError {
     ring(format!("this node can't serve the request: {reason}"), Outcome::NotApplied)
-}
-
-/// A backup blocks writes.
-pub(super) fn writes_blocked(saver: &Saver) -> DbaError {
-    DbaError::WritesBlocked { by: saver.name.clone() }
 }
 
 /// The bucket's owner is overloaded.

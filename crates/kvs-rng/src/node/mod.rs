@@ -60,6 +60,7 @@ mod rebalance_progress;
 mod rebalancer;
 mod relay;
 mod removal;
+mod restore;
 mod ring_clock;
 mod routes;
 mod safe_stop;

@@ -19,7 +19,7 @@ use super::layouts::LayoutManager;
 use super::link::PeerClient;
 use super::methods;
 use super::service::{Dispatcher, started};
-use super::{Node, refused};
+use super::{Node, refused, restore};
 use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, ProposeError};
 use crate::identity::NodeId;
@@ -65,6 +65,17 @@ impl Node {
     /// [`ProposeError::Refused`] if another backup has blocked writes, or a member doesn't support it;
     /// [`ProposeError::NotNow`] if a member doesn't block writes in time, in which case writes resume.
     pub async fn stop_writes(&self, id: u64, saver: &str) -> Result<(), ProposeError> {
+        self.block_writes(id, "a point-in-time backup", |me| format!("{saver}, through {me},"))
+            .await
+    }
+
+    /// Blocks writes for `purpose`, and waits for those in flight. `name` turns this node's name into that of the [`Saver`].
+    pub(super) async fn block_writes(
+        &self,
+        id: u64,
+        purpose: &str,
+        name: impl FnOnce(&str) -> String,
+    ) -> Result<(), ProposeError> {
         let layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
         let client = &PeerClient::new(&self.transport, &self.membership);
         let asked = self.others(&layout).map(|member| async move {
@@ -73,11 +84,10 @@ impl Node {
         });
         let absent: BTreeSet<NodeId> = join_all(asked).await.into_iter().flatten().collect();
         if !has_majorities(&layout, &absent) {
-            let reason = "too few nodes are up for a point-in-time backup";
-            return Err(ProposeError::NotNow(reason.to_owned()));
+            return Err(ProposeError::NotNow(format!("too few nodes are up for {purpose}")));
         }
         let me = layout.member(self.id).map_or("this node", |member| &member.name);
-        let saver = Saver { id, name: format!("{saver}, through {me},"), absent };
+        let saver = Saver { id, name: name(me), absent };
         let stopped = self.change_with_retry(Change::Stop(saver)).await?;
 
         let (version, until) = (stopped.version(), Instant::now() + STOP_MAX);
@@ -92,10 +102,13 @@ impl Node {
         };
         let (others, here) = join(others, timeout_at(until, here)).await;
         let Err(late) = others.and(here.map_err(|_elapsed| me.to_owned())) else { return Ok(()) };
-        // If this fails too, the leader resumes writes after the heartbeat timeout.
-        let _ = self.resume_writes(id).await;
+        // If this fails too, the leader acts after the heartbeat timeout.
+        let _ = match layout.saver().is_some_and(|before| before.is_interrupted()) {
+            true => self.interrupt_restore(id).await,
+            false => self.resume_writes(id).await,
+        };
         Err(ProposeError::NotNow(format!(
-            "{late} did not block writes in time, so a point-in-time backup is not possible"
+            "{late} did not block writes in time, so {purpose} is not possible"
         )))
     }
 
@@ -116,7 +129,10 @@ impl Node {
     }
 
     /// Proposes an idempotent change, and retries if the outcome is unknown, for example after a leader failure.
-    async fn change_with_retry(&self, change: Change) -> Result<Arc<Layout>, ProposeError> {
+    pub(super) async fn change_with_retry(
+        &self,
+        change: Change,
+    ) -> Result<Arc<Layout>, ProposeError> {
         let until = Instant::now() + CHANGE_TIMEOUT;
         loop {
             match self.change(|| Ok(change.clone())).await {
@@ -190,7 +206,8 @@ async fn wait_until_blocked(
     }
 }
 
-/// Resumes writes when the backup's heartbeat times out. Runs on every node, but acts only on the layout leader.
+/// When the heartbeats time out, resumes writes after a backup, or marks a restore as interrupted. Runs on every node, but acts
+/// only on the layout leader.
 pub(super) async fn watch(
     node: NodeId,
     consensus: Arc<Consensus>,
@@ -202,7 +219,8 @@ pub(super) async fn watch(
         sleep(CHECK_PERIOD).await;
         let is_leader = consensus.status().leader == Some(node);
         let layout = layouts.current().filter(|_| is_leader);
-        let Some(saver) = layout.as_ref().and_then(|layout| layout.saver()) else {
+        let saver = layout.as_ref().and_then(|layout| layout.saver());
+        let Some(saver) = saver.filter(|saver| !saver.is_interrupted()) else {
             seen = None;
             continue;
         };
@@ -212,14 +230,20 @@ pub(super) async fn watch(
         let last_heartbeat = consensus
             .saver_heard(saver.id)
             .map_or(since, |last_heartbeat| last_heartbeat.max(since));
-        if last_heartbeat.elapsed() < silence_max {
-            continue;
-        }
-        tracing::warn!(%node, saver = saver.name, "the backup has stopped sending heartbeats; resuming writes");
-        if let Err(error) =
-            consensus.propose(&Change::Resume { saver: saver.id }, CHANGE_TIMEOUT).await
-        {
-            tracing::warn!(%node, %error, "could not resume writes; retrying");
+        let silence = last_heartbeat.elapsed();
+        let change = match saver.interrupted() {
+            Some(interrupted) if silence >= silence_max.min(restore::SILENCE_MAX) => {
+                tracing::error!(%node, "{interrupted}");
+                Change::Stop(interrupted)
+            }
+            None if silence >= silence_max => {
+                tracing::warn!(%node, saver = saver.name, "the backup has stopped sending heartbeats; resuming writes");
+                Change::Resume { saver: saver.id }
+            }
+            _ => continue,
+        };
+        if let Err(error) = consensus.propose(&change, CHANGE_TIMEOUT).await {
+            tracing::warn!(%node, %error, "could not act on the missing heartbeats; retrying");
         }
     }
 }

@@ -159,6 +159,9 @@ impl From<kvs::Error> for Failure {
             kvs::Error::Board(
                 error @ BoardError::Refused { reason: BoardRefusal::NotDeclared, .. },
             ) => Self::NotFound(error.to_string()),
+            kvs::Error::Archive(error @ kvs::archive::ArchiveError::NotFound { .. }) => {
+                Self::NotFound(error.to_string())
+            }
             kvs::Error::Server(error) => Self::Server(error),
             error => Self::Store(error),
         }

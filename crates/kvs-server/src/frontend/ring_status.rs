@@ -44,6 +44,9 @@ pub(crate) struct RingStatus {
     /// The client whose backup is blocking writes, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) saved_by: Option<String>,
+    /// A message about the running or interrupted restore that is blocking writes, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restore: Option<String>,
     /// A warning about the ring's configuration, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) warning: Option<String>,

@@ -450,7 +450,7 @@ impl Batch {
 fn may_retry(error: &DbaError) -> bool {
     error.outcome() == Outcome::NotApplied
         && error.is_retryable()
-        && !matches!(error, DbaError::WritesBlocked { .. })
+        && !matches!(error, DbaError::WritesBlocked { .. } | DbaError::Restoring { .. })
 }
 
 /// Returns whether `error` has changed nothing, and may be due to a change of the owner. A conflict is, because only a

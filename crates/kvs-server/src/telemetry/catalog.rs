@@ -77,7 +77,7 @@ const METRICS: &[(&str, Kind, &str)] = &[
     (
         "kvs_ring_writes_blocked",
         Gauge,
-        "1 while a backup without snapshots blocks all writes to the ring.",
+        "1 while a backup without snapshots or a replacing restore blocks all writes to the ring.",
     ),
     ("kvs_backup_snapshots", Gauge, "Engine snapshots that this node holds for running backups."),
     (

@@ -125,3 +125,36 @@ fn an_invalid_archive_changes_nothing() {
     store.run(["dump", "save", "none/all.zip"]).failed(1, "kvs: archive none/all.zip: No such");
     store.play(EVERYTHING);
 }
+
+#[test]
+fn verify_reports_the_contents_without_a_store() {
+    let (store, other) = (filled(), Store::new());
+    store.run(["dump", "save", "all.zip"]).done();
+    let bytes = std::fs::read(store.path("all.zip")).unwrap();
+    let report = other.run_with(&["dump", "verify", "-"], &bytes).done();
+    for part in ["- is intact", "taken: 2", "database 0: ", "feed 1", "records: 1", "10 B"] {
+        assert!(report.text().contains(part), "{part}: {}", report.text());
+    }
+    let json = store.run(["dump", "verify", "all.zip", "--json"]).done().json();
+    assert_eq!(json[0]["entities"]["0"]["leaderboard"], 1);
+    other.run_with(&["dump", "verify", "-"], &bytes[..100]).failed(1, "archive - is refused");
+    assert!(!other.data().exists());
+}
+
+#[test]
+fn a_part_is_restored_and_replacing_needs_confirmation() {
+    let store = filled();
+    let run = |command: &str| store.run(command.split(' '));
+    run("dump save all.zip").done();
+    run("put key changed").done();
+    run("put keyhole new").done();
+    run("dump load all.zip --name ke").failed(3, r#"has no key named "ke" in database 0"#);
+    run("dump load all.zip --name f --db 1").failed(3, "in database 1");
+    run("dump load all.zip --db 1").failed(2, "add --name or --prefix");
+    run("dump load all.zip --replace").failed(1, "add --delete-current-data");
+    assert_eq!(run("dump load all.zip --name key").done().text(), "loaded 1 rows\n");
+    assert_eq!(run("get keyhole").done().text(), "new\n");
+    run("dump load all.zip --prefix key --replace --delete-current-data").done();
+    assert_eq!(run("get keyhole").code, 3);
+    store.play(EVERYTHING);
+}

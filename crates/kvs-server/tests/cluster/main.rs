@@ -56,6 +56,7 @@ mod pops;
 mod rejoin;
 mod reload;
 mod scheduled_backups;
+mod restore;
 #[cfg(feature = "search")]
 mod search;
 mod seaweedfs;

@@ -19,6 +19,7 @@ use kvs_core::{
 };
 
 use super::directories;
+use super::plan::Row;
 use crate::chunks::{self, Chunks};
 use crate::kvs::{Kvs, Mode};
 
@@ -34,8 +35,6 @@ const BYTES_AT_ONCE: usize = 8 << 20;
 
 /// A bucket's number, and some of its rows.
 pub(super) type BucketRows = (u32, Vec<StoredRow>);
-/// The clustering key and value of an entity's row.
-pub(super) type Row = (Vec<u8>, Vec<u8>);
 
 impl Kvs {
     /// Returns one page of a cluster's records, starting at the cursor `place` and going bucket by bucket. File chunks

@@ -14,7 +14,8 @@ use kvs_core::{
     BoxStream, Dba, DbaError, Key, Outcome, Result, RowKind, RowRef, StoredRow, stream,
 };
 
-use super::cluster::{Row, stored_entity};
+use super::cluster::stored_entity;
+use super::plan::Row;
 use crate::chunks::Chunks;
 use crate::kvs::Kvs;
 

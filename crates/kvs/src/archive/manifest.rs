@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::counts::Counts;
 
 pub(super) const NAME: &str = "manifest.json";
+/// The start of the manifest's zip comment, which continues with the time of the backup. Older releases ignore the comment, but
+/// would refuse a new field.
+pub(super) const TAKEN: &str = "taken_ms=";
 /// The manifest size that is always allowed, in bytes: enough for about half a million parts.
 const BYTES_MAX: u64 = 64 << 20;
 /// A larger archive may have a manifest of up to 1/16 of its size. A part takes 150 bytes in the manifest, and
@@ -75,11 +78,6 @@ impl Manifest {
     pub(super) fn new(groups: Vec<Group>, has_databases: bool) -> Self {
         let version = if has_databases { VERSION_WITH_DATABASES } else { VERSION };
         Self { format: FORMAT.to_owned(), version, groups }
-    }
-
-    /// Returns whether the archive has keys of databases 1 to 15.
-    pub(super) fn has_databases(&self) -> bool {
-        self.version >= VERSION_WITH_DATABASES
     }
 
     /// Parses a manifest of any known version. The error names an unknown version or format.

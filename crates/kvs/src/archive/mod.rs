@@ -13,21 +13,32 @@
 //! is the same for all backends, so an archive from one backend loads into any other. Saving and loading hold one part
 //! in memory at a time (4 MiB, plus one large row).
 
+mod clear;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod cluster;
 mod counts;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod directories;
 mod live_rows;
+#[cfg(any(feature = "cluster", feature = "client"))]
+mod lock;
 mod manifest;
 mod orphans;
 mod output;
 mod part;
+mod plan;
+#[cfg(any(feature = "cluster", feature = "client"))]
+mod protocol;
 mod read;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod read_only;
+mod restore;
+#[cfg(any(feature = "cluster", feature = "client"))]
+mod restore_writer;
+mod selection;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod snapshot;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod write;
@@ -35,18 +46,15 @@ mod write;
 use std::future::{pending, poll_fn};
 use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
-use std::sync::PoisonError;
 use std::task::Poll;
 
-use kvs_core::entity::ledger;
-use kvs_core::{
-    BoxStream, Database, Dba, DbaError, Key, Outcome, RowKind, Snapshot, StoredRow, stream,
-};
+use kvs_core::{BoxStream, DbaError, Outcome, Snapshot, StoredRow, stream};
 use thiserror::Error;
 
 use crate::error::Result;
 use crate::kvs::{Kvs, Mode};
-use live_rows::live;
+pub use selection::RestoreOptions;
+pub use summary::{Summary, verify};
 use write::ArchiveWriter;
 
 /// Why an archive could not be written or read.
@@ -75,12 +83,41 @@ pub enum ArchiveError {
         /// The archive's path.
         path: PathBuf,
     },
+    /// The name or prefix of a restore selects nothing, or only data that has expired. Nothing was loaded.
+    #[error("archive {} has no {what}, or it has expired; nothing was changed", path.display())]
+    NotFound {
+        /// The archive's path.
+        path: PathBuf,
+        /// A description of the selected keys.
+        what: String,
+    },
+    /// A replacing restore failed after it had begun, so the store's data is incomplete. Run the restore again.
+    #[error(
+        "the restore of archive {} was interrupted, and the data is incomplete: {source}. {}",
+        path.display(),
+        if *is_read_only {
+            "The cluster stays read-only until you run the restore again, or run `kvs dump abort`"
+        } else {
+            "Run the restore again"
+        }
+    )]
+    Interrupted {
+        /// The archive's path.
+        path: PathBuf,
+        /// Whether the store is a cluster, which stays read-only.
+        is_read_only: bool,
+        /// The cause.
+        source: Box<crate::Error>,
+    },
 }
 
 impl ArchiveError {
-    /// Returns [`Outcome::NotApplied`]: these errors never change the store.
+    /// Returns whether the store may have changed, which is the case only after [`Interrupted`](Self::Interrupted).
     pub fn outcome(&self) -> Outcome {
-        Outcome::NotApplied
+        match self {
+            Self::Interrupted { .. } => Outcome::Unknown,
+            _ => Outcome::NotApplied,
+        }
     }
 }
 
@@ -171,7 +208,7 @@ impl Kvs {
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => {
-                let store = self.database(Database::ZERO);
+                let store = self.database(kvs_core::Database::ZERO);
                 Box::pin(store.write_cluster(writer, path, is_online, progress, stop)).await
             }
         };
@@ -210,72 +247,6 @@ impl Kvs {
         read_only.end().await;
         written
     }
-
-    /// Restores the archive `path` into the store, on top of the existing data, and returns the number of rows.
-    ///
-    /// A loaded record replaces the record with the same key, and a loaded entity replaces the whole entity with the
-    /// same name. Everything else stays. Data that has expired since the backup is skipped, and the chunks of files in
-    /// replaced directories are deleted at the end.
-    ///
-    /// The archive is verified in full before the first row is written. If a write fails after that, load the archive
-    /// again. Don't run commands on the affected entities during the load.
-    ///
-    /// Search indexes that follow a table or hashes are rebuilt, so that they agree with the loaded data.
-    ///
-    /// Each key returns to the database that it was saved from. A cluster below feature level 2 refuses an archive with keys
-    /// of databases 1 to 15.
-    pub async fn load(
-        &self,
-        path: impl AsRef<Path>,
-        progress: impl FnMut(Progress) + Send + 'static,
-    ) -> Result<u64> {
-        let archive = read::ArchiveReader::open(path.as_ref()).await?;
-        let (store, has_databases) = (self.database(Database::ZERO), archive.has_databases());
-        if has_databases && !store.entities().is_upgraded("databases").await? {
-            let problem =
-                "it has keys of databases 1 to 15, which need `kvs ring upgrade`".to_owned();
-            return Err(ArchiveError::Refused { path: path.as_ref().to_owned(), problem }.into());
-        }
-        let loaded = Box::pin(store.load_rows(archive.pages(progress))).await?;
-        #[cfg(feature = "search")]
-        for database in Database::all().filter(|database| has_databases || database.is_zero()) {
-            Box::pin(store.database(database).rebuild_indexes()).await?;
-        }
-        Ok(loaded)
-    }
-
-    /// Writes the rows of an archive, and returns their number. The handle must be in database 0, which takes stored names.
-    async fn load_rows(&self, pages: BoxStream<'static, Vec<StoredRow>>) -> Result<u64> {
-        let pages = live(pages, self.env.clock.clone());
-        let (pages, marker_counts) = orphans::with_orphans(pages, self.entities().clone());
-        let loaded = match &self.mode {
-            Mode::Embedded { store, entities } => {
-                let _loading = entities.loading().await;
-                // Loaded hashes bypass the change log. Delete its subscriptions, both the existing and the loaded ones,
-                // so that the indexes of hashes are rebuilt.
-                let (rows, followers) = (store.rows(RowKind::Entity), ledger::name(0));
-                let followers = Key::new(&*followers, ledger::FOLLOWERS);
-                rows.delete(&followers).await?;
-                let loaded = store.load(pages).await?;
-                rows.delete(&followers).await?;
-                loaded
-            }
-            #[cfg(any(feature = "cluster", feature = "client"))]
-            _ => {
-                let loaded = self.load_into_cluster(pages).await;
-                let halfway =
-                    |source| DbaError::Halfway { operation: "load", source: Box::new(source) };
-                loaded.map_err(halfway)?
-            }
-        };
-        let marker_counts =
-            std::mem::take(&mut *marker_counts.lock().unwrap_or_else(PoisonError::into_inner));
-        for directory in marker_counts.keys() {
-            // If this fails, the next cleanup deletes the chunks.
-            let _ = Box::pin(self.files(directory.as_slice()).cleanup()).await;
-        }
-        Ok(loaded - marker_counts.values().sum::<u64>())
-    }
 }
 
 /// Writes all pages. `parts` splits a page into its bucket, if any, and its rows.
@@ -313,7 +284,7 @@ async fn until_stopped<T>(
 /// # Errors
 /// Fails with an [`ArchiveError`] if the archive can't be read, or if a load would refuse it.
 pub async fn check(path: impl AsRef<Path>) -> Result<()> {
-    read::ArchiveReader::open(path.as_ref()).await.map(drop)
+    read::ArchiveReader::open(path.as_ref(), ()).await.map(drop)
 }
 
 /// Wraps an archive error for a stream that the store consumes.

@@ -22,21 +22,40 @@ pub(super) const GROWTH_MAX: u64 = 1032;
 /// The maximum number of damaged groups that an error lists.
 const NAMED_MAX: usize = 10;
 
+/// Sees each row of an archive, in load order, while it is verified. An error refuses the archive.
+pub(super) trait Visitor: Send + 'static {
+    fn visit(&mut self, row: &StoredRow) -> kvs_core::Result<()>;
+
+    /// Called after the last row.
+    fn finish(&mut self) -> kvs_core::Result<()> {
+        Ok(())
+    }
+}
+
+impl Visitor for () {
+    fn visit(&mut self, _: &StoredRow) -> kvs_core::Result<()> {
+        Ok(())
+    }
+}
+
 /// A fully verified archive.
 pub(super) struct ArchiveReader {
     path: PathBuf,
     zip: ZipArchive<File>,
     manifest: Manifest,
+    /// When the backup began, if the archive records it.
+    pub(super) taken_ms: Option<u64>,
 }
 
 impl ArchiveReader {
     /// Opens an archive and verifies all of it.
-    pub(super) async fn open(path: &Path) -> Result<Self> {
+    pub(super) async fn open<V: Visitor>(path: &Path, mut visitor: V) -> Result<(Self, V)> {
         let path = path.to_owned();
-        Ok(blocking(move || Self::check(path)).await?)
+        Ok(blocking(move || Self::check(path, &mut visitor).map(|reader| (reader, visitor)))
+            .await?)
     }
 
-    fn check(path: PathBuf) -> Result<Self, ArchiveError> {
+    fn check(path: PathBuf, visitor: &mut impl Visitor) -> Result<Self, ArchiveError> {
         let io = |source| ArchiveError::Io { path: path.clone(), source };
         let refused = |problem| ArchiveError::Refused { path: path.clone(), problem };
         let damaged = |problem| refused(format!("{problem}; try another copy of it"));
@@ -51,9 +70,13 @@ impl ArchiveReader {
         }
         let (mut zip, manifest) = opened.map_err(refused)?;
         for group in &manifest.groups {
-            check_group(&mut zip, &manifest, group).map_err(damaged)?;
+            check_group(&mut zip, &manifest, group, visitor).map_err(damaged)?;
         }
-        Ok(Self { path, zip, manifest })
+        visitor.finish().map_err(|error| damaged(error.to_string()))?;
+        let entry = zip.by_name(manifest::NAME).ok();
+        let taken_ms =
+            entry.and_then(|it| it.comment().strip_prefix(manifest::TAKEN)?.parse().ok());
+        Ok(Self { path, zip, manifest, taken_ms })
     }
 
     /// Opens the zip file of `length` bytes, and checks its manifest.
@@ -73,11 +96,6 @@ impl ArchiveReader {
                 .to_owned());
         }
         Ok((zip, manifest))
-    }
-
-    /// Returns whether the archive has keys of databases 1 to 15.
-    pub(super) fn has_databases(&self) -> bool {
-        self.manifest.has_databases()
     }
 
     /// Streams all rows, one part at a time.
@@ -140,11 +158,13 @@ fn check_group(
     zip: &mut ZipArchive<File>,
     manifest: &Manifest,
     group: &Group,
+    visitor: &mut impl Visitor,
 ) -> Result<(), String> {
     let mut counter = Counter::default();
     for part in &group.parts {
         for row in read_part(zip, part)? {
-            counter.add(&row).map_err(|error| format!("{}: {error}", part.name))?;
+            let checked = counter.add(&row).and_then(|()| visitor.visit(&row));
+            checked.map_err(|error| format!("{}: {error}", part.name))?;
         }
     }
     let (declared, found) = (group.counts, counter.counts);
@@ -158,7 +178,7 @@ fn check_group(
 /// Lists the damaged groups of an altered archive, as a suffix for the error message.
 fn damage_report(mut zip: ZipArchive<File>, manifest: &Manifest) -> String {
     let (intact, damaged): (Vec<_>, Vec<_>) =
-        manifest.groups.iter().partition(|it| check_group(&mut zip, manifest, it).is_ok());
+        manifest.groups.iter().partition(|it| check_group(&mut zip, manifest, it, &mut ()).is_ok());
     if damaged.is_empty() {
         return String::new();
     }

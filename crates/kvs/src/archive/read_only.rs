@@ -111,7 +111,7 @@ impl Kvs {
 }
 
 /// Describes this process, for the error that blocked writers get.
-fn process_description() -> String {
+pub(super) fn process_description() -> String {
     let program = std::env::current_exe().ok();
     let name = program.as_deref().and_then(Path::file_stem).unwrap_or_default().to_string_lossy();
     let name: String = name.chars().take(NAME_CHARS_MAX).collect();

@@ -114,12 +114,21 @@ async fn send_heartbeat(kvs: &Kvs, id: u64, is_needed: bool) {
 /// Retries a call to the local node for as long as a client would.
 #[cfg(feature = "cluster")]
 async fn retried<T, F: Future<Output = Result<T>>>(call: impl Fn() -> F) -> Result<T> {
+    retried_if(|_| true, call).await
+}
+
+/// Like [`retried`], but only after the errors that `may_retry` accepts.
+#[cfg(feature = "cluster")]
+pub(super) async fn retried_if<T, F: Future<Output = Result<T>>>(
+    may_retry: impl Fn(&kvs_core::DbaError) -> bool,
+    call: impl Fn() -> F,
+) -> Result<T> {
     use tokio::time::{Instant, sleep};
 
     let until = Instant::now() + Duration::from_secs(30);
     loop {
         match call().await {
-            Err(error) if error.is_retryable() && Instant::now() < until => {}
+            Err(error) if error.is_retryable() && may_retry(&error) && Instant::now() < until => {}
             done => return done,
         }
         sleep(Duration::from_secs(1)).await;

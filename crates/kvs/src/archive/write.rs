@@ -6,9 +6,9 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use kvs_core::StoredRow;
-use kvs_core::env::blocking;
+use kvs_core::env::{Env, blocking};
 use kvs_core::file::Draft;
-use zip::write::SimpleFileOptions;
+use zip::write::{FullFileOptions, SimpleFileOptions};
 use zip::{CompressionMethod, ZipWriter};
 
 use super::counts::Counter;
@@ -33,6 +33,7 @@ pub(super) struct ArchiveWriter {
     groups: BTreeMap<Option<u32>, (Counter, Vec<Part>)>,
     parts: usize,
     rows: u64,
+    began_ms: u64,
 }
 
 impl ArchiveWriter {
@@ -53,6 +54,7 @@ impl ArchiveWriter {
                 groups: BTreeMap::new(),
                 parts: 0,
                 rows: 0,
+                began_ms: Env::system().clock.now_ms(),
             }))
         });
         Ok(created.await?)
@@ -100,7 +102,10 @@ impl ArchiveWriter {
                 parts,
             });
             let manifest = serde_json::to_vec(&Manifest::new(groups.collect(), has_databases))?;
-            this.zip.start_file(manifest::NAME, file_options())?;
+            let options = FullFileOptions::default()
+                .compression_method(CompressionMethod::Deflated)
+                .with_file_comment(format!("{}{}", manifest::TAKEN, this.began_ms));
+            this.zip.start_file(manifest::NAME, options)?;
             this.zip.write_all(&manifest)?;
             this.zip.set_comment("0".repeat(SEAL_LEN))?;
             let mut file = this.zip.finish()?.into_file()?;

@@ -245,12 +245,23 @@ impl Kvs {
         Ok(self.open_indexes().remove(name, &files).await?)
     }
 
-    /// Rebuilds all indexes that follow a table or hashes, and those that some nodes can't read, after an archive was
-    /// loaded.
-    pub(crate) async fn rebuild_indexes(&self) -> Result<()> {
+    /// Updates the indexes after an archive was loaded. Empties those that follow a table or hashes, if the index's directory or its
+    /// table `is_restored`, and returns their names. Also rebuilds restored indexes that some nodes can't read.
+    ///
+    /// Other indexes of hashes find the loaded hashes through the change log.
+    pub(crate) async fn reset_indexes(
+        &self,
+        is_restored: impl Fn(&str) -> bool + Send + Sync,
+    ) -> Result<Vec<String>> {
         let mut emptied = Vec::new();
         for name in self.indexes().await? {
             let reset = async {
+                if !is_restored(&Indexes::directory(&name)) {
+                    let table = Indexes::followed_table(&self.index_files(&name)).await?;
+                    if !table.is_some_and(|table| is_restored(&table)) {
+                        return Ok(false);
+                    }
+                }
                 let is_emptied = self.open_indexes().reset(&name, self.index_files(&name)).await?;
                 self.open_indexes().downgrade(&name, self.index_files(&name)).await?;
                 Ok::<_, SearchError>(is_emptied)
@@ -269,12 +280,16 @@ impl Kvs {
                 Err(error) => tracing::warn!(index = name, %error, "can't rebuild a damaged index"),
             }
         }
+        Ok(emptied)
+    }
+
+    /// Indexes the sources of emptied indexes.
+    pub(crate) async fn build_indexes(&self, emptied: Vec<String>) {
         for name in emptied {
             let built = async { Ok(self.existing_index::<()>(&name).await?.len().await?) };
             if let Err::<_, crate::Error>(error) = built.await {
                 tracing::debug!(index = name, %error, "the next search finishes the rebuild");
             }
         }
-        Ok(())
     }
 }

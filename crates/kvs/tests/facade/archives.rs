@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use kvs::archive::{ArchiveError, Progress};
+use kvs::archive::{ArchiveError, Progress, verify};
 use kvs::{Eid, Error, Kvs};
 
 async fn filled() -> Kvs {
@@ -76,7 +76,13 @@ async fn the_archive_format_is_stable() {
 
         let again = temp.path().join("again.zip");
         kvs.save(&again, ignore).await.unwrap();
-        assert_eq!(std::fs::read(again).unwrap(), newest);
+        // The zip directory at the end also holds the time of the backup.
+        let entries = newest.windows(4).position(|it| it == b"PK\x01\x02").unwrap() + 4;
+        assert_eq!(std::fs::read(&again).unwrap()[..entries], newest[..entries]);
+        assert_eq!(verify(&path).await.unwrap().taken_ms, None);
+        let taken_ms = verify(&again).await.unwrap().taken_ms.unwrap();
+        let comment = format!("manifest.jsontaken_ms={taken_ms}");
+        assert!(String::from_utf8_lossy(&std::fs::read(again).unwrap()).contains(&comment));
     }
 }
 

@@ -22,5 +22,6 @@ mod garbage;
 mod hashes;
 mod live;
 mod records;
+mod restores;
 mod timelines;
 mod values;

@@ -46,3 +46,30 @@ fn requests_about_records_notice_and_logs_do_not() {
         assert_eq!(resumed.since(bucket), before.since(bucket));
     }
 }
+
+#[test]
+fn a_restore_blocks_writes_until_one_finishes() {
+    let restore =
+        |id, is_partial| Saver { name: Saver::restore_name("kvs", is_partial), ..saver(id) };
+    let (before, first) = (three(), restore(7, false));
+    let interrupted = first.interrupted().unwrap();
+    assert_eq!((interrupted.id, &*interrupted.name), (!7, "interrupted restore by kvs"));
+    assert_eq!(restore(7, true).name, "partial restore by kvs");
+    assert_eq!(refused(&before, Change::Stop(interrupted.clone())), LayoutError::NotSaving);
+    assert!(before.check_writer(Some(7)).is_err());
+
+    let running = before.apply(&Change::Stop(first)).unwrap();
+    running.check_writer(Some(7)).unwrap();
+    assert!(running.check_writer(None).unwrap_err().is_retryable());
+    assert!(running.apply(&Change::Stop(restore(8, false))).is_err());
+
+    let stopped = running.apply(&Change::Stop(interrupted)).unwrap();
+    assert!(!stopped.check_writer(Some(7)).unwrap_err().is_retryable());
+    assert!(stopped.check_writer(None).unwrap_err().to_string().contains("kvs dump abort"));
+    for other in [saver(8), restore(8, true)] {
+        let error = refused(&stopped, Change::Stop(other));
+        assert!(matches!(error, LayoutError::RestoreUnfinished { .. }), "{error}");
+    }
+    let again = stopped.apply(&Change::Stop(restore(8, false))).unwrap();
+    again.apply(&Change::Resume { saver: 8 }).unwrap().check_writer(None).unwrap();
+}

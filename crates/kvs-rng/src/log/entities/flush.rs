@@ -45,7 +45,7 @@ impl Entities {
         let is_empty = self.is_empty(&bucket, until).await?;
         let epoch = self.driver.own(&mut bucket, name, until).await?;
         if !is_empty {
-            self.append_flush(&bucket, epoch, until).await?;
+            self.append_flush(&bucket, epoch, options.restore, until).await?;
         }
         if let Some(session) = &options.session {
             view::advance(session, bucket.id, bucket.now().applied);
@@ -70,6 +70,7 @@ impl Entities {
         &self,
         bucket: &Arc<BucketLog>,
         epoch: Epoch,
+        restore: Option<u64>,
         until: Instant,
     ) -> Result<()> {
         let (seq, outcome) = {
@@ -78,7 +79,7 @@ impl Entities {
                 return Err(error::lost(Outcome::NotApplied));
             }
             let flush = Writes::flush();
-            self.driver.check_writes()?;
+            self.driver.check_writer(restore)?;
             self.check_capacity(&state, flush.size())?;
             let (before, (ticket, outcome)) = (state.last, state.wait(flush.size()));
             let event = Event::Submit { ticket, payloads: vec![flush] };

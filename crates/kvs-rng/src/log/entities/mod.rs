@@ -80,6 +80,8 @@ struct CommandGuard {
     applied: u64,
     until: Instant,
     session: Option<Session>,
+    /// The restore that the command belongs to.
+    restore: Option<u64>,
     _slot: CommandSlot,
     /// Declared before the locks, so that it is dropped while they are held.
     counts: PendingCounts,
@@ -107,6 +109,7 @@ impl CommandGuard {
             epoch,
             until,
             session: options.session.clone(),
+            restore: options.restore,
             _slot: slot,
             counts: PendingCounts::default(),
             lock,
@@ -268,6 +271,7 @@ impl Entities {
             applied,
             until,
             session,
+            restore,
             _slot,
             lock,
             other_locks,
@@ -280,7 +284,7 @@ impl Entities {
                 return Err(error::lost(Outcome::NotApplied));
             }
             if payload.is_some() {
-                self.driver.check_writes().inspect_err(|_| counts.cancel())?;
+                self.driver.check_writer(restore).inspect_err(|_| counts.cancel())?;
             }
             if payload.is_none() && state.core.confirms_alone(state.last) {
                 self.driver.counters.confirmed();

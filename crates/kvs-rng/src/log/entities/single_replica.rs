@@ -171,6 +171,7 @@ impl Entities {
         let commands = buckets.iter().flat_map(|(_, same_bucket)| *same_bucket);
         let is_written = !buckets.is_empty()
             && self.driver.check_writes().is_ok()
+            && commands.clone().all(|it| it.guard.restore.is_none())
             && !self.driver.participation.is_closed()
             && self.driver.rows.try_write(&write_set(commands.clone()));
         if !is_written {

@@ -1,4 +1,4 @@
-//! Rejects write commands while a [backup](crate::layout::Saver) blocks writes.
+//! Rejects write commands while a [backup or restore](crate::layout::Saver) blocks writes.
 
 use std::time::Duration;
 
@@ -6,20 +6,21 @@ use kvs_core::Result;
 use tokio::time::sleep;
 
 use crate::identity::NodeId;
+use crate::log::Logs;
 use crate::log::driver::Driver;
-use crate::log::{Logs, error};
 
 /// How often to poll for in-flight commands.
 const PAUSE: Duration = Duration::from_millis(5);
 
 impl Driver {
-    /// Fails if a backup blocks writes. The caller must hold the lock of the bucket that it writes to.
+    /// Fails if writes are blocked. The caller must hold the lock of the bucket that it writes to.
     pub(crate) fn check_writes(&self) -> Result<()> {
-        let layout = self.layouts.current();
-        match layout.as_ref().and_then(|layout| layout.saver()) {
-            Some(saver) => Err(error::writes_blocked(saver)),
-            None => Ok(()),
-        }
+        self.check_writer(None)
+    }
+
+    /// Like [`check_writes`](Self::check_writes), for a write that may belong to a restore.
+    pub(crate) fn check_writer(&self, restore: Option<u64>) -> Result<()> {
+        self.layouts.current().map_or(Ok(()), |layout| layout.check_writer(restore))
     }
 
     /// Returns whether a node must not own buckets, because it was down when the backup started and may not know of it.

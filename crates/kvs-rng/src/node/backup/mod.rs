@@ -101,8 +101,11 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// Too few replicas of some bucket took part. The call may be retried.
+    /// Too few replicas of some bucket took part, or a restore is replacing the data. The call may be retried.
     pub async fn take_snapshot(&self) -> Result<Option<u64>> {
+        if let Some(restore) = self.restore() {
+            return Err(DbaError::Restoring { reason: restore.to_string() });
+        }
         let snapshots = self.snapshots.clone();
         // If the caller gives up, the members must still be told to resume.
         uncancelled(Box::pin(async move { snapshots.take().await })).await

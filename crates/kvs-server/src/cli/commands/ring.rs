@@ -225,6 +225,7 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
                 .as_ref()
                 .map(|saver| format!("blocked while {saver} backs up the cluster")),
         ),
+        ("restore", status.restore.clone()),
         ("WARNING", status.warning.clone()),
     ];
     lines.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?])).collect()

@@ -81,6 +81,14 @@ async fn writes(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+/// `RING.RESTORE request`
+async fn restore(call: &mut Call, request: Request) -> CommandResult {
+    let [_, request] = args(request, "ring.restore")?;
+    let reply = call.server.kvs.answer_restore(&request).await?;
+    call.reply.bulk(reply);
+    Ok(())
+}
+
 /// `RING.SNAPSHOT TAKE`, `RING.SNAPSHOT READ id cursor`, `RING.SNAPSHOT KEEP id`, `RING.SNAPSHOT RELEASE id`
 async fn snapshot(call: &mut Call, request: Request) -> CommandResult {
     let ([_, step], mut options) = args_and_options(request, "ring.snapshot")?;
@@ -231,6 +239,8 @@ pub(crate) const COMMANDS: Group = Group {
             &[Admin, NoScript, NoMulti, Audited], &[], run!(quorum)),
         Command::new("RING.REMOVE", -2, "node [ACCEPT-LOSS]", "Removes a permanently lost node immediately.",
             &[Admin, NoScript, NoMulti, Audited], &[], run!(remove)),
+        Command::new("RING.RESTORE", 2, "request", "Executes an encoded step of a restore that replaces the cluster's data.",
+            &[Write, Admin, NoScript, NoMulti], &[], run!(restore)),
         Command::new("RING.SNAPSHOT", -2, "TAKE|READ id cursor|KEEP id|RELEASE id",
             "Takes and reads a point-in-time snapshot for a backup.",
             &[Write, Admin, NoMulti], &[], run!(snapshot)),

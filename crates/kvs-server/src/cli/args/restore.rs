@@ -1,0 +1,31 @@
+//! Arguments of `kvs dump load`.
+
+use clap::Args;
+
+use crate::common::location::ArchiveArgs;
+
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    #[command(flatten)]
+    pub(crate) archive: ArchiveArgs,
+    /// Restore only the key with this name, in the database of --db. The search index X has the name search/X
+    #[arg(long, conflicts_with = "prefix")]
+    pub(crate) name: Option<String>,
+    /// Restore only the keys that start with this prefix, in the database of --db
+    #[arg(long)]
+    pub(crate) prefix: Option<String>,
+    /// DANGER: first delete all current data, or what --name or --prefix selects. A cluster is read-only until the restore
+    /// has finished
+    #[arg(long)]
+    pub(crate) replace: bool,
+    /// Confirm that --replace may delete data that is not in the archive
+    #[arg(long, requires = "replace")]
+    pub(crate) delete_current_data: bool,
+}
+
+impl RestoreArgs {
+    /// Returns whether only a part of the archive is restored.
+    pub(crate) fn is_partial(&self) -> bool {
+        self.name.is_some() || self.prefix.is_some()
+    }
+}

@@ -1,0 +1,110 @@
+//! `kvs dump load`, `kvs dump verify` and `kvs dump abort`.
+
+use indicatif::{HumanBytes, HumanCount};
+use jiff::Timestamp;
+use kvs::archive::{self, RestoreOptions, Summary};
+use serde_json::json;
+
+use crate::cli::args::RestoreArgs;
+use crate::cli::progress::{self, Unit};
+use crate::cli::target::Target;
+use crate::common::error::{Failure, Result};
+use crate::common::location::ArchiveArgs;
+use crate::common::output::Output;
+use crate::common::signals::Signals;
+
+pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -> Result {
+    let local = args.archive.fetch().await?;
+    let explain = |error| local.explain(error);
+    if args.replace && !args.delete_current_data {
+        let summary = archive::verify(local.path()).await.map_err(explain)?;
+        return Err(Failure::Refused(needs_confirmation(&args, target, &summary)));
+    }
+    if target.connect.is_empty() {
+        // Verify first, so that an invalid file does not leave an empty store behind.
+        archive::check(local.path()).await.map_err(explain)?;
+    }
+    let kvs = target.open_or_create().await?;
+    let options = RestoreOptions::default().replace(args.replace);
+    let options = match (args.name, args.prefix) {
+        (Some(name), _) => options.name(name),
+        (None, Some(prefix)) => options.prefix(prefix),
+        (None, None) => options,
+    };
+    let bar = progress::bar(out.is_json(), "loading", Unit::Rows, Some(0));
+    let restored = kvs.restore(local.path(), &options, move |progress| {
+        bar.set_length(progress.total.unwrap_or(progress.rows));
+        bar.set_position(progress.rows);
+    });
+    let mut signals = Signals::new()?;
+    let rows = tokio::select! {
+        biased;
+        rows = restored => rows.map_err(explain)?,
+        _ = signals.next() => {
+            let mut what = "the restore was stopped, and the data may be incomplete; run it again".to_owned();
+            if args.replace && !target.connect.is_empty() {
+                what += ". The cluster may stay read-only until then, or until you run `kvs dump abort`";
+            }
+            return Err(Failure::Incomplete { what, source: None });
+        }
+    };
+    out.line(format_args!("loaded {} rows", HumanCount(rows)), &json!({ "rows": rows }))
+}
+
+/// Says what `--replace` would do.
+fn needs_confirmation(args: &RestoreArgs, target: &Target, summary: &Summary) -> String {
+    let database = target.database.unwrap_or_default();
+    let deleted = match (&args.name, &args.prefix) {
+        (Some(name), _) => format!("the key {name:?} in database {database}"),
+        (None, Some(prefix)) => {
+            format!("all keys that start with {prefix:?} in database {database}")
+        }
+        (None, None) => "all data in all databases".to_owned(),
+    };
+    let taken = taken(summary).map_or_else(String::new, |time| format!(", taken at {time}"));
+    let read_only = match target.connect.is_empty() {
+        true => "",
+        false => " The cluster refuses writes until the restore has finished.",
+    };
+    format!(
+        "--replace deletes {deleted}, and then loads the backup {}{taken}.{read_only} Nothing was changed. To continue, add \
+         --delete-current-data",
+        args.archive.location
+    )
+}
+
+pub(crate) async fn verify(args: ArchiveArgs, out: &mut Output) -> Result {
+    let local = args.fetch().await?;
+    let spinner = progress::spinner(out.is_json(), "verifying");
+    let summary = archive::verify(local.path()).await.map_err(|error| local.explain(error))?;
+    drop(spinner);
+    let mut lines = vec![
+        format!("{} is intact: {} rows", args.location, HumanCount(summary.rows)),
+        format!("taken: {}", taken(&summary).unwrap_or_else(|| "unknown".to_owned())),
+    ];
+    for (database, types) in &summary.entities {
+        let types = types.iter().map(|(kind, count)| format!("{kind} {}", HumanCount(*count)));
+        lines.push(format!("database {database}: {}", types.collect::<Vec<_>>().join(", ")));
+    }
+    lines.extend([
+        format!("records: {}", HumanCount(summary.records)),
+        format!("files and search indexes: {}", HumanBytes(summary.file_bytes)),
+        format!("users: {}", if summary.has_users { "yes" } else { "no" }),
+    ]);
+    out.line(lines.join("\n"), &summary)
+}
+
+/// Formats the time of the backup, if the archive has it.
+fn taken(summary: &Summary) -> Option<String> {
+    let seconds = i64::try_from(summary.taken_ms? / 1_000).ok()?;
+    Some(Timestamp::from_second(seconds).ok()?.to_string())
+}
+
+pub(crate) async fn abort(target: &Target, out: &mut Output) -> Result {
+    let is_aborted = target.open().await?.abort_restore().await?;
+    let text = match is_aborted {
+        true => "the cluster accepts writes again; its data is only partly restored",
+        false => "there is no interrupted restore",
+    };
+    out.line(text, &json!({ "aborted": is_aborted }))
+}

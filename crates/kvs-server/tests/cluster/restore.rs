@@ -1,0 +1,114 @@
+//! Restores that replace the data of a running cluster.
+
+use std::net::SocketAddr;
+use std::process::Stdio;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{scope, sleep};
+use std::time::Duration;
+
+use redis::{Cmd, Value, cmd};
+
+use crate::client::Client;
+use crate::cluster::{Cluster, stdout_of};
+use crate::until;
+
+const KEYS: usize = 20;
+const REPLACE: [&str; 2] = ["--replace", "--delete-current-data"];
+
+/// Repeats a command until it succeeds.
+fn surely<T: redis::FromRedisValue>(client: &mut Client, command: &Cmd) -> T {
+    until(|| "the command keeps failing".to_owned(), || client.send(command).ok())
+}
+
+/// Writes `value` to records and to hashes with a TTL.
+fn fill(client: &mut Client, keys: usize, value: &str) {
+    for n in 0..keys {
+        let _: Value = surely(client, cmd("RING.PUT").arg(format!("record/{n}")).arg(value));
+        let _: Value = surely(client, cmd("HSET").arg(format!("hash/{n}")).arg("f").arg(value));
+        let _: Value = surely(client, cmd("EXPIRE").arg(format!("hash/{n}")).arg(3_600));
+    }
+}
+
+/// Checks that a node serves the first [`KEYS`] keys as they were saved, and no later ones.
+fn assert_restored(addr: SocketAddr) {
+    let mut client = Client::new(addr);
+    for n in 0..2 * KEYS {
+        let expected = (n < KEYS).then(|| "saved".to_owned());
+        let record: Option<String> =
+            surely(&mut client, cmd("RING.GET").arg(format!("record/{n}")));
+        let field: Option<String> =
+            surely(&mut client, cmd("HGET").arg(format!("hash/{n}")).arg("f"));
+        assert_eq!((&record, &field), (&expected, &expected), "key {n} at {addr}");
+    }
+    assert!(surely::<i64>(&mut client, cmd("TTL").arg("hash/0")) > 0);
+}
+
+/// Saves a backup, and then changes and adds keys. Returns the archive's path.
+fn backup_and_accident(cluster: &Cluster) -> String {
+    let file = cluster.directory().join("all.zip").display().to_string();
+    let mut client = Client::new(cluster.resp_addrs()[0]);
+    fill(&mut client, KEYS, "saved");
+    stdout_of(cluster.command_line(&["dump", "save", &file]).output().unwrap());
+    fill(&mut client, 2 * KEYS, "later");
+    file
+}
+
+/// Increments a counter until `stop`. Returns whether a write was refused during the restore, while a read was served.
+fn write_until(addr: SocketAddr, stop: &AtomicBool) -> bool {
+    let (mut client, mut was_read_only) = (Client::new(addr), false);
+    while !stop.load(Ordering::Relaxed) {
+        let written = client.send::<i64>(cmd("INCR").arg(format!("counter/{addr}")));
+        if written.is_err_and(|error| error.text.contains("read-only during a restore by kvs")) {
+            was_read_only |= client.get("record/0").is_ok();
+        }
+        sleep(Duration::from_millis(5));
+    }
+    was_read_only
+}
+
+#[test]
+fn a_restore_replaces_the_data_while_clients_write() {
+    let cluster = Cluster::start(3, &[]);
+    let (file, stop) = (backup_and_accident(&cluster), &AtomicBool::new(false));
+    let words = [&["dump", "load", &file][..], &REPLACE].concat();
+    scope(|scope| {
+        let write = |addr| scope.spawn(move || write_until(addr, stop));
+        let writers: Vec<_> = cluster.resp_addrs().into_iter().map(write).collect();
+        let restored = cluster.command_line(&words).output();
+        stop.store(true, Ordering::Relaxed);
+        stdout_of(restored.unwrap());
+        for writer in writers {
+            assert!(writer.join().unwrap(), "a node was never read-only");
+        }
+    });
+    cluster.resp_addrs().into_iter().for_each(assert_restored);
+    fill(&mut Client::new(cluster.resp_addrs()[1]), 1, "writable");
+}
+
+#[test]
+#[ignore = "waits 15 s for the heartbeat of a killed restore"]
+fn a_killed_restore_is_repeated_and_a_node_that_missed_it_revives_nothing() {
+    let mut cluster = Cluster::start(3, &[]);
+    let file = backup_and_accident(&cluster);
+    let words = [&["dump", "load", &file][..], &REPLACE].concat();
+    let (mut first, mut second) = (cluster.command_line(&words), cluster.command_line(&words));
+    let mut client = Client::new(cluster.resp_addrs()[0]);
+    let mut wait_for = |text: &str| {
+        let shows = || client.ring().ok()?["restore"].as_str()?.contains(text).then_some(());
+        until(|| format!("the status doesn't say {text:?}"), shows);
+    };
+    let mut killed = first.stdout(Stdio::null()).spawn().unwrap();
+    wait_for("during a restore");
+    killed.kill().unwrap();
+    killed.wait().unwrap();
+    wait_for("kvs dump abort");
+
+    cluster.nodes_mut()[2].kill();
+    cluster.wait_for(&[0, 1]);
+    stdout_of(second.output().unwrap());
+    cluster.nodes_mut()[2].start();
+    cluster.wait_for_all();
+    // Every read now includes the node that still had the old data.
+    cluster.nodes_mut()[1].kill();
+    assert_restored(cluster.resp_addrs()[2]);
+}

@@ -1,0 +1,143 @@
+//! Deletes the data that a restore replaces. Every step can be repeated after an interruption.
+//!
+//! A cluster deletes through its ordinary write paths: records get tombstones, and entities get log entries. So a replica that
+//! missed the restore catches up as it does after any other writes, and can't bring the old data back.
+
+use std::future::ready;
+use std::time::Duration;
+
+use futures_util::TryStreamExt;
+use kvs_core::entity::{EntityName, LocalEntities};
+use kvs_core::file::Files;
+use kvs_core::{BoxStream, CallOptions, Database, DbaError, Iterate, Key, RowKind, Store};
+
+use super::selection::Selection;
+use crate::error::{Error, Result};
+use crate::kvs::Kvs;
+
+/// The number of concurrent deletions.
+const AT_ONCE: usize = 64;
+
+impl Kvs {
+    /// Deletes the selected keys of an embedded store.
+    pub(super) async fn clear_embedded(
+        &self,
+        store: &Store,
+        entities: &LocalEntities,
+        selection: &Selection,
+    ) -> Result<()> {
+        for directory in self.index_directories(selection).await? {
+            self.drop_index_directory(&directory).await?;
+        }
+        if let Some(prefix) = selection.prefix() {
+            return self.delete_selected(prefix, selection).await;
+        }
+        let _loading = entities.loading().await;
+        for kind in [RowKind::Entity, RowKind::Plain, RowKind::Chunk] {
+            store.rows(kind).delete_prefix(b"").await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the selected keys of a cluster. Its users and scripts stay.
+    #[cfg(any(feature = "cluster", feature = "client"))]
+    pub(super) async fn clear_cluster(
+        &self,
+        lock: &super::lock::RestoreLock,
+        selection: &Selection,
+    ) -> Result<()> {
+        use kvs_core::{RecordPlace, stream};
+
+        for directory in self.index_directories(selection).await? {
+            lock.drop_index(directory).await?;
+        }
+        if let Some(prefix) = selection.prefix() {
+            return self.delete_selected(prefix, selection).await;
+        }
+        // Unlike `keys`, this includes the chunks of files, and reads one bucket at a time.
+        let this = self.clone();
+        let records = stream::pages(RecordPlace::default(), move |place| {
+            let this = this.clone();
+            Box::pin(async move {
+                let page = this.record_page(place, &CallOptions::default()).await?;
+                let keys: Vec<Key> = page.records.into_iter().map(|row| row.key).collect();
+                Ok((keys, page.next))
+            })
+        });
+        self.delete_records(records, |partition| partition != crate::SCRIPTS_PARTITION).await?;
+        Ok(lock.flush().await?)
+    }
+
+    /// Deletes the entities and records of a partial restore, whose names all start with `prefix`.
+    async fn delete_selected(&self, prefix: &[u8], selection: &Selection) -> Result<()> {
+        let kvs = &self.database(selection.database);
+        let selected = kvs.names(prefix).map_err(Error::from).try_filter(|found| {
+            ready(selection.has_entity(&selection.database.qualify(&found.name)))
+        });
+        selected.try_for_each_concurrent(AT_ONCE, |found| kvs.delete_entity(found)).await?;
+        if selection.database.is_zero() {
+            self.delete_records(self.keys(prefix), |name| selection.has_record(name)).await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_records(
+        &self,
+        keys: BoxStream<'static, Key>,
+        is_selected: impl Fn(&[u8]) -> bool + Send + Sync,
+    ) -> Result<(), DbaError> {
+        let is_selected = &is_selected;
+        let delete = |key: Key| async move {
+            if is_selected(key.partition()) { self.records.delete(&key).await } else { Ok(()) }
+        };
+        keys.try_for_each_concurrent(AT_ONCE, delete).await
+    }
+
+    /// Deletes an entity of any type, and a directory with its files.
+    async fn delete_entity(&self, EntityName { name, kind }: EntityName) -> Result<()> {
+        if kind == Files::TYPE {
+            // Without a grace period, the cleanup also removes unfinished uploads.
+            let files = self.unprotected_files(name.clone()).grace(Duration::ZERO);
+            let mut listed = files.list("").await?;
+            while let Some(file) = listed.try_next().await? {
+                files.delete(&file.name).await?;
+            }
+            files.cleanup().await?;
+        }
+        self.entities().remove(name, &CallOptions::default()).await?;
+        Ok(())
+    }
+
+    /// Returns the stored names of the selected entities that may hold a search index.
+    #[cfg(feature = "search")]
+    async fn index_directories(&self, selection: &Selection) -> Result<Vec<Vec<u8>>> {
+        let mut directories = Vec::new();
+        let has_all = !selection.is_partial();
+        for database in Database::all().filter(|it| has_all || *it == selection.database) {
+            let mut names = self.database(database).names(kvs_search::Indexes::directory(""));
+            while let Some(found) = names.try_next().await? {
+                let stored = database.qualify(&found.name);
+                directories.extend(selection.has_entity(&stored).then_some(stored));
+            }
+        }
+        Ok(directories)
+    }
+
+    #[cfg(not(feature = "search"))]
+    async fn index_directories(&self, _: &Selection) -> Result<Vec<Vec<u8>>> {
+        Ok(Vec::new())
+    }
+
+    /// Deletes an entity, and unsubscribes the search index that it holds. An interrupted restore may have loaded only a part
+    /// of it.
+    pub(super) async fn drop_index_directory(&self, stored: &[u8]) -> Result<()> {
+        let (database, name) = Database::split(stored);
+        let kvs = self.database(database);
+        let Some(kind) = kvs.type_of(name).await? else { return Ok(()) };
+        #[cfg(feature = "search")]
+        if let Some(index) = crate::search::index_in(name).filter(|_| kind == Files::TYPE) {
+            kvs.remove_index(index).await?;
+        }
+        kvs.delete_entity(EntityName { name: name.to_vec(), kind }).await
+    }
+}

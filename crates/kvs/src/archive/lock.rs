@@ -1,0 +1,95 @@
+//! Keeps a cluster read-only for everyone else while a restore replaces its data.
+
+use std::time::Duration;
+
+use kvs_core::codec::Bytes;
+use kvs_core::env::spawn;
+use kvs_core::{DbaError, Outcome, Result};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::protocol::Request;
+use super::read_only::process_description;
+use crate::kvs::Kvs;
+
+/// The heartbeat interval, and a client's timeout for each heartbeat. After 15 s without one, the restore counts as interrupted.
+const PERIOD: Duration = Duration::from_secs(2);
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(4);
+/// A client's timeout for the requests that involve all nodes or all buckets.
+const SLOW_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A restore's exclusive right to write. If it is dropped before [`finish`](Self::finish), the cluster marks the restore as
+/// interrupted, and stays read-only.
+pub(super) struct RestoreLock {
+    pub(super) id: u64,
+    cluster: Kvs,
+    _close: oneshot::Sender<()>,
+    heartbeat: JoinHandle<()>,
+}
+
+impl RestoreLock {
+    /// Blocks the writes of everyone else, and waits for those in flight.
+    pub(super) async fn acquire(kvs: &Kvs, is_partial: bool) -> Result<Self> {
+        let id = kvs.env.random.next_u64();
+        let (cluster, heartbeats) =
+            (kvs.with_own_pool(SLOW_TIMEOUT), kvs.with_own_pool(HEARTBEAT_TIMEOUT));
+        let ((report, begun), (_close, mut closed)) = (oneshot::channel(), oneshot::channel());
+        let at = cluster.clone();
+        // A separate task reports the interruption even if the restore is cancelled.
+        let heartbeat = spawn(async move {
+            let begin =
+                at.send(Request::Begin { id, client: process_description(), is_partial }).await;
+            let _ = report.send(begin);
+            while timeout(PERIOD, &mut closed).await.is_err() {
+                // If the cluster has given up on the restore, its next write fails.
+                let _ = heartbeats.send(Request::Keep { id }).await;
+            }
+            // This does nothing if the restore has finished, or never began.
+            let _ = heartbeats.send(Request::Interrupt { id }).await;
+        });
+        let lock = Self { id, cluster, _close, heartbeat };
+        begun.await.map_err(|_closed| DbaError::Ring {
+            operation: "restore",
+            reason: "the background task exited".to_owned(),
+            outcome: Outcome::Unknown,
+            is_retryable: true,
+        })??;
+        Ok(lock)
+    }
+
+    /// Deletes all entities except the users.
+    pub(super) async fn flush(&self) -> Result<()> {
+        self.cluster.send(Request::Flush { id: self.id }).await.map(drop)
+    }
+
+    /// Drops the search index whose directory has this stored name.
+    pub(super) async fn drop_index(&self, directory: Vec<u8>) -> Result<()> {
+        let request = Request::DropIndex { id: self.id, directory: Bytes(directory) };
+        self.cluster.send(request).await.map(drop)
+    }
+
+    /// Resumes writes.
+    pub(super) async fn finish(&self) -> Result<()> {
+        self.cluster.send(Request::Finish { id: self.id }).await.map(drop)
+    }
+
+    /// Drops the lock, and waits until the cluster has been notified.
+    pub(super) async fn close(self) {
+        let Self { _close, heartbeat, .. } = self;
+        drop(_close);
+        let _ = heartbeat.await;
+    }
+}
+
+impl Kvs {
+    /// Returns a handle whose [requests](Self::send) don't queue behind the restore's writes.
+    #[cfg_attr(not(feature = "client"), expect(unused_variables, reason = "a node has no pool"))]
+    fn with_own_pool(&self, reply_timeout: Duration) -> Self {
+        #[cfg(feature = "client")]
+        if let crate::kvs::Mode::Client(servers) = &self.mode {
+            return Self::of_servers(servers.answering_within(reply_timeout));
+        }
+        self.clone()
+    }
+}

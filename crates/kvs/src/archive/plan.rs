@@ -1,0 +1,110 @@
+//! What a restore learns about an archive while it is verified, before anything is written.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures_util::TryStreamExt;
+use kvs_core::env::Clock;
+use kvs_core::file::chunk_keys;
+use kvs_core::format::envelope::Envelope;
+use kvs_core::format::stored_key;
+use kvs_core::{BoxStream, Database, Result, RowKind, RowRef, StoredRow};
+
+use super::live_rows::LiveRows;
+use super::orphans::is_directory;
+use super::read::Visitor;
+use super::selection::Selection;
+
+/// The clustering key and value of an entity's row.
+pub(super) type Row = (Vec<u8>, Vec<u8>);
+
+/// The selected part of an archive.
+pub(super) struct Plan {
+    pub(super) selection: Selection,
+    /// The databases in which the archive has selected keys that haven't expired. A full restore always has database 0.
+    pub(super) databases: BTreeSet<Database>,
+    /// The rows that store the cluster's users. Empty for a partial restore.
+    pub(super) users: Vec<Row>,
+    /// In a partial restore, the partitions of the selected files' chunks. A chunk doesn't name its file, and may come before it.
+    chunks: BTreeSet<Vec<u8>>,
+    /// The rows of the selected directory that is being read.
+    directory: Option<Vec<Row>>,
+    live: LiveRows,
+}
+
+impl Plan {
+    pub(super) fn new(selection: Selection, clock: Arc<dyn Clock>) -> Self {
+        Self {
+            databases: BTreeSet::from_iter((!selection.is_partial()).then_some(Database::ZERO)),
+            selection,
+            users: Vec::new(),
+            chunks: BTreeSet::new(),
+            directory: None,
+            live: LiveRows::new(clock),
+        }
+    }
+
+    /// Filters the archive's rows to the selected ones. Call it only once.
+    pub(super) fn select(
+        &mut self,
+        pages: BoxStream<'static, Vec<StoredRow>>,
+    ) -> BoxStream<'static, Vec<StoredRow>> {
+        let (selection, chunks) = (self.selection.clone(), std::mem::take(&mut self.chunks));
+        Box::pin(pages.map_ok(move |mut rows| {
+            rows.retain(|row| match stored_key::decode(&row.key) {
+                Ok((RowKind::Entity, key)) => selection.has_entity(key.partition()),
+                Ok((RowKind::Plain, key)) => selection.has_record(key.partition()),
+                Ok((RowKind::Chunk, key)) if chunks.contains(key.partition()) => true,
+                _ => !selection.is_partial(),
+            });
+            rows
+        }))
+    }
+
+    fn end_directory(&mut self) -> Result<()> {
+        let rows = self.directory.take().unwrap_or_default();
+        let keys = chunk_keys(rows.iter().map(|(clustering, value)| RowRef { clustering, value }))?;
+        self.chunks.extend(keys.iter().map(|key| key.partition().to_vec()));
+        Ok(())
+    }
+}
+
+impl Visitor for Plan {
+    fn visit(&mut self, row: &StoredRow) -> Result<()> {
+        if !self.live.accepts(row)? {
+            return Ok(());
+        }
+        let (kind, key) = stored_key::decode(&row.key)?;
+        let (name, clustering) = (key.partition(), key.clustering());
+        let value = Envelope::decode(&row.value)?.payload;
+        match kind {
+            RowKind::Plain if self.selection.has_record(name) => {
+                self.databases.insert(Database::ZERO);
+            }
+            RowKind::Entity if self.selection.has_entity(name) => {
+                if clustering.is_empty() {
+                    self.databases.insert(Database::of(name));
+                    self.end_directory()?;
+                    let needs_chunks = self.selection.is_partial() && is_directory(value);
+                    self.directory = needs_chunks.then(Vec::new);
+                } else if let Some(rows) = &mut self.directory {
+                    rows.push((clustering.to_vec(), value.to_vec()));
+                }
+            }
+            // The users are a register, which is just a header.
+            RowKind::Entity
+                if name == crate::USERS
+                    && clustering.is_empty()
+                    && !self.selection.is_partial() =>
+            {
+                self.users = vec![(Vec::new(), value.to_vec())];
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Result<()> {
+        self.end_directory()
+    }
+}

@@ -1,0 +1,185 @@
+//! The requests that a replacing restore sends to a cluster: to its own node, or encoded through `RING.RESTORE`.
+
+use std::time::Duration;
+
+use kvs_core::codec::Bytes;
+use kvs_core::{DbaError, Result};
+use serde::{Deserialize, Serialize};
+
+use crate::kvs::{Kvs, Mode};
+
+/// A request of the restore `id`. A variant's position is its number on the wire. The reply is empty unless stated.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Blocks the writes of everyone else.
+    Begin { id: u64, client: String, is_partial: bool },
+    /// A heartbeat.
+    Keep { id: u64 },
+    /// Resumes writes.
+    Finish { id: u64 },
+    /// Reports that the restore has failed. Writes stay blocked.
+    Interrupt { id: u64 },
+    /// Resumes writes after an interrupted restore. The reply is one byte if there was one.
+    Abort,
+    /// Deletes all entities except the users.
+    Flush { id: u64 },
+    /// Drops the search index whose directory has this stored name. Only a node can unsubscribe it from hashes.
+    DropIndex { id: u64, directory: Bytes },
+    /// Runs an encoded command on an entity, and returns the encoded reply.
+    Command { id: u64, name: Bytes, command: Bytes, command_id: Option<String> },
+    /// Writes records of one partition. A row without a value is deleted.
+    Write { id: u64, partition: Bytes, rows: Vec<(Bytes, Option<Bytes>)>, ttl: Option<Duration> },
+}
+
+impl Request {
+    /// Returns whether the request may be sent again after an unknown outcome. A deletion may not, because its first attempt
+    /// could still arrive after the key was restored.
+    fn is_repeatable(&self) -> bool {
+        match self {
+            Self::Flush { .. } | Self::DropIndex { .. } => false,
+            Self::Write { rows, .. } => rows.iter().all(|(_, value)| value.is_some()),
+            _ => true,
+        }
+    }
+}
+
+impl Kvs {
+    /// Sends a request to the cluster, with retries, and returns the reply.
+    pub(super) async fn send(&self, request: Request) -> Result<Vec<u8>> {
+        let is_repeatable = request.is_repeatable();
+        match &self.mode {
+            Mode::Embedded { .. } => Err(no_cluster()),
+            #[cfg(feature = "cluster")]
+            Mode::Cluster { .. } => {
+                let may_retry = |error: &DbaError| {
+                    is_repeatable || error.outcome() == kvs_core::Outcome::NotApplied
+                };
+                super::snapshot::retried_if(may_retry, || Box::pin(self.serve(request.clone())))
+                    .await
+            }
+            #[cfg(feature = "client")]
+            Mode::Client(servers) => {
+                servers.restore(&kvs_core::Value::to_bytes(&request)?, is_repeatable).await
+            }
+        }
+    }
+}
+
+fn no_cluster() -> DbaError {
+    DbaError::Unsupported { operation: "a request of a restore", on: "without a cluster node" }
+}
+
+/// The node's side.
+#[cfg(feature = "cluster")]
+mod node {
+    use kvs_consistency::Entities;
+    use kvs_core::codec::Bytes;
+    use kvs_core::{Batch, CallOptions, DbaError, Result, Value};
+    use kvs_rng::consensus::ProposeError;
+
+    use super::{Request, no_cluster};
+    use crate::error::Error;
+    use crate::kvs::Kvs;
+
+    impl Kvs {
+        /// Executes an encoded request of a client's replacing restore on this node, and returns the encoded reply.
+        #[doc(hidden)]
+        pub async fn answer_restore(&self, request: &[u8]) -> Result<Vec<u8>> {
+            Box::pin(self.serve(Request::from_bytes(request)?)).await
+        }
+
+        pub(super) async fn serve(&self, request: Request) -> Result<Vec<u8>> {
+            let node = self.node().ok_or_else(no_cluster)?;
+            match request {
+                Request::Begin { id, client, is_partial } => {
+                    node.begin_restore(id, &client, is_partial).await.map_err(of_layout)?;
+                }
+                Request::Keep { id } => node.keep_stopped(id).await.map_err(of_layout)?,
+                Request::Finish { id } => node.finish_restore(id).await.map_err(of_layout)?,
+                Request::Interrupt { id } => node.interrupt_restore(id).await.map_err(of_layout)?,
+                Request::Abort => {
+                    let was_interrupted = node.abort_restore().await.map_err(of_layout)?;
+                    return Ok(Vec::from_iter(was_interrupted.then_some(1)));
+                }
+                Request::Flush { id } => {
+                    let (writer, options) = (self.restoring(id), CallOptions::default());
+                    Box::pin(writer.flush_buckets(&options)).await.map_err(of_store)?;
+                }
+                Request::DropIndex { id, directory } => {
+                    let writer = self.restoring(id);
+                    Box::pin(writer.drop_index_directory(&directory.0)).await.map_err(of_store)?;
+                }
+                Request::Command { id, name, command, command_id } => {
+                    let mut options = options_of(id);
+                    options.command = command_id.map(|id| id.parse()).transpose()?;
+                    let (entities, name) = (self.entities().all_databases(), name.0.into());
+                    let answer = entities.execute(&name, command.0, &options).await?;
+                    return match answer.failure() {
+                        Some(failure) if failure.is_retryable() => Err(failure.into()),
+                        _ => Ok(answer.into_bytes()),
+                    };
+                }
+                Request::Write { id, partition, rows, ttl } => {
+                    let mut options = options_of(id);
+                    options.lasting = ttl;
+                    let batch =
+                        rows.into_iter().fold(Batch::new(), |batch, (row, value)| match value {
+                            Some(Bytes(value)) => batch.put(row.0, value),
+                            None => batch.delete(row.0),
+                        });
+                    self.records.write_with(&partition.0, batch, &options).await?;
+                }
+            }
+            Ok(Vec::new())
+        }
+    }
+
+    fn options_of(restore: u64) -> CallOptions {
+        let mut options = CallOptions::default();
+        options.restore = Some(restore);
+        options
+    }
+
+    fn of_layout(error: ProposeError) -> DbaError {
+        let (outcome, is_retryable) = (error.outcome(), error.is_retryable());
+        DbaError::Ring { operation: "restore", reason: error.to_string(), outcome, is_retryable }
+    }
+
+    fn of_store(error: Error) -> DbaError {
+        let (outcome, is_retryable) = (error.outcome(), error.is_retryable());
+        DbaError::Ring { operation: "restore", reason: error.to_string(), outcome, is_retryable }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_core::Value;
+
+    use super::*;
+
+    #[test]
+    fn the_encoding_is_pinned() {
+        let (id, a) = (7, || Bytes(vec![b'a']));
+        let rows = vec![(a(), Some(a())), (a(), None)];
+        let cases: [(Request, &[u8]); 9] = [
+            (Request::Begin { id, client: "a".to_owned(), is_partial: true }, b"\0\x07\x01a\x01"),
+            (Request::Keep { id }, b"\x01\x07"),
+            (Request::Finish { id }, b"\x02\x07"),
+            (Request::Interrupt { id }, b"\x03\x07"),
+            (Request::Abort, b"\x04"),
+            (Request::Flush { id }, b"\x05\x07"),
+            (Request::DropIndex { id, directory: a() }, b"\x06\x07\x01a"),
+            (
+                Request::Command { id, name: a(), command: a(), command_id: None },
+                b"\x07\x07\x01a\x01a\0",
+            ),
+            (
+                Request::Write { id, partition: a(), rows, ttl: Some(Duration::from_secs(2)) },
+                b"\x08\x07\x01a\x02\x01a\x01\x01a\x01a\0\x01\x02\0",
+            ),
+        ];
+        for (request, bytes) in cases {
+            assert_eq!(request.to_bytes().unwrap(), [&[1, 1][..], bytes].concat(), "{request:?}");
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! Restores an archive, or a part of it.
+//!
+//! 1. The archive is verified in full, which also yields the [`Plan`].
+//! 2. A replacing restore blocks a cluster's writes (`lock.rs`), and deletes the selected keys (`clear.rs`).
+//! 3. The selected rows are loaded, and the search indexes that they outdate are emptied. Then writes resume.
+//! 4. The users are loaded. They come last, because they may lock out the client that is restoring.
+//! 5. The emptied indexes are rebuilt. If that fails, the next search does it.
+
+use std::path::Path;
+use std::sync::PoisonError;
+
+use kvs_core::entity::ledger;
+use kvs_core::{BoxStream, Database, Dba, DbaError, Key, RowKind, Snapshot, StoredRow};
+
+use super::live_rows::live;
+use super::plan::Plan;
+use super::read::ArchiveReader;
+use super::selection::{RestoreOptions, Selection};
+use super::{ArchiveError, Progress, orphans};
+use crate::error::{Error, Result};
+use crate::kvs::{Kvs, Mode};
+
+type Pages = BoxStream<'static, Vec<StoredRow>>;
+
+/// The result of step 3.
+struct Loaded {
+    rows: u64,
+    /// The search indexes that were emptied.
+    #[cfg(feature = "search")]
+    emptied: Vec<(Database, Vec<String>)>,
+}
+
+impl Kvs {
+    /// Restores the archive `path` into the store, on top of the existing data, and returns the number of rows.
+    ///
+    /// A loaded record replaces the record with the same key, and a loaded entity replaces the whole entity with the
+    /// same name. Everything else stays. Data that has expired since the backup is skipped, and the chunks of files in
+    /// replaced directories are deleted at the end. If the archive has users, they replace the cluster's users.
+    ///
+    /// The archive is verified in full before the first row is written. If a write fails after that, load the archive
+    /// again. Don't run commands on the affected entities during the load.
+    ///
+    /// Search indexes that follow a table or hashes are rebuilt, so that they agree with the loaded data.
+    ///
+    /// Each key returns to the database that it was saved from. A cluster below feature level 2 refuses an archive with keys
+    /// of databases 1 to 15.
+    pub async fn load(
+        &self,
+        path: impl AsRef<Path>,
+        progress: impl FnMut(Progress) + Send + 'static,
+    ) -> Result<u64> {
+        self.restore(path, &RestoreOptions::default(), progress).await
+    }
+
+    /// Like [`load`](Self::load), but can restore a part of the archive, and can replace the existing data.
+    ///
+    /// A [name](RestoreOptions::name) or [prefix](RestoreOptions::prefix) applies to the [database](Self::database) of this
+    /// handle. A directory is restored with its files, and the search index `x` has the name `search/x`. Only a restore of the
+    /// whole archive restores users.
+    ///
+    /// With [`replace`](RestoreOptions::replace), the selected keys are deleted first. A cluster then needs feature level 2,
+    /// and refuses all other writes until the restore has finished. Reads continue, and see the data that is restored so far.
+    /// An embedded store doesn't block other tasks, so stop their writes first.
+    ///
+    /// ```
+    /// # use kvs::Kvs;
+    /// use kvs::archive::RestoreOptions;
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let temp = tempfile::tempdir().unwrap();
+    /// # let path = temp.path().join("backup.zip");
+    /// let kvs = Kvs::memory();
+    /// kvs.increment("goals/saka", 58).await?;
+    /// kvs.save(&path, |_| {}).await?;
+    /// for name in ["goals/saka", "goals/rice", "visitors"] {
+    ///     kvs.increment(name, 1).await?;
+    /// }
+    ///
+    /// kvs.restore(&path, &RestoreOptions::default().prefix("goals/").replace(true), |_| {}).await?;
+    /// assert_eq!(kvs.register::<i64>("goals/saka").get().await?, Some(58));
+    /// assert_eq!(kvs.register::<i64>("goals/rice").get().await?, None);
+    /// assert_eq!(kvs.register::<i64>("visitors").get().await?, Some(1));
+    /// # Ok::<(), kvs::Error>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// [`ArchiveError::NotFound`] if the name or prefix selects nothing in the archive. [`ArchiveError::Interrupted`] if a
+    /// replacing restore fails after it has begun. A cluster then stays read-only, as it does if the future is dropped or the
+    /// process exits, until a replacing restore finishes or you call [`abort_restore`](Self::abort_restore).
+    pub async fn restore(
+        &self,
+        path: impl AsRef<Path>,
+        options: &RestoreOptions,
+        progress: impl FnMut(Progress) + Send + 'static,
+    ) -> Result<u64> {
+        let path = path.as_ref();
+        let selection =
+            Selection { database: self.selected_database(), keys: options.keys.clone() };
+        let plan = Plan::new(selection, self.env.clock.clone());
+        let (archive, mut plan) = ArchiveReader::open(path, plan).await?;
+        let store = self.database(Database::ZERO);
+        store.check_plan(path, &plan).await?;
+
+        let pages = plan.select(archive.pages(progress));
+        let loaded = match options.replace {
+            true => Box::pin(store.replace_with(path, &plan, pages)).await?,
+            false => Box::pin(store.load_selected(&plan, pages)).await?,
+        };
+        let rows = loaded.rows + plan.users.len() as u64;
+        if !plan.users.is_empty() {
+            let users = vec![(crate::USERS.to_vec(), plan.users)];
+            Box::pin(store.entities().load_all(users)).await.map_err(halfway)?;
+        }
+        #[cfg(feature = "search")]
+        for (database, indexes) in loaded.emptied {
+            Box::pin(store.database(database).build_indexes(indexes)).await;
+        }
+        Ok(rows)
+    }
+
+    /// Makes a cluster writable again after an interrupted [replacing restore](Self::restore), and keeps the incomplete data.
+    /// Returns `false` if there is no such restore.
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// assert!(!kvs::Kvs::memory().abort_restore().await?);
+    /// # Ok::<(), kvs::Error>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// Fails if the restore is still running.
+    pub async fn abort_restore(&self) -> Result<bool> {
+        match &self.mode {
+            Mode::Embedded { .. } => Ok(false),
+            #[cfg(any(feature = "cluster", feature = "client"))]
+            _ => Ok(!self.send(super::protocol::Request::Abort).await?.is_empty()),
+        }
+    }
+
+    async fn check_plan(&self, path: &Path, plan: &Plan) -> Result<()> {
+        let path = path.to_owned();
+        if plan.selection.is_partial() && plan.databases.is_empty() {
+            return Err(ArchiveError::NotFound { path, what: plan.selection.to_string() }.into());
+        }
+        let needs_level_2 = !plan.users.is_empty() || plan.databases.iter().any(|it| !it.is_zero());
+        if needs_level_2 && !self.entities().is_upgraded("databases").await? {
+            let problem =
+                "it has users or keys of databases 1 to 15, which need `kvs ring upgrade`"
+                    .to_owned();
+            return Err(ArchiveError::Refused { path, problem }.into());
+        }
+        Ok(())
+    }
+
+    /// Deletes the selected keys, and loads those of the archive.
+    async fn replace_with(&self, path: &Path, plan: &Plan, pages: Pages) -> Result<Loaded> {
+        let interrupted = |is_read_only| {
+            move |error| {
+                let (path, source) = (path.to_owned(), Box::new(error));
+                Error::from(ArchiveError::Interrupted { path, is_read_only, source })
+            }
+        };
+        match &self.mode {
+            Mode::Embedded { store, entities } => {
+                let replaced = async {
+                    self.clear_embedded(store, entities, &plan.selection).await?;
+                    self.load_selected(plan, pages).await
+                };
+                Box::pin(replaced).await.map_err(interrupted(false))
+            }
+            #[cfg(any(feature = "cluster", feature = "client"))]
+            _ => {
+                let lock =
+                    super::lock::RestoreLock::acquire(self, plan.selection.is_partial()).await?;
+                let replaced = async {
+                    let writer = self.restoring(lock.id);
+                    writer.clear_cluster(&lock, &plan.selection).await?;
+                    let loaded = writer.load_selected(plan, pages).await?;
+                    lock.finish().await?;
+                    Ok::<_, Error>(loaded)
+                };
+                let replaced = Box::pin(replaced).await;
+                lock.close().await;
+                replaced.map_err(interrupted(true))
+            }
+        }
+    }
+
+    /// Loads the selected rows, and empties the search indexes that they outdate.
+    #[cfg_attr(
+        not(feature = "search"),
+        expect(unused_variables, reason = "only search indexes need the plan")
+    )]
+    async fn load_selected(&self, plan: &Plan, pages: Pages) -> Result<Loaded> {
+        Ok(Loaded {
+            rows: Box::pin(self.load_rows(pages)).await?,
+            #[cfg(feature = "search")]
+            emptied: Box::pin(self.reset_outdated_indexes(plan)).await?,
+        })
+    }
+
+    #[cfg(feature = "search")]
+    async fn reset_outdated_indexes(&self, plan: &Plan) -> Result<Vec<(Database, Vec<String>)>> {
+        let mut emptied = Vec::new();
+        for database in plan.databases.iter().copied() {
+            let is_restored =
+                |name: &str| plan.selection.has_entity(&database.qualify(name.as_bytes()));
+            emptied.push((database, self.database(database).reset_indexes(is_restored).await?));
+        }
+        Ok(emptied)
+    }
+
+    /// Writes the rows of an archive, and returns their number. The handle must be in database 0, which takes stored names.
+    async fn load_rows(&self, pages: Pages) -> Result<u64> {
+        let pages = live(pages, self.env.clock.clone());
+        let (pages, marker_counts) = orphans::with_orphans(pages, self.entities().clone());
+        let loaded = match &self.mode {
+            Mode::Embedded { store, entities } => {
+                let _loading = entities.loading().await;
+                // Loaded hashes bypass the change log. Delete its subscriptions, both the existing and the loaded ones,
+                // so that the indexes of hashes are rebuilt.
+                let (rows, followers) = (store.rows(RowKind::Entity), ledger::name(0));
+                let followers = Key::new(&*followers, ledger::FOLLOWERS);
+                rows.delete(&followers).await?;
+                let loaded = store.load(pages).await?;
+                rows.delete(&followers).await?;
+                loaded
+            }
+            #[cfg(any(feature = "cluster", feature = "client"))]
+            _ => self.load_into_cluster(pages).await.map_err(halfway)?,
+        };
+        let marker_counts =
+            std::mem::take(&mut *marker_counts.lock().unwrap_or_else(PoisonError::into_inner));
+        for directory in marker_counts.keys() {
+            // If this fails, the next cleanup deletes the chunks.
+            let _ = Box::pin(self.files(directory.as_slice()).cleanup()).await;
+        }
+        Ok(loaded - marker_counts.values().sum::<u64>())
+    }
+}
+
+fn halfway(source: DbaError) -> DbaError {
+    DbaError::Halfway { operation: "load", source: Box::new(source) }
+}

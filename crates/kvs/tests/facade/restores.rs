@@ -1,0 +1,170 @@
+//! Verifying archives, and partial and replacing restores.
+
+use std::path::Path;
+
+use futures_util::TryStreamExt;
+use kvs::archive::{ArchiveError, RestoreOptions, verify};
+use kvs::{Database, Error, Indexes, Kvs};
+use serde_json::{Value, json};
+
+const ONE: Database = Database::new(1).unwrap();
+
+/// Writes `version` to keys of several types under `prefix`.
+async fn write(kvs: &Kvs, prefix: &str, version: u8) {
+    kvs.put(format!("{prefix}record"), &version).await.unwrap();
+    kvs.hash::<u8>(format!("{prefix}hash")).put("version", &version).await.unwrap();
+    kvs.database(ONE).register::<u8>(format!("{prefix}hash")).set(&version).await.unwrap();
+    let files = kvs.files(format!("{prefix}files"));
+    files.put_bytes("file", &[version; 100]).await.unwrap();
+    files.cleanup().await.unwrap();
+    let indexes = Indexes::new().on(["version"]);
+    let table = kvs.table::<u8, Value>(format!("{prefix}table"), &indexes).await.unwrap();
+    table.put(&1, &json!({ "version": version, "word": format!("word{version}") })).await.unwrap();
+}
+
+/// Checks that the keys of database 0 under `prefix` have `version`.
+async fn assert_version(kvs: &Kvs, prefix: &str, version: u8) {
+    assert_eq!(kvs.get(format!("{prefix}record")).await.unwrap(), Some(version), "{prefix}");
+    let field = kvs.hash::<u8>(format!("{prefix}hash")).get("version").await.unwrap();
+    assert_eq!(field, Some(version), "{prefix}");
+    let file = kvs.files(format!("{prefix}files")).read("file").await.unwrap();
+    assert_eq!(file.try_concat().await.unwrap(), [version; 100], "{prefix}");
+    let table = kvs.table::<u8, Value>(format!("{prefix}table"), &Indexes::new()).await.unwrap();
+    let found = table.find(["version"]).equal(version).limit(10).await.unwrap();
+    assert_eq!(found.len(), 1, "{prefix}");
+}
+
+/// Counts the entities and records of database 0 under `prefix`.
+async fn count(kvs: &Kvs, prefix: &str) -> usize {
+    let names: Vec<_> = kvs.names(prefix).try_collect().await.unwrap();
+    names.len() + kvs.keys(prefix).try_collect::<Vec<_>>().await.unwrap().len()
+}
+
+async fn restores_parts_and_replaces(kvs: &Kvs, path: &Path) {
+    let restore =
+        async |kvs: &Kvs, options: RestoreOptions| kvs.restore(path, &options, |_| {}).await;
+    let options = RestoreOptions::default;
+    let in_one = async |name: &str| kvs.database(ONE).register::<u8>(name).get().await.unwrap();
+    write(kvs, "a/", 1).await;
+    write(kvs, "b/", 1).await;
+    kvs.save(path, |_| {}).await.unwrap();
+    let summary = verify(path).await.unwrap();
+    assert_eq!((summary.records, summary.file_bytes, summary.has_users), (2, 200, false));
+    assert_eq!(summary.entities[&Database::ZERO].values().sum::<u64>(), 6);
+    assert_eq!(summary.entities[&ONE]["register"], 2);
+    for prefix in ["a/", "a/new/", "b/", "c/"] {
+        write(kvs, prefix, 2).await;
+    }
+    #[cfg(feature = "search")]
+    let index = {
+        let fields = kvs::search::Fields::new().text("word");
+        kvs.index_of_table::<Value>("words", &fields, "a/table").await.unwrap()
+    };
+
+    for missing in [options().name("a/"), options().prefix("c/").replace(true)] {
+        let error = restore(kvs, missing).await.unwrap_err();
+        assert!(matches!(error, Error::Archive(ArchiveError::NotFound { .. })), "{error}");
+    }
+    assert_eq!(restore(&kvs.database(ONE), options().name("b/hash")).await.unwrap(), 1);
+    assert_eq!((in_one("a/hash").await, in_one("b/hash").await), (Some(2), Some(1)));
+
+    restore(kvs, options().prefix("a/")).await.unwrap();
+    assert_version(kvs, "a/", 1).await;
+    assert_eq!(count(kvs, "a/new/").await, 4);
+    #[cfg(feature = "search")]
+    assert_eq!(index.search("word1").await.unwrap().total, 1);
+
+    restore(kvs, options().prefix("a/").replace(true)).await.unwrap();
+    assert_version(kvs, "a/", 1).await;
+    assert_version(kvs, "b/", 2).await;
+    assert_eq!((count(kvs, "a/new/").await, in_one("a/new/hash").await), (0, Some(2)));
+
+    restore(kvs, options().replace(true)).await.unwrap();
+    assert_version(kvs, "b/", 1).await;
+    assert_eq!((count(kvs, "").await, in_one("c/hash").await), (8, None));
+    kvs.save(path, |_| {}).await.unwrap();
+    let again = verify(path).await.unwrap();
+    assert_eq!((again.entities, again.file_bytes), (summary.entities, 200));
+}
+
+#[tokio::test]
+async fn an_embedded_store_restores_parts_and_replaces() {
+    let directory = tempfile::tempdir().unwrap();
+    restores_parts_and_replaces(&Kvs::memory(), &directory.path().join("zip")).await;
+}
+
+#[cfg(feature = "cluster")]
+mod cluster {
+    use kvs::{ClusterConfig, DbaError};
+
+    use super::*;
+
+    async fn node(directory: &Path) -> Kvs {
+        let config = ClusterConfig::new(directory.join("node"), "127.0.0.1:0".parse().unwrap());
+        Kvs::cluster(config).await.unwrap()
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_node_restores_parts_and_replaces() {
+        let directory = tempfile::tempdir().unwrap();
+        let kvs = node(directory.path()).await;
+        restores_parts_and_replaces(&kvs, &directory.path().join("zip")).await;
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_interrupted_restore_blocks_writes_until_it_is_repeated_or_aborted() {
+        let directory = tempfile::tempdir().unwrap();
+        let (kvs, path) = (node(directory.path()).await, directory.path().join("zip"));
+        let (node, replace) = (kvs.node().unwrap(), RestoreOptions::default().replace(true));
+        kvs.put("a", &1).await.unwrap();
+        kvs.save(&path, |_| {}).await.unwrap();
+        kvs.put("a", &2).await.unwrap();
+
+        node.begin_restore(7, "a test", false).await.unwrap();
+        assert!(kvs.abort_restore().await.unwrap_err().to_string().contains("is running"));
+        assert!(matches!(node.take_snapshot().await, Err(DbaError::Restoring { .. })));
+        node.interrupt_restore(7).await.unwrap();
+        for error in [kvs.put("a", &3).await.unwrap_err(), kvs.increment("b", 1).await.unwrap_err()]
+        {
+            assert!(
+                error.is_retryable() && error.to_string().contains("kvs dump abort"),
+                "{error}"
+            );
+        }
+        assert_eq!(kvs.get("a").await.unwrap(), Some(2));
+        // A partial restore would resume writes on incomplete data.
+        kvs.restore(&path, &replace.clone().name("a"), |_| {}).await.unwrap_err();
+        kvs.restore(&path, &replace, |_| {}).await.unwrap();
+        assert_eq!(kvs.get("a").await.unwrap(), Some(1));
+
+        node.begin_restore(8, "a test", true).await.unwrap();
+        node.interrupt_restore(8).await.unwrap();
+        assert!(kvs.abort_restore().await.unwrap());
+        kvs.put("a", &4).await.unwrap();
+        kvs.shutdown().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn only_a_full_restore_of_an_archive_with_users_changes_them() {
+        let directory = tempfile::tempdir().unwrap();
+        let kvs = node(directory.path()).await;
+        let [without, with] = ["without", "with"].map(|name| directory.path().join(name));
+        let (users, replace) =
+            (kvs.register::<u8>(kvs::USERS), RestoreOptions::default().replace(true));
+        let last = kvs.database(Database::new(15).unwrap());
+        last.increment("a", 1).await.unwrap();
+        kvs.save(&without, |_| {}).await.unwrap();
+        users.set(&1).await.unwrap();
+        kvs.save(&with, |_| {}).await.unwrap();
+        assert!(verify(&with).await.unwrap().has_users);
+        users.set(&2).await.unwrap();
+
+        last.restore(&with, &replace.clone().prefix(""), |_| {}).await.unwrap();
+        kvs.restore(&without, &replace, |_| {}).await.unwrap();
+        assert_eq!(users.get().await.unwrap(), Some(2));
+        kvs.restore(&with, &replace, |_| {}).await.unwrap();
+        assert_eq!(users.get().await.unwrap(), Some(1));
+        kvs.shutdown().await;
+    }
+}
