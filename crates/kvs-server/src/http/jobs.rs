@@ -137,7 +137,7 @@ impl Jobs {
         let warning = match (job.state, job.job) {
             (State::Running, JobKind::Save | JobKind::Compact) => None,
             (State::Running, JobKind::Load) => {
-                Some("the archive is only partly loaded; load it again")
+                Some("the archive is only partly loaded; load it again. After a load with `replace`, the cluster stays read-only until then")
             }
             _ => return Err(conflict("the job has already finished")),
         };

@@ -52,6 +52,7 @@ fn a_restore_blocks_writes_until_one_finishes() {
     let restore =
         |id, is_partial| Saver { name: Saver::restore_name("kvs", is_partial), ..saver(id) };
     let (before, first) = (three(), restore(7, false));
+    let refused = |layout: &Layout, change| layout.apply(&change).unwrap_err();
     let interrupted = first.interrupted().unwrap();
     assert_eq!((interrupted.id, &*interrupted.name), (!7, "interrupted restore by kvs"));
     assert_eq!(restore(7, true).name, "partial restore by kvs");

@@ -5,6 +5,8 @@ use std::path::Path;
 
 use axum::extract::State;
 use axum::http::StatusCode;
+use kvs::Database;
+use kvs::archive::RestoreOptions;
 use kvs::env::blocking;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -33,9 +35,34 @@ struct StartRequest {
     /// Whether a save allows writes even if the cluster cannot take snapshots.
     #[serde(default)]
     online: bool,
-    /// Whether a save may replace an existing archive.
+    /// Whether a save may replace an existing archive, or whether a load first deletes the current data: all of it, or what
+    /// `name` or `prefix` selects. The cluster is read-only during such a load.
     #[serde(default)]
     replace: bool,
+    /// The only key that a load restores.
+    name: Option<String>,
+    /// The prefix of the only keys that a load restores.
+    prefix: Option<String>,
+    /// The database of `name` or `prefix`; 0 by default.
+    #[schema(value_type = Option<u8>, maximum = 15)]
+    db: Option<Database>,
+}
+
+impl StartRequest {
+    /// Checks that the options fit the job, and returns those of a load.
+    fn restore_options(&self) -> ApiResult<RestoreOptions> {
+        let options = RestoreOptions::default().replace(self.replace);
+        let problem = match (self.job, self.name.as_deref(), self.prefix.as_deref()) {
+            (job, ..) if self.online && job != JobKind::Save => "`online` applies only to save jobs",
+            (JobKind::Compact, ..) if self.replace => "`replace` applies only to save and load jobs",
+            (_, None, None) if self.db.is_some() => "`db` needs `name` or `prefix`",
+            (_, None, None) => return Ok(options),
+            (JobKind::Load, Some(name), None) => return Ok(options.name(name)),
+            (JobKind::Load, None, Some(prefix)) => return Ok(options.prefix(prefix)),
+            _ => "only a load job takes `name` or `prefix`, and only one of them",
+        };
+        Err(ApiError::bad_request(problem))
+    }
 }
 
 /// Lists the jobs, newest first.
@@ -52,11 +79,10 @@ async fn get(State(app): State<App>, InPath(id): InPath<u64>) -> ApiResult<Json<
 async fn start(
     State(app): State<App>,
     Store(kvs): Store,
-    JsonBody(StartRequest { job, archive, online, replace }): JsonBody<StartRequest>,
+    JsonBody(request): JsonBody<StartRequest>,
 ) -> ApiResult<Accepted<Job>> {
-    if (online || replace) && job != JobKind::Save {
-        return Err(ApiError::bad_request("`online` and `replace` apply only to save jobs"));
-    }
+    let options = request.restore_options()?;
+    let StartRequest { job, archive, online, replace, db, .. } = request;
     let path = match (job, &archive) {
         (JobKind::Compact, None) => None,
         (JobKind::Compact, Some(_)) => {
@@ -89,7 +115,9 @@ async fn start(
                     unless_disk_full(&kvs, saved).await?.map(drop)
                 }
                 (JobKind::Load, Some(path)) => {
-                    kvs.load(path, move |progress| report.progress(progress)).await.map(drop)
+                    let kvs = kvs.database(db.unwrap_or_default());
+                    let progress = move |progress| report.progress(progress);
+                    kvs.restore(path, &options, progress).await.map(drop)
                 }
                 _ => kvs.compact().await,
             };

@@ -118,3 +118,18 @@ async fn a_save_replaces_an_archive_only_when_asked() {
     assert_eq!(job_ended(&at).await["state"], "done");
     assert_ne!(with_etag(&at, ARCHIVE, "If-Match").await, old);
 }
+
+#[tokio::test]
+async fn a_load_job_takes_a_name_or_a_prefix() {
+    let (_folder, at) = node().await;
+    let start = async |body: &str| ask(&at, "post", "/v1/jobs", "", body).await.0;
+    assert_eq!(start(r#"{"job":"save","archive":"a.zip"}"#).await, 202);
+    assert_eq!(job_ended(&at).await["state"], "done");
+    let load = |options: &str| format!(r#"{{"job":"load","archive":"a.zip",{options}}}"#);
+    for wrong in [r#""name":"a","prefix":"a""#, r#""db":1"#, r#""online":true"#] {
+        assert_eq!(start(&load(wrong)).await, 400, "{wrong}");
+    }
+    assert_eq!(start(&load(r#""name":"a","db":1,"replace":true"#)).await, 202);
+    let error = job_ended(&at).await["error"].to_string();
+    assert!(error.contains("has no key named") && error.contains("database 1"), "{error}");
+}
