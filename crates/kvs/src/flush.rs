@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs_consistency::{Command, Entities, Failure};
 use kvs_core::entity::{EntityName, Place};
-use kvs_core::file::Files;
 use kvs_core::{CallOptions, Database, DbaError, Iterate, Key, delete_all};
 use tokio::time::{Instant, sleep};
 
@@ -156,35 +155,6 @@ impl Kvs {
             removed.await?;
             next = page.next;
         }
-        Ok(())
-    }
-
-    /// Deletes an entity, including the files of a directory and the index that they form.
-    ///
-    /// # Errors
-    /// Some of the files may be deleted after an error.
-    #[doc(hidden)]
-    pub async fn remove_with_contents(
-        &self,
-        EntityName { name, kind }: EntityName,
-        options: &CallOptions,
-    ) -> Result<()> {
-        #[cfg(feature = "search")]
-        if kind == Files::TYPE
-            && let Some(index) = crate::search::index_in(&name)
-        {
-            // This also detaches the index from the table or hashes that it covers.
-            self.remove_index(index).await?;
-        }
-        if kind == Files::TYPE {
-            let files = self.files(name.as_slice());
-            let mut listing = files.list("").await?;
-            while let Some(file) = listing.try_next().await? {
-                files.delete(&file.name).await?;
-            }
-            files.cleanup().await?;
-        }
-        self.entities().remove(name, options).await?;
         Ok(())
     }
 

@@ -114,6 +114,7 @@ mod flush;
 mod kvs;
 pub mod live;
 mod options;
+mod remove;
 #[cfg(feature = "search")]
 pub mod search;
 pub mod timeline;

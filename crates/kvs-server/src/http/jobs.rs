@@ -136,9 +136,9 @@ impl Jobs {
         let conflict = |why: &str| ApiError::new(StatusCode::CONFLICT, why);
         let warning = match (job.state, job.job) {
             (State::Running, JobKind::Save | JobKind::Compact) => None,
-            (State::Running, JobKind::Load) => {
-                Some("the archive is only partly loaded; load it again. After a load with `replace`, the cluster stays read-only until then")
-            }
+            (State::Running, JobKind::Load) => Some(
+                "the archive is only partly loaded; load it again. After a load with `replace`, the cluster stays read-only until then",
+            ),
             _ => return Err(conflict("the job has already finished")),
         };
         self.finish(id, State::Stopped, warning.map(str::to_owned));

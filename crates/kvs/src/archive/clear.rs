@@ -4,11 +4,9 @@
 //! missed the restore catches up as it does after any other writes, and can't bring the old data back.
 
 use std::future::ready;
-use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use kvs_core::entity::{EntityName, LocalEntities};
-use kvs_core::file::Files;
 use kvs_core::{BoxStream, CallOptions, Database, DbaError, Iterate, Key, RowKind, Store};
 
 use super::selection::Selection;
@@ -70,11 +68,12 @@ impl Kvs {
 
     /// Deletes the entities and records of a partial restore, whose names all start with `prefix`.
     async fn delete_selected(&self, prefix: &[u8], selection: &Selection) -> Result<()> {
-        let kvs = &self.database(selection.database);
+        let (kvs, options) = (&self.database(selection.database), &CallOptions::default());
         let selected = kvs.names(prefix).map_err(Error::from).try_filter(|found| {
             ready(selection.has_entity(&selection.database.qualify(&found.name)))
         });
-        selected.try_for_each_concurrent(AT_ONCE, |found| kvs.delete_entity(found)).await?;
+        let remove = |found| kvs.remove_with_contents(found, options);
+        selected.try_for_each_concurrent(AT_ONCE, remove).await?;
         if selection.database.is_zero() {
             self.delete_records(self.keys(prefix), |name| selection.has_record(name)).await?;
         }
@@ -91,21 +90,6 @@ impl Kvs {
             if is_selected(key.partition()) { self.records.delete(&key).await } else { Ok(()) }
         };
         keys.try_for_each_concurrent(AT_ONCE, delete).await
-    }
-
-    /// Deletes an entity of any type, and a directory with its files.
-    async fn delete_entity(&self, EntityName { name, kind }: EntityName) -> Result<()> {
-        if kind == Files::TYPE {
-            // Without a grace period, the cleanup also removes unfinished uploads.
-            let files = self.unprotected_files(name.clone()).grace(Duration::ZERO);
-            let mut listed = files.list("").await?;
-            while let Some(file) = listed.try_next().await? {
-                files.delete(&file.name).await?;
-            }
-            files.cleanup().await?;
-        }
-        self.entities().remove(name, &CallOptions::default()).await?;
-        Ok(())
     }
 
     /// Returns the stored names of the selected entities that may hold a search index.
@@ -134,10 +118,7 @@ impl Kvs {
         let (database, name) = Database::split(stored);
         let kvs = self.database(database);
         let Some(kind) = kvs.type_of(name).await? else { return Ok(()) };
-        #[cfg(feature = "search")]
-        if let Some(index) = crate::search::index_in(name).filter(|_| kind == Files::TYPE) {
-            kvs.remove_index(index).await?;
-        }
-        kvs.delete_entity(EntityName { name: name.to_vec(), kind }).await
+        kvs.remove_with_contents(EntityName { name: name.to_vec(), kind }, &CallOptions::default())
+            .await
     }
 }

@@ -58,7 +58,7 @@ impl RestoreLock {
         Ok(lock)
     }
 
-    /// Deletes all entities except the users.
+    /// Deletes all entities except the users and the state of scheduled backups.
     pub(super) async fn flush(&self) -> Result<()> {
         self.cluster.send(Request::Flush { id: self.id }).await.map(drop)
     }

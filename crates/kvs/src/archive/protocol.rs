@@ -21,7 +21,7 @@ pub(super) enum Request {
     Interrupt { id: u64 },
     /// Resumes writes after an interrupted restore. The reply is one byte if there was one.
     Abort,
-    /// Deletes all entities except the users.
+    /// Deletes all entities except the users and the state of scheduled backups.
     Flush { id: u64 },
     /// Drops the search index whose directory has this stored name. Only a node can unsubscribe it from hashes.
     DropIndex { id: u64, directory: Bytes },

@@ -53,8 +53,12 @@ impl StartRequest {
     fn restore_options(&self) -> ApiResult<RestoreOptions> {
         let options = RestoreOptions::default().replace(self.replace);
         let problem = match (self.job, self.name.as_deref(), self.prefix.as_deref()) {
-            (job, ..) if self.online && job != JobKind::Save => "`online` applies only to save jobs",
-            (JobKind::Compact, ..) if self.replace => "`replace` applies only to save and load jobs",
+            (job, ..) if self.online && job != JobKind::Save => {
+                "`online` applies only to save jobs"
+            }
+            (JobKind::Compact, ..) if self.replace => {
+                "`replace` applies only to save and load jobs"
+            }
             (_, None, None) if self.db.is_some() => "`db` needs `name` or `prefix`",
             (_, None, None) => return Ok(options),
             (JobKind::Load, Some(name), None) => return Ok(options.name(name)),

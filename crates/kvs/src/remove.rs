@@ -1,0 +1,41 @@
+//! Deletes an entity together with the data that it keeps elsewhere.
+
+use std::time::Duration;
+
+use futures_util::TryStreamExt;
+use kvs_core::CallOptions;
+use kvs_core::entity::EntityName;
+use kvs_core::file::Files;
+
+use crate::error::Result;
+use crate::kvs::Kvs;
+
+impl Kvs {
+    /// Deletes an entity, including the files of a directory and the index that they form.
+    ///
+    /// # Errors
+    /// Some of the files may be deleted after an error.
+    #[doc(hidden)]
+    pub async fn remove_with_contents(
+        &self,
+        EntityName { name, kind }: EntityName,
+        options: &CallOptions,
+    ) -> Result<()> {
+        if kind == Files::TYPE {
+            #[cfg(feature = "search")]
+            if let Some(index) = crate::search::index_in(&name) {
+                // This also detaches the index from the table or hashes that it covers.
+                self.remove_index(index).await?;
+            }
+            // Without a grace period, the cleanup also removes unfinished uploads, which would keep the directory in use.
+            let files = self.files(name.as_slice()).grace(Duration::ZERO);
+            let mut listing = files.list("").await?;
+            while let Some(file) = listing.try_next().await? {
+                files.delete(&file.name).await?;
+            }
+            files.cleanup().await?;
+        }
+        self.entities().remove(name, options).await?;
+        Ok(())
+    }
+}
