@@ -95,7 +95,7 @@ impl Node {
             stopped.saver().is_some_and(|saver| saver.absent.contains(&member.id))
         };
         let others = self.others(&stopped).filter(|member| !is_absent(member));
-        let others = try_join_all(others.map(|it| wait_until_blocked(client, it, version, until)));
+        let others = try_join_all(others.map(|it| wait_for_version(client, it, version, until)));
         let here = async {
             self.layouts.reach(version).await;
             writes_ended(&self.bucket_stores).await;
@@ -126,6 +126,13 @@ impl Node {
     /// [`ProposeError::Refused`] if they have already resumed; other errors if there is no consensus.
     pub async fn resume_writes(&self, saver: u64) -> Result<(), ProposeError> {
         self.change_with_retry(Change::Resume { saver }).await.map(drop)
+    }
+
+    /// Waits until the other members have this node's layout version, but no longer than `until`.
+    pub(super) async fn await_members(&self, until: Instant) {
+        let Some(layout) = self.layout() else { return };
+        let (client, version) = (&PeerClient::new(&self.transport, &self.membership), layout.version());
+        join_all(self.others(&layout).map(|it| wait_for_version(client, it, version, until))).await;
     }
 
     /// Proposes an idempotent change, and retries if the outcome is unknown, for example after a leader failure.
@@ -190,7 +197,7 @@ fn has_majorities(layout: &Layout, absent: &BTreeSet<NodeId>) -> bool {
 ///
 /// # Errors
 /// The member's name, on timeout.
-async fn wait_until_blocked(
+async fn wait_for_version(
     client: &PeerClient,
     member: &Member,
     version: u64,

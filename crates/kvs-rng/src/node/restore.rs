@@ -17,6 +17,8 @@ pub(super) const SILENCE_MAX: Duration = Duration::from_secs(15);
 const WAIT_MAX: Duration = Duration::from_secs(20);
 /// The polling interval during that wait.
 const PAUSE: Duration = Duration::from_millis(100);
+/// How long a finished restore waits for the other members to resume writes. Some may be down.
+const RESUME_MAX: Duration = Duration::from_secs(2);
 
 impl Node {
     /// Blocks all writes except those of the restore `id`, and waits for the writes in flight. `client` names the restore in
@@ -56,9 +58,12 @@ impl Node {
         for id in [id, !id] {
             match self.resume_writes(id).await {
                 Err(ProposeError::Refused { .. }) => {}
-                resumed => return resumed,
+                Err(error) => return Err(error),
+                Ok(()) => break,
             }
         }
+        // The caller's next write may go to any member.
+        self.await_members(Instant::now() + RESUME_MAX).await;
         Ok(())
     }
 
