@@ -49,11 +49,12 @@ mod root {
 }
 
 mod archive {
+    use kvs::Kvs;
     use kvs::archive::{ArchiveError, Progress, RestoreOptions, Summary, check, verify};
 
     variants! { ArchiveError { Io, Refused, Stopped, NotFound, Interrupted, .. } }
     methods! { RestoreOptions { name(_, &str), prefix(_, &str), replace } }
-    methods! { kvs::Kvs { abort_restore, restore(_, &str, _, fn(_) -> _) } }
+    methods! { Kvs { abort_restore, restore(_, &str, _, fn(_) -> _) } }
     fields! { Summary { taken_ms, rows, entities, records, file_bytes, has_users, .. } }
     methods! { ArchiveError { outcome } }
     fields! { Progress { rows, total } }

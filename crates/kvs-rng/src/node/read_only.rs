@@ -131,7 +131,8 @@ impl Node {
     /// Waits until the other members have this node's layout version, but no longer than `until`.
     pub(super) async fn await_members(&self, until: Instant) {
         let Some(layout) = self.layout() else { return };
-        let (client, version) = (&PeerClient::new(&self.transport, &self.membership), layout.version());
+        let (client, version) =
+            (&PeerClient::new(&self.transport, &self.membership), layout.version());
         join_all(self.others(&layout).map(|it| wait_for_version(client, it, version, until))).await;
     }
 

@@ -55,8 +55,8 @@ mod partitions;
 mod pops;
 mod rejoin;
 mod reload;
-mod scheduled_backups;
 mod restore;
+mod scheduled_backups;
 #[cfg(feature = "search")]
 mod search;
 mod seaweedfs;

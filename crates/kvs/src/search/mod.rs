@@ -257,8 +257,8 @@ impl Kvs {
         for name in self.indexes().await? {
             let reset = async {
                 if !is_restored(&Indexes::directory(&name)) {
-                    let table = Indexes::followed_table(&self.index_files(&name)).await?;
-                    if !table.is_some_and(|table| is_restored(&table)) {
+                    let source = self.index_source(&name).await?;
+                    if !matches!(source, IndexSource::Table(table) if is_restored(&table)) {
                         return Ok(false);
                     }
                 }

@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 
-use super::{ListBackupsArgs, SaveArgs};
+use super::{ListBackupsArgs, RestoreArgs, SaveArgs};
 use crate::common::location::ArchiveArgs;
 
 #[derive(Debug, Subcommand)]
@@ -20,9 +20,13 @@ pub(crate) enum DumpCommand {
     /// Show a cluster's backup schedule, its last good backup and its last failure
     #[cfg(feature = "server")]
     Status,
-    /// Restore an archive on top of the store's current contents, after verifying all of it
-    Load {
-        #[command(flatten)]
-        archive: ArchiveArgs,
-    },
+    /// Restore an archive, or a part of it, after verifying all of it
+    ///
+    /// Restored keys overwrite those with the same names, and other data stays unless you add --replace. An archive from a
+    /// pipe or S3 is first copied to TMPDIR. If a restore is interrupted, run it again.
+    Load(RestoreArgs),
+    /// Read a whole archive, check it for damage, and show what it holds; needs no store
+    Verify(ArchiveArgs),
+    /// Make a cluster writable again after an interrupted `load --replace`, and keep its incomplete data
+    Abort,
 }

@@ -14,6 +14,7 @@ mod index;
 mod leaderboard;
 mod load;
 mod parse;
+mod restore;
 #[cfg(feature = "server")]
 pub(crate) mod ring;
 mod schema;
@@ -49,6 +50,7 @@ pub(crate) use index::{IndexCommand, SearchArgs};
 pub(crate) use leaderboard::LeaderboardCommand;
 pub(crate) use load::LoadArgs;
 pub(crate) use parse::parse;
+pub(crate) use restore::RestoreArgs;
 pub(crate) use schema::SchemaCommand;
 pub(crate) use sorted::SortedCommand;
 #[cfg(feature = "server")]
@@ -311,6 +313,8 @@ impl Command {
     pub(crate) fn rejects(&self, database: Database) -> Option<&'static str> {
         let whole_store = Some("it applies to all databases");
         match self {
+            Self::Dump(DumpCommand::Load(args)) => (!args.is_partial())
+                .then_some("it applies to all databases; add --name or --prefix"),
             Self::Dump(_) | Self::Compact => whole_store,
             #[cfg(feature = "server")]
             Self::Ring(_) | Self::Serve(_) | Self::User(_) => whole_store,

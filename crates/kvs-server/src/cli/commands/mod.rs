@@ -15,6 +15,7 @@ mod leaderboard;
 mod list;
 mod manual;
 mod record;
+mod restore;
 #[cfg(feature = "server")]
 mod ring;
 mod schema;

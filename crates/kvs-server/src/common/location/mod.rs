@@ -123,7 +123,10 @@ impl LocalArchive {
     /// Converts an error, so that a refusal names the archive's location instead of a temporary file.
     pub(crate) fn explain(&self, mut error: kvs::Error) -> Failure {
         if let kvs::Error::Archive(
-            ArchiveError::Refused { path, .. } | ArchiveError::Stopped { path },
+            ArchiveError::Refused { path, .. }
+            | ArchiveError::Stopped { path }
+            | ArchiveError::NotFound { path, .. }
+            | ArchiveError::Interrupted { path, .. },
         ) = &mut error
         {
             *path = self.location.to_string().into();
