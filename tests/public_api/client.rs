@@ -7,7 +7,7 @@ mod root {
     };
 
     fields! { Address { host, port, authority, .. } }
-    methods! { Address { secured } }
+    methods! { Address { secured, user, with_user(_, &str) } }
     fields! { AddressError { text } }
     fields! { Authority(0) }
     variants! { ClientError {
@@ -18,7 +18,7 @@ mod root {
         cancel_moving, compact, delete, execute, get, keys, leave_ring, open, ping, place_member,
         put, put_lasting, records, remove_member, ring_plan(_, &[&str]), ring_status,
         ring_writes(_, &[&str]), scan, search, set_quorum, strange, time_ms, upgrade_ring,
-        write_batch, write_batch_lasting,
+        write_batch, write_batch_lasting, home_database, remove_user, set_user(_, _, &[&str]), users,
     } }
     methods! { Connection { backup_status } }
     methods! { Link { answering_within, connection, move_on, new } }

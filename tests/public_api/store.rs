@@ -25,7 +25,8 @@ mod root {
     methods! { Error { is_conflict, is_retryable, outcome } }
     methods! { Kvs {
         answer_search, backend_name, cluster, command_id, compact,
-        compare_and_set::<String>(_, &str, _, _), connect(Vec<&str>, _), delete(_, &str),
+        compare_and_set::<String>(_, &str, _, _), connect(Vec<&str>, _),
+        connect_as(Vec<&str>, _, _), delete(_, &str),
         delete_prefix(_, &str), delete_with(_, &str, _), delete_with_token(_, &str, _), entities,
         existing_index::<String>, feed::<String>(_, &str), files(_, &str), flush_buckets, flush_unshared_buckets,
         get::<String>(_, &str), get_siblings::<String>(_, &str), get_with::<String>(_, &str, _),

@@ -4,11 +4,14 @@
 //! whose `Origin` is another site is rejected. To prevent DNS rebinding, a server without a password also rejects a
 //! `Host` that is a public domain name.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{ConnectInfo, FromRequestParts, Request, State};
 use axum::http::header::{AUTHORIZATION, HOST, HeaderMap, HeaderValue, ORIGIN, WWW_AUTHENTICATE};
+use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -16,20 +19,22 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_PAD_INDIFFERENT;
 use tokio::time::sleep;
 
+use super::operation::Describe;
 use super::response::ApiError;
-use crate::frontend::auth::{Access, Passwords, report_wrong_password};
+use crate::frontend::auth::report_wrong_password;
 use crate::frontend::token::Grant;
+use crate::frontend::users::{DEFAULT, User, Users};
 
 /// The delay before responding to a wrong password, which slows down guessing.
 const WRONG_PASSWORD_DELAY: Duration = Duration::from_millis(500);
 /// The maximum number of characters of a user name in the audit log.
 const USER_CHARS_MAX: usize = 128;
 
-/// Middleware that authorizes a request and writes an audit log entry for each modifying request.
+/// Middleware that authenticates a request and writes an audit log entry for each modifying request.
 pub(super) async fn check(
-    State(passwords): State<Passwords>,
+    State(users): State<Users>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
     // `tokens::check` has authorized this read.
@@ -37,13 +42,17 @@ pub(super) async fn check(
         return next.run(request).await;
     }
     let headers = request.headers();
-    if let Err(refused) = check_origin(headers, passwords.are_required()) {
+    let given = headers.get(AUTHORIZATION).and_then(|header| parse_credentials(header.as_bytes()));
+    let found = match &given {
+        Some((name, password)) => authenticate(&users, name, password),
+        None => users.anonymous(),
+    };
+    let has_password = !found.as_ref().is_some_and(|user| user.is_anonymous());
+    if let Err(refused) = check_origin(headers, has_password) {
         return refused.into_response();
     }
-    let given = headers.get(AUTHORIZATION).and_then(|header| parse_credentials(header.as_bytes()));
-    let password = given.as_ref().map(|(_, password)| &password[..]);
-    let Some(access) = passwords.access(password.unwrap_or_default()) else {
-        if password.is_some() {
+    let Some(user) = found else {
+        if given.is_some() {
             report_wrong_password("http", from);
             sleep(WRONG_PASSWORD_DELAY).await;
         }
@@ -53,21 +62,46 @@ pub(super) async fn check(
         refused.headers_mut().insert(WWW_AUTHENTICATE, basic);
         return refused;
     };
+    request.extensions_mut().insert(Caller(user));
     if matches!(*request.method(), Method::GET | Method::HEAD) {
         return next.run(request).await;
     }
     let user = given.iter().flat_map(|(user, _)| user.chars()).take(USER_CHARS_MAX).collect();
     let (method, uri) = (request.method().clone(), request.uri().clone());
     let mut audit = Audit { user, from, method, uri, status: None };
-    let response = if access == Access::ReadOnly {
-        let refused = "this password is read-only; nothing was done";
-        ApiError::new(StatusCode::FORBIDDEN, refused).into_response()
-    } else {
-        next.run(request).await
-    };
+    let response = next.run(request).await;
     audit.set_status(response.status());
     response
 }
+
+/// Checks credentials. A name that is not a stored user stands for `default`. If `default` needs no password and there are
+/// stored users, it doesn't, because a mistyped or removed user would get full access.
+fn authenticate(users: &Users, name: &str, password: &[u8]) -> Option<Arc<User>> {
+    let stored = users.list();
+    let is_default = stored.get(name.as_bytes()).is_none()
+        && (name.is_empty() || stored.is_empty() || users.has_password_file());
+    users.authenticate(if is_default { DEFAULT } else { name }.as_bytes(), password)
+}
+
+/// Extracts the user of a request. A request with a read token has a user without rights.
+#[derive(Clone)]
+pub(super) struct Caller(pub(super) Arc<User>);
+
+impl Caller {
+    pub(super) fn of(parts: &Parts) -> Self {
+        parts.extensions.get().cloned().unwrap_or_else(|| Self(User::nobody()))
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for Caller {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(Self::of(parts))
+    }
+}
+
+impl Describe for Caller {}
 
 /// An audit log entry. It is written on drop, because hyper drops the handler when a client disconnects, and the change
 /// may still be applied.

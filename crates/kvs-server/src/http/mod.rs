@@ -8,11 +8,12 @@
 //! | `/metrics` | Prometheus metrics |
 //! | `/v1` | the API for data, the ring and jobs, described by `/v1/openapi.json` |
 //!
-//! If a password is set, every path except `/healthz` and `/readyz` requires it, as basic authentication with any user
-//! name or as `Authorization: Bearer <password>`. A read token allows some reads without it ([`tokens`]). Errors are JSON:
+//! If a password is set, every path except `/healthz` and `/readyz` requires it, as basic authentication or
+//! as `Authorization: Bearer <password>`. A read token allows some reads without it ([`tokens`]). Errors are JSON:
 //! `{"error": "…"}`.
 //!
-//! - [`router`]: paths and middleware. [`auth`]: authentication and the audit log. [`console`]: the web console.
+//! - [`router`]: paths and middleware. [`auth`]: authentication and the audit log. [`rights`]: what users may do.
+//! - [`console`]: the web console.
 //! - [`route_table`]: the [`route`]s of `/v1`. [`api`]: their handlers. [`openapi`]: the document generated from them.
 //! - [`operation`]: what a handler's signature says about its route. [`parameter`]: query parameters.
 //! - [`request`]: extractors. [`response`]: responses and errors. [`cursor`]: pagination.
@@ -38,6 +39,7 @@ mod parameter;
 mod preconditions;
 mod request;
 mod response;
+mod rights;
 mod route;
 mod route_table;
 mod router;
@@ -56,8 +58,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::frontend::auth::Passwords;
 use crate::frontend::tls::Tls;
+use crate::frontend::users::Users;
 
 pub(crate) use events::STREAMS_DEFAULT;
 pub(crate) use router::App;
@@ -79,14 +81,14 @@ pub(crate) struct Listening {
 pub(crate) fn listen(
     address: SocketAddr,
     app: App,
-    passwords: Passwords,
+    users: Users,
     tls: Tls,
     connections_max: usize,
 ) -> io::Result<Listening> {
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
     let (stop, stopping) = watch::channel(false);
-    let router = router::router(app, passwords);
+    let router = router::router(app, users);
     let task = env::spawn(listener::serve(listener, router, tls, connections_max, stopping));
     Ok(Listening { address, stop, task })
 }

@@ -13,23 +13,25 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
+use super::auth::Caller;
 use super::connection::CLIENT_TIMEOUT;
 use super::operation::{Content, Describe, Operation};
 use super::parameter::{LIMIT_MAX, Parameter};
 use super::response::ApiError;
 use super::router::App;
+use crate::frontend::access::idempotency_text;
 
 /// The default page size of a list.
 const LIMIT_DEFAULT: usize = 100;
 
-/// Extracts the store in the request's database, or responds with 503 while the node is starting.
+/// Extracts the store in the request's database, where 0 is the user's home, or responds with 503 while the node is starting.
 pub(super) struct Store(pub(super) Kvs);
 
 impl FromRequestParts<App> for Store {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
-        let database = Parameters::from_uri(&parts.uri)?.database()?;
+        let database = Caller::of(parts).0.resolve(Parameters::from_uri(&parts.uri)?.database()?);
         let starting =
             || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the node is starting: see /readyz");
         app.node.kvs().map(|kvs| Self(kvs.database(database))).ok_or_else(starting)
@@ -54,7 +56,8 @@ impl FromRequestParts<App> for WriteOptions {
         let text = match value.as_bytes() {
             [b'"', text @ .., b'"'] | text => text,
         };
-        Ok(Self(CallOptions::default().idempotency_key(app.id_window.key(text)?)))
+        let text = idempotency_text(&Caller::of(parts).0, text);
+        Ok(Self(CallOptions::default().idempotency_key(app.id_window.key(text.as_slice())?)))
     }
 }
 

@@ -7,10 +7,12 @@ use axum::routing::{MethodRouter, delete, get, post, put};
 
 use super::operation::{Operation, Signature};
 pub(super) use super::parameter::Parameter;
+pub(super) use super::rights::Needs;
 use super::router::App;
 
 /// The paths under `/v1` that belong to no numbered database. All other routes take [`Parameter::DATABASE`].
-const WITHOUT_DATABASE: &[&str] = &["archives", "backups", "jobs", "records", "ring"];
+const WITHOUT_DATABASE: &[&str] =
+    &["archives", "backups", "jobs", "records", "ring", "users", "whoami"];
 
 /// A route, with an example request that a test runs.
 pub(super) struct Route {
@@ -22,6 +24,7 @@ pub(super) struct Route {
     pub(super) summary: &'static str,
     pub(super) operation: Operation,
     pub(super) accepts: Accepts,
+    pub(super) needs: Needs,
     pub(super) example: Example,
     pub(super) handler: MethodRouter<App>,
 }
@@ -97,7 +100,13 @@ impl Route {
             parameters: database.into_iter().collect(),
             preconditions: operation.is_conditional,
         };
-        Self { method, path, id, summary, operation, accepts, example, handler }
+        let needs = Needs::by_default(method, path);
+        Self { method, path, id, summary, operation, accepts, needs, example, handler }
+    }
+
+    /// Declares what a user needs, in place of [`Needs::by_default`].
+    pub(super) fn needs(self, needs: Needs) -> Self {
+        Self { needs, ..self }
     }
 
     /// Declares query parameters.

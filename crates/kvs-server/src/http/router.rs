@@ -20,11 +20,12 @@ use super::jobs::Jobs;
 use super::memory_budget::MemoryBudget;
 use super::response::ApiError;
 use super::transfer::transfers_max;
-use super::{auth, console, memory_budget, openapi, route_table, tokens, validate};
+use super::{auth, console, memory_budget, openapi, rights, route_table, tokens, validate};
 use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
 use crate::frontend::auth::Passwords;
 use crate::frontend::token::TokenKeys;
+use crate::frontend::users::Users;
 use crate::telemetry::Telemetry;
 
 /// The state that all handlers share.
@@ -41,6 +42,7 @@ pub(crate) struct App {
     pub(super) id_window: IdWindow,
     pub(super) streams: Arc<Streams>,
     token_keys: TokenKeys,
+    pub(super) users: Users,
 }
 
 impl App {
@@ -56,6 +58,7 @@ impl App {
             id_window: IdWindow::default(),
             streams: Arc::new(Streams::new(STREAMS_DEFAULT as usize)),
             token_keys: TokenKeys::default(),
+            users: Passwords::default().into(),
         }
     }
 
@@ -76,11 +79,12 @@ impl App {
 }
 
 /// Returns the router. Every route except the health checks requires authentication.
-pub(super) fn router(app: App, passwords: Passwords) -> Router {
+pub(super) fn router(app: App, users: Users) -> Router {
+    let app = App { users: users.clone(), ..app };
     let guarded = api()
         .merge(console::router())
         .route("/metrics", get(metrics))
-        .layer(middleware::from_fn_with_state(passwords, auth::check));
+        .layer(middleware::from_fn_with_state(users, auth::check));
     Router::new()
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
@@ -104,11 +108,13 @@ fn api() -> Router<App> {
     let document = openapi::document(&routes).to_string();
     let document = move || async { ([(CONTENT_TYPE, "application/json")], document) };
     let api = routes.into_iter().fold(Router::new(), |api, route| {
+        let guard = rights::Guard::of(&route);
         let mut handler = route.handler;
         if !route.operation.is_transfer {
             handler =
                 handler.layer(middleware::from_fn_with_state(budget.clone(), memory_budget::limit));
         }
+        handler = handler.layer(middleware::from_fn_with_state(guard, rights::check));
         handler = handler.layer(middleware::from_fn_with_state(route.accepts, validate::check));
         let labels = Labels { method: route.method, route: route.path };
         api.route(route.path, handler.layer(middleware::from_fn_with_state(labels, time)))

@@ -3,7 +3,7 @@
 //! A token is the only credential of its request: a password that a browser attaches as well is ignored. So a page of any
 //! origin may see the response. No such request reaches the audit log.
 
-use std::convert::Infallible;
+use std::sync::Arc;
 
 use axum::extract::rejection::RawPathParamsRejection;
 use axum::extract::{FromRequestParts, RawPathParams, Request, State};
@@ -18,36 +18,22 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use headers::authorization::Bearer;
 use headers::{Authorization, HeaderMapExt};
+use kvs::Database;
 use kvs::env::{Clock, SystemClock};
 use metrics::counter;
 
+use super::auth::Caller;
 use super::operation::Describe;
 use super::request::Parameters;
 use super::response::ApiError;
+use super::rights::{NAMED_IN_PATH, forbidden};
+use crate::frontend::access::check_key;
 use crate::frontend::token::{Grant, TokenKeys};
+use crate::frontend::users::{Right, User};
 
 /// The query parameter that holds a token.
 pub(super) const PARAMETER: &str = "token";
 
-/// The paths under `/v1` whose `GET` routes read the name in their first path parameter. The handlers of
-/// timelines also check the followed feeds.
-const NAMED_IN_PATH: &[&str] = &[
-    "boards",
-    "feeds",
-    "files",
-    "hashes",
-    "leaderboards",
-    "lists",
-    "names",
-    "records",
-    "registers",
-    "sets",
-    "sorted",
-    "streams",
-    "tables",
-    "timelines",
-    "zsets",
-];
 /// The paths whose handlers check the names that they read, with [`Scope`].
 const CHECKED_BY_HANDLER: &[&str] = &["/v1/events", "/v1/merge"];
 
@@ -151,14 +137,20 @@ fn refusal(status: StatusCode, problem: String) -> ApiError {
     ApiError::new(status, problem)
 }
 
-/// Extracts the names that a request may read: those of its token, or all if it has none.
-pub(super) struct Scope(pub(super) Option<Grant>);
+/// Extracts the names that a request may read: those of its token, or else those of its user.
+pub(super) struct Scope {
+    pub(super) grant: Option<Grant>,
+    pub(super) user: Arc<User>,
+    database: Database,
+}
 
 impl<S: Sync> FromRequestParts<S> for Scope {
-    type Rejection = Infallible;
+    type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
-        Ok(Self(parts.extensions.get().cloned()))
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
+        let Caller(user) = Caller::of(parts);
+        let database = user.resolve(Parameters::from_uri(&parts.uri)?.database()?);
+        Ok(Self { grant: parts.extensions.get().cloned(), user, database })
     }
 }
 
@@ -167,7 +159,12 @@ impl Describe for Scope {}
 impl Scope {
     /// Refuses the request unless it may read `name`.
     pub(super) fn require(&self, name: impl AsRef<[u8]>) -> Result<(), ApiError> {
-        self.0.as_ref().map_or(Ok(()), |grant| require(grant, name.as_ref()))
+        match &self.grant {
+            Some(grant) => require(grant, name.as_ref()),
+            None => {
+                check_key(&self.user, Right::Read, self.database, name.as_ref()).map_err(forbidden)
+            }
+        }
     }
 
     /// Refuses the request unless it may read all of `feeds`. The error doesn't reveal their names.
@@ -175,7 +172,8 @@ impl Scope {
         &self,
         mut feeds: impl Iterator<Item = &'a [u8]>,
     ) -> Result<(), ApiError> {
-        if self.0.as_ref().is_none_or(|grant| feeds.all(|feed| grant.covers(feed))) {
+        let Some(grant) = &self.grant else { return feeds.try_for_each(|feed| self.require(feed)) };
+        if feeds.all(|feed| grant.covers(feed)) {
             return Ok(());
         }
         let problem = "the token does not cover all the feeds that this read would merge";

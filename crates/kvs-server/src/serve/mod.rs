@@ -125,7 +125,7 @@ pub(crate) async fn run_with(
     let http = http::listen(
         http_addr,
         app.with_id_window(settings.id_window),
-        passwords.clone(),
+        users.clone(),
         tls.clone(),
         settings.http_connections_max(),
     );

@@ -64,6 +64,7 @@ mod startup;
 mod tables;
 mod transactions;
 mod upgrade;
+mod users;
 mod voters_lost;
 mod watch;
 

@@ -86,6 +86,11 @@ impl Users {
         all
     }
 
+    /// Returns one of [`all`](Self::all).
+    pub(crate) fn get(&self, name: &[u8]) -> Option<Arc<User>> {
+        self.all().into_iter().find(|user| user.name.as_bytes() == name)
+    }
+
     pub(crate) fn has_password_file(&self) -> bool {
         self.state().passwords.are_required()
     }
@@ -120,6 +125,15 @@ impl Users {
             }
             Origin::Anonymous => self.anonymous(),
             Origin::PasswordFile | Origin::ReadPasswordFile => Some(user.clone()),
+        }
+    }
+
+    /// Waits until `user` is removed or disabled, or gets other rights to data.
+    pub(crate) async fn rights_changed(self, user: Arc<User>) {
+        let mut changes = self.changes();
+        while self.current(&user).is_some_and(|current| current.has_same_rights(&user)) {
+            // `self` keeps the sender alive.
+            let _ = changes.changed().await;
         }
     }
 

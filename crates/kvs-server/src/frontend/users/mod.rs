@@ -18,6 +18,6 @@ mod user;
 
 pub(crate) use cache::Users;
 pub(crate) use commands::{Categories, CommandInfo};
-pub(crate) use list::{ChangeError, UserList};
+pub(crate) use list::ChangeError;
 pub(crate) use password::{PASSWORD_BITS, PasswordHash, generate_password};
 pub(crate) use user::{DEFAULT, Denied, Right, User};

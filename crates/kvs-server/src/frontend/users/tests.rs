@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kvs::{Database, Kvs};
 
-use super::list::BLANK;
+use super::list::{BLANK, UserList};
 use super::*;
 use crate::frontend::auth::Passwords;
 

@@ -273,8 +273,18 @@ impl User {
         self.is_admin() && self.commands.allow_whole(Categories::ADMIN)
     }
 
+    /// Returns whether both users have the same keys, databases and commands.
+    pub(super) fn has_same_rights(&self, other: &Self) -> bool {
+        (&self.keys, self.databases, self.home, &self.commands)
+            == (&other.keys, other.databases, other.home, &other.commands)
+    }
+
     pub(super) fn has_all_channels(&self) -> bool {
         self.channels.iter().any(|pattern| pattern == ALL)
+    }
+
+    pub(crate) fn check_right(&self, right: Right) -> Result<(), Denied> {
+        require(self.has_right(right), Denied::Right(right))
     }
 
     pub(crate) fn check_admin(&self) -> Result<(), Denied> {

@@ -23,7 +23,7 @@ use crate::http::operation::{Content, Describe, Operation};
 use crate::http::preconditions::{Preconditions, Validators};
 use crate::http::request::{Path, Store};
 use crate::http::response::{ApiError, ApiResult, Created, Json, NoContent, Streamed};
-use crate::http::route::Route;
+use crate::http::route::{Needs, Route};
 use crate::http::router::App;
 use crate::http::transfer::Transfer;
 
@@ -234,8 +234,10 @@ pub(in crate::http) fn routes() -> Vec<Route> {
             "Lists the archives on this node and their sizes",
             list,
         )
+        .needs(Needs::Inspect)
         .example_response(200, r#"{"archives":[{"name":"old.zip","size":3,"modified_ms":1}]}"#),
         Route::get("/v1/archives/{archive}", "get_archive", "Downloads an archive", get)
+            .needs(Needs::Inspect)
             .example_url("/v1/archives/old.zip")
             .example_response(200, "zip"),
         Route::delete("/v1/archives/{archive}", "delete_archive", "Deletes an archive", delete)

@@ -4,7 +4,7 @@ use axum::extract::State;
 
 use crate::frontend::backups::{self, BackupStatus};
 use crate::http::response::{ApiResult, Json};
-use crate::http::route::Route;
+use crate::http::route::{Needs, Route};
 use crate::http::router::App;
 
 async fn status(State(app): State<App>) -> ApiResult<Json<BackupStatus>> {
@@ -13,5 +13,5 @@ async fn status(State(app): State<App>) -> ApiResult<Json<BackupStatus>> {
 
 pub(in crate::http) fn routes() -> Vec<Route> {
     let summary = "Returns the backup schedule, the last good backup and the last failure";
-    vec![Route::get("/v1/backups", "get_backup_status", summary, status)]
+    vec![Route::get("/v1/backups", "get_backup_status", summary, status).needs(Needs::Inspect)]
 }

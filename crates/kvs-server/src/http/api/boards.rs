@@ -18,9 +18,10 @@ use crate::common::board::query::{self, PageQuery, ScoreRange, View};
 use crate::common::board::reply;
 use crate::common::board::{Board, Score};
 use crate::common::tree::{Tree, list};
+use crate::frontend::users::Right;
 use crate::http::request::{JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::http::response::{ApiError, ApiResult, Json, NoContent, Shaped, Upserted};
-use crate::http::route::{Parameter, Route};
+use crate::http::route::{Needs, Parameter, Route};
 
 /// The rules to declare.
 #[derive(Deserialize, ToSchema)]
@@ -377,6 +378,7 @@ pub(in crate::http) fn routes() -> Vec<Route> {
             .example_url("/v1/boards/race/among?member=bob&member=ann")
             .example_response(200, EXAMPLE_PAGE),
         Route::post("/v1/boards/{board}/among", "rank_among_many", "Ranks up to 1,000 members that don't fit in a URL; changes nothing", among_in_body)
+            .needs(Needs::Key(Right::Read))
             .with(&[PERIOD, SHARED, STRINGS])
             .example_url("/v1/boards/race/among")
             .example_body(r#"{"members":["bob","ann"]}"#)

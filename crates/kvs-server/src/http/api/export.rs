@@ -8,6 +8,7 @@ use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIO
 use futures_util::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use kvs::env::blocking;
+use kvs::{Kvs, Raw};
 use serde::Serialize;
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
@@ -16,10 +17,12 @@ use crate::common::columns::{self, ReadOptions};
 use crate::common::error::Failure;
 use crate::common::export::{self, Format, ImportOptions, Selection};
 use crate::common::records::Source;
+use crate::frontend::users::Right;
 use crate::http::operation::{Content, Describe, Operation};
 use crate::http::request::{Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, Json, Streamed};
-use crate::http::route::{Parameter, Route};
+use crate::http::route::{Needs, Parameter, Route};
+use crate::http::tokens::Scope;
 use crate::http::transfer::Transfer;
 
 /// The largest body of an import.
@@ -57,6 +60,7 @@ impl Describe for Download {
 pub(in crate::http) fn routes() -> Vec<Route> {
     vec![
         Route::post("/v1/import/{name}", "import_entity", "Imports the body: an export, or any CSV, JSON or JSON Lines file", import)
+            .needs(Needs::Key(Right::Write))
             .with(&[
                 Parameter::string("as", "the type to create: table, feed, leaderboard, board, sorted, list, set, zset, hash, stream, timeline or index; by default the export's, or that of the name"),
                 Parameter::string("member", "the column with the members"),
@@ -75,6 +79,7 @@ pub(in crate::http) fn routes() -> Vec<Route> {
             .example_body("player,goals\nann,3\nbob,5\n")
             .example_response(200, r#"{"type":"leaderboard","records":2,"notes":["column types: goals: integer"]}"#),
         Route::get("/v1/export/{name}", "export_entity", "Downloads an entity, or the results of a search, as CSV or JSON Lines", export)
+            .needs(Needs::Read)
             .with(&[
                 Parameter::string("format", "csv or jsonl; default jsonl").one_of(&["csv", "jsonl"]),
                 Parameter::flag("bare", "omits the `_kvs` description"),
@@ -93,6 +98,7 @@ pub(in crate::http) fn routes() -> Vec<Route> {
 async fn export(
     transfer: Transfer,
     Store(kvs): Store,
+    scope: Scope,
     Path(name): Path<String>,
     mut parameters: Parameters,
 ) -> ApiResult<Streamed<Download>> {
@@ -107,6 +113,7 @@ async fn export(
         sort: parameters.take("sort"),
         is_descending: parameters.flag("descending")?,
     };
+    let selection = permitted(&kvs, &scope, selection).await?;
     let chunks = export::export(&kvs, &selection, format, is_bare).await;
     let mut chunks = chunks.map_err(ApiError::from_failure)?.map_ok(|chunk| chunk.text);
     // An error here still gets a status. After the head is sent, it can only cut the response short.
@@ -122,6 +129,30 @@ async fn export(
         (X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
     ];
     Ok(Streamed::new((headers, transfer.send(stream::iter(first.map(Ok)).chain(chunks)))))
+}
+
+/// Checks that the user may read what `selection` names, which may be a key or an index.
+async fn permitted(kvs: &Kvs, scope: &Scope, selection: Selection) -> ApiResult<Selection> {
+    let name = &*selection.name;
+    if scope.user.may_all(Right::Read, kvs.selected_database()) && scope.require(name).is_ok() {
+        return Ok(selection);
+    }
+    #[cfg(feature = "search")]
+    {
+        crate::http::rights::check_index(kvs, &scope.user, Right::Read, name).await?;
+        if scope.require(name).is_err() {
+            // A search never exports the key of the same name.
+            let query =
+                selection.query.or_else(|| selection.text.is_none().then(|| "*".to_owned()));
+            return Ok(Selection { query, ..selection });
+        }
+    }
+    scope.require(name)?;
+    if kvs.type_of(name).await?.as_deref() == Some(kvs::timeline::TYPE) {
+        let feeds = kvs.timeline::<Raw>(name).following().await?;
+        scope.require_merged(feeds.iter().map(Vec::as_slice))?;
+    }
+    Ok(selection)
 }
 
 async fn import(

@@ -4,16 +4,20 @@ use std::collections::BTreeMap;
 
 use kvs::Kvs;
 use kvs::env::uncancelled;
-use kvs::search::{Fields, Found, Hit, Index};
+use kvs::search::{Fields, Found, Hit, Index, IndexSource};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use crate::common::index_fields::{Kind, fields};
 use crate::common::search_request::{SearchRequest, weight};
+use crate::frontend::access::{check_index_source, readable_indexes};
+use crate::frontend::users::{Right, User};
+use crate::http::auth::Caller;
 use crate::http::request::{JsonBody, Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, Json, JsonObject, NoContent};
-use crate::http::route::{Parameter, Route};
+use crate::http::rights::{check_index, forbidden};
+use crate::http::route::{Needs, Parameter, Route};
 
 /// An unparsed JSON document.
 type Document = Box<RawValue>;
@@ -59,13 +63,20 @@ struct SearchHit {
     score: f64,
 }
 
-async fn index(kvs: &Kvs, name: &str) -> Result<Index<Document>, ApiError> {
+/// Opens an index, if `user` has `right` to it.
+async fn index(
+    kvs: &Kvs,
+    user: &User,
+    right: Right,
+    name: &str,
+) -> Result<Index<Document>, ApiError> {
+    check_index(kvs, user, right, name).await?;
     Ok(kvs.existing_index(name).await?)
 }
 
-/// Lists the names of all indexes.
-async fn list(Store(kvs): Store) -> ApiResult<Json<IndexNames>> {
-    Ok(Json(IndexNames { indexes: kvs.indexes().await? }))
+/// Lists the names of the indexes that the user may search.
+async fn list(Store(kvs): Store, Caller(user): Caller) -> ApiResult<Json<IndexNames>> {
+    Ok(Json(IndexNames { indexes: readable_indexes(&kvs, &user).await? }))
 }
 
 /// The body of a create request: the fields by type, and optionally a table to index.
@@ -82,10 +93,14 @@ struct IndexDeclaration {
 /// Creates an index, unless it already exists.
 async fn create(
     Store(kvs): Store,
+    Caller(user): Caller,
     Path(name): Path<String>,
     JsonBody(declared): JsonBody<IndexDeclaration>,
 ) -> ApiResult<NoContent> {
     let IndexDeclaration { text, keyword, integer, number, table } = declared;
+    let source = table.clone().map_or(IndexSource::Documents, IndexSource::Table);
+    check_index_source(&user, Right::Write, kvs.selected_database(), &name, &source)
+        .map_err(forbidden)?;
     let declared = [
         (Kind::Text, text),
         (Kind::Keyword, keyword),
@@ -108,15 +123,23 @@ async fn create(
 }
 
 /// Returns the document count and the fields of an index.
-async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<IndexInfo>> {
-    let index = index(&kvs, &name).await?;
+async fn info(
+    Store(kvs): Store,
+    Caller(user): Caller,
+    Path(name): Path<String>,
+) -> ApiResult<Json<IndexInfo>> {
+    let index = index(&kvs, &user, Right::Read, &name).await?;
     let (documents, fields) = (index.len().await?, index.fields().await?);
     Ok(Json(IndexInfo { documents, fields }))
 }
 
 /// Moves an index to the newest text analysis.
-async fn rebuild(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Rebuilt>> {
-    let index = index(&kvs, &name).await?;
+async fn rebuild(
+    Store(kvs): Store,
+    Caller(user): Caller,
+    Path(name): Path<String>,
+) -> ApiResult<Json<Rebuilt>> {
+    let index = index(&kvs, &user, Right::Write, &name).await?;
     // The rebuild continues even if the client disconnects.
     let rebuilt = uncancelled(async move { index.rebuild().await }).await?;
     Ok(Json(Rebuilt { rebuilt }))
@@ -125,6 +148,7 @@ async fn rebuild(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<
 /// Searches an index.
 async fn search(
     Store(kvs): Store,
+    Caller(user): Caller,
     Path(name): Path<String>,
     mut parameters: Parameters,
 ) -> ApiResult<Json<SearchResults>> {
@@ -150,7 +174,7 @@ async fn search(
         counts: Vec::new(),
         highlights: parameters.flag("highlight")?,
     };
-    let search = request.on(&index(&kvs, &name).await?);
+    let search = request.on(&index(&kvs, &user, Right::Read, &name).await?);
     let Found { total, hits, .. } = search.await?;
     Ok(Json(SearchResults { hits: hits.into_iter().map(hit).collect(), total }))
 }
@@ -163,19 +187,21 @@ fn hit(Hit { key, record, score, highlights, .. }: Hit<Document>) -> SearchHit {
 /// Indexes a document, replacing any document with the same key.
 async fn put(
     Store(kvs): Store,
+    Caller(user): Caller,
     Path((name, key)): Path<(String, String)>,
     JsonBody(JsonObject(document)): JsonBody<JsonObject>,
 ) -> ApiResult<NoContent> {
-    index(&kvs, &name).await?.put([(key, document)]).await?;
+    index(&kvs, &user, Right::Write, &name).await?.put([(key, document)]).await?;
     Ok(NoContent)
 }
 
 /// Deletes a document if it exists.
 async fn delete(
     Store(kvs): Store,
+    Caller(user): Caller,
     Path((name, key)): Path<(String, String)>,
 ) -> ApiResult<NoContent> {
-    index(&kvs, &name).await?.delete([key]).await?;
+    index(&kvs, &user, Right::Write, &name).await?.delete([key]).await?;
     Ok(NoContent)
 }
 
@@ -183,16 +209,21 @@ async fn delete(
 pub(in crate::http) fn routes() -> Vec<Route> {
     vec![
         Route::put("/v1/indexes/{index}", "create_index", "Creates a full-text index of documents, or of the records of a `table`", create)
+            .needs(Needs::Write)
             .example_url("/v1/indexes/reports")
             .example_body(r#"{"text":["title"],"keyword":["team"]}"#),
         Route::put("/v1/indexes/{index}/documents/{key}", "put_document", "Indexes a document, replacing any with the same key", put)
+            .needs(Needs::Write)
             .example_url("/v1/indexes/reports/documents/1")
             .example_body(r#"{"title":"Late goals","team":"Arsenal"}"#),
         Route::get("/v1/indexes", "list_indexes", "Returns the names of all indexes", list)
+            .needs(Needs::Read)
             .example_response(200, r#"{"indexes":["reports"]}"#),
         Route::get("/v1/indexes/{index}", "get_index", "Returns the document count and the fields of an index", info)
+            .needs(Needs::Read)
             .example_url("/v1/indexes/reports"),
         Route::get("/v1/indexes/{index}/documents", "search_index", "Searches an index, best match first", search)
+            .needs(Needs::Read)
             .with(&[
                 Parameter::string("query", "the search query; matches all documents by default. With `text`, it filters the hits"),
                 Parameter::string("text", "text from a search box: it has no syntax, the last word is a prefix, and typos are tolerated"),
@@ -208,9 +239,11 @@ pub(in crate::http) fn routes() -> Vec<Route> {
             .example_url("/v1/indexes/reports/documents?query=goals&sort=team")
             .example_response(200, r#"{"total":1,"hits":[{"key":"1","document":{"title":"Late goals","team":"Arsenal"},"score":0.0,"highlights":{}}]}"#),
         Route::post("/v1/indexes/{index}/rebuild", "rebuild_index", "Moves an index of an earlier release to the newest text analysis", rebuild)
+            .needs(Needs::Write)
             .example_url("/v1/indexes/reports/rebuild")
             .example_response(200, r#"{"rebuilt":false}"#),
         Route::delete("/v1/indexes/{index}/documents/{key}", "delete_document", "Deletes a document if it exists", delete)
+            .needs(Needs::Write)
             .example_url("/v1/indexes/reports/documents/1"),
     ]
 }

@@ -16,7 +16,7 @@ use crate::http::archive_dir::{path, unless_disk_full};
 use crate::http::jobs::{Job, JobKind};
 use crate::http::request::{JsonBody, Path as InPath, Store};
 use crate::http::response::{Accepted, ApiError, ApiResult, Json};
-use crate::http::route::Route;
+use crate::http::route::{Needs, Route};
 use crate::http::router::App;
 
 /// The jobs of a node, newest first.
@@ -142,8 +142,10 @@ pub(in crate::http) fn routes() -> Vec<Route> {
         Route::post("/v1/jobs", "start_job", "Starts a job: `save` the cluster to an archive, `load` an archive, or `compact` this node. Saving over an existing archive needs `replace`. A cluster that can't take snapshots refuses writes during a save, unless `online` is true", start)
             .example_body(r#"{"job":"save","archive":"monday.zip"}"#)
             .example_response(202, r#"{"id":1,"job":"save","archive":"monday.zip","state":"running","rows":0,"total":null,"started_ms":1,"ended_ms":null,"error":null}"#),
-        Route::get("/v1/jobs", "list_jobs", "Lists all jobs, newest first", list),
-        Route::get("/v1/jobs/{id}", "get_job", "Returns the progress of a job", get).example_url("/v1/jobs/1"),
+        Route::get("/v1/jobs", "list_jobs", "Lists all jobs, newest first", list)
+            .needs(Needs::Inspect),
+        Route::get("/v1/jobs/{id}", "get_job", "Returns the progress of a job", get)
+            .needs(Needs::Inspect).example_url("/v1/jobs/1"),
         Route::delete("/v1/jobs/{id}", "stop_job", "Stops a job", stop),
     ]
 }

@@ -27,4 +27,5 @@ pub(super) mod sorted;
 pub(super) mod streams;
 pub(super) mod tables;
 pub(super) mod timelines;
+pub(super) mod users;
 pub(super) mod zsets;

@@ -7,10 +7,12 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::common::period::Period;
+use crate::frontend::access::names_from;
+use crate::http::auth::Caller;
 use crate::http::cursor::Cursor;
 use crate::http::request::{Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, Json, NoContent};
-use crate::http::route::{Parameter, Route};
+use crate::http::route::{Needs, Parameter, Route};
 
 /// The number of names per read from the store.
 const PAGE: u32 = 1_024;
@@ -46,13 +48,18 @@ struct Ttl {
 }
 
 /// Returns a page of names and types, with the cursor of the next page.
-async fn list(Store(kvs): Store, mut parameters: Parameters) -> ApiResult<Json<EntityPage>> {
+async fn list(
+    Store(kvs): Store,
+    Caller(user): Caller,
+    mut parameters: Parameters,
+) -> ApiResult<Json<EntityPage>> {
     let (prefix, kind) = (parameters.take("prefix").unwrap_or_default(), parameters.take("type"));
     let mut position = parameters.parse("after")?.map_or(Ok(Place::default()), decode_cursor)?;
     let limit = parameters.limit()?;
     let mut names = Vec::new();
     let next = 'read: loop {
-        let page = kvs.entities().names_from(prefix.as_bytes(), position.clone(), PAGE).await?;
+        let page =
+            names_from(kvs.entities(), &user, prefix.as_bytes(), position.clone(), PAGE).await?;
         for found in page.names {
             let is_wanted = kind.as_ref().is_none_or(|kind| *kind == found.kind);
             if is_wanted && names.len() >= limit {
@@ -158,6 +165,7 @@ pub(in crate::http) fn routes() -> Vec<Route> {
             "Returns a page of entity names (feeds, leaderboards and so on) with their types",
             list,
         )
+        .needs(Needs::Read)
         .with(&[
             Parameter::PREFIX,
             Parameter::string("type", "only entities of this type, e.g. feed"),

@@ -13,7 +13,7 @@ use super::schemas::RingView;
 use crate::frontend::ring_plan::RingPlan;
 use crate::http::request::{JsonBody, Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, Json, NoContent, Shaped};
-use crate::http::route::{Parameter, Route};
+use crate::http::route::{Needs, Parameter, Route};
 use crate::http::router::App;
 
 /// Returns this node's view of the ring.
@@ -158,6 +158,7 @@ pub(in crate::http) fn routes() -> Vec<Route> {
             "Dry run: reports how much data a leave, a change of weight or zone, or a quorum change would move",
             plan,
         )
+            .needs(Needs::Inspect)
         .with(&[
             Parameter::string("leave", "name or ID of the member to decommission"),
             Parameter::string("quorum", "the new quorum N,W,R, e.g. 3,2,2"),
@@ -167,6 +168,7 @@ pub(in crate::http) fn routes() -> Vec<Route> {
         ])
         .example_url("/v1/ring/plan?leave=n3")
         .example_response(200, r#"{"moving":683,"buckets":1024,"copies":683,"bytes":71303168,"members":[{"name":"n1","id":"550e8400-e29b-41d4-a716-446655440000","buckets":683,"then":1024,"gets":341}]}"#),
-        Route::get("/v1/ring", "get_ring", "Returns this node's view of the ring and its members", status),
+        Route::get("/v1/ring", "get_ring", "Returns this node's view of the ring and its members", status)
+            .needs(Needs::Login),
     ]
 }

@@ -14,7 +14,7 @@ use crate::common::timeline::Page;
 use crate::common::tree::{Tree, list};
 use crate::http::request::{JsonBody, Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, Json, NoContent, Shaped};
-use crate::http::route::{Parameter, Route};
+use crate::http::route::{Needs, Parameter, Route};
 use crate::http::tokens::Scope;
 
 const CURSOR: Parameter =
@@ -58,9 +58,13 @@ struct Unread {
     unread: u64,
 }
 
-/// Reads the follow set. Every route that reveals something about the followed feeds starts here.
+/// Reads the follow set, without the feeds that the user may not read. A token must cover all of them. Every route
+/// that reveals something about the followed feeds starts here.
 async fn followed(kvs: &Kvs, scope: &Scope, name: &str) -> Result<Merge<Raw>, ApiError> {
     let merge = kvs.timeline(name).merge().await?;
+    if scope.grant.is_none() {
+        return Ok(merge.retain(|feed| scope.require(feed).is_ok()));
+    }
     scope.require_merged(merge.feeds())?;
     Ok(merge)
 }
@@ -107,17 +111,21 @@ async fn following(
 
 async fn follow_all(
     Store(kvs): Store,
+    scope: Scope,
     Path(name): Path<String>,
     JsonBody(Follow { feeds }): JsonBody<Follow>,
 ) -> ApiResult<Json<AddedCount>> {
+    feeds.iter().try_for_each(|feed| scope.require(feed))?;
     let added = kvs.timeline::<Raw>(name).follow(feeds).await?;
     Ok(Json(AddedCount { added }))
 }
 
 async fn follow(
     Store(kvs): Store,
+    scope: Scope,
     Path((name, feed)): Path<(String, String)>,
 ) -> ApiResult<Json<AddedOne>> {
+    scope.require(&feed)?;
     let added = kvs.timeline::<Raw>(name).follow([feed]).await?;
     Ok(Json(AddedOne { added: added > 0 }))
 }
@@ -141,8 +149,15 @@ async fn mark(
     Ok(Json(MarkerMoved { moved: has_moved }))
 }
 
-async fn mark_all(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<MarkerMoved>> {
-    let has_moved = kvs.timeline::<Raw>(name).mark_all().await?;
+async fn mark_all(
+    Store(kvs): Store,
+    scope: Scope,
+    Path(name): Path<String>,
+) -> ApiResult<Json<MarkerMoved>> {
+    let has_moved = match followed(&kvs, &scope, &name).await?.newest().await? {
+        Some(newest) => kvs.timeline::<Raw>(name).mark(&newest).await?,
+        None => false,
+    };
     Ok(Json(MarkerMoved { moved: has_moved }))
 }
 
@@ -187,6 +202,7 @@ pub(in crate::http) fn routes() -> Vec<Route> {
             .example_url("/v1/timelines/home/unread")
             .example_response(200, r#"{"unread":0,"capped":false,"marker":"1700000000000.3.bGVhZ3VlLzE"}"#),
         Route::get("/v1/merge", "merge_feeds", "Returns a page of the given feeds' entries, in the form of a timeline", merge)
+            .needs(Needs::Read)
             .with(&[Parameter::string("feed", "a feed to read").repeatable().required(), CURSOR, Parameter::LIMIT])
             .example_url("/v1/merge?feed=league%2F1&feed=league%2F2")
             .example_response(200, r#"{"entries":[],"next":null}"#),

@@ -85,7 +85,7 @@ impl Reader {
         }
     }
 
-    /// Checks the feeds against the token, and lists them in an event with this `name`.
+    /// Checks the feeds against the token or the user, and lists them in an event with this `name`.
     fn list_feeds(&self, name: &str) -> Result<Message, ApiError> {
         self.scope.require_merged(self.subscription.feeds())?;
         let feeds: Value = self.subscription.feeds().map(String::from_utf8_lossy).collect();

@@ -26,10 +26,9 @@ use super::connection::Streaming;
 use super::operation::{Content, Describe, Operation};
 use super::request::{Parameters, Store};
 use super::response::{ApiError, ApiResult, Streamed};
-use super::route::{Parameter, Route};
+use super::route::{Needs, Parameter, Route};
 use super::router::App;
 use super::tokens::Scope;
-use crate::frontend::Node;
 use feeds::FeedEncoder;
 use renderers::Renderers;
 use tops::{TopQuery, Tops};
@@ -72,7 +71,7 @@ impl Streams {
         gauge!("kvs_http_stream_buffer_bytes").set(hubs.first().map_or(0, Hub::event_bytes) as f64);
     }
 
-    async fn open(&self, node: Arc<dyn Node>, kvs: Kvs, scope: Scope, query: Query) -> ApiResult {
+    async fn open(&self, app: &App, kvs: Kvs, scope: Scope, query: Query) -> ApiResult {
         let Ok(permit) = self.permits.clone().try_acquire_owned() else {
             counter!("kvs_http_streams_refused_total").increment(1);
             let limit = self.limit;
@@ -83,9 +82,11 @@ impl Streams {
         let hubs = self.hubs.get_or_init(|| new_hubs(&kvs));
         let hub = hubs.get(usize::from(kvs.selected_database().number())).cloned();
         let hub = hub.ok_or_else(|| unavailable("the database has no hub"))?;
-        let watchdog =
-            self.watchdog.get_or_init(|| Watchdog::start(node, kvs.database(Database::ZERO)));
-        let ttl = scope.0.as_ref().map_or(Duration::MAX, |grant| grant.ttl);
+        let watchdog = self
+            .watchdog
+            .get_or_init(|| Watchdog::start(app.node.clone(), kvs.database(Database::ZERO)));
+        let user = scope.grant.is_none().then(|| scope.user.clone());
+        let ttl = scope.grant.as_ref().map_or(Duration::MAX, |grant| grant.ttl);
         let messages = async {
             Ok::<_, ApiError>(match query {
                 Query::Feeds(source, start) => {
@@ -98,6 +99,11 @@ impl Streams {
         let messages = timeout(START_TIMEOUT, messages).await;
         let messages =
             messages.map_err(|_elapsed| unavailable("the store is not responding"))??;
+        // The reader reconnects, and is then checked against its new rights.
+        let messages = match user {
+            Some(user) => messages.take_until(app.users.clone().rights_changed(user)).boxed(),
+            None => messages,
+        };
         let mut response = sse::response(messages, expiry, watchdog.is_cut_off.clone(), permit);
         response.extensions_mut().insert(Streaming(Arc::new(move || hub.is_low_on_memory())));
         Ok(response)
@@ -121,13 +127,13 @@ enum Query {
 }
 
 impl Query {
-    /// Parses a request, and checks the names in it against its token.
+    /// Parses a request, and checks the names in it against its token or its user.
     fn new(
         mut parameters: Parameters,
         id: Option<String>,
         scope: &Scope,
     ) -> Result<Self, ApiError> {
-        let database = parameters.database()?;
+        let database = scope.user.resolve(parameters.database()?);
         let feeds: Vec<_> = std::iter::from_fn(|| parameters.take("feed")).collect();
         let (timeline, board) = (parameters.take("timeline"), parameters.take("board"));
         feeds.iter().chain(&timeline).chain(&board).try_for_each(|name| scope.require(name))?;
@@ -183,7 +189,7 @@ async fn get(
     let id = id.map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
     let opened = async {
         let query = Query::new(parameters, id.clone(), &scope)?;
-        app.streams.open(app.node.clone(), store?.0, scope, query).await
+        app.streams.open(&app, store?.0, scope, query).await
     };
     match opened.await {
         // A browser never reconnects after an error status, so a temporary failure must not give it one.
@@ -199,6 +205,7 @@ pub(super) fn routes() -> Vec<Route> {
     let summary = "Streams the changes of feeds or a timeline, or the top of a leaderboard, as server-sent events";
     vec![
         Route::get("/v1/events", "stream_events", summary, get)
+            .needs(Needs::Read)
             .with(&[
                 Parameter::string("feed", "a feed to follow").repeatable(),
                 Parameter::string("timeline", "a timeline to follow"),

@@ -14,6 +14,7 @@ mod schema;
 mod shapes;
 mod timelines;
 mod tokens;
+mod users;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use tokio::net::TcpStream;
 use super::*;
 use crate::common::secret::Secret;
 use crate::frontend::Node;
+use crate::frontend::auth::Passwords;
 use crate::telemetry::Telemetry;
 
 const CONNECTIONS_MAX: usize = 8;
@@ -49,7 +51,8 @@ impl Node for Fake {
 
 async fn listening(node: Arc<dyn Node>, archives: PathBuf, passwords: Passwords) -> Listening {
     let app = App::new(node, Telemetry::start(true).unwrap(), archives);
-    listen("127.0.0.1:0".parse().unwrap(), app, passwords, Tls::default(), CONNECTIONS_MAX).unwrap()
+    listen("127.0.0.1:0".parse().unwrap(), app, passwords.into(), Tls::default(), CONNECTIONS_MAX)
+        .unwrap()
 }
 
 async fn start(password: Option<&str>) -> (Arc<Fake>, Listening) {

@@ -5,6 +5,7 @@
 //! that list. [`access`] checks a request against its user's rights, and [`categories`] derives the ACL categories.
 
 pub(crate) mod access;
+mod acl;
 mod board;
 pub(crate) mod categories;
 mod connection;

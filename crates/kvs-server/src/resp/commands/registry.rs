@@ -6,6 +6,7 @@ use super::spec::{Command, Group};
 
 /// One line for each file that defines commands.
 const GROUPS: &[Group] = &[
+    super::acl::COMMANDS,
     super::board::COMMANDS,
     super::connection::COMMANDS,
     super::connection::client::COMMANDS,

@@ -1,5 +1,6 @@
 //! Tests of the server over real sockets, and their helpers.
 
+mod acl;
 mod backpressure;
 mod bitmaps;
 mod blocking;

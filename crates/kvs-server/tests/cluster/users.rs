@@ -1,0 +1,89 @@
+//! Users on a cluster: every node has them, and they outlive a flush, a restart without a quorum and a lost cluster.
+
+use std::net::SocketAddr;
+
+use redis::{Connection, RedisResult, cmd};
+
+use crate::audit::exchange;
+use crate::authentication::write;
+use crate::cluster::{Cluster, stdout_of};
+use crate::node::Node;
+use crate::until;
+
+fn connect(address: SocketAddr, login: &str) -> RedisResult<Connection> {
+    redis::Client::open(format!("redis://{login}{address}"))?.get_connection()
+}
+
+fn send(connection: &mut Connection, request: &str) -> RedisResult<String> {
+    redis::Cmd::new().arg(request.split(' ').collect::<Vec<_>>()).query(connection)
+}
+
+fn is_closed_to_strangers(node: &Node) -> bool {
+    let request = "GET /v1/ring HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n";
+    exchange(node.addresses().resp, "PING\r\nQUIT\r\n").starts_with("-NOAUTH")
+        && exchange(node.addresses().http, request).starts_with("HTTP/1.1 401")
+}
+
+#[test]
+fn users_hold_on_every_node_and_are_backed_up() {
+    let mut cluster = Cluster::start(3, &[]);
+    let (nodes, directory) = (cluster.resp_addrs(), cluster.directory().to_owned());
+    let ops_file = write(&directory, "ops", "ops-secret\n");
+    let run = |words: &str, more: &[&str]| {
+        let words: Vec<_> = words.split(' ').chain(more.iter().copied()).collect();
+        cluster.command_line(&words).output().unwrap()
+    };
+    let as_ops = |words: &str, more: &[&str]| {
+        run(words, &[more, &["--user", "ops", "--password-file", &ops_file]].concat())
+    };
+    assert!(!run("user disable default", &[]).status.success());
+    let added = run("user add ops --admin --new-password-file", &[&ops_file]);
+    assert!(String::from_utf8_lossy(&added.stderr).contains("kvs user disable default"));
+    stdout_of(as_ops("user disable default", &[]));
+    let refused = as_ops("user remove ops", &[]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("the last admin"));
+
+    let old = stdout_of(as_ops("user add shop --write --home 15 --prefix shop:", &[]));
+    let new = stdout_of(as_ops("user rotate shop", &[]));
+    let shop_file = write(&directory, "shop", &new);
+    let [old, new] = [old, new].map(|password| format!("shop:{}@", password.trim()));
+    for (node, address) in cluster.nodes().iter().zip(&nodes) {
+        until(|| format!("{} lacks the new password", node.name), || connect(*address, &new).ok());
+        assert!(connect(*address, &old).is_ok() && is_closed_to_strangers(node));
+    }
+    let mut shop = connect(nodes[2], &old).unwrap();
+    stdout_of(as_ops("user rotate shop --finish", &[]));
+    until(|| "the old password still works".to_owned(), || connect(nodes[2], &old).err());
+    assert_eq!(send(&mut shop, "ACL WHOAMI").unwrap(), "shop");
+    for request in ["SET other 1", "FLUSHALL", "ACL LIST", "ACL SETUSER shop allkeys"] {
+        assert_eq!(send(&mut shop, request).unwrap_err().code(), Some("NOPERM"), "{request}");
+    }
+
+    // Database 15 shares its bucket with the users.
+    stdout_of(run("feed add shop:log sold --user shop --password-file", &[&shop_file]));
+    assert_eq!(cmd("DBSIZE").query::<u64>(&mut shop).unwrap(), 1);
+    send(&mut connect(nodes[1], "ops:ops-secret@").unwrap(), "FLUSHALL").unwrap();
+    assert_eq!(cmd("DBSIZE").query::<u64>(&mut shop).unwrap(), 0);
+    let archive = directory.join("backup.zip").to_str().unwrap().to_owned();
+    stdout_of(as_ops("dump save", &[&archive]));
+
+    stdout_of(as_ops("user disable shop", &[]));
+    until(|| "the connection stays open".to_owned(), || send(&mut shop, "PING").err());
+    let shown = stdout_of(as_ops("user show shop --json", &[]));
+    assert!(shown.contains(r#""enabled":false"#) && !shown.contains('#'), "{shown}");
+    assert!(cluster.nodes().iter().all(|node| !node.log().contains("ops-secret")));
+
+    cluster.nodes_mut().iter_mut().for_each(Node::kill);
+    cluster[0].start();
+    assert!(is_closed_to_strangers(&cluster[0]));
+    assert!(connect(nodes[0], "ops:ops-secret@").is_ok());
+
+    let mut fresh = Node::new(&directory, "fresh", &["--password-file", &ops_file]);
+    fresh.start();
+    let address = fresh.addresses().resp;
+    let mut load = std::process::Command::new(env!("CARGO_BIN_EXE_kvs"));
+    load.args(["dump", "load", &archive, "--connect", &address.to_string()]);
+    load.args(["--password-file", &ops_file]);
+    stdout_of(load.output().unwrap());
+    until(|| "the users are not restored".to_owned(), || connect(address, &new).ok());
+}
