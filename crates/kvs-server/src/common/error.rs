@@ -41,7 +41,7 @@ pub(crate) enum Failure {
         /// A description of the unfinished part.
         what: String,
         /// The error that stopped the operation, or `None` if it finished but failed verification.
-        source: Option<kvs::Error>,
+        source: Option<Box<kvs::Error>>,
     },
     /// An application stored values of another type where the command expects strings. Nothing changed.
     NotStrings(String),
@@ -50,7 +50,7 @@ pub(crate) enum Failure {
         /// A description of the operation.
         work: String,
         /// The error that interrupted it.
-        source: kvs::Error,
+        source: Box<kvs::Error>,
     },
 }
 
@@ -137,11 +137,11 @@ impl StdError for Failure {
             Self::NotFound(_) | Self::Refused(_) | Self::Usage(_) | Self::NotStrings(_) => None,
             Self::Server(error) => error.source(),
             Self::Incomplete { source, .. } => {
-                source.as_ref().map(|error| error as &(dyn StdError + 'static))
+                source.as_ref().map(|error| &**error as &(dyn StdError + 'static))
             }
             Self::Input { source, .. } | Self::Output(source) => Some(source),
             Self::Store(error) => error.source(),
-            Self::Interrupted { source, .. } => Some(source),
+            Self::Interrupted { source, .. } => Some(&**source),
         }
     }
 }

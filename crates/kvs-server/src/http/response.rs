@@ -95,9 +95,8 @@ impl ApiError {
             (one_line(&failure), Some((failure.outcome(), failure.is_retryable())));
         let status = match failure {
             Failure::NotFound(_) => StatusCode::NOT_FOUND,
-            Failure::Store(source) | Failure::Incomplete { source: Some(source), .. } => {
-                Self::from(source).status
-            }
+            Failure::Store(source) => Self::from(source).status,
+            Failure::Incomplete { source: Some(source), .. } => Self::from(*source).status,
             Failure::Refused(_) | Failure::Usage(_) | Failure::Incomplete { .. } => {
                 StatusCode::BAD_REQUEST
             }

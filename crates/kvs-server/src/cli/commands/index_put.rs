@@ -134,7 +134,10 @@ async fn put(
         if is_embedded || !is_unknown || !error.is_retryable() || tries == TRIES_MAX {
             let what =
                 "some documents may not have been indexed; it is safe to run the command again";
-            return Err(Failure::Incomplete { what: what.to_owned(), source: Some(error.into()) });
+            return Err(Failure::Incomplete {
+                what: what.to_owned(),
+                source: Some(Box::new(error.into())),
+            });
         }
     }
 }

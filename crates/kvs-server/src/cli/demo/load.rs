@@ -231,7 +231,7 @@ impl Loader<'_> {
 
 /// Wraps an error that interrupted the load of a division or a team.
 fn interrupted(name: &str, source: kvs::Error) -> Failure {
-    Failure::Interrupted { work: format!("loading {name:?}"), source }
+    Failure::Interrupted { work: format!("loading {name:?}"), source: Box::new(source) }
 }
 
 /// The result of filling a feed.

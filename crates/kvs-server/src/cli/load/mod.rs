@@ -107,5 +107,5 @@ fn check_complete(stats: Stats, records: &[records::Record], how: &str) -> Resul
     if let Some(key) = stats.different {
         what += &format!("; {key:?} is missing or has a different value");
     }
-    Err(Failure::Incomplete { what, source: stats.stopped_by.map(kvs::Error::from) })
+    Err(Failure::Incomplete { what, source: stats.stopped_by.map(|it| Box::new(it.into())) })
 }

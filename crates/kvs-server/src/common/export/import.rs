@@ -198,7 +198,7 @@ impl Job {
             Failure::Server(error) => Some(error.into()),
             _ => None,
         };
-        Failure::Incomplete { what, source }
+        Failure::Incomplete { what, source: source.map(Box::new) }
     }
 }
 

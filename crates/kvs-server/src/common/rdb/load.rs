@@ -54,7 +54,7 @@ pub(crate) async fn load(
         let what =
             format!("the import stopped after {} keys; run it again with {flag}", loader.written);
         match failure {
-            Failure::Store(error) => Failure::Incomplete { what, source: Some(error) },
+            Failure::Store(error) => Failure::Incomplete { what, source: Some(Box::new(error)) },
             failure => Failure::Incomplete {
                 what: format!("{}; {what}", one_line(&failure)),
                 source: None,

@@ -229,7 +229,7 @@ impl<'a> Import<'a> {
             return Failure::Refused(format!("{error}; {advice}"));
         }
         let what = format!("{stored} of {total} records were stored; {advice}");
-        Failure::Incomplete { what, source: Some(error.into()) }
+        Failure::Incomplete { what, source: Some(Box::new(error.into())) }
     }
 }
 
