@@ -148,6 +148,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is overloaded and is shedding commands"
           manual: docs/OPERATIONS.md#a-node-is-overloaded
+      - alert: KvsHttpErrors
+        expr: 'sum by (instance) (rate(kvs_http_request_duration_seconds_count{status=~"5.."}[5m])) / sum by (instance) (rate(kvs_http_request_duration_seconds_count[5m])) > 0.01'
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the HTTP requests to {{ $labels.instance }} fail with a 5xx status"
+          manual: docs/OPERATIONS.md#http-requests-fail
       - alert: KvsClientsRefused
         expr: 'increase(kvs_redis_connections_total{outcome="refused"}[5m]) > 0'
         labels: { severity: warning }

@@ -20,7 +20,7 @@ mod root {
         ring_writes(_, &[&str]), scan, search, set_quorum, strange, time_ms, upgrade_ring,
         write_batch, write_batch_lasting, home_database, remove_user, set_user(_, _, &[&str]), users,
     } }
-    methods! { Connection { backup_status } }
+    methods! { Connection { backup_status, ring_top } }
     methods! { Link { answering_within, connection, move_on, new } }
     methods! { RemoteEntities { new } }
     methods! { RemoteRecords { new } }

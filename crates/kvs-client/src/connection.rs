@@ -272,6 +272,20 @@ impl Connection {
         self.query(&cmd("RING.BACKUPS"), false).await
     }
 
+    /// Returns the load of all nodes, and the `count` hottest and biggest keys, as JSON.
+    ///
+    /// ```no_run
+    /// # async fn example(server: kvs_client::Connection) -> Result<(), kvs_client::ClientError> {
+    /// println!("{}", server.ring_top(10).await?);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn ring_top(&self, count: usize) -> Result<String> {
+        self.query(cmd("RING.TOP").arg(count), false).await
+    }
+
     /// Compacts the server's store to reclaim disk space from deleted data.
     ///
     /// # Errors

@@ -7,6 +7,7 @@
 //! - [`table`]: loading a table. [`coverage`]: records that an index leaves out.
 //! - [`export`]: export and import, with a plug-in per data type. [`rdb`]: Redis' files and `DUMP` payloads.
 //! - [`location`]: archives in files, pipes and object storage. [`search_request`]: the options of a search.
+//! - [`top`]: the reports of `kvs top`. [`size_scan`]: finds the biggest keys. [`printable`]: binary keys as text.
 //! - [`codec`]: the values of any Rust type as text. [`leaderboard`], [`sorted`]: handles that use it.
 //! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
 
@@ -29,6 +30,7 @@ pub(crate) mod location;
 pub(crate) mod output;
 pub(crate) mod paths;
 pub(crate) mod period;
+pub(crate) mod printable;
 pub(crate) mod rdb;
 pub(crate) mod records;
 pub(crate) mod score;
@@ -36,8 +38,10 @@ pub(crate) mod score;
 pub(crate) mod search_request;
 pub(crate) mod secret;
 pub(crate) mod signals;
+pub(crate) mod size_scan;
 pub(crate) mod sorted;
 pub(crate) mod store;
 pub(crate) mod table;
 pub(crate) mod timeline;
+pub(crate) mod top;
 pub(crate) mod tree;

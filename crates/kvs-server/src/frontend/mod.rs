@@ -6,11 +6,13 @@
 //! - [`shutdown`]: the signal to stop serving.
 //! - [`Node`]: the status of the local node. [`ring_status`] and [`ring_plan`]: reports that both ports return.
 //! - [`backups`]: the state of scheduled backups. [`disk_reserve`]: stops an archive before it fills the disk.
+//! - [`diagnostics`]: the slow log, the hottest and biggest keys, and the load of all nodes. [`usage`]: memory and CPU time.
 //! - [`file_gc`]: background cleanup of deleted files. [`log_throttle`]: a rate limit for log lines.
 
 pub(crate) mod access;
 pub(crate) mod auth;
 pub(crate) mod backups;
+pub(crate) mod diagnostics;
 pub(crate) mod disk_reserve;
 pub(crate) mod file_gc;
 pub(crate) mod glob;
@@ -23,6 +25,7 @@ pub(crate) mod shutdown;
 pub(crate) mod tls;
 pub(crate) mod token;
 pub(crate) mod typed_values;
+pub(crate) mod usage;
 pub(crate) mod users;
 
 pub(crate) use node::Node;

@@ -22,6 +22,7 @@
 //! - [`jobs`]: background backup, restore and compaction. [`archive_dir`]: the directory of backups.
 //! - [`validate`]: rejects input that a route would ignore. [`preconditions`]: conditional requests.
 //! - [`listener`]: accepts and limits connections. [`connection`]: serves one, with timeouts.
+//! - [`request_metrics`]: counts and times requests.
 
 mod api;
 mod archive_dir;
@@ -38,6 +39,7 @@ mod operation;
 mod parameter;
 mod preconditions;
 mod request;
+mod request_metrics;
 mod response;
 mod rights;
 mod route;

@@ -12,7 +12,7 @@ use super::router::App;
 
 /// The paths under `/v1` that belong to no numbered database. All other routes take [`Parameter::DATABASE`].
 const WITHOUT_DATABASE: &[&str] =
-    &["archives", "backups", "jobs", "records", "ring", "users", "whoami"];
+    &["archives", "backups", "jobs", "nodes", "records", "ring", "slowlog", "top", "users", "whoami"];
 
 /// A route, with an example request that a test runs.
 pub(super) struct Route {

@@ -7,6 +7,7 @@ use super::{api, events};
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
         api::ring::routes(),
+        api::diagnostics::routes(),
         api::users::routes(),
         api::records::routes(),
         api::registers::routes(),

@@ -4,26 +4,27 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
-use axum::middleware::{self, Next};
+use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use kvs::limits::VALUE_BYTES_MAX;
-use metrics::histogram;
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
 
 use super::events::{STREAMS_DEFAULT, Streams};
 use super::jobs::Jobs;
 use super::memory_budget::MemoryBudget;
 use super::response::ApiError;
 use super::transfer::transfers_max;
-use super::{auth, console, memory_budget, openapi, rights, route_table, tokens, validate};
+use super::{
+    auth, console, memory_budget, openapi, request_metrics, rights, route_table, tokens, validate,
+};
 use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
 use crate::frontend::auth::Passwords;
+use crate::frontend::diagnostics::Diagnostics;
 use crate::frontend::token::TokenKeys;
 use crate::frontend::users::Users;
 use crate::telemetry::Telemetry;
@@ -33,6 +34,7 @@ use crate::telemetry::Telemetry;
 pub(crate) struct App {
     pub(super) node: Arc<dyn Node>,
     pub(super) telemetry: Telemetry,
+    pub(super) diagnostics: Arc<Diagnostics>,
     pub(super) jobs: Jobs,
     /// The directory of backup archives.
     pub(super) archives: Arc<Path>,
@@ -52,6 +54,7 @@ impl App {
         Self {
             node,
             telemetry,
+            diagnostics: Arc::default(),
             jobs: Jobs::new(),
             archives: archives.into(),
             transfers,
@@ -65,6 +68,11 @@ impl App {
     /// Sets the window of idempotency keys.
     pub(crate) fn with_id_window(self, id_window: IdWindow) -> Self {
         Self { id_window, ..self }
+    }
+
+    /// Shares the diagnostics with the Redis port.
+    pub(crate) fn with_diagnostics(self, diagnostics: Arc<Diagnostics>) -> Self {
+        Self { diagnostics, ..self }
     }
 
     /// Sets the limit of concurrent event streams.
@@ -99,6 +107,7 @@ pub(super) fn router(app: App, users: Users) -> Router {
             )
         })
         .layer(middleware::from_fn_with_state(app.token_keys.clone(), tokens::check))
+        .layer(middleware::from_fn_with_state(app.diagnostics.clone(), request_metrics::record))
         .with_state(app)
 }
 
@@ -116,26 +125,9 @@ fn api() -> Router<App> {
         }
         handler = handler.layer(middleware::from_fn_with_state(guard, rights::check));
         handler = handler.layer(middleware::from_fn_with_state(route.accepts, validate::check));
-        let labels = Labels { method: route.method, route: route.path };
-        api.route(route.path, handler.layer(middleware::from_fn_with_state(labels, time)))
+        api.route(route.path, handler)
     });
     api.layer(DefaultBodyLimit::max(VALUE_BYTES_MAX)).route("/v1/openapi.json", get(document))
-}
-
-/// The metric labels of a route.
-#[derive(Clone, Copy)]
-struct Labels {
-    method: &'static str,
-    route: &'static str,
-}
-
-/// Middleware that records the request latency.
-async fn time(State(labels): State<Labels>, request: Request, next: Next) -> Response {
-    let began = Instant::now();
-    let response = next.run(request).await;
-    histogram!("kvs_http_request_duration_seconds", "method" => labels.method, "route" => labels.route)
-        .record(began.elapsed());
-    response
 }
 
 async fn ready(State(app): State<App>) -> Response {

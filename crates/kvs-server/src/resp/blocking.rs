@@ -3,14 +3,15 @@
 //! A blocked command holds no lock, no admission budget and no forwarded call. While it waits, its connection keeps reading
 //! the socket and reports here what it finds, so that a disconnect ends the wait immediately.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::{Mutex, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::client::Call;
 use super::commands::{ErrorReply, Subscription};
+use super::key_count::locked;
 use super::server::Server;
 use crate::frontend::shutdown::stopped;
 
@@ -31,12 +32,27 @@ pub(crate) enum Input {
 #[derive(Default)]
 pub(crate) struct Blocking {
     input: watch::Sender<Input>,
-    /// The number of the connection's commands that are blocked. A pipeline can have several.
-    blocked: AtomicUsize,
+    waits: std::sync::Mutex<Waits>,
     /// Signals `CLIENT UNBLOCK` to the blocked commands, with `true` if they must fail.
     unblock: watch::Sender<bool>,
     /// The names that the client has added with `ENTITY.WAIT`.
     pub(crate) subscription: Mutex<Option<Subscription>>,
+}
+
+#[derive(Default)]
+struct Waits {
+    /// The number of the connection's commands that are blocked. A pipeline can have several.
+    count: usize,
+    /// Since when `count` has been above 0.
+    since: Option<Instant>,
+    /// How long it was above 0 before that.
+    earlier: Duration,
+}
+
+impl Waits {
+    fn total(&self) -> Duration {
+        self.earlier + self.since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
 }
 
 impl Blocking {
@@ -53,7 +69,12 @@ impl Blocking {
 
     /// Returns whether a command of the client is blocked.
     pub(crate) fn is_blocked(&self) -> bool {
-        self.blocked.load(Ordering::Relaxed) > 0
+        locked(&self.waits).count > 0
+    }
+
+    /// Returns the total time in which a command of the client was blocked.
+    pub(crate) fn blocked_time(&self) -> Duration {
+        locked(&self.waits).total()
     }
 
     /// Ends the waits of the client's commands, like a timeout or with an error. Returns whether there were any.
@@ -125,7 +146,10 @@ struct Blocked<'a>(&'a Server, &'a Blocking);
 
 impl<'a> Blocked<'a> {
     fn new(server: &'a Server, client: &'a Blocking) -> Self {
-        if client.blocked.fetch_add(1, Ordering::Relaxed) == 0 {
+        let mut waits = locked(&client.waits);
+        waits.count += 1;
+        if waits.count == 1 {
+            waits.since = Some(Instant::now());
             server.blocked_clients.fetch_add(1, Ordering::Relaxed);
         }
         Self(server, client)
@@ -135,7 +159,10 @@ impl<'a> Blocked<'a> {
 impl Drop for Blocked<'_> {
     fn drop(&mut self) {
         let Self(server, client) = self;
-        if client.blocked.fetch_sub(1, Ordering::Relaxed) == 1 {
+        let mut waits = locked(&client.waits);
+        waits.count -= 1;
+        if waits.count == 0 {
+            (waits.earlier, waits.since) = (waits.total(), None);
             server.blocked_clients.fetch_sub(1, Ordering::Relaxed);
         }
     }

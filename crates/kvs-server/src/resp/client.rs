@@ -10,10 +10,12 @@ use tokio::sync::Notify;
 
 use super::blocking::Blocking;
 use super::commands::{Command, ErrorReply, Queue, Watching};
+use super::monitor::Monitor;
 use super::pubsub::{Deferred, Kind, PerKind, Subscriber};
 use super::reply::{Protocol, Reply};
 use super::request::{Limits, Request};
 use super::server::Server;
+use super::trace::Trace;
 use crate::frontend::users::{DEFAULT, User};
 
 /// The state of one connection, as command handlers see it.
@@ -48,6 +50,9 @@ pub(crate) struct Client {
     pub(crate) blocking: Option<Arc<Blocking>>,
     /// Created by the connection's first subscription.
     pub(crate) subscriber: Option<Subscriber>,
+    /// Created by `MONITOR`.
+    pub(crate) monitor: Option<Monitor>,
+    pub(super) trace: Trace,
 }
 
 impl Client {
@@ -69,6 +74,8 @@ impl Client {
             session: None,
             blocking: None,
             subscriber: None,
+            monitor: None,
+            trace: Trace::default(),
         };
         client.log_in_anonymously();
         client
@@ -91,6 +98,7 @@ impl Client {
         self.session = None;
         self.blocking = None;
         self.subscriber = None;
+        self.monitor = None;
     }
 
     /// Returns the context for an asynchronous handler.
@@ -231,7 +239,8 @@ pub(crate) struct ClientInfo {
     /// The remote address.
     pub(crate) from: SocketAddr,
     pub(crate) local_address: SocketAddr,
-    connected_at: Duration,
+    /// On the server's monotonic clock.
+    pub(crate) connected_at: Duration,
     activity: Mutex<Activity>,
     kill: Notify,
     /// Wakes an idle connection when the users have changed.
@@ -256,6 +265,7 @@ pub(crate) struct Activity {
     pub(crate) active: Duration,
     /// The number of subscriptions.
     pub(crate) subscriptions: PerKind<usize>,
+    pub(crate) is_monitor: bool,
     /// See [`Client::blocking`].
     pub(crate) blocking: Weak<Blocking>,
 }
@@ -311,6 +321,7 @@ impl ClientInfo {
         let [channels, patterns, shards] = Kind::ALL.map(|kind| activity.subscriptions[kind]);
         let flags = match activity.blocking.upgrade() {
             Some(blocking) if blocking.is_blocked() => 'b',
+            _ if activity.is_monitor => 'O',
             _ if activity.is_subscriber() => 'P',
             _ => 'N',
         };

@@ -25,6 +25,7 @@ use super::client::Client;
 use super::commands::{self, BlockedPops, Command, Timer, database};
 use super::inbox::Inbox;
 use super::memory::reply_or_oom;
+use super::monitor::Backlog;
 use super::pipeline::{Keys, Pipeline};
 use super::pubsub::Mailbox;
 use super::request::{Limits, Request};
@@ -79,12 +80,14 @@ where
     let info = connection.client.info.clone();
     while !connection.client.closing {
         let mailbox = connection.client.mailbox();
+        let backlog = connection.client.monitor.as_ref().map(|monitor| monitor.backlog.clone());
         let length = tokio::select! {
             biased;
             length = connection.read() => Some(length?),
             () = &mut stopped => Some(0),
             () = filled(mailbox) => None,
             () = info.users_changed.notified() => None,
+            Some(()) = OptionFuture::from(backlog.as_deref().map(Backlog::filled)) => None,
         };
         match length {
             Some(0) => break,
@@ -185,14 +188,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.forward_messages().await?;
         }
         self.client.refresh_user();
+        let mut timer = Timer::start(command);
         if command.is_some_and(Command::is_blocking) {
             let blocking = self.client.blocking.get_or_insert_default();
+            timer.exclude_blocked_time(blocking);
             if !mem::replace(&mut self.may_block, true) {
                 blocking.report(Input::Nothing);
                 self.client.info.activity().blocking = Arc::downgrade(blocking);
             }
         }
-        let timer = Timer::start(command);
+        self.client.trace.begin();
         self.meter.begin(command, &request);
         let cost = self.admission.begin(&self.client, command, &request, bytes);
         let future =
@@ -211,6 +216,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         };
         if mem::take(&mut self.client.auth_failed) {
             sleep(AUTH_FAILURE_DELAY).await;
+            timer.resume(Instant::now());
         }
         self.pipeline.add(keys, bytes, timer, future);
         self.request_deadline = None;
@@ -231,7 +237,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         // Messages come first, so that none follows the reply that ends its subscription.
         let has_messages = self.client.subscriber.is_some() && self.forward_messages().await?;
-        while let Some((bytes, reply)) = self.pipeline.next_reply() {
+        while let Some((bytes, duration, reply)) = self.pipeline.next_reply() {
+            self.client.finish_trace(duration);
             self.admission.finish(&reply);
             self.meter.finish(&self.client.server.stats, &reply);
             // Like messages, confirmations are sent whatever `CLIENT REPLY` says.
@@ -305,6 +312,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.advance().await?;
         }
         self.forward_messages().await?;
+        self.replies.append(&mut self.client.take_monitor_lines());
         self.send().await
     }
 

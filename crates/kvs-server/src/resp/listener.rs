@@ -15,6 +15,7 @@ use tokio::time::{interval, sleep, timeout};
 
 use super::connection;
 use super::server::Server;
+use crate::frontend::diagnostics::PeerService;
 use crate::frontend::shutdown::stopped;
 
 /// How long requests may take to finish at shutdown.
@@ -32,6 +33,7 @@ pub(crate) struct Listening {
     server: Arc<Server>,
     task: JoinHandle<()>,
     _topology: Option<Background>,
+    _diagnostics: Arc<PeerService>,
 }
 
 /// Starts serving at `address`. Port 0 picks a free port.
@@ -43,9 +45,10 @@ pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Resu
     let address = listener.local_addr()?;
     server.start_exec_router();
     server.start_pubsub();
+    let _diagnostics = server.diagnostics.serve_peers(&server.kvs);
     let _topology = server.start_topology(address).await;
     let task = env::spawn(accept(listener, address, server.clone()));
-    Ok(Listening { address, server, task, _topology })
+    Ok(Listening { address, server, task, _topology, _diagnostics })
 }
 
 impl Listening {
@@ -91,6 +94,7 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
             }
             _ = gauge_ticks.tick() => {
                 server.stats.tick();
+                server.diagnostics.tick(server.stats.commands_per_second.get(), clients.len());
                 metrics::gauge!("kvs_redis_blocked_clients").set(server.blocked_clients() as f64);
                 let broker = &server.pubsub.broker;
                 metrics::gauge!("kvs_redis_subscribers").set(broker.subscribers() as f64);

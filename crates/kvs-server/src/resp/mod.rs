@@ -10,6 +10,7 @@
 //! - [`memory`] limits buffered requests and replies, and [`admission`] limits the commands in flight.
 //! - [`exec`] runs a transaction on the node that owns its keys, and [`script`] runs Lua scripts in such a transaction.
 //! - [`pubsub`] delivers published messages to the subscribers on all nodes.
+//! - [`trace`] reports commands to the slow log and to the clients of [`monitor`].
 //! - [`topology`] tracks the servers that Redis Cluster clients see.
 //!
 //! # Errors
@@ -47,6 +48,7 @@ mod key_count;
 mod listener;
 mod login;
 mod memory;
+mod monitor;
 mod pipeline;
 mod pubsub;
 mod reply;
@@ -58,6 +60,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod topology;
+mod trace;
 
 pub(crate) use listener::listen;
 pub(crate) use server::Server;

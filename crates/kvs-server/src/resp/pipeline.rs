@@ -8,7 +8,9 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::slice;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::commands::{Command, Flag, ReplyFuture, Timer};
@@ -102,6 +104,8 @@ struct InFlight {
     /// The number of earlier commands that must finish first.
     waits_for: usize,
     timer: Timer,
+    /// The command's own time, once it has finished.
+    duration: Duration,
     /// `None` once the command has finished.
     future: Option<ReplyFuture>,
     reply: Option<Vec<u8>>,
@@ -151,6 +155,7 @@ impl Pipeline {
             request_bytes,
             waits_for,
             timer,
+            duration: Duration::ZERO,
             future,
             reply: None,
         });
@@ -169,6 +174,8 @@ impl Pipeline {
         while let Some(command) = rest.split_off_first_mut() {
             let Some(reply) = command.poll(context) else { continue };
             has_advanced = true;
+            let now = Instant::now();
+            command.duration = command.timer.stop(now);
             self.reply_bytes = reply.len().max(self.reply_bytes / 2);
             let fits = self.share.try_grow(self.waiting_bytes + reply.len());
             self.waiting_bytes += command.reply.insert(reply_or_oom(reply, fits)).len();
@@ -177,6 +184,10 @@ impl Pipeline {
                 .filter(|other| other.waits_for > 0 && other.keys.overlap(&command.keys))
             {
                 later.waits_for -= 1;
+                // The first command of a batch runs the others too, so its time is also theirs.
+                if !matches!((&command.keys, &later.keys), (Keys::Ordered, Keys::Ordered)) {
+                    later.timer.resume(now);
+                }
             }
             if self.waiting_bytes > BYTES_MAX {
                 // Let the connection send these large replies before more are produced.
@@ -202,15 +213,15 @@ impl Pipeline {
         }
     }
 
-    /// Returns the size of the oldest request and its reply, or `None` if that command has not finished.
-    pub(super) fn next_reply(&mut self) -> Option<(usize, Vec<u8>)> {
-        let InFlight { request_bytes, reply, .. } =
+    /// Returns the request size, own time and reply of the oldest command, or `None` if it has not finished.
+    pub(super) fn next_reply(&mut self) -> Option<(usize, Duration, Vec<u8>)> {
+        let InFlight { request_bytes, duration, reply, .. } =
             self.commands.pop_front_if(|first| first.reply.is_some())?;
         let reply = reply?;
         self.request_bytes -= request_bytes;
         self.waiting_bytes -= reply.len();
         self.share.shrink(self.waiting_bytes);
-        Some((request_bytes, reply))
+        Some((request_bytes, duration, reply))
     }
 }
 
@@ -220,7 +231,6 @@ impl InFlight {
         let future = self.future.as_mut().filter(|_| self.waits_for == 0)?;
         let Poll::Ready(reply) = future.as_mut().poll(context) else { return None };
         self.future = None;
-        self.timer.stop();
         Some(reply)
     }
 }
@@ -246,8 +256,9 @@ mod tests {
         pipeline.advance().await;
         pipeline.advance().await;
         assert!(!pipeline.accepts(&Keys::One(3), 100));
-        assert_eq!(pipeline.next_reply().unwrap().1.len(), BYTES_MAX);
-        assert_eq!(pipeline.next_reply().unwrap(), (100, vec![0; 10]));
+        assert_eq!(pipeline.next_reply().unwrap().2.len(), BYTES_MAX);
+        let (request_bytes, _, reply) = pipeline.next_reply().unwrap();
+        assert_eq!((request_bytes, reply), (100, vec![0; 10]));
         assert!(pipeline.accepts(&Keys::One(3), 100) && pipeline.next_reply().is_none());
     }
 }

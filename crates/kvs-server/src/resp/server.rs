@@ -17,6 +17,7 @@ use super::cursors::Cursors;
 use super::exec::ExecRouter;
 use super::key_count::KeyCounter;
 use super::memory::Memory;
+use super::monitor::Monitors;
 use super::pubsub::PubSub;
 use super::script::Scripts;
 use super::stats::Stats;
@@ -25,6 +26,7 @@ use super::topology::Topology;
 use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
 use crate::frontend::RedisStrings;
+use crate::frontend::diagnostics::Diagnostics;
 use crate::frontend::tls::Tls;
 use crate::frontend::users::Users;
 
@@ -48,6 +50,8 @@ pub(crate) struct Server {
     /// Forty random hex digits that identify this process in `INFO`.
     pub(crate) run_id: String,
     pub(crate) stats: Stats,
+    pub(crate) diagnostics: Arc<Diagnostics>,
+    pub(crate) monitors: Monitors,
     /// The number of clients that have a blocked command.
     pub(super) blocked_clients: AtomicU64,
     pub(crate) keys: KeyCounter,
@@ -101,6 +105,8 @@ impl Server {
             tls: Tls::default(),
             run_id,
             stats: Stats::default(),
+            diagnostics: Arc::default(),
+            monitors: Monitors::default(),
             blocked_clients: AtomicU64::new(0),
             last_client_id: AtomicU64::new(0),
             keys: KeyCounter::default(),
@@ -134,6 +140,11 @@ impl Server {
     /// Enables or disables the support for Redis Cluster clients.
     pub(crate) fn with_topology(self, topology: Option<Topology>) -> Self {
         Self { topology, ..self }
+    }
+
+    /// Shares the diagnostics with the HTTP port.
+    pub(crate) fn with_diagnostics(self, diagnostics: Arc<Diagnostics>) -> Self {
+        Self { diagnostics, ..self }
     }
 
     /// Allows or refuses scripts.

@@ -38,6 +38,8 @@ use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
 use crate::common::signals::{self, Signals};
 use crate::common::store::StoreArgs;
+use crate::frontend::diagnostics::Diagnostics;
+use crate::frontend::diagnostics::slow_log::SlowLog;
 use crate::frontend::users::Users;
 use crate::http;
 use crate::resp;
@@ -119,7 +121,10 @@ pub(crate) async fn run_with(
         logger,
     };
     let _reloading = Background::run(reloader.run(certificates, hangup));
+    let slow_log = SlowLog::new(settings.slowlog_log_slower_than, settings.slowlog_max_len);
+    let diagnostics = Arc::new(Diagnostics::new(slow_log));
     let app = http::App::new(startup.clone(), telemetry, settings.archive_dir.clone())
+        .with_diagnostics(diagnostics.clone())
         .with_streams_max(settings.http_streams_max())
         .with_token_keys(token_keys);
     let http = http::listen(
@@ -161,7 +166,7 @@ pub(crate) async fn run_with(
     );
 
     let resp_addr = settings.resp_addr;
-    let server = server.with_scripts(settings.scripts);
+    let server = server.with_scripts(settings.scripts).with_diagnostics(diagnostics);
     let server = server.secured(tls).with_id_window(settings.id_window);
     let advertised = settings.advertise_resp_addr.as_deref().and_then(resp::Endpoint::parse);
     let server =

@@ -202,6 +202,13 @@ pub(crate) struct ServeOptions {
     /// [default: 1h]
     #[arg(long, env = "KVS_ID_WINDOW", hide_env_values = true, value_name = "TIME")]
     pub(crate) id_window: Option<IdWindow>,
+    /// Add Redis commands that take at least this many microseconds to the slow log; -1 disables it [default: 10000]
+    #[arg(long, env = "KVS_SLOWLOG_LOG_SLOWER_THAN", hide_env_values = true, value_name = "N")]
+    #[arg(allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(-1..))]
+    pub(crate) slowlog_log_slower_than: Option<i64>,
+    /// Number of commands that the slow log keeps [default: 128]
+    #[arg(long, env = "KVS_SLOWLOG_MAX_LEN", hide_env_values = true, value_name = "N")]
+    pub(crate) slowlog_max_len: Option<u64>,
 
     #[command(flatten)]
     pub(crate) backup: BackupOptions,
@@ -305,6 +312,10 @@ impl ServeOptions {
             advertise_resp_addr: self.advertise_resp_addr.or(fallback.advertise_resp_addr),
             scripts: self.scripts.or(fallback.scripts),
             id_window: self.id_window.or(fallback.id_window),
+            slowlog_log_slower_than: self
+                .slowlog_log_slower_than
+                .or(fallback.slowlog_log_slower_than),
+            slowlog_max_len: self.slowlog_max_len.or(fallback.slowlog_max_len),
         }
     }
 }

@@ -23,6 +23,7 @@ use crate::common::secret::{self, Secret};
 use crate::common::store::{DATA_DIR, Durability, StoreArgs};
 use crate::frontend::RedisStrings;
 use crate::frontend::auth::Passwords;
+use crate::frontend::diagnostics::slow_log;
 use crate::frontend::token::TokenKeys;
 use crate::http::STREAMS_DEFAULT;
 
@@ -75,6 +76,8 @@ pub(super) struct Settings {
     pub(super) advertise_resp_addr: Option<String>,
     pub(super) scripts: bool,
     pub(super) id_window: IdWindow,
+    pub(super) slowlog_log_slower_than: i64,
+    pub(super) slowlog_max_len: u64,
 }
 
 impl Settings {
@@ -137,6 +140,10 @@ impl Settings {
             advertise_resp_addr: options.advertise_resp_addr,
             scripts: options.scripts.unwrap_or(true),
             id_window: options.id_window.unwrap_or_default(),
+            slowlog_log_slower_than: options
+                .slowlog_log_slower_than
+                .unwrap_or(slow_log::THRESHOLD_US_DEFAULT),
+            slowlog_max_len: options.slowlog_max_len.unwrap_or(slow_log::LENGTH_DEFAULT),
         };
         settings
             .check_values()

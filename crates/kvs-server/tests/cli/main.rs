@@ -33,3 +33,4 @@ mod store;
 mod table;
 mod timeline;
 mod token;
+mod top;

@@ -23,6 +23,7 @@ pub(crate) mod table;
 pub(crate) mod timeline;
 #[cfg(feature = "server")]
 mod token;
+mod top;
 #[cfg(feature = "server")]
 pub(crate) mod user;
 
@@ -55,6 +56,7 @@ pub(crate) use schema::SchemaCommand;
 pub(crate) use sorted::SortedCommand;
 #[cfg(feature = "server")]
 pub(crate) use token::TokenArgs;
+pub(crate) use top::TopArgs;
 
 /// A key-value store with feeds, sorted sets, leaderboards, tables and files, embedded or clustered.
 #[derive(Debug, Parser)]
@@ -184,6 +186,11 @@ pub(crate) enum Command {
     ///
     /// With --connect, only the first reachable node is compacted. Run the command once per node.
     Compact,
+    /// Show the load of each node, and the hottest and biggest keys
+    ///
+    /// With --connect on a terminal, the view refreshes until Ctrl-C. An embedded store has only its biggest keys. In a key,
+    /// a backslash is doubled, and a byte that is not printable is shown as \xNN.
+    Top(TopArgs),
     /// Load 6,508 football matches into a server, one record per match
     ///
     /// For example data, prefer `kvs demo`. To restore a backup, use `kvs dump load`. To load your own
@@ -278,6 +285,7 @@ impl Command {
             Self::Dump(DumpCommand::Status) => "dump status",
             Self::Dump(_) => "dump",
             Self::Compact => "compact",
+            Self::Top(_) => "top",
             Self::Load(_) => "load",
             #[cfg(feature = "server")]
             Self::Ring(RingCommand::Status) => "ring status",
@@ -315,7 +323,7 @@ impl Command {
         match self {
             Self::Dump(DumpCommand::Load(args)) => (!args.is_partial())
                 .then_some("it applies to all databases; add --name or --prefix"),
-            Self::Dump(_) | Self::Compact => whole_store,
+            Self::Dump(_) | Self::Compact | Self::Top(_) => whole_store,
             #[cfg(feature = "server")]
             Self::Ring(_) | Self::Serve(_) | Self::User(_) => whole_store,
             _ if database.is_zero() => None,
@@ -346,6 +354,7 @@ impl Command {
             | Self::Man { .. }
             | Self::Export(_)
             | Self::Import(_)
+            | Self::Top(_)
             | Self::Dump(_)
             | Self::Compact => Supports::Both,
             #[cfg(feature = "search")]

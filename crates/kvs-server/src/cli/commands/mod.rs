@@ -24,6 +24,7 @@ mod table;
 mod timeline;
 #[cfg(feature = "server")]
 mod token;
+mod top;
 #[cfg(feature = "server")]
 mod user;
 
@@ -70,6 +71,7 @@ pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
             drop(spinner);
             out.quiet(&json!({ "compacted": true }))
         }
+        Command::Top(args) => top::run(args, &target, out).await,
         Command::Load(args) => load::run(&args, connect, out).await,
         #[cfg(feature = "server")]
         Command::Ring(command) => ring::run(command, &target, out).await,

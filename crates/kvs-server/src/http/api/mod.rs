@@ -6,6 +6,7 @@
 pub(super) mod archives;
 pub(super) mod backups;
 pub(super) mod boards;
+pub(super) mod diagnostics;
 pub(super) mod export;
 pub(super) mod feed_entries;
 pub(super) mod feeds;

@@ -193,6 +193,9 @@ pub(crate) fn begin(
         }
         Err(request) => request,
     };
+    if let (Some(command), Ok(_)) = (command, &checked) {
+        client.trace_command(command, &request);
+    }
     let result = match checked {
         Ok(Handler::Async(handler)) => {
             let mut call = Call { database: database::of(client, command), ..client.call() };

@@ -56,6 +56,12 @@ impl Queue {
         self.database
     }
 
+    /// Iterates over the commands that `EXEC` will run, each with its database.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = (Database, &'static Command, &Request)> {
+        let commands = self.commands.iter().filter(|_| !self.is_aborted);
+        commands.map(|(command, database, request)| (*database, *command, request))
+    }
+
     /// Queues a command that has passed the arity and permission checks.
     fn add(
         &mut self,

@@ -81,6 +81,7 @@ impl Host {
 
     fn dispatch(&self, request: Request) -> Result<Vec<u8>, ErrorReply> {
         let command = self.check(&request)?;
+        self.call.server.show_to_monitors(self.database.get(), &"lua", command, &request);
         match command.handler {
             Handler::Async(handler) if LISTINGS.contains(&command.name) => {
                 let reply = self.runtime.block_on(handler(self.call(None), request.clone()));

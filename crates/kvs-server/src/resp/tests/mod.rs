@@ -9,6 +9,7 @@ mod clients;
 mod cluster;
 mod comparison;
 mod databases;
+mod diagnostics;
 mod differential;
 mod dump;
 mod entities;

@@ -1,14 +1,15 @@
 //! `CLIENT LIST`, `KILL` and `UNBLOCK`, which select among the connections of this node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::frontend::access::sees_everything;
 use crate::resp::client::{Client, ClientInfo};
 use crate::resp::commands::{CommandResult, ErrorReply, is, shown};
 use crate::resp::request::decimal;
 
-/// The number of different filters in `CLIENT KILL`.
-const FILTERS_MAX: usize = 5;
+/// Maximum number of filters in `CLIENT KILL`. Each is applied to all connections.
+const FILTERS_MAX: usize = 32;
 
 /// `CLIENT LIST [TYPE type|ID id…]`
 pub(super) fn list(client: &mut Client, options: &[Vec<u8>]) -> CommandResult {
@@ -30,7 +31,8 @@ pub(super) fn list(client: &mut Client, options: &[Vec<u8>]) -> CommandResult {
     Ok(())
 }
 
-/// `CLIENT KILL address`, `CLIENT KILL [ID id] [TYPE type] [ADDR address] [LADDR address] [SKIPME YES|NO]`
+/// `CLIENT KILL address`, `CLIENT KILL [ID id] [TYPE type] [USER name] [ADDR address] [LADDR address] [MAXAGE seconds]
+/// [SKIPME YES|NO]`
 pub(super) fn kill(client: &mut Client, options: &[Vec<u8>]) -> CommandResult {
     check_permission(client)?;
     let mut clients = all(client);
@@ -41,7 +43,7 @@ pub(super) fn kill(client: &mut Client, options: &[Vec<u8>]) -> CommandResult {
         }
         client.reply.simple("OK");
     } else {
-        retain_matching(&mut clients, options, client.info.id)?;
+        retain_matching(&mut clients, options, client)?;
         client.reply.count(clients.len() as u64);
     }
     for other in clients {
@@ -85,11 +87,11 @@ fn all(client: &Client) -> Vec<Arc<ClientInfo>> {
     clients
 }
 
-/// Applies the filters of `CLIENT KILL`, for the client `own_id`.
+/// Applies the filters of `CLIENT KILL`, which `client` has sent.
 fn retain_matching(
     clients: &mut Vec<Arc<ClientInfo>>,
     options: &[Vec<u8>],
-    own_id: u64,
+    client: &Client,
 ) -> CommandResult {
     let (filters, rest) = options.as_chunks::<2>();
     if !rest.is_empty() || filters.len() > FILTERS_MAX {
@@ -103,6 +105,14 @@ fn retain_matching(
             clients.retain(|it| it.id == id.unsigned_abs());
         } else if is(filter, "TYPE") {
             retain_type(clients, value)?;
+        } else if is(filter, "USER") {
+            if !client.server.users.all().iter().any(|user| user.name().as_bytes() == value) {
+                return Err(ErrorReply(format!("ERR No such user '{}'", shown(value))));
+            }
+            clients.retain(|it| it.activity().user_name().as_bytes() == value);
+        } else if is(filter, "MAXAGE") {
+            let (age, now) = (parse_age(value)?, client.server.env.clock.monotonic());
+            clients.retain(|it| now.saturating_sub(it.connected_at) >= age);
         } else if is(filter, "ADDR") {
             clients.retain(|it| is(value, &it.from.to_string()));
         } else if is(filter, "LADDR") {
@@ -113,8 +123,16 @@ fn retain_matching(
             return Err(ErrorReply::syntax());
         }
     }
-    clients.retain(|it| !skips_self || it.id != own_id);
+    clients.retain(|it| !skips_self || it.id != client.info.id);
     Ok(())
+}
+
+fn parse_age(seconds: &[u8]) -> Result<Duration, ErrorReply> {
+    match decimal(seconds) {
+        Some(seconds @ 1..) => Ok(Duration::from_secs(seconds.unsigned_abs())),
+        Some(_) => Err(ErrorReply::new("ERR maxage should be greater than 0")),
+        None => Err(ErrorReply::new("ERR maxage is not an integer or out of range")),
+    }
 }
 
 fn retain_type(clients: &mut Vec<Arc<ClientInfo>>, kind: &[u8]) -> CommandResult {

@@ -1,4 +1,4 @@
-//! `CONFIG`, for the few settings that clients and tools query. None can be changed at run time.
+//! `CONFIG`, for the few settings that clients and tools query. Only those of the slow log can be changed at run time.
 
 use kvs::Database;
 
@@ -9,10 +9,12 @@ use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, Handler, Needs};
 use crate::resp::commands::util::glob;
 use crate::resp::commands::{CommandResult, ErrorReply, Request, is, shown, unsupported};
-use crate::resp::request::Limits;
+use crate::resp::request::{Limits, decimal};
 use crate::resp::server::Server;
 
 const NOTIFICATIONS: &str = "notify-keyspace-events";
+const SLOWLOG_THRESHOLD: &str = "slowlog-log-slower-than";
+const SLOWLOG_LENGTH: &str = "slowlog-max-len";
 
 /// The parameters that only tune how Redis lays values out in memory, with its defaults. They have no effect here.
 const ENCODING_PARAMETERS: [(&str, i64); 14] = [
@@ -43,7 +45,8 @@ fn settings(server: &Server) -> Vec<(&'static str, String)> {
         (NOTIFICATIONS, String::new()),
         ("proto-max-bulk-len", Limits::FULL.argument_bytes.to_string()),
         ("save", String::new()),
-        ("slowlog-log-slower-than", "-1".to_owned()),
+        (SLOWLOG_THRESHOLD, server.diagnostics.slow_log.threshold_us().to_string()),
+        (SLOWLOG_LENGTH, server.diagnostics.slow_log.length_max().to_string()),
         ("timeout", "0".to_owned()),
     ];
     settings.extend(ENCODING_PARAMETERS.map(|(name, default)| (name, default.to_string())));
@@ -75,32 +78,70 @@ fn get(client: &mut Client, patterns: &[Vec<u8>]) {
     }
 }
 
-/// Accepts only the values that the settings already have, and ignores those of the [`ENCODING_PARAMETERS`].
+/// Changes the settings of the slow log, all or none. Ignores the [`ENCODING_PARAMETERS`], and accepts only the current
+/// value of any other setting.
 fn set(client: &mut Client, pairs: &[Vec<u8>]) -> CommandResult {
     let (pairs, []) = pairs.as_chunks::<2>() else { return Err(ErrorReply::syntax()) };
     let settings = settings(&client.server);
+    let (mut threshold_us, mut length) = (None, None);
     for [name, value] in pairs {
-        return Err(match settings.iter().find(|(known, _)| is(name, known)) {
-            Some((_, current)) if is(value, current) => continue,
-            Some(_) if ENCODING_PARAMETERS.iter().any(|(known, _)| is(name, known)) => continue,
+        match settings.iter().find(|(known, _)| is(name, known)) {
+            Some((SLOWLOG_THRESHOLD, _)) => {
+                parse_once(&mut threshold_us, SLOWLOG_THRESHOLD, value, -1)?;
+            }
+            Some((SLOWLOG_LENGTH, _)) => parse_once(&mut length, SLOWLOG_LENGTH, value, 0)?,
+            Some((_, current)) if is(value, current) => {}
+            Some(_) if ENCODING_PARAMETERS.iter().any(|(known, _)| is(name, known)) => {}
             // Clients set this to turn eviction off, and no key is ever evicted.
-            Some(("maxmemory", _)) if is(value, "0") => continue,
-            Some((NOTIFICATIONS, _)) => unsupported::keyspace_notifications(),
-            Some((name, _)) => ErrorReply(format!(
-                "ERR CONFIG SET failed (possibly related to argument '{name}') - can't set immutable config"
-            )),
-            None => ErrorReply(format!(
-                "ERR Unknown option or number of arguments for CONFIG SET - '{}'",
-                shown(name)
-            )),
-        });
+            Some(("maxmemory", _)) if is(value, "0") => {}
+            Some((NOTIFICATIONS, _)) => return Err(unsupported::keyspace_notifications()),
+            Some((name, _)) => return Err(set_failed(name, "can't set immutable config")),
+            None => {
+                return Err(ErrorReply(format!(
+                    "ERR Unknown option or number of arguments for CONFIG SET - '{}'",
+                    shown(name)
+                )));
+            }
+        }
+    }
+    let slow_log = &client.server.diagnostics.slow_log;
+    if let Some(threshold_us) = threshold_us {
+        slow_log.set_threshold_us(threshold_us);
+    }
+    if let Some(length) = length {
+        slow_log.set_length_max(length.unsigned_abs());
     }
     client.reply.simple("OK");
     Ok(())
 }
 
+/// Parses an integer setting into `slot`, which must still be empty.
+fn parse_once(slot: &mut Option<i64>, name: &str, value: &[u8], min: i64) -> CommandResult {
+    let problem = match decimal(value) {
+        _ if slot.is_some() => "duplicate parameter".to_owned(),
+        None => "argument couldn't be parsed into an integer".to_owned(),
+        Some(number) if number < min => {
+            format!("argument must be between {min} and {} inclusive", i64::MAX)
+        }
+        number => {
+            *slot = number;
+            return Ok(());
+        }
+    };
+    Err(set_failed(name, &problem))
+}
+
+fn set_failed(name: &str, problem: &str) -> ErrorReply {
+    ErrorReply(format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {problem}"))
+}
+
 fn changes_nothing(request: &Request) -> bool {
-    !request.get(1).is_some_and(|sub| is(sub, "RESETSTAT"))
+    match request.as_slice() {
+        [_, sub, pairs @ ..] if is(sub, "SET") => {
+            !pairs.iter().any(|name| is(name, SLOWLOG_THRESHOLD) || is(name, SLOWLOG_LENGTH))
+        }
+        _ => !request.get(1).is_some_and(|sub| is(sub, "RESETSTAT")),
+    }
 }
 
 #[rustfmt::skip]
@@ -108,7 +149,7 @@ pub(crate) const COMMANDS: Group = Group {
     name: "server",
     commands: &[
         Command::new("CONFIG", -2, "GET pattern…|RESETSTAT|SET parameter value",
-            "Returns configuration parameters, or resets the statistics.",
+            "Returns or sets configuration parameters, or resets the statistics.",
             &[Admin, NoScript, Loading, Stale], &[], Handler::Sync(config)).read_only_if(changes_nothing)
             .needs(Needs::Subcommands(&[("GET", Needs::Keys)])),
     ],

@@ -2,9 +2,9 @@
 
 use kvs::memory::MemoryBudget;
 
-use super::usage::Usage;
 use crate::frontend::RedisStrings;
 use crate::frontend::ring_status::EntityStatus;
+use crate::frontend::usage::Usage;
 use crate::frontend::users::{Categories, Right, User};
 use crate::resp::client::Client;
 use crate::resp::commands::connection::REDIS_VERSION;

@@ -8,4 +8,3 @@ pub(super) mod diagnostics;
 pub(super) mod info;
 pub(super) mod memory;
 pub(super) mod replication;
-mod usage;

@@ -1,19 +1,19 @@
-//! The resource usage that `INFO` reports. It is read from `/proc`, and unknown on systems other than Linux.
+//! The resource usage of the process. It is read from `/proc`, and unknown on systems other than Linux.
 
 /// The memory and processor time that the process uses.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Usage {
-    pub(super) resident_bytes: u64,
-    pub(super) peak_resident_bytes: u64,
+pub(crate) struct Usage {
+    pub(crate) resident_bytes: u64,
+    pub(crate) peak_resident_bytes: u64,
     /// The memory of the whole machine.
-    pub(super) machine_bytes: u64,
-    pub(super) user_seconds: f64,
-    pub(super) system_seconds: f64,
+    pub(crate) machine_bytes: u64,
+    pub(crate) user_seconds: f64,
+    pub(crate) system_seconds: f64,
 }
 
 impl Usage {
     #[cfg(target_os = "linux")]
-    pub(super) fn now() -> Option<Self> {
+    pub(crate) fn now() -> Option<Self> {
         use procfs::Current as _;
 
         let process = procfs::process::Process::myself().ok()?;
@@ -29,7 +29,7 @@ impl Usage {
     }
 
     #[cfg(not(target_os = "linux"))]
-    pub(super) fn now() -> Option<Self> {
+    pub(crate) fn now() -> Option<Self> {
         None
     }
 }
