@@ -1,14 +1,18 @@
-//! Counts and times requests, including those that are refused before they reach a handler.
+//! Counts and times requests, including those that are refused before they reach a handler, and samples their keys.
 
 use std::sync::Arc;
 
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::rejection::RawPathParamsRejection;
+use axum::extract::{MatchedPath, RawPathParams, Request, State};
 use axum::http::Method;
 use axum::middleware::Next;
 use axum::response::Response;
+use kvs::Database;
 use metrics::histogram;
 use tokio::time::Instant;
 
+use super::auth::Caller;
+use super::request::Parameters;
 use crate::frontend::diagnostics::Diagnostics;
 
 /// The label of all paths that are no `/v1` route, and of all methods that no route has. Clients choose both freely.
@@ -35,6 +39,22 @@ pub(super) async fn record(
     histogram!("kvs_http_request_duration_seconds", "method" => method, "route" => route, "status" => status)
         .record(began.elapsed());
     response
+}
+
+/// Middleware that counts the key in the first path parameter. Its state says whether the route takes a database.
+pub(super) async fn sample_key(
+    State((diagnostics, has_database)): State<(Arc<Diagnostics>, bool)>,
+    Caller(user): Caller,
+    names: Result<RawPathParams, RawPathParamsRejection>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let database = Parameters::from_uri(request.uri()).and_then(|mut it| it.database());
+    if let (Ok(names), Ok(database)) = (names, database) {
+        let database = if has_database { user.resolve(database) } else { Database::ZERO };
+        diagnostics.key_sampler.count(database, || names.iter().next().map(|(_, name)| name));
+    }
+    next.run(request).await
 }
 
 fn method_label(method: &Method) -> &'static str {

@@ -70,7 +70,7 @@ pub(super) struct Guard {
     needs: Needs,
     is_get: bool,
     resource: &'static str,
-    has_database: bool,
+    pub(super) has_database: bool,
 }
 
 impl Guard {

@@ -11,8 +11,9 @@ pub(super) use super::rights::Needs;
 use super::router::App;
 
 /// The paths under `/v1` that belong to no numbered database. All other routes take [`Parameter::DATABASE`].
-const WITHOUT_DATABASE: &[&str] =
-    &["archives", "backups", "jobs", "nodes", "records", "ring", "slowlog", "top", "users", "whoami"];
+const WITHOUT_DATABASE: &[&str] = &[
+    "archives", "backups", "jobs", "nodes", "records", "ring", "slowlog", "top", "users", "whoami",
+];
 
 /// A route, with an example request that a test runs.
 pub(super) struct Route {

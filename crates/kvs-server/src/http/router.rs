@@ -89,7 +89,7 @@ impl App {
 /// Returns the router. Every route except the health checks requires authentication.
 pub(super) fn router(app: App, users: Users) -> Router {
     let app = App { users: users.clone(), ..app };
-    let guarded = api()
+    let guarded = api(&app.diagnostics)
         .merge(console::router())
         .route("/metrics", get(metrics))
         .layer(middleware::from_fn_with_state(users, auth::check));
@@ -112,7 +112,7 @@ pub(super) fn router(app: App, users: Users) -> Router {
 }
 
 /// Returns the routes of `/v1`.
-fn api() -> Router<App> {
+fn api(diagnostics: &Arc<Diagnostics>) -> Router<App> {
     let (routes, budget) = (route_table::routes(), MemoryBudget::default());
     let document = openapi::document(&routes).to_string();
     let document = move || async { ([(CONTENT_TYPE, "application/json")], document) };
@@ -122,6 +122,11 @@ fn api() -> Router<App> {
         if !route.operation.is_transfer {
             handler =
                 handler.layer(middleware::from_fn_with_state(budget.clone(), memory_budget::limit));
+        }
+        if matches!(route.needs, rights::Needs::Key(_)) {
+            let state = (diagnostics.clone(), guard.has_database);
+            handler =
+                handler.layer(middleware::from_fn_with_state(state, request_metrics::sample_key));
         }
         handler = handler.layer(middleware::from_fn_with_state(guard, rights::check));
         handler = handler.layer(middleware::from_fn_with_state(route.accepts, validate::check));

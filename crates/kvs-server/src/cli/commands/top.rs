@@ -26,7 +26,7 @@ pub(crate) async fn run(args: TopArgs, target: &Target, out: &mut Output) -> Res
         return print(&Top { big: scan.report(args.limit, |_, _| true), ..Top::default() }, out);
     }
     // An error in the first request is probably a wrong address or password.
-    let mut top = Ok(fetch(&target.connect, args.limit).await?);
+    let mut top: Result<Top> = Ok(fetch(&target.connect, args.limit).await?);
     if args.once || out.is_json() || !Term::stdout().is_term() {
         return print(&top?, out);
     }

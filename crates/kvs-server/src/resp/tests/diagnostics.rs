@@ -11,8 +11,9 @@ type SlowEntry = (u64, u64, u64, Vec<String>, String, String);
 /// Returns the slow log's commands, oldest first.
 async fn slow_commands(raw: &mut Raw) -> Vec<String> {
     let reply = redis::parse_redis_value(raw.replies_to("SLOWLOG GET -1\r\n").await.as_bytes());
-    let entries: Vec<SlowEntry> = redis::from_redis_value(reply.unwrap()).unwrap();
-    let commands = entries.iter().rev().map(|entry| entry.3.join(" "));
+    let entries = reply.unwrap().into_sequence().unwrap().into_iter().rev();
+    let entries = entries.map(|entry| redis::from_redis_value::<SlowEntry>(entry).unwrap());
+    let commands = entries.map(|entry| entry.3.join(" "));
     commands.filter(|command| command != "ECHO end").collect()
 }
 
