@@ -14,14 +14,17 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   page.on("dialog", (dialog) => dialog.accept());
   const fits = async () => assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${page.url()} is wider than ${width}`);
   const go = (view) => page.getByRole("link", { name: view, exact: true }).click();
+  const selected = page.getByRole("region", { name: "Selected key" });
   const find = async (key) => {
-    await page.getByLabel("Key or name prefix").fill(key);
+    await page.getByLabel("Key or prefix").fill(key);
     await page.keyboard.press("Enter");
   };
 
   await page.goto(address);
   await page.getByText("1 / 1").waitFor();
-  await page.getByRole("cell", { name: "this node" }).waitFor();
+  await page.getByRole("row", { name: /this node.* up .*ops\/s.*iB/ }).waitFor();
+  assert.equal((await page.getByRole("heading", { level: 1 }).innerText()).trim(), "kvs");
+  await page.locator("#state.good", { hasText: "healthy" }).waitFor();
   await fits();
 
   // Edit an existing feed by keyboard. Stored markup must be shown as text.
@@ -30,9 +33,9 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("heading", { name: "match/7: a feed" }).waitFor();
   await page.getByLabel("New entry").fill("<b>goal</b>");
   await page.keyboard.press("Enter");
-  await page.getByRole("cell", { name: "<b>goal</b>" }).first().waitFor();
+  await selected.getByRole("cell", { name: "<b>goal</b>" }).first().waitFor();
   await page.getByRole("button", { name: "Remove entry" }).first().click();
-  await page.getByRole("cell", { name: "<b>goal</b>" }).waitFor({ state: "detached" });
+  await selected.getByRole("cell", { name: "<b>goal</b>" }).waitFor({ state: "detached" });
   await fits();
 
   // The feed is live: another client's add, edit and removal appear without a reload.
@@ -45,7 +48,7 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("row", { name: `goal-${width} 2 Disallowed` }).waitFor();
   await fits();
   await goal({ method: "DELETE" });
-  await page.getByRole("cell", { name: "Disallowed" }).waitFor({ state: "detached" });
+  await selected.getByRole("cell", { name: "Disallowed" }).waitFor({ state: "detached" });
   assert.equal(await page.getByLabel("New entry").inputValue(), "half typed");
 
   // Edit a hash that an application created.
@@ -55,20 +58,20 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByLabel("Field").fill("goals");
   await page.getByLabel("Value").first().fill("58");
   await page.getByRole("button", { name: "Set" }).click();
-  await page.getByRole("cell", { name: "58" }).waitFor();
+  await selected.getByRole("cell", { name: "58" }).waitFor();
   await page.getByRole("button", { name: "Remove name" }).click();
-  await page.getByRole("cell", { name: "Saka" }).waitFor({ state: "detached" });
+  await selected.getByRole("cell", { name: "Saka" }).waitFor({ state: "detached" });
   await fits();
 
   // Another database has its own keys, and edits stay there.
   await fetch(`${address}v1/hashes/player%2F${width}?db=3`, { method: "POST", body: JSON.stringify({ name: "Rice" }) });
   await page.getByLabel("Database").selectOption("3");
   await page.getByRole("button", { name: "Remove name" }).click();
-  await page.getByRole("cell", { name: "Rice" }).waitFor({ state: "detached" });
+  await selected.getByRole("cell", { name: "Rice" }).waitFor({ state: "detached" });
   assert.equal((await fetch(`${address}v1/names/player%2F${width}?db=3`)).status, 404);
   await fits();
   await page.getByLabel("Database").selectOption("0");
-  await page.getByRole("cell", { name: "58" }).waitFor();
+  await selected.getByRole("cell", { name: "58" }).waitFor();
 
   // A board shows its columns and periods, and keeps 64-bit integers exact.
   const laps = `${address}v1/boards/laps%2F${width}`;
@@ -105,9 +108,9 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
     await page.getByRole("heading", { name: `${kind}/${width}: a ${kind}` }).waitFor();
     await page.getByLabel(label).fill("bob");
     await page.getByRole("button", { name: add, exact: true }).click();
-    await page.getByRole("cell", { name: "bob", exact: true }).waitFor();
+    await selected.getByRole("cell", { name: "bob", exact: true }).waitFor();
     await page.getByRole("button", { name: "Remove ann" }).click();
-    await page.getByRole("cell", { name: "ann", exact: true }).waitFor({ state: "detached" });
+    await selected.getByRole("cell", { name: "ann", exact: true }).waitFor({ state: "detached" });
   }
 
   // Edit a Redis sorted set.
@@ -117,9 +120,9 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByLabel("Member").fill("bob");
   await page.getByLabel("Score").fill("59.25");
   await page.getByRole("button", { name: "Set" }).click();
-  await page.getByRole("cell", { name: "59.25" }).waitFor();
+  await selected.getByRole("cell", { name: "59.25" }).waitFor();
   await page.getByRole("button", { name: "Remove ann" }).click();
-  await page.getByRole("cell", { name: "61.5" }).waitFor({ state: "detached" });
+  await selected.getByRole("cell", { name: "61.5" }).waitFor({ state: "detached" });
   await fits();
 
   // Edit a stream, and look at its group.
@@ -129,7 +132,7 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.locator("input[name=field]").fill("item");
   await page.locator("form:has(input[name=field]) input[name=value]").fill("<b>scarf</b>");
   await page.getByRole("button", { name: "Add", exact: true }).click();
-  await page.getByRole("cell", { name: "item: <b>scarf</b>" }).waitFor();
+  await selected.getByRole("cell", { name: "item: <b>scarf</b>" }).waitFor();
   await page.getByRole("button", { name: "Consumers of packers" }).click();
   await page.getByText("packers has no consumers.").waitFor();
   await fits();
@@ -141,13 +144,13 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("heading", { name: `home/${width}: a timeline` }).waitFor();
   await page.getByLabel("Feed to follow").fill(`derby/${width}`);
   await page.getByRole("button", { name: "Follow", exact: true }).click();
-  await page.getByRole("cell", { name: "<b>Goal</b>" }).waitFor();
+  await selected.getByRole("cell", { name: "<b>Goal</b>" }).waitFor();
   await page.getByText("1 unread.").waitFor();
   await fits();
   await page.getByRole("button", { name: "Mark all as read" }).click();
   await page.getByText("0 unread.").waitFor();
   await page.getByRole("button", { name: `Unfollow derby/${width}` }).click();
-  await page.getByRole("cell", { name: "<b>Goal</b>" }).waitFor({ state: "detached" });
+  await selected.getByRole("cell", { name: "<b>Goal</b>" }).waitFor({ state: "detached" });
 
   // Create a record.
   const key = `greeting ${width}`;
@@ -184,11 +187,11 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByText("This node is not responding").waitFor();
   await go("Jobs");
   await go("Data");
-  await page.getByLabel("Key or name prefix").fill("typed");
-  await page.getByText("The list of names could not be loaded").waitFor();
+  await page.getByLabel("Key or prefix").fill("typed");
+  await page.getByText("The list of keys could not be loaded").waitFor();
   await page.context().setOffline(false);
-  await page.getByRole("link", { name: "match/7" }).waitFor();
-  assert.equal(await page.getByLabel("Key or name prefix").inputValue(), "typed");
+  await page.getByRole("link", { name: "match/7", exact: true }).waitFor();
+  assert.equal(await page.getByLabel("Key or prefix").inputValue(), "typed");
   await page.getByText("This node is not responding").waitFor({ state: "detached" });
 
   // An error replaces the previous search results.

@@ -25,6 +25,15 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.goto(address);
   await page.getByText("2 / 3").waitFor();
   await page.getByText(/n1 .* is down/).waitFor();
+  await page.locator("#state:not(.good)", { hasText: /degraded: 1 node down|read-only/ }).waitFor();
+  await page.getByRole("row", { name: /^n2 up .*ops\/s.*iB/ }).waitFor();
+
+  // Nothing destructive is preselected.
+  const member = page.getByRole("combobox", { name: "Member" });
+  assert.equal(await member.inputValue(), "");
+  await member.selectOption("n1 (down)");
+  assert(!await page.getByLabel("Permanently lost").isChecked());
+
   const stop = page.getByRole("button", { name: "Cancel rebalance" });
   await stop.waitFor({ state: "hidden" });
 
@@ -38,11 +47,12 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("button", { name: "Change the quorum" }).click();
   await page.getByRole("alert").getByText("is weak").waitFor();
 
-  await page.getByRole("combobox", { name: "Member" }).selectOption("n2");
+  await member.selectOption("n2");
   assert.match(await press("Remove from the ring", true), /Decommission n2\?[^]*n0 receives \d+ buckets/);
   const leaver = page.getByRole("row", { name: "n2" });
   await leaver.getByText("leaving").waitFor();
   await page.getByText(/\d+ of \d+ buckets moved/).waitFor();
+  assert.equal(await member.inputValue(), "", "another member is selected in place of the one that leaves");
   assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `the page is wider than ${width}`);
 
   assert.match(await press("Cancel rebalance", true), /A leaving node remains a member/);

@@ -19,6 +19,25 @@ pub(crate) fn printable(bytes: &[u8]) -> String {
     text
 }
 
+/// The inverse of [`printable`]. A backslash that starts no escape stands for itself.
+pub(crate) fn unescape(text: &str) -> Vec<u8> {
+    let digit = |byte: &u8| char::from(*byte).to_digit(16).unwrap_or_default() as u8;
+    let (mut bytes, mut rest) = (Vec::new(), text.as_bytes());
+    loop {
+        let (byte, after) = match rest {
+            [b'\\', b'x', high, low, after @ ..]
+                if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
+            {
+                ((digit(high) << 4) | digit(low), after)
+            }
+            [b'\\', byte @ b'\\', after @ ..] | [byte, after @ ..] => (*byte, after),
+            [] => return bytes,
+        };
+        bytes.push(byte);
+        rest = after;
+    }
+}
+
 fn is_visible(character: char) -> bool {
     // These have no width, or change the direction of the text.
     let is_formatting = matches!(
@@ -31,6 +50,14 @@ fn is_visible(character: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unescape_restores_any_bytes() {
+        for bytes in [(0..=u8::MAX).collect(), br"\xff\\x".to_vec(), "Köln\u{202e}".into()] {
+            assert_eq!(unescape(&printable(&bytes)), bytes);
+        }
+        assert_eq!(unescape(r"C:\dir\xZZ\"), br"C:\dir\xZZ\");
+    }
 
     #[test]
     fn only_visible_characters_stay_as_they_are() {

@@ -3,7 +3,7 @@
 //! - [`users`]: users and their rights. [`auth`]: the password files. [`glob`]: patterns of names.
 //! - [`token`]: read tokens. [`tls`]: encrypted client connections.
 //! - [`access`]: which keys, listings and indexes a user gets.
-//! - [`shutdown`]: the signal to stop serving.
+//! - [`command_line`]: runs Redis commands for the HTTP port. [`shutdown`]: the signal to stop serving.
 //! - [`Node`]: the status of the local node. [`ring_status`] and [`ring_plan`]: reports that both ports return.
 //! - [`backups`]: the state of scheduled backups. [`disk_reserve`]: stops an archive before it fills the disk.
 //! - [`diagnostics`]: the slow log, the hottest and biggest keys, and the load of all nodes. [`usage`]: memory and CPU time.
@@ -12,6 +12,7 @@
 pub(crate) mod access;
 pub(crate) mod auth;
 pub(crate) mod backups;
+pub(crate) mod command_line;
 pub(crate) mod diagnostics;
 pub(crate) mod disk_reserve;
 pub(crate) mod file_gc;

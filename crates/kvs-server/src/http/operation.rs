@@ -3,7 +3,7 @@
 //! Each extractor and each response type implements [`Describe`]. A handler with any other type in its signature can't become
 //! a route, so the OpenAPI document can't drift from the code.
 
-use axum::extract::State;
+use axum::extract::{ConnectInfo, State};
 use axum::http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
@@ -85,6 +85,8 @@ pub(super) trait Describe {
 }
 
 impl<T> Describe for State<T> {}
+
+impl<T> Describe for ConnectInfo<T> {}
 
 impl Describe for HeaderMap {}
 

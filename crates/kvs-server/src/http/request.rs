@@ -32,9 +32,7 @@ impl FromRequestParts<App> for Store {
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
         let database = Caller::of(parts).0.resolve(Parameters::from_uri(&parts.uri)?.database()?);
-        let starting =
-            || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the node is starting: see /readyz");
-        app.node.kvs().map(|kvs| Self(kvs.database(database))).ok_or_else(starting)
+        app.node.kvs().map(|kvs| Self(kvs.database(database))).ok_or_else(ApiError::starting)
     }
 }
 

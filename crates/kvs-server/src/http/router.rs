@@ -24,6 +24,7 @@ use super::{
 use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
 use crate::frontend::auth::Passwords;
+use crate::frontend::command_line::CommandLineSlot;
 use crate::frontend::diagnostics::Diagnostics;
 use crate::frontend::token::TokenKeys;
 use crate::frontend::users::Users;
@@ -43,6 +44,7 @@ pub(crate) struct App {
     /// The window of the idempotency keys that clients send.
     pub(super) id_window: IdWindow,
     pub(super) streams: Arc<Streams>,
+    pub(super) command_line: CommandLineSlot,
     token_keys: TokenKeys,
     pub(super) users: Users,
 }
@@ -60,6 +62,7 @@ impl App {
             transfers,
             id_window: IdWindow::default(),
             streams: Arc::new(Streams::new(STREAMS_DEFAULT as usize)),
+            command_line: CommandLineSlot::default(),
             token_keys: TokenKeys::default(),
             users: Passwords::default().into(),
         }
@@ -73,6 +76,11 @@ impl App {
     /// Shares the diagnostics with the Redis port.
     pub(crate) fn with_diagnostics(self, diagnostics: Arc<Diagnostics>) -> Self {
         Self { diagnostics, ..self }
+    }
+
+    /// Runs the commands of `/v1/commands` through `command_line`.
+    pub(crate) fn with_command_line(self, command_line: CommandLineSlot) -> Self {
+        Self { command_line, ..self }
     }
 
     /// Sets the limit of concurrent event streams.

@@ -10,6 +10,7 @@
 //! - [`memory`] limits buffered requests and replies, and [`admission`] limits the commands in flight.
 //! - [`exec`] runs a transaction on the node that owns its keys, and [`script`] runs Lua scripts in such a transaction.
 //! - [`pubsub`] delivers published messages to the subscribers on all nodes.
+//! - [`command_line`] runs the commands that are typed in the console.
 //! - [`trace`] reports commands to the slow log and to the clients of [`monitor`].
 //! - [`topology`] tracks the servers that Redis Cluster clients see.
 //!
@@ -39,6 +40,7 @@ mod admission;
 mod batcher;
 mod blocking;
 mod client;
+mod command_line;
 mod commands;
 mod connection;
 mod cursors;

@@ -260,7 +260,8 @@ fn skip_value(mut bytes: &[u8]) -> Option<&[u8]> {
     Some(bytes)
 }
 
-fn split_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+/// Splits off the first line, without its line break.
+pub(super) fn split_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (line, rest) = bytes.split_at(bytes.iter().position(|byte| *byte == b'\r')?);
     Some((line, rest.get(2..)?))
 }

@@ -38,6 +38,7 @@ use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
 use crate::common::signals::{self, Signals};
 use crate::common::store::StoreArgs;
+use crate::frontend::command_line::CommandLineSlot;
 use crate::frontend::diagnostics::Diagnostics;
 use crate::frontend::diagnostics::slow_log::SlowLog;
 use crate::frontend::users::Users;
@@ -121,10 +122,12 @@ pub(crate) async fn run_with(
         logger,
     };
     let _reloading = Background::run(reloader.run(certificates, hangup));
+    let command_line = CommandLineSlot::default();
     let slow_log = SlowLog::new(settings.slowlog_log_slower_than, settings.slowlog_max_len);
     let diagnostics = Arc::new(Diagnostics::new(slow_log));
     let app = http::App::new(startup.clone(), telemetry, settings.archive_dir.clone())
         .with_diagnostics(diagnostics.clone())
+        .with_command_line(command_line.clone())
         .with_streams_max(settings.http_streams_max())
         .with_token_keys(token_keys);
     let http = http::listen(
@@ -171,8 +174,10 @@ pub(crate) async fn run_with(
     let advertised = settings.advertise_resp_addr.as_deref().and_then(resp::Endpoint::parse);
     let server =
         server.with_topology(settings.redis_cluster.then(|| resp::Topology::new(advertised)));
-    let resp = resp::listen(resp_addr, Arc::new(server)).await;
+    let server = Arc::new(server);
+    let resp = resp::listen(resp_addr, server.clone()).await;
     let resp = resp.map_err(bind_error("--resp-addr", resp_addr))?;
+    command_line.get_or_init(|| Box::new(server));
     startup.set_member(member);
 
     if let Some(keys) = kvs.node().and_then(|node| node.cluster_keys()) {

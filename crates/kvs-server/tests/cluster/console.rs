@@ -5,6 +5,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
+use crate::authentication::write;
 use crate::browser::{Script, browser};
 use crate::client::Client;
 use crate::cluster::{Cluster, stdout_of};
@@ -28,6 +29,18 @@ fn the_data_pages_work_in_a_browser() {
         ["feed", "add", "match/7", "12' Saka", "--connect", &node.addresses().resp.to_string()];
     let added = Command::new(env!("CARGO_BIN_EXE_kvs")).args(add).stdout(Stdio::null()).status();
     assert!(added.unwrap().success());
+    run_script(program, directory.path(), &node);
+}
+
+#[test]
+fn each_user_gets_a_console_that_matches_its_rights() {
+    let Some(mut program) = browser("users.mjs") else { return };
+    let directory = TempDir::new().unwrap();
+    let password = write(directory.path(), "password", "secret");
+    let flags = ["--password-file", &password, "--buckets", "64"];
+    let mut node = Node::new(directory.path(), "n", &flags);
+    node.start();
+    program.env("PASSWORD", "secret");
     run_script(program, directory.path(), &node);
 }
 

@@ -25,6 +25,7 @@ mod certificates;
 mod client;
 mod cluster;
 mod console;
+mod console_routes;
 #[cfg(target_os = "linux")]
 mod containers;
 mod contention;

@@ -6,6 +6,7 @@
 pub(super) mod archives;
 pub(super) mod backups;
 pub(super) mod boards;
+pub(super) mod commands;
 pub(super) mod diagnostics;
 pub(super) mod export;
 pub(super) mod feed_entries;
@@ -15,6 +16,7 @@ pub(super) mod hashes;
 #[cfg(feature = "search")]
 pub(super) mod indexes;
 pub(super) mod jobs;
+pub(super) mod keys;
 pub(super) mod leaderboards;
 pub(super) mod lists;
 pub(super) mod names;

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use kvs::entities::Place;
-use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition};
+use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition, Kvs};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -17,7 +17,7 @@ use crate::http::route::{Needs, Parameter, Route};
 /// The number of names per read from the store.
 const PAGE: u32 = 1_024;
 /// The largest TTL or expiry time, so that Redis clients can read it as a signed 64-bit integer.
-const TIME_MS_MAX: u128 = 1 << 62;
+pub(super) const TIME_MS_MAX: u128 = 1 << 62;
 
 /// The name and type of an entity.
 #[derive(Serialize, ToSchema)]
@@ -120,7 +120,7 @@ async fn ttl(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Ttl>
 
 /// Sets an entity's TTL or expiry time.
 async fn expire(
-    store: Store,
+    Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
 ) -> ApiResult<NoContent> {
@@ -132,19 +132,19 @@ async fn expire(
     if ms > TIME_MS_MAX {
         return Err(ApiError::bad_request(format!("the time exceeds {TIME_MS_MAX} ms")));
     }
-    set_expiry(store, &name, expiry).await
+    set_expiry(&kvs, name.as_bytes(), expiry).await
 }
 
 /// Removes an entity's TTL, if it has one.
-async fn persist(store: Store, Path(name): Path<String>) -> ApiResult<NoContent> {
-    set_expiry(store, &name, Expiry::Never).await
+async fn persist(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<NoContent> {
+    set_expiry(&kvs, name.as_bytes(), Expiry::Never).await
 }
 
-async fn set_expiry(Store(kvs): Store, name: &str, expiry: Expiry) -> ApiResult<NoContent> {
+pub(super) async fn set_expiry(kvs: &Kvs, name: &[u8], expiry: Expiry) -> ApiResult<NoContent> {
     let options = CallOptions::default();
     match kvs.entities().expire(name, expiry, ExpiryCondition::Always, &options).await {
         Ok(true) => Ok(NoContent),
-        Ok(false) => Err(not_found(name)),
+        Ok(false) => Err(not_found(&String::from_utf8_lossy(name))),
         Err(error @ DbaError::Unsupported { .. }) => {
             Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, error.to_string()))
         }

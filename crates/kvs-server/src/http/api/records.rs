@@ -34,7 +34,10 @@ async fn get(
 }
 
 /// Reads a record's value, if it exists, and its remaining TTL, if it has one.
-async fn read(kvs: &Kvs, key: &Key) -> Result<(Option<Vec<u8>>, Option<Duration>), ApiError> {
+pub(super) async fn read(
+    kvs: &Kvs,
+    key: &Key,
+) -> Result<(Option<Vec<u8>>, Option<Duration>), ApiError> {
     let Some(node) = kvs.node() else { return Ok((kvs.records().get(key).await?, None)) };
     let coordinator = node.ring().coordinator();
     let versions = coordinator.read(key, &CallOptions::default()).await.map_err(DbaError::from)?;

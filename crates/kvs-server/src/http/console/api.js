@@ -4,11 +4,11 @@
 const TIMEOUT = 30_000;
 
 /** The selected database, from the page's `db` parameter. */
-export const DATABASE = Number(new URLSearchParams(location.search).get("db") ?? 0);
+export const DATABASE = Number(new URLSearchParams(location.search).get("db")) || 0;
 
 /** Adds the selected database to the URL of a route that takes one. */
 export function inDatabase(url) {
-  if (DATABASE === 0 || !/^\/v1\/(?!(archives|jobs|records|ring)\b)/.test(url)) return url;
+  if (!DATABASE || !/^\/v1\/(?!(archives|backups|jobs|nodes|records|ring|slowlog|top|users|whoami)\b)/.test(url)) return url;
   return `${url}${url.includes("?") ? "&" : "?"}db=${DATABASE}`;
 }
 
@@ -59,7 +59,7 @@ const nothing = () => {};
 export const get = (path, options) => send("GET", path, json, options);
 export const getText = (path, options) => send("GET", path, (response) => response.text(), options);
 export const put = (path, body = "") => send("PUT", path, nothing, { body });
-export const post = (path, body) => send("POST", path, json, { body });
+export const post = (path, body, options) => send("POST", path, json, { body, ...options });
 export const remove = (path) => send("DELETE", path, nothing);
 
 /** Returns a value's bytes and its TTL in seconds, or null if it has no TTL. */
@@ -83,12 +83,12 @@ export function upload(path, file, onProgress) {
   });
 }
 
-/** Returns the result of `work`, or null if it fails with 404. */
-export async function orNull(work) {
+/** Returns the result of `work`, or null if it fails with `status`. */
+export async function orNull(work, status = 404) {
   try {
     return await work;
   } catch (error) {
-    if (error.status === 404) return null;
+    if (error.status === status) return null;
     throw error;
   }
 }

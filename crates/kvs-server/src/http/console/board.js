@@ -1,7 +1,8 @@
 // The view of a board. Scores are strings in both directions, because JavaScript rounds integers above 2^53.
 
 import { get, path, post, put, remove } from "./api.js";
-import { button, field, form, make, removeButton, short, table, time, update } from "./dom.js";
+import { button, field, form, make, quiet, removeButton, short, table, time, update } from "./dom.js";
+import { escaped, keyHash } from "./key.js";
 import { live } from "./live.js";
 
 const PAGE = 50;
@@ -12,7 +13,6 @@ const TIES = { first: "who got there first", last: "who got there last", name: "
 const option = (value, label = value) => make("option", { value }, label);
 /** Returns the comma-separated items of an input. */
 const items = (input) => input.value.split(",").map((item) => item.trim());
-const quiet = (...parts) => make("p", { class: "quiet" }, parts);
 const dataText = (data) => data === null ? "" : typeof data === "string" ? short(data) : `${data.length} bytes of binary data`;
 
 function describeRules({ columns, ties, periods, zone, limit }) {
@@ -79,7 +79,7 @@ export async function board(name) {
         showPeriods(await get(url()));
         await load();
       }),
-      periods.some(({ closed }) => closed) && make("a", { href: `#data/${encodeURIComponent(closings)}` }, "Feed of closed periods"),
+      periods.some(({ closed }) => closed) && make("a", { href: keyHash(escaped(closings)) }, "Feed of closed periods"),
     ].filter(Boolean));
   }
 
@@ -119,7 +119,7 @@ export async function board(name) {
       await load(position);
       ranking.focus({ preventScroll: true });
       ranking.scrollIntoView();
-    }, { value: position });
+    }, { value: position, class: "reads" });
     update(ranking.firstChild, make("div", {},
       quiet(describePeriod(page.period, page.total)),
       page.entries.length ? table(titles.flat(), page.entries.map(row)) : quiet("No entries."),
@@ -128,7 +128,8 @@ export async function board(name) {
 
   const filter = form(() => load(), field("Period", period, false), make("label", {}, shared, "Shared ranks"),
     field("From position", from, false), field("Lowest score", min, false), field("Highest score", max, false), field("Top percent", percent, false),
-    field("Around member", near, false), field("Only these members", friends), make("button", {}, "Show"));
+    field("Around member", near, false), field("Only these members", friends), make("button", { class: "reads" }, "Show"));
+  filter.classList.add("reads");
 
   const member = make("input", { name: "member", required: true });
   const score = columns.map((_, at) => make("input", { name: `column-${at}`, size: 8, required: true }));

@@ -24,7 +24,7 @@ const confirmed = (...lines) => confirm(lines.join("\n\n"));
 /** Returns the panel, and a function that updates it from a ring status. */
 export function changes() {
   let ring = null;
-  const member = make("select", { name: "member" });
+  const member = make("select", { name: "member", required: true });
   const chosen = () => ring.members.find(({ id }) => id === member.value) ?? {};
   /** The fingerprint of the selected member when the form was last filled in. */
   let shown = null;
@@ -33,7 +33,7 @@ export function changes() {
   const gone_label = make("label", {}, gone, " Permanently lost");
   const leave = async () => {
     // Read the selection now, because it may change while the plan is fetched.
-    const { id, state } = chosen();
+    const { id, state, leaving } = chosen();
     const [name, url] = [displayName(chosen(), ring), path("ring", "members", id)];
     if (state === "down" && gone.checked) {
       const copies = ring.quorum.n > 1 ? ", and its replicas are rebuilt from the other nodes" : "";
@@ -46,6 +46,7 @@ export function changes() {
       }
       return;
     }
+    if (leaving) throw new Error(`${name} is already leaving. To remove it now, tick “Permanently lost”.`);
     const moves = await describePlan(ring, { leave: id });
     if (confirmed(`Decommission ${name}?`, moves, `Stop ${name} only after it has left the ring.`)) {
       await remove(url);
@@ -73,12 +74,13 @@ export function changes() {
       await put(path("ring", "members", id), JSON.stringify(wanted));
     }
   };
+  const placing = form(move, field("Weight", weight, false), field("Zone", zone, false), make("button", {}, "Change weight or zone"));
   const show = () => {
-    const { state, leaving = false, weight: has, zone: is_in } = chosen();
+    const { id, state, weight: has, zone: is_in } = chosen();
     shown = fingerprint();
     gone_label.hidden = state !== "down";
-    // A member that is already leaving can only be removed forcibly.
-    gone.checked = gone.disabled = leaving;
+    gone.checked = false;
+    placing.hidden = !id;
     [weight.value, zone.value] = [has ?? 100, is_in ?? ""];
   };
   member.onchange = show;
@@ -90,8 +92,8 @@ export function changes() {
   });
 
   const element = panel("Change the ring",
-    form(leave, field("Member", member, false), gone_label, make("button", {}, "Remove from the ring")),
-    form(move, field("Weight", weight, false), field("Zone", zone, false), make("button", {}, "Change weight or zone")),
+    form(leave, field("Member", member, false), gone_label, make("button", { class: "danger" }, "Remove from the ring")),
+    placing,
     form(change, field("Quorum N,W,R", quorum, false), make("button", {}, "Change the quorum")),
     cancel);
   element.hidden = true;
@@ -102,10 +104,13 @@ export function changes() {
     const quorum_of = (it) => it && `${it.quorum.n},${it.quorum.w},${it.quorum.r}`;
     // Keep the user's input unless the ring itself has changed.
     if (quorum_of(now) !== quorum_of(ring)) quorum.value = quorum_of(now);
-    const choices = now.members.filter(({ leaving, state }) => !leaving || state === "down");
-    if (choices.map(({ id }) => id).join() !== [...member.options].map(({ value }) => value).join()) {
+    const choices = now.members.filter(({ leaving, state }) => !leaving || state === "down")
+      .map((it) => [it.id, `${displayName(it, now)}${it.state === "down" ? " (down)" : ""}`]);
+    // No member is selected until the user picks one, nor after the selected one has left.
+    choices.unshift(["", "Choose a node"]);
+    if (choices.join() !== [...member.options].map(({ value, textContent }) => [value, textContent]).join()) {
       const before = member.value;
-      member.replaceChildren(...choices.map((it) => make("option", { value: it.id, selected: it.id === before }, displayName(it, now))));
+      member.replaceChildren(...choices.map(([value, label]) => make("option", { value, selected: value === before }, label)));
     }
     cancel.hidden = !now.moving;
     ring = now;

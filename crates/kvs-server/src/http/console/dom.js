@@ -45,6 +45,12 @@ export function update(current, next) {
 export const panel = (title, ...children) =>
   make("section", { class: "panel" }, make("h2", {}, title), children);
 
+export const quiet = (...parts) => make("p", { class: "quiet" }, parts);
+
+/** Creates a list of names and values, from the `pairs` that aren't falsy. */
+export const facts = (pairs) =>
+  make("dl", {}, pairs.filter(Boolean).map(([name, value]) => [make("dt", {}, name), make("dd", {}, value)]));
+
 /** Creates a table. A column whose title starts with # is numeric. */
 export function table(columns, rows) {
   const kind = (column) => ({ class: column.startsWith("#") ? "number" : "text" });
@@ -57,7 +63,10 @@ export function table(columns, rows) {
 
 export const field = (label, input, wide = true) => make("label", { class: wide ? "wide" : undefined }, label, input);
 
-/** Creates a button that is disabled while `work` runs, and shows its error if it fails. */
+/**
+ * Creates a button that is disabled while `work` runs, and shows its error if it fails. Inside an element of the class
+ * `read-only`, buttons and forms are hidden unless they have the class `reads`.
+ */
 export function button(label, work, properties = {}) {
   const trigger = make("button", { type: "button", ...properties, onclick: () => guarded(trigger, work) }, label);
   return trigger;
@@ -114,20 +123,24 @@ export function errorBox(error, what) {
 
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 
-export function bytes(count) {
-  const step = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(count, 1)) / 10));
-  const value = count / 1024 ** step;
-  return `${value.toFixed(step && value < 10 ? 1 : 0)} ${UNITS[step]}`;
+/** Formats a size in the unit that suits `scale`. */
+export function bytes(size, scale = size) {
+  const step = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(scale, 1)) / 10));
+  const value = size / 1024 ** step;
+  return `${value.toFixed(!step || value >= 10 ? 0 : value < 1 ? 2 : 1)} ${UNITS[step]}`;
 }
 
 export function duration(seconds) {
-  if (seconds < 120) return `${seconds} s`;
-  return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
+  const [unit, length] = [["d", 86_400], ["h", 3600], ["min", 60]].find(([, length]) => seconds >= 2 * length) ?? ["s", 1];
+  return `${seconds < 2 ? Number(seconds.toFixed(2)) : Math.round(seconds / length)} ${unit}`;
 }
+
+/** Formats a number with a noun whose plural ends in “s”. */
+export const count = (number, noun) => `${number.toLocaleString()} ${noun}${number === 1 ? "" : "s"}`;
 
 export const time = (ms, timeStyle = "short") => new Date(ms).toLocaleString(undefined, { dateStyle: "short", timeStyle });
 
-/** The maximum number of characters current for a value in a list. */
+/** The maximum number of characters shown for a value in a list. */
 const SHORT = 2000;
 
 /** Truncates a long string, linking to the full value if `url` is given. */
@@ -137,10 +150,10 @@ export function short(text, url) {
     url ? make("a", { href: url, target: "_blank" }, "Show all") : null];
 }
 
-/** Draws a sparkline. Screen readers get only `last`, the label of the latest value. */
-export function sparkline(values, last) {
-  const max = Math.max(...values, 1e-9);
+/** Draws a sparkline up to `peak`. Screen readers get only `last`, the label of the latest value. */
+export function sparkline(values, last, peak = Math.max(...values)) {
+  const max = peak || 1;
   const points = values.map((value, at) => `${at ? "L" : "M"}${at} ${(1 - value / max) * 20 + 1}`);
-  return make("div", {}, draw("svg", { class: "sparkline", viewBox: `0 0 ${Math.max(values.length - 1, 1)} 22`, preserveAspectRatio: "none", "aria-hidden": "true" },
-    draw("path", { d: points.join("") })), make("span", { class: "quiet" }, last));
+  return make("div", {}, last, draw("svg", { class: "sparkline", viewBox: `0 0 ${Math.max(values.length - 1, 1)} 22`, preserveAspectRatio: "none", "aria-hidden": "true" },
+    draw("path", { d: points.join("") })));
 }

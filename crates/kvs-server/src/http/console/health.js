@@ -1,14 +1,20 @@
 // Describes the health of the node and its ring, with advice for the operator.
 
-const STATES = { effective: ["healthy", "good"], readonly: ["read-only", "fair"], unsatisfied: ["no quorum", "bad"] };
+import { count } from "./dom.js";
+
+const STATES = { readonly: ["read-only", "fair"], unsatisfied: ["no quorum", "bad"] };
 const REMOVE_ADVICE = "remove it under “Change the ring” and tick “Permanently lost”";
 
 /** Returns the label and colour of the status badge. `not_ready` is the reason from /readyz, if any. */
 export function badge(not_ready, ring) {
   if (!ring) return ["starting", "fair"];
   if (!ring.members.some(({ id }) => id === ring.node)) return ["not in the ring", "fair"];
-  const [label, colour] = STATES[ring.state] ?? [ring.state, "fair"];
-  return [label, not_ready && colour === "good" ? "fair" : colour];
+  if (ring.state !== "effective") return STATES[ring.state] ?? [ring.state, "fair"];
+  for (const [state, colour] of [["down", "bad"], ["suspect", "fair"], ["recovering", "fair"]]) {
+    const members = ring.members.filter((member) => member.state === state).length;
+    if (members) return [`degraded: ${count(members, "node")} ${state}`, colour];
+  }
+  return not_ready ? ["not ready", "fair"] : ["healthy", "good"];
 }
 
 /** Returns advice for a member that is down. */
@@ -23,13 +29,14 @@ function advice({ name, leaving }, { quorum, moving }) {
   return `Restart it with its data directory; it will catch up from the other nodes. If it cannot be recovered, ${REMOVE_ADVICE}.`;
 }
 
-/** Returns the current problems as messages. */
-export function problems(not_ready, ring) {
+/** Returns the current problems as messages. Only an admin gets advice. */
+export function problems(not_ready, ring, is_admin) {
   const down = (ring?.members ?? []).filter(({ state }) => state === "down");
   return [
     ...(not_ready ? [`This node is not ready: ${not_ready}`] : []),
+    ...(ring?.restore ? [ring.restore] : []),
     ...(ring?.warning ? [ring.warning] : []),
-    ...down.map((member) => `${member.name} (${member.address}) is down. ${advice(member, ring)}`),
+    ...down.map((member) => `${member.name} (${member.address}) is down. ${is_admin ? advice(member, ring) : ""}`),
   ];
 }
 

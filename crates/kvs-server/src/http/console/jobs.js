@@ -1,7 +1,9 @@
 // The Jobs view: backup, restore and compaction.
 
 import { get, path, post, remove } from "./api.js";
+import { backupDetails } from "./backups.js";
 import { button, bytes, duration, field, form, make, removeButton, panel, table, time, update } from "./dom.js";
+import { user } from "./session.js";
 
 const STATES = { running: "fair", done: "good", failed: "bad", stopped: "quiet" };
 /** The number of seconds without progress after which the page shows a notice. */
@@ -50,12 +52,16 @@ export function show(view) {
     ])) : make("p", { class: "quiet" }, "There are no archives on this node.")));
   };
 
-  view.replaceChildren(
-    panel("Back up the cluster", form(async () => { await start("save", name.value, { online: online.checked }); await refresh(); },
+  const scheduled = make("div", {});
+  const refreshSchedule = async () => update(scheduled, make("div", {}, backupDetails(await get("/v1/backups"))));
+
+  view.replaceChildren(make("div", { class: user.admin ? undefined : "read-only" },
+    panel("Scheduled backups", scheduled),
+    !user.admin ? null : panel("Back up the cluster", form(async () => { await start("save", name.value, { online: online.checked }); await refresh(); },
       field("Archive", name), field("Never block writes", online), make("button", { class: "main" }, "Save")),
-    make("p", { class: "quiet" }, "The backup continues when this page is closed, and is stored on this node. Writes continue too. Only a cluster that can't take snapshots blocks them; if you forbid that, its backup is not point-in-time.")),
+      make("p", { class: "quiet" }, "The backup continues when this page is closed, and is stored on this node. Writes continue too. Only a cluster that can't take snapshots blocks them; if you forbid that, its backup is not point-in-time.")),
     panel("Jobs", jobs, make("div", { class: "row" },
       button("Compact (reclaim disk space)", async () => { await start("compact"); await refresh(); }))),
-    panel("Archives", archives));
-  return { refresh };
+    panel("Archives", archives)));
+  return { refresh: () => Promise.all([refresh(), refreshSchedule()]) };
 }

@@ -23,7 +23,7 @@ function pages(columns, read, row) {
       await load(query);
       element.focus({ preventScroll: true });
       element.scrollIntoView();
-    }, { value: query });
+    }, { value: query, class: "reads" });
     update(element.firstChild, make("div", {},
       items.length ? table(columns, items.map(row)) : make("p", { class: "quiet" }, "No items."),
       make("div", { class: "row" }, query ? pageButton("First page", "") : null, next ? pageButton("Next page", next) : null)));
@@ -186,7 +186,7 @@ async function stream(name) {
     consumers.replaceChildren(found.length
       ? table([`Consumer of ${group}`, "#Pending", "#Idle"], found.map((it) => [text(it.name), String(it.pending), duration(it.idle_ms / 1000)]))
       : make("p", { class: "quiet" }, `${group} has no consumers.`));
-  }, { "aria-label": `Consumers of ${group}` });
+  }, { "aria-label": `Consumers of ${group}`, class: "reads" });
   const list = pages(["#ID", "Fields", ""], async (query) => {
     const [info, { entries, next }] = await Promise.all([get(url("info")), get(url() + query)]);
     summary.textContent = `${info.len.toLocaleString()} ${info.len === 1 ? "entry" : "entries"}. The last ID is ${info.last_id}.`;

@@ -13,13 +13,10 @@ export function loader(what, read) {
   let retry = async () => {};
   const self = {
     element,
-    /** Whether the last load succeeded and found nothing. */
-    is_empty: false,
     load(...args) {
       // Disable the old content, which belongs to the previous request.
       element.inert = true;
       last_error = null;
-      self.is_empty = false;
       return run(args);
     },
     refresh: () => retry(),
@@ -31,7 +28,6 @@ export function loader(what, read) {
       const parts = [await read(...args)].flat(Infinity).filter(Boolean);
       if (sequence !== last) return;
       element.replaceChildren(...parts);
-      self.is_empty = !parts.length;
     } catch (error) {
       if (sequence !== last) return;
       if (last_error !== error.message) element.replaceChildren(errorBox(error, what));

@@ -1,18 +1,32 @@
 // The entry point: selects the view from the URL and refreshes it periodically.
 
-import { DATABASE, get, getText } from "./api.js";
-import * as health from "./health.js";
-import { make } from "./dom.js";
+import * as activity from "./activity.js";
+import { get, getText } from "./api.js";
+import * as cli from "./cli.js";
 import * as data from "./data.js";
+import { make } from "./dom.js";
+import * as health from "./health.js";
 import * as jobs from "./jobs.js";
 import * as ring from "./ring.js";
 import * as search from "./search.js";
+import { database, databases, refreshUser, role, selectDatabase, user } from "./session.js";
+import * as users from "./users.js";
 
-const VIEWS = { ring, data, search, jobs };
+/** The title and module of each view, and the right that it needs, if any. */
+const VIEWS = {
+  ring: ["Ring", ring],
+  data: ["Data", data, "read"],
+  search: ["Search", search, "read"],
+  cli: ["Command line", cli],
+  activity: ["Activity", activity, "read"],
+  jobs: ["Jobs", jobs, "inspect"],
+  users: ["Users", users],
+};
 const PERIOD = 2000;
 /** The timeout of health checks, in ms. */
 const TIMEOUT = 5000;
-const [view, state, problems] = ["view", "state", "problems"].map((id) => document.getElementById(id));
+const [view, state, problems, cluster, selector, account] =
+  ["view", "state", "problems", "cluster", "database", "user"].map((id) => document.getElementById(id));
 
 /** The current view: its `name`, its `refresh` function, and `open` if it can select an item. */
 let current = null;
@@ -20,21 +34,24 @@ let current = null;
 let refresh_error = null;
 /** The last ring status received, and its time. */
 let last = { ring: null, at: Date.now() };
-let was_healthy = true;
+let was_serving = true;
+
+const permittedViews = () => Object.entries(VIEWS).filter(([, [, , right]]) => !right || user[right]).map(([name]) => name);
 
 function decoded(text) {
   try { return decodeURIComponent(text); } catch { return text; }
 }
 
 function open() {
+  if (!user.name) return;
   const [, name, item] = /^#?([^/]*)\/?(.*)$/.exec(location.hash);
-  const chosen = Object.hasOwn(VIEWS, name) ? name : "ring";
+  const chosen = permittedViews().includes(name) ? name : "ring";
   for (const link of document.querySelectorAll("nav a")) {
     if (link.hash === `#${chosen}`) link.setAttribute("aria-current", "page"); else link.removeAttribute("aria-current");
   }
   if (current?.name !== chosen) {
     refresh_error = null;
-    current = { name: chosen, ...VIEWS[chosen].show(view) };
+    current = { name: chosen, ...VIEWS[chosen][1].show(view) };
   }
   current.open?.(decoded(item));
   refresh();
@@ -42,40 +59,56 @@ function open() {
 
 async function refresh() {
   const refreshed = current;
-  const why = await refreshed.refresh().then(() => null, (error) => error);
+  const why = await refreshed?.refresh?.().then(() => null, (error) => error);
   // The health check already reports an unresponsive node.
   if (refreshed === current) refresh_error = why?.status === 0 ? null : why;
 }
 
-/** Updates the status badge and the list of problems above the view. */
+/** Builds the header and the view for the user's current rights. */
+function showUser() {
+  if (databases().length && !databases().includes(database())) return location.replace(`/?db=${databases()[0]}${location.hash}`);
+  document.querySelector("nav").replaceChildren(...permittedViews().map((name) => make("a", { href: `#${name}` }, VIEWS[name][0])));
+  selector.replaceChildren(...databases().map((number) => make("option", { selected: number === database() }, String(number))));
+  selector.parentElement.hidden = false;
+  account.replaceChildren(user.name, " ", make("span", { class: "quiet" }, role(user)));
+  account.hidden = !user.authenticated;
+  current = null;
+  open();
+}
+
+/** Updates the header and the list of problems above the view. */
 async function checkHealth() {
-  let badge, found;
+  let badge, found, is_serving = false;
   try {
-    const ready = await getText("/readyz", { timeout: TIMEOUT })
+    if (await refreshUser({ timeout: TIMEOUT })) showUser();
+    const not_ready = await getText("/readyz", { timeout: TIMEOUT })
       .then(() => null, (error) => error.status ? error.message : Promise.reject(error));
     const ring = await get("/v1/ring", { timeout: TIMEOUT });
     last = { ring, at: Date.now() };
-    document.getElementById("cluster").textContent = ring?.cluster_name ?? "";
-    badge = health.badge(ready, ring);
-    found = [...health.problems(ready, ring), ...(refresh_error ? [`This view is not up to date: ${refresh_error.message}`] : [])];
+    // The default cluster name would repeat the product's.
+    cluster.textContent = ring?.cluster_name === "kvs" ? "" : ring?.cluster_name ?? "";
+    is_serving = !not_ready && ring?.state === "effective";
+    badge = health.badge(not_ready, ring);
+    found = [...health.problems(not_ready, ring, user.admin), ...(refresh_error ? [`This view is not up to date: ${refresh_error.message}`] : [])];
   } catch (error) {
     badge = error.status ? ["error", "bad"] : ["unreachable", "bad"];
     found = error.status ? [error.message] : health.unreachable(last);
   }
-  const is_unreachable = badge[0] === "unreachable";
-  view.classList.toggle("stale", is_unreachable);
-  [state.textContent, state.className] = [badge[0], `badge ${badge[1]}`];
-  // Once the node is healthy again, clear the errors that were transient.
-  const is_healthy = badge[1] === "good";
-  if (is_healthy && !was_healthy) for (const problem of view.querySelectorAll(".problem.transient")) problem.remove();
-  was_healthy = is_healthy;
+  const [label, colour] = badge;
+  view.classList.toggle("stale", label === "unreachable");
+  // Screen readers announce every write to a status element.
+  if (state.textContent !== label) state.textContent = label;
+  state.className = `badge ${colour}`;
+  document.title = [colour !== "good" && label, cluster.textContent, "kvs"].filter(Boolean).join(" · ");
+  // Once the node serves requests again, clear the errors that were transient.
+  if (is_serving && !was_serving) for (const problem of view.querySelectorAll(".problem.transient")) problem.remove();
+  was_serving = is_serving;
   const text = found.join("\n");
   if (problems.dataset.text !== text) {
     problems.dataset.text = text;
     problems.replaceChildren(make("ul", {}, found.map((problem) => make("li", {}, problem))));
     problems.hidden = !found.length;
   }
-  return !is_unreachable;
 }
 
 /** Runs `work` periodically while the page is visible. */
@@ -89,12 +122,8 @@ document.querySelector(".skip").onclick = (event) => {
   event.preventDefault();
   view.focus();
 };
-const database = document.getElementById("database");
-database.append(...Array.from({ length: 16 }, (_, number) => make("option", { selected: number === DATABASE }, String(number))));
-// The database is part of the page's URL, so a change reloads the current view.
-database.onchange = () => { location.search = `db=${database.value}`; };
-addEventListener("pageshow", () => { database.value = DATABASE; });
+selector.onchange = () => selectDatabase(selector.value);
+addEventListener("pageshow", () => { if (user.name) selector.value = database(); });
 addEventListener("hashchange", open);
-open();
 repeat(checkHealth);
 repeat(async () => { if (!view.classList.contains("stale")) await refresh(); });

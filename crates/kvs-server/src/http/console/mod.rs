@@ -31,6 +31,15 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/console/value.js", SCRIPT, include_str!("value.js")),
     ("/console/search.js", SCRIPT, include_str!("search.js")),
     ("/console/jobs.js", SCRIPT, include_str!("jobs.js")),
+    ("/console/activity.js", SCRIPT, include_str!("activity.js")),
+    ("/console/backups.js", SCRIPT, include_str!("backups.js")),
+    ("/console/browser.js", SCRIPT, include_str!("browser.js")),
+    ("/console/cli.js", SCRIPT, include_str!("cli.js")),
+    ("/console/details.js", SCRIPT, include_str!("details.js")),
+    ("/console/key.js", SCRIPT, include_str!("key.js")),
+    ("/console/nodes.js", SCRIPT, include_str!("nodes.js")),
+    ("/console/session.js", SCRIPT, include_str!("session.js")),
+    ("/console/users.js", SCRIPT, include_str!("users.js")),
 ];
 
 /// The content security policy: no resources from other origins, and no embedding in frames.

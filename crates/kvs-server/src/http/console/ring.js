@@ -1,48 +1,11 @@
 // The Ring view: the members, their shares of the data and their health.
 
-import { get, metrics } from "./api.js";
+import { get } from "./api.js";
+import { backupAge } from "./backups.js";
 import { changes } from "./changes.js";
-import { bytes, sparkline, draw, duration, make, table, update } from "./dom.js";
-
-const COLOURS = ["#3f7fd9", "#d9822b", "#3a9d6a", "#b0539f", "#8a7a2c", "#2a9aa8", "#c4504a", "#7561c9"];
-const STATES = { up: "good", suspect: "fair", recovering: "fair", down: "bad" };
-const colour = (at) => COLOURS[at % COLOURS.length];
-/** The number of samples in a sparkline. */
-const SAMPLES = 40;
-
-const load = new Map();
-const latency = new Map();
-let before = null;
-
-function record(series, id, value) {
-  const values = [...(series.get(id) ?? []), value].slice(-SAMPLES);
-  series.set(id, values);
-}
-
-/** Samples each member's traffic and latency since the previous call. Returns all metrics. */
-async function sample(ring) {
-  const sums = new Map();
-  const add = (key, value) => sums.set(key, (sums.get(key) ?? 0) + value);
-  const all = await metrics();
-  for (const { name, labels, value } of all) {
-    if (/^kvs_peer_(received|sent)_bytes_total$/.test(name)) add(`bytes ${labels.peer}`, value);
-    if (labels.channel === "control" && name === "kvs_peer_request_duration_seconds_sum") add(`time ${labels.peer}`, value);
-    if (labels.channel === "control" && name === "kvs_peer_request_duration_seconds_count") add(`count ${labels.peer}`, value);
-    if (name === "kvs_redis_command_duration_seconds_sum") add(`time ${ring.node}`, value);
-    if (name === "kvs_redis_command_duration_seconds_count") add(`count ${ring.node}`, value);
-  }
-  const now = performance.now() / 1000;
-  if (before) {
-    const delta = (key) => Math.max((sums.get(key) ?? 0) - (before.sums.get(key) ?? 0), 0);
-    for (const { id } of ring.members) {
-      const count = delta(`count ${id}`);
-      record(load, id, (id === ring.node ? count : delta(`bytes ${id}`)) / (now - before.at));
-      record(latency, id, count ? (delta(`time ${id}`) / count) * 1000 : 0);
-    }
-  }
-  before = { sums, at: now };
-  return all;
-}
+import { draw, duration, facts, make, panel, update } from "./dom.js";
+import { colour, percent, placement, resources, sample } from "./nodes.js";
+import { user } from "./session.js";
 
 /** Draws the rebalance progress as a thin inner ring. */
 function transfers(moving) {
@@ -54,8 +17,6 @@ function transfers(moving) {
   return [part("moving", round), part("arrived", round * moving.arrived / Math.max(moving.buckets, 1))];
 }
 
-const swatch = (at) => draw("svg", { class: "swatch", viewBox: "0 0 1 1", "aria-hidden": "true" }, draw("rect", { width: 1, height: 1, fill: colour(at) }));
-
 function circle(ring) {
   const round = 2 * Math.PI * 38;
   let from = 0;
@@ -65,7 +26,7 @@ function circle(ring) {
       cx: 50, cy: 50, r: 38, fill: "none", "stroke-width": 12, stroke: colour(at),
       "stroke-dasharray": `${Math.max(length - 0.6, 0)} ${round}`, "stroke-dashoffset": -from,
       transform: "rotate(-90 50 50)", opacity: member.state === "down" ? 0.25 : 1,
-    }, draw("title", {}, `${member.name}: ${((member.share ?? 0) * 100).toFixed(1)} %`));
+    }, draw("title", {}, `${member.name}: ${percent(member.share)}`));
     from += length;
     return arc;
   });
@@ -81,49 +42,44 @@ function progress({ buckets, arrived, seconds_left, waits_for = [] }) {
     `${arrived} of ${buckets} buckets moved${waits_for.length ? `. Waiting for ${waits_for.join(", ")} to come back` : left}`);
 }
 
+function overview(ring, backups) {
+  const { moving, members, quorum } = ring;
+  const load = members.reduce((sum, { stats }) => sum + (stats?.ops_per_second ?? 0), 0);
+  return make("div", { class: "ring" }, circle(ring), facts([
+    ring.saved_by && ["Writes", make("span", { class: "bad" }, `blocked while ${ring.saved_by} takes a backup`)],
+    ring.restore && ["Writes", make("span", { class: "bad" }, ring.restore)],
+    moving && ["Rebalance", progress(moving)],
+    ["Cluster", ring.cluster_name],
+    ["Load", `${Math.round(load).toLocaleString()} ops/s`],
+    ["Quorum", `${quorum.n},${quorum.w},${quorum.r}`],
+    ["Layout", `version ${ring.layout_version}, ${ring.buckets} buckets`],
+    ["Feature level", members.every((member) => member.level > ring.level) ? `${ring.level}; kvs ring upgrade raises it` : String(ring.level)],
+    backups && ["Last backup", backupAge(backups)],
+  ]));
+}
+
 export function show(view) {
-  const element = make("div", { class: "panel" }, "…");
-  const members = make("div", { class: "panel", hidden: true });
-  const changing = changes();
-  view.replaceChildren(element, members, changing.element);
+  const element = make("div", {}, panel("Ring", "…"));
+  const changing = user.admin ? changes() : null;
+  view.replaceChildren(element, changing?.element ?? "");
+  /** The last backup status. Reading it needs a quorum, so the view doesn't wait for it. */
+  let backups = null;
+  let is_reading_backups = false;
+  const readBackups = async () => {
+    is_reading_backups = true;
+    backups = await get("/v1/backups").catch(() => null);
+    is_reading_backups = false;
+  };
   const refresh = async () => {
+    if (user.inspect && !is_reading_backups) readBackups();
     const ring = await get("/v1/ring");
-    changing.update(ring);
-    members.hidden = !ring;
-    if (!ring) {
-      element.replaceChildren("The node has not joined a ring yet.");
-      return;
-    }
-    ring.members.sort((a, b) => a.name.localeCompare(b.name));
-    const all = await sample(ring);
-    const gauge = (name) => all.find((metric) => metric.name === name)?.value;
-    const { moving } = ring;
-    const about = [
-      ...(ring.saved_by ? [["Writes", make("span", { class: "badge bad" }, `blocked while ${ring.saved_by} takes a backup`)]] : []),
-      ...(moving ? [["Rebalance", progress(moving)]] : []),
-      ["Quorum", `${ring.quorum.n},${ring.quorum.w},${ring.quorum.r}`],
-      ["Layout", `version ${ring.layout_version}, ${ring.buckets} buckets`],
-      ["Feature level", ring.members.every((member) => member.level > ring.level) ? `${ring.level}; kvs ring upgrade raises it` : String(ring.level)],
-      ["Disk (this node)", `${bytes(gauge("kvs_disk_free_bytes") ?? 0)} of ${bytes(gauge("kvs_disk_size_bytes") ?? 0)} free`],
-      ["Memory (this node)", bytes(gauge("kvs_process_resident_memory_bytes") ?? 0)],
-    ];
-    update(element, make("div", { class: "panel" }, make("h2", {}, "Ring"), make("div", { class: "ring" }, circle(ring),
-      make("dl", {}, about.map(([name, value]) => [make("dt", {}, name), make("dd", {}, value)])))));
-    const rows = ring.members.map((member, at) => {
-      const [loads, latencies] = [load.get(member.id) ?? [], latency.get(member.id) ?? []];
-      const is_local = member.id === ring.node;
-      const last = (values) => values.at(-1) ?? 0;
-      return [
-        make("span", {}, swatch(at), member.name, is_local ? " (this node)" : ""),
-        make("span", { class: `badge ${member.leaving ? "fair" : STATES[member.state] ?? ""}` }, member.leaving ? "leaving" : member.state ?? "?"),
-        member.role ?? "", `${((member.share ?? 0) * 100).toFixed(1)} %`, String(member.hints ?? 0),
-        sparkline(loads, is_local ? `${last(loads).toFixed(0)} commands/s` : `${bytes(last(loads))}/s`),
-        sparkline(latencies, `${last(latencies).toFixed(2)} ms`), member.address ?? "",
-        member.version ? `${member.version} (level ${member.level})` : "",
-      ];
-    });
-    update(members, make("div", { class: "panel" }, make("h2", {}, "Members"),
-      table(["Name", "State", "Role", "#Share", "#Hints", "Load", "Latency", "Address", "Version"], rows)));
+    ring?.members.sort((a, b) => a.name.localeCompare(b.name, undefined, { numeric: true }));
+    changing?.update(ring);
+    if (!ring) return update(element, make("div", {}, panel("Ring", "The node has not joined a ring yet.")));
+    const { nodes } = await get("/v1/nodes");
+    for (const member of ring.members) member.stats = nodes.find(({ id }) => id === member.id)?.stats;
+    await sample(ring.members);
+    update(element, make("div", {}, panel("Ring", overview(ring, backups)), panel("Nodes", resources(ring)), panel("Placement", placement(ring))));
   };
   return { refresh };
 }

@@ -27,6 +27,7 @@ export function show(view) {
         make("pre", {}, short(JSON.stringify(hit.document, null, 1)))),
     ])) : null];
   });
+  results.element.className = "results";
   results.element.setAttribute("aria-live", "polite");
   // Not awaited, so that a new query can start before the previous one finishes.
   const find = () => { results.load(index.value, syntax.checked ? { query: query.value || "*" } : { text: query.value }); };

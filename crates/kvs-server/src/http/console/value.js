@@ -1,7 +1,7 @@
 // The editor for a register or a record. Binary values are shown read-only.
 
-import { getValue, orNull, path, put, remove } from "./api.js";
-import { button, field, make, removeButton, panel, time } from "./dom.js";
+import { getValue, orNull, path, put } from "./api.js";
+import { button, field, make, quiet } from "./dom.js";
 
 /** The size limit for editing, in bytes. Browsers take seconds to lay out a longer string. */
 const EDIT_BYTES_MAX = 1 << 17;
@@ -28,13 +28,13 @@ function preview(all, text, is_rendered) {
 }
 
 /** Creates an editor for a value, or for a new value if `found` is null. `kind` is "register" or "record". */
-export function editor(kind, name, found, then) {
+export function editor(kind, name, found, is_writable, then) {
   const at = path(`${kind}s`, name);
   const expires_at = found?.seconds == null ? null : Date.now() + found.seconds * 1000;
   const typed = found?.is_typed ? ["typed"] : [];
   const all = found?.bytes ?? new Uint8Array();
   const text = decodeText(all);
-  const input = make("textarea", { name: "value", spellcheck: "false" });
+  const input = make("textarea", { name: "value", spellcheck: "false", readonly: !is_writable });
   input.value = text ?? "";
   // A textarea normalizes line endings to LF, so restore them on save.
   const end = text?.includes("\r\n") ? "\r\n" : "\n";
@@ -49,19 +49,17 @@ export function editor(kind, name, found, then) {
     const ttl = kind === "register" ? ["keep_expiry"] : left ? [`for=${left}s`] : [];
     await put(`${at}?${[...typed, ...ttl].join("&")}`, value());
     await then();
-  }, { class: "main", disabled: found !== null });
+  }, { class: "main", disabled: found !== null, title: expires_at ? "Saving keeps the TTL" : undefined });
   input.oninput = () => { save.disabled = found !== null && value() === text; };
 
   return [
-    expires_at ? make("p", {}, `Expires at ${time(expires_at, "medium")}. Editing keeps the TTL.`) : null,
     is_editable ? field(`Value of the ${kind}`, input) : preview(all, text, is_rendered),
-    make("div", { class: "row" }, is_editable ? save : make("a", { href: `${at}?${typed}`, download: name }, "Download"),
-      found && removeButton(`the ${kind}`, () => remove(at), then)),
+    make("div", { class: "row" }, is_editable ? save : make("a", { href: `${at}?${typed}`, download: name }, "Download")),
   ];
 }
 
-/** Returns the panel for a register or record, or null if it does not exist. */
-export async function value(kind, name, then) {
+/** Reads a register or record, and returns its editor. */
+export async function value(kind, name, is_writable, then) {
   const at = path(`${kind}s`, name);
   let found;
   if (kind === "record") {
@@ -70,5 +68,5 @@ export async function value(kind, name, then) {
     if (found) found.is_typed = true;
   }
   if (found === undefined) found = await orNull(getValue(at));
-  return found && panel(`${name}: a ${kind}`, editor(kind, name, found, then));
+  return found ? editor(kind, name, found, is_writable, then) : quiet(`The ${kind} no longer exists.`);
 }

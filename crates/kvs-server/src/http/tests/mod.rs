@@ -22,14 +22,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::{BoxFuture, FutureExt};
 use kvs::Kvs;
+use kvs::env::Env;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::*;
 use crate::common::secret::Secret;
-use crate::frontend::Node;
 use crate::frontend::auth::Passwords;
+use crate::frontend::command_line::CommandLineSlot;
+use crate::frontend::{Node, RedisStrings};
+use crate::resp;
 use crate::telemetry::Telemetry;
 
 const CONNECTIONS_MAX: usize = 8;
@@ -49,10 +52,22 @@ impl Node for Fake {
     }
 }
 
+/// Returns the state of an HTTP port on `node`, with a command line if the node has a store.
+fn app_with_commands(node: Arc<dyn Node>, archives: PathBuf, users: &Users) -> App {
+    let command_line = CommandLineSlot::default();
+    if let Some(kvs) = node.kvs() {
+        let (records, strings) = (Arc::new(kvs.records()), RedisStrings::Entity);
+        let server =
+            resp::Server::new(records, kvs, strings, node.clone(), users.clone(), Env::system());
+        command_line.get_or_init(|| Box::new(Arc::new(server)));
+    }
+    App::new(node, Telemetry::start(true).unwrap(), archives).with_command_line(command_line)
+}
+
 async fn listening(node: Arc<dyn Node>, archives: PathBuf, passwords: Passwords) -> Listening {
-    let app = App::new(node, Telemetry::start(true).unwrap(), archives);
-    listen("127.0.0.1:0".parse().unwrap(), app, passwords.into(), Tls::default(), CONNECTIONS_MAX)
-        .unwrap()
+    let users = Users::from(passwords);
+    let app = app_with_commands(node, archives, &users);
+    listen("127.0.0.1:0".parse().unwrap(), app, users, Tls::default(), CONNECTIONS_MAX).unwrap()
 }
 
 async fn start(password: Option<&str>) -> (Arc<Fake>, Listening) {

@@ -27,11 +27,7 @@ const FOR_EVERY_USER: &[&str] = &[
 
 fn serve(kvs: &Kvs, passwords: Passwords) -> (Users, Listening) {
     let users = Users::from(passwords);
-    let app = App::new(
-        Arc::new(SingleNode(kvs.clone())),
-        Telemetry::start(true).unwrap(),
-        PathBuf::new(),
-    );
+    let app = app_with_commands(Arc::new(SingleNode(kvs.clone())), PathBuf::new(), &users);
     let at =
         listen("127.0.0.1:0".parse().unwrap(), app, users.clone(), Tls::default(), 64).unwrap();
     (users, at)

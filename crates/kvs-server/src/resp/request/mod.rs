@@ -11,7 +11,7 @@
 //! buffers only bytes that have arrived, up to the [`Limits`]: a declared length allocates nothing. Unlike replies,
 //! requests never nest, so the parser needs no recursion.
 
-mod inline;
+pub(super) mod inline;
 mod limits;
 mod parser;
 #[cfg(test)]

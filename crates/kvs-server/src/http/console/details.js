@@ -1,0 +1,73 @@
+// The panel of one key: its size and TTL, the actions on it, and its contents.
+
+import { post, put, remove } from "./api.js";
+import { cliHash } from "./cli.js";
+import { bytes, button, duration, field, form, make, panel, quiet, time } from "./dom.js";
+import { pathName, quoted } from "./key.js";
+import { LISTS } from "./lists.js";
+import { value } from "./value.js";
+
+/** For each type, the command that reads the start of a key, and the arguments after the key. */
+const READS = {
+  register: ["GETRANGE", "0 4095"],
+  record: ["RING.GET", ""],
+  rows: ["RING.SCAN", "LIMIT 50"],
+  hash: ["HSCAN", "0 COUNT 50"],
+  list: ["LRANGE", "0 49"],
+  set: ["SSCAN", "0 COUNT 50"],
+  zset: ["ZRANGE", "0 49 WITHSCORES"],
+  stream: ["XREVRANGE", "+ - COUNT 50"],
+  feed: ["FEED.ALL", "LIMIT 50"],
+  timeline: ["TIMELINE.PAGE", "COUNT 50"],
+  sorted: ["SORTED.FLATTEN", "LIMIT 50"],
+  leaderboard: ["LEADERBOARD.TOP", "50"],
+  board: ["BOARD.PAGE", "LIMIT 50"],
+  table: ["TABLE.QUERY", "LIMIT 50"],
+  directory: ["FILE.LIST", ""],
+};
+const LABELS = { register: "a register", record: "a record", rows: "a partition of rows" };
+
+/** Shows the start of a key through the command line, which takes any name. */
+async function commandView({ key, type }) {
+  if (!READS[type]) return quiet("The console can't show the contents of this key.");
+  const command = [READS[type][0], quoted(key), READS[type][1]].join(" ").trim();
+  const { output } = await post("/v1/commands", JSON.stringify({ command }));
+  return [make("p", {}, make("code", {}, command), " ", make("a", { href: cliHash(command) }, "Open in the command line")),
+    make("pre", { class: "terminal", tabindex: 0 }, output)];
+}
+
+function contents(found, is_writable, then) {
+  const [name, { type }] = [pathName(found.key), found];
+  if (name === null) return commandView(found);
+  if (type === "register" || type === "record") return value(type, name, is_writable, then);
+  return LISTS[type] ? LISTS[type][1](name) : commandView(found);
+}
+
+/** Returns the controls that change a key's TTL and delete it. */
+function actions({ key, type, details }, then) {
+  const query = new URLSearchParams({ key, record: type === "record" });
+  const change = async (request) => { await request; await then(); };
+  const ttl = make("input", { name: "ttl", required: true, size: 10, placeholder: "30s, 12h, 7d", pattern: "\\d+(ms|s|m|h|d)", title: "A number and a unit: ms, s, m, h or d" });
+  const expire = () => change(put(`/v1/keys/entry/ttl?${query}&for=${ttl.value}`));
+  const deletion = button("Delete key", async () => {
+    if (confirm(`Delete ${key}? This can't be undone.`)) await change(remove(`/v1/keys/entry?${query}`));
+  }, { class: "danger" });
+  if (type === "directory") return make("div", { class: "row" }, deletion);
+  return form(expire, field("New TTL", ttl, false), make("button", {}, "Expire"),
+    details?.ttl_ms == null ? null : button("Persist", () => change(remove(`/v1/keys/entry/ttl?${query}`)), { title: "Remove the TTL" }), deletion);
+}
+
+function summary(details) {
+  const { size_bytes = null, ttl_ms } = details ?? {};
+  const expiry = ttl_ms == null ? "No TTL." : `Expires in ${duration(ttl_ms / 1000)}, at ${time(Date.now() + ttl_ms, "medium")}.`;
+  return quiet(size_bytes === null ? "" : `${bytes(size_bytes)}. `, details && expiry);
+}
+
+/** Returns the panel for an item of `/v1/keys/entry`. It calls `then` after a change. */
+export async function keyPanel(found, is_writable, then) {
+  const { key, type, details } = found;
+  const element = panel(`${key}: ${LABELS[type] ?? LISTS[type]?.[0] ?? `type ${type}`}`,
+    summary(details), type === "rows" ? null : actions(found, then), make("hr"), await contents(found, is_writable, then));
+  element.classList.toggle("read-only", !is_writable);
+  return element;
+}

@@ -1,0 +1,189 @@
+//! The routes of the console's key browser and command line.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::audit::exchange;
+use crate::authentication::write;
+use crate::node::Node;
+
+const ADMIN: &str = "default:admin-secret";
+const READ_ONLY: &str = "default:read-secret";
+const APP: &str = "app:app-secret";
+
+struct Server {
+    node: Node,
+    _directory: TempDir,
+}
+
+impl Server {
+    fn start() -> Self {
+        let directory = TempDir::new().unwrap();
+        let full = write(directory.path(), "full", "admin-secret");
+        let read = write(directory.path(), "read", "read-secret");
+        let flags = ["--password-file", &full, "--read-password-file", &read, "--buckets", "64"];
+        let mut node = Node::new(directory.path(), "n", &flags);
+        node.start();
+        Self { node, _directory: directory }
+    }
+
+    /// Sends `request`, a method and a URL, and returns the status and the JSON body.
+    fn ask(&self, login: &str, request: &str, body: &str) -> (u16, Value) {
+        let (login, length) = (STANDARD.encode(login), body.len());
+        let request = format!(
+            "{request} HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\nAuthorization: Basic {login}\r\n\
+             Content-Length: {length}\r\n\r\n{body}"
+        );
+        let response = exchange(self.node.addresses().http, &request);
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        let status = head.split(' ').nth(1).unwrap().parse().unwrap();
+        (status, serde_json::from_str(body).unwrap_or_default())
+    }
+
+    /// Runs a command, and returns its output or the reason why it was refused.
+    fn run(&self, login: &str, database: u8, command: &str) -> String {
+        let request = format!("POST /v1/commands?db={database}");
+        let (_, body) = self.ask(login, &request, &json!({ "command": command }).to_string());
+        body["output"].as_str().or(body["error"].as_str()).unwrap().to_owned()
+    }
+
+    #[track_caller]
+    fn prepare(&self, database: u8, command: &str) {
+        let output = self.run(ADMIN, database, command);
+        assert!(output == "OK" || output.starts_with("(integer)"), "{command}: {output}");
+    }
+
+    /// Reads all pages of a listing. Returns the prefix of each group, and the name and type of each key, sorted.
+    fn list(&self, login: &str, query: &str) -> Vec<String> {
+        let (mut items, mut after) = (Vec::new(), String::new());
+        loop {
+            let (status, page) =
+                self.ask(login, &format!("GET /v1/keys?{query}&after={after}"), "");
+            assert_eq!(status, 200, "{page}");
+            let text = |value: &Value| value.as_str().unwrap().to_owned();
+            items.extend(page["groups"].as_array().unwrap().iter().map(|it| text(&it["prefix"])));
+            let keys = page["keys"].as_array().unwrap().iter();
+            items.extend(keys.map(|it| format!("{} {}", text(&it["key"]), text(&it["type"]))));
+            if page["next"].is_null() {
+                items.sort();
+                return items;
+            }
+            after = text(&page["next"]);
+        }
+    }
+}
+
+#[test]
+fn keys_are_grouped_paged_and_filtered() {
+    let server = Server::start();
+    let pairs = |prefix: &str, count| {
+        (0..count).map(|number| format!(" {prefix}{number} x")).collect::<String>()
+    };
+    // The keys with a hash tag share a bucket, and take more than one scan.
+    for first in ["a", "b"] {
+        server.prepare(0, &format!("MSET{}", pairs(&format!("{{big}}:{first}"), 600)));
+    }
+    server.prepare(0, &format!("MSET{}", pairs("app:", 40)));
+    for command in [
+        r#"HSET "app\xff\\" field value"#,
+        "SET both entity EX 3600",
+        "RING.PUT both record",
+        "RING.PUT only/one row ROW first",
+        "FILE.PUT photos cat.jpg chunk",
+        "ACL SETUSER app on >app-secret ~app:1* ~b?th %R~photos +@read +@write db=0",
+    ] {
+        server.prepare(0, command);
+    }
+    server.prepare(3, "SET other 1");
+
+    let top = [
+        "app:",
+        r"app\xff\\ hash",
+        "both record",
+        "both register",
+        "only/one rows",
+        "photos directory",
+        "{big}:",
+    ];
+    assert_eq!(server.list(ADMIN, "limit=1"), top);
+    assert_eq!(server.list(READ_ONLY, "limit=100"), top);
+    assert_eq!(server.list(ADMIN, "db=3"), ["other register"]);
+    assert_eq!(server.list(ADMIN, "db=15"), [""; 0], "the users are listed");
+    assert_eq!(server.list(ADMIN, "type=record"), ["both record"]);
+    assert_eq!(server.list(ADMIN, "prefix=app%5Cxff"), [r"app\xff\\ hash"]);
+    let mut expected: Vec<_> = (0..40).map(|number| format!("app:{number} register")).collect();
+    expected.sort();
+    assert_eq!(server.list(ADMIN, "prefix=app:&limit=7"), expected);
+
+    assert_eq!(server.list(APP, ""), ["app:", "both record", "both register", "photos directory"]);
+    expected.retain(|key| key.starts_with("app:1"));
+    assert_eq!(server.list(APP, "prefix=app&flat&limit=4"), expected);
+
+    let (_, page) = server.ask(ADMIN, "GET /v1/keys?prefix=app&limit=1", "");
+    assert_eq!(page["groups"], json!([{ "prefix": "app:", "keys": 40, "more": false }]));
+    let (_, both) = server.ask(APP, "GET /v1/keys/entry?key=both", "");
+    assert!(both["found"][0]["details"]["ttl_ms"].is_u64() && both["writable"] == true, "{both}");
+    assert_eq!(both["found"][1]["details"], json!({ "size_bytes": 6, "ttl_ms": null }));
+    assert_eq!(server.ask(APP, "GET /v1/keys/entry?key=photos", "").1["writable"], false);
+
+    for (login, request, status) in [
+        (APP, "GET /v1/keys/entry?key=app:2", 403),
+        (APP, "GET /v1/keys?db=3", 403),
+        (APP, "DELETE /v1/keys/entry?key=app:2", 403),
+        (APP, "PUT /v1/keys/entry/ttl?key=photos&for=1s", 403),
+        (READ_ONLY, "DELETE /v1/keys/entry?key=both", 403),
+        (ADMIN, "DELETE /v1/keys/entry?key=&db=15", 400),
+        (ADMIN, "GET /v1/keys/entry?key=%5Cxff%5Cxffkvsdb%5Cx03other", 400),
+        (ADMIN, "PUT /v1/keys/entry/ttl?key=missing&record&for=1h", 404),
+        (ADMIN, "DELETE /v1/keys/entry?key=app%5Cxff%5C%5C", 204),
+        (APP, "PUT /v1/keys/entry/ttl?key=both&record&for=1h", 204),
+        (APP, "DELETE /v1/keys/entry/ttl?key=both", 204),
+    ] {
+        assert_eq!(server.ask(login, request, "").0, status, "{login}: {request}");
+    }
+    assert_eq!(server.run(ADMIN, 0, r#"EXISTS "app\xff\\""#), "(integer) 0");
+    let (_, both) = server.ask(APP, "GET /v1/keys/entry?key=both", "");
+    let ttl = |at: usize| &both["found"][at]["details"]["ttl_ms"];
+    assert!(ttl(0).is_null() && ttl(1).is_u64(), "{both}");
+}
+
+#[test]
+fn commands_run_with_the_callers_rights() {
+    let server = Server::start();
+    server.prepare(0, "ACL SETUSER app on >app-secret ~app:* +@read +@write home=2");
+    for (login, database, command, expected) in [
+        (ADMIN, 0, r#"SET greeting "two words\n\xff""#, "OK"),
+        (READ_ONLY, 0, "get greeting", r#""two words\n\xff""#),
+        (READ_ONLY, 0, "DEL greeting", "(error) NOPERM"),
+        (READ_ONLY, 1, "GET greeting", "(nil)"),
+        (APP, 0, "RPUSH app:list private-value b", "(integer) 2"),
+        (ADMIN, 2, "LRANGE app:list 0 -1", "1) \"private-value\"\n2) \"b\""),
+        (APP, 0, "GET greeting", "(error) NOPERM"),
+        (APP, 0, "FLUSHALL", "(error) NOPERM"),
+        (ADMIN, 0, "INFO server", "# Server\n"),
+        (ADMIN, 0, "NOSUCH", "(error) ERR unknown command"),
+        (ADMIN, 0, "XREAD STREAMS block 0", "(nil)"),
+        (ADMIN, 0, "XREAD BLOCK 0 STREAMS events $", "XREAD would block"),
+        (ADMIN, 0, "BLPOP queue 0", "BLPOP would block"),
+        (ADMIN, 0, "subscribe news", "SUBSCRIBE needs a connection"),
+        (ADMIN, 0, "MULTI", "MULTI needs a connection"),
+        (ADMIN, 0, "CLIENT REPLY OFF", "CLIENT REPLY needs a connection"),
+        (APP, 0, "AUTH default admin-secret", "AUTH needs a connection"),
+        (ADMIN, 0, "GET 'open", "a quote is not closed"),
+        (ADMIN, 0, " ", "the command is empty"),
+        (ADMIN, 0, "SETRANGE large 1000000 x", "(integer) 1000001"),
+    ] {
+        let output = server.run(login, database, command);
+        assert!(output.starts_with(expected), "{login}: {command}: {output}");
+    }
+    // A refused database must not fall back to the user's own.
+    assert!(server.run(APP, 1, "DEL app:list").contains("No permissions"));
+    assert_eq!(server.run(APP, 0, "LLEN app:list"), "(integer) 2");
+    assert!(server.run(ADMIN, 0, "GET large").ends_with("is not shown)"));
+
+    let log = server.node.log();
+    assert!(log.contains(r#"command="RPUSH" key="app:list""#), "{log}");
+    assert!(!log.contains("-secret") && !log.contains("private-value"), "{log}");
+}

@@ -1,0 +1,121 @@
+// Uses the key browser and the command line as an admin, and then the console as restricted users. CONSOLE is the URL of
+// a node, PASSWORD its password, and CHROMIUM the browser's path.
+import assert from "node:assert/strict";
+import { chromium } from "playwright-core";
+
+const { CONSOLE, PASSWORD, CHROMIUM } = process.env;
+const quiet = ["--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
+const browser = await chromium.launch({ executablePath: CHROMIUM, args: quiet });
+
+/** Runs a command as the admin, and returns its output. */
+async function command(command, db = 0) {
+  const headers = { Authorization: `Bearer ${PASSWORD}` };
+  const reply = await (await fetch(`${CONSOLE}v1/commands?db=${db}`, { method: "POST", headers, body: JSON.stringify({ command }) })).json();
+  assert.equal(reply.is_error, false, JSON.stringify(reply));
+  return reply.output;
+}
+
+/** Opens the console. The test fails if the node refuses a request. */
+async function logIn(username, password, width) {
+  const page = await browser.newPage({ viewport: { width, height: 800 }, httpCredentials: { username, password } });
+  page.setDefaultTimeout(60_000);
+  page.on("pageerror", (error) => assert.fail(error));
+  page.on("response", (response) => assert.notEqual(response.status(), 403, response.url()));
+  await page.goto(CONSOLE);
+  const link = (name) => page.getByRole("link", { name, exact: true });
+  const input = page.getByLabel("Command", { exact: true });
+  /** Types a command, and waits for `reply` in its output. */
+  const run = async (line, reply) => {
+    await input.fill(line);
+    await input.press("Enter");
+    await page.getByRole("log").locator("> div:last-child > pre:last-child", { hasText: reply }).waitFor();
+  };
+  const fits = async () => assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${page.url()} is wider than ${width}`);
+  return { page, link, input, run, fits, selected: page.getByRole("region", { name: "Selected key" }) };
+}
+
+await command(`MSET ${Array.from({ length: 105 }, (_, at) => `{s}:${1000 + at} x`).join(" ")}`);
+for (const line of [
+  "HSET app:cart item scarf", "SET app:greeting <b>hello</b> EX 7200", "RING.PUT app:record one", String.raw`RPUSH "app:\xff\\" first`,
+  "ACL SETUSER reader on >reader-password ~app:* +@read", "ACL SETUSER jobs on >jobs-password ~* +@read +@write db=3 home=3",
+]) await command(line);
+await command("SET pending 1", 3);
+
+{
+  const { page, link, input, run, fits, selected } = await logIn("default", PASSWORD, 1280);
+  await link("Data").click();
+  await page.getByRole("row", { name: "{s}: 105 keys" }).getByRole("link").click();
+  await page.getByRole("button", { name: "Load more" }).click();
+  await link("{s}:1104").waitFor();
+  await link("All keys").click();
+  await link("app:").click();
+  await page.getByRole("row", { name: /app:greeting register \d+ B (2 h|\d+ min)/ }).waitFor();
+  await page.getByRole("row", { name: "app:record record 3 B none" }).waitFor();
+
+  // A binary key can be opened, given a TTL and deleted.
+  const binary = String.raw`app:\xff\\`;
+  await link(binary).click();
+  await selected.getByText('1) "first"').waitFor();
+  await selected.getByLabel("New TTL").fill("3d");
+  await page.keyboard.press("Enter");
+  await page.getByRole("row", { name: / list \d+ B 3 d/ }).waitFor();
+  page.once("dialog", (dialog) => dialog.accept());
+  await selected.getByRole("button", { name: "Delete key" }).click();
+  await link(binary).waitFor({ state: "detached" });
+  assert.equal(await command(`EXISTS "${binary}"`), "(integer) 0");
+
+  await link("Command line").click();
+  await run("GET app:greeting", '"<b>hello</b>"');
+  await run("SUBSCRIBE news", "use a Redis client");
+  page.once("dialog", (dialog) => dialog.dismiss());
+  await run('"flushall"', "Cancelled");
+  await run("ACL SETUSER reader >second-password", "OK");
+  const remembered = await page.evaluate(() => JSON.stringify({ ...sessionStorage }) + document.body.innerText);
+  assert(remembered.includes("SUBSCRIBE") && !remembered.includes("second-password"), remembered);
+  await input.press("ArrowUp");
+  assert.equal(await input.inputValue(), '"flushall"');
+
+  await link("Users").click();
+  await page.getByRole("row", { name: /^reader enabled 2 .*~app:\*/ }).waitFor();
+  await link("Activity").click();
+  await page.getByRole("heading", { name: "Slow log" }).waitFor();
+  await fits();
+  await page.close();
+}
+
+{
+  const { page, link, run, fits, selected } = await logIn("reader", "reader-password", 360);
+  const buttons = () => page.getByRole("button").allInnerTexts();
+  await page.getByRole("cell", { name: "this node" }).waitFor();
+  assert.deepEqual(await buttons(), []);
+  assert.equal(await link("Jobs").count(), 0);
+  await link("Data").click();
+  await link("app:").waitFor();
+  assert.equal(await link("{s}:").count(), 0);
+  await link("app:").click();
+  await link("app:cart").click();
+  await selected.getByRole("cell", { name: "scarf" }).waitFor();
+  assert.deepEqual(await buttons(), ["Find", "Refresh"]);
+  await fits();
+  await link("app:greeting").click();
+  assert(!await selected.getByLabel("Value of the register").isEditable());
+  assert.deepEqual(await buttons(), ["Find", "Refresh"]);
+  await link("Command line").click();
+  await run("HGET app:cart item", '"scarf"');
+  await run("DEL app:cart", "NOPERM");
+  await fits();
+  await link("Activity").click();
+  await page.getByText(/From a scan|Scanning/).waitFor();
+  await fits();
+  await page.close();
+}
+
+{
+  const { page, link, run } = await logIn("jobs", "jobs-password", 1280);
+  await link("Data").click();
+  await link("pending").waitFor();
+  assert.deepEqual(await page.getByLabel("Database").locator("option").allInnerTexts(), ["3"]);
+  await link("Command line").click();
+  await run("INCR pending", "(integer) 2");
+}
+await browser.close();
