@@ -119,7 +119,8 @@ macro_rules! pools {
     };
 }
 
-// The columns are the fields of `Sizing`. The shares leave an eighth for compactions and the allocator.
+// The columns are the fields of `Sizing`. `ReadAhead` and `Replies` are overcommitted: they are nearly empty while clients
+// read their replies, and requests fail when they are full. The other shares leave a sixth for compactions and the allocator.
 pools! {
     BlockCache:     20 %,  0..=UNBOUNDED, 256, "cached blocks, including index and filter blocks";
     WriteBuffers:   14 %,  0..=256,       256, "memtables, including those that are being flushed";
@@ -128,12 +129,12 @@ pools! {
     DeletedRanges:   1 %,  0..=16,         16, "cached ranges of deleted rows";
     EntityLogs:      4 %,  0..=128,       128, "committed entries of entity logs";
     Replication:     6 %, 17..=256,       256, "each queue of writes to other nodes or to disk";
-    Snapshots:       3 %, 17..=256,       256, "rows that change during a transfer, a backup or a long read";
+    Snapshots:       5 %, 17..=256,       256, "rows that change during a transfer, a backup or a long read";
     SearchWriter:    3 %, 15..=50,         50, "new documents of each search index";
     Writes:          8 %,  0..=128,       128, "running Redis writes, at four copies each";
     Requests:        4 %,  0..=512,       512, "incoming Redis requests";
-    ReadAhead:       3 %,  0..=256,       256, "Redis requests behind unread replies";
-    Replies:         4 %, 32..=512,       512, "unsent Redis replies and queued transactions";
+    ReadAhead:      14 %,  0..=256,       256, "Redis requests behind unread replies";
+    Replies:        18 %, 32..=512,       512, "unsent Redis replies and queued transactions";
     Subscriptions:   1 %,  0..=256,       256, "channel names and watched names";
     Messages:        2 %, 17..=256,       256, "undelivered pub/sub messages";
     Scripts:         4 %, 32..=256,       256, "Lua states and script sources";
@@ -164,9 +165,17 @@ mod tests {
     #[test]
     fn the_shares_fit_in_the_budget() {
         let percent = |pool: &Pool| pool.sizing().percent;
-        let all: u64 = Pool::ALL.iter().map(percent).sum();
+        let overcommitted = percent(&Pool::ReadAhead) + percent(&Pool::Replies);
+        let all = Pool::ALL.iter().map(percent).sum::<u64>() - overcommitted;
         let engine = percent(&Pool::BlockCache) + percent(&Pool::WriteBuffers);
-        assert_eq!((all - percent(&Pool::MemoryBackend), all - engine), (88, 94));
+        assert_eq!((all - percent(&Pool::MemoryBackend), all - engine), (83, 89));
+    }
+
+    #[test]
+    fn a_container_of_2_gib_holds_the_longest_pipeline_and_16_of_the_largest_values() {
+        let budget = MemoryBudget::new(1536 << 20).unwrap();
+        assert!(budget.size_of(Pool::ReadAhead) >= 128 << 20);
+        assert!(budget.size_of(Pool::Replies) >= 16 * crate::limits::VALUE_BYTES_MAX);
     }
 
     #[test]
