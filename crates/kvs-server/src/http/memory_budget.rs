@@ -22,6 +22,8 @@ const REQUESTS_MAX: usize = 32;
 const BYTES_PER_REQUEST: usize = 384 << 10;
 /// A request body up to this size never waits for memory.
 const SMALL_BODY_BYTES: u64 = 64 << 10;
+/// At least this many bodies of unknown length may arrive concurrently. Most of them are small.
+const UNSIZED_BODIES_MIN: usize = 8;
 /// How long a request waits for a slot before it is rejected.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -52,7 +54,7 @@ pub(super) async fn limit(
     request: Request,
     next: Next,
 ) -> ApiResult {
-    let body_bytes = body_cost(request.body());
+    let body_bytes = body_cost(request.body(), Pool::HttpRequests.bytes());
     let admitted = async {
         let body = budget.body_bytes.acquire_many(body_bytes).await.ok()?;
         Some((body, budget.running.clone().acquire_owned().await.ok()?))
@@ -72,9 +74,9 @@ pub(super) async fn limit(
 }
 
 /// Returns the bytes that a request reserves for its body. One that is larger than the pool takes all of it.
-fn body_cost(body: &Body) -> u32 {
-    let largest = VALUE_BYTES_MAX.min(Pool::HttpRequests.bytes()) as u64;
-    match body.size_hint().upper().unwrap_or(largest) {
+fn body_cost(body: &Body, pool_bytes: usize) -> u32 {
+    let largest = VALUE_BYTES_MAX.min(pool_bytes) as u64;
+    match body.size_hint().upper().unwrap_or((pool_bytes / UNSIZED_BODIES_MIN) as u64) {
         ..=SMALL_BODY_BYTES => 0,
         bytes => u32::try_from(bytes.min(largest)).unwrap_or(u32::MAX),
     }
@@ -89,5 +91,22 @@ struct Unsent {
 impl AsRef<[u8]> for Unsent {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use futures_util::stream;
+
+    use super::*;
+
+    #[test]
+    fn one_chunked_body_does_not_take_a_small_pool() {
+        let chunked = Body::from_stream(stream::pending::<io::Result<Bytes>>());
+        assert_eq!(body_cost(&chunked, 16 << 20), 2 << 20);
+        assert_eq!(body_cost(&chunked, 512 << 20), 16 << 20);
+        assert_eq!(body_cost(&Body::from("small"), 16 << 20), 0);
     }
 }
