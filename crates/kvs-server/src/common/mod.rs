@@ -45,3 +45,10 @@ pub(crate) mod table;
 pub(crate) mod timeline;
 pub(crate) mod top;
 pub(crate) mod tree;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Locks `mutex`, even if a thread has panicked while it held the lock.
+pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,7 +1,7 @@
 //! A scan that measures every key of a store, and keeps the biggest.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
@@ -9,6 +9,7 @@ use futures_util::future::try_join_all;
 use kvs::{CallOptions, Database, DbaError, EntityName, Files, Kvs, RecordPlace};
 use tokio::time::{Instant, sleep};
 
+use super::locked;
 use super::top::{BigKey, BigKeys, KEYS_MAX};
 
 /// The number of rows of an entity that are read. Its size is estimated beyond that.
@@ -165,7 +166,7 @@ impl SizeScan {
     }
 
     fn found(&self) -> MutexGuard<'_, Found> {
-        self.found.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.found)
     }
 }
 

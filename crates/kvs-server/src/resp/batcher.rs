@@ -21,10 +21,10 @@ use super::commands::{
     AsyncHandler, Command, ErrorReply, Handler, ReplyFuture, database, finish_reply, retry_key,
 };
 use super::exec::{Batch, Step};
-use super::key_count::locked;
 use super::reply::{Protocol, Reply, elements};
 use super::request::Request;
 use super::server::Server;
+use crate::common::locked;
 
 /// The maximum total size of a batch's replies.
 const REPLIES_BYTES_MAX: usize = 1 << 20;

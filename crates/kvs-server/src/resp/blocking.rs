@@ -11,8 +11,8 @@ use tokio::time::{Instant, sleep};
 
 use super::client::Call;
 use super::commands::{ErrorReply, Subscription};
-use super::key_count::locked;
 use super::server::Server;
+use crate::common::locked;
 use crate::frontend::shutdown::stopped;
 
 const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";

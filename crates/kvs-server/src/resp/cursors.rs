@@ -7,7 +7,7 @@ use kvs::Database;
 use kvs::entities::Place;
 use kvs::env::Env;
 
-use super::key_count::locked;
+use crate::common::locked;
 
 /// The number of bits in a token.
 pub(crate) const TOKEN_BITS: u32 = 36;

@@ -3,13 +3,15 @@
 //! Counting reads every key, so it runs in the background with pauses, and callers get the last result.
 
 use std::future::ready;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use kvs::entities::Executor;
 use kvs::env::{Background, Env};
 use kvs::{Database, DbaError, Kvs};
+
+use crate::common::locked;
 
 /// The pause between counts, as a multiple of the last count's duration.
 const PAUSE: u32 = 50;
@@ -77,8 +79,4 @@ impl KeyCounter {
         }
         last.counts.clone()
     }
-}
-
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

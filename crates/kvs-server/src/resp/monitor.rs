@@ -14,9 +14,9 @@ use tokio::sync::Notify;
 
 use super::client::{Client, ClientInfo};
 use super::commands::{Command, ErrorReply, Flag};
-use super::key_count::locked;
 use super::server::Server;
 use super::trace::redacted;
+use crate::common::locked;
 
 /// Maximum number of monitors on a node.
 const MONITORS_MAX: usize = 16;

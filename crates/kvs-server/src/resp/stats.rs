@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;
 
 use super::commands::{Command, Flag, registry};
-use super::key_count::locked;
 use super::reply::elements;
 use super::request::{Request, decimal};
+use crate::common::locked;
 
 /// Maximum number of error prefixes that are counted separately. Scripts can make up any number.
 const ERROR_PREFIXES_MAX: usize = 128;

@@ -8,7 +8,7 @@ use kvs::env::Background;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::locked;
+use crate::common::locked;
 use crate::common::size_scan::SizeScan;
 
 /// How long a result is reused at least.

@@ -14,7 +14,7 @@ use kvs::Database;
 use kvs::limits::PARTITION_BYTES_MAX;
 use tokio::time::Instant;
 
-use super::locked;
+use crate::common::locked;
 use crate::common::top::KEYS_MAX;
 
 /// The number of samples per second above which fewer requests are sampled.

@@ -8,7 +8,7 @@ use kvs::Kvs;
 use kvs::memory::MemoryBudget;
 use tokio::time::Instant;
 
-use super::locked;
+use crate::common::locked;
 use crate::common::top::NodeStats;
 use crate::frontend::usage::Usage;
 

@@ -12,7 +12,6 @@ pub(crate) mod slow_log;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use futures_util::future::{join, join3};
 use kvs::{Database, Kvs};
@@ -108,8 +107,4 @@ impl Diagnostics {
         entries.truncate(limit);
         SlowCommands { entries, missing_nodes }
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::locked;
+use crate::common::locked;
 use crate::common::printable::printable;
 
 /// Redis' default for `slowlog-log-slower-than`.

@@ -18,11 +18,11 @@ use super::spec::{Command, Group, Handler, Needs};
 use super::{
     CommandResult, ErrorReply, ReplyFuture, Request, access, database, finish_reply, is, ordering,
 };
+use crate::common::locked;
 use crate::frontend::RedisStrings;
 use crate::frontend::users::{Denied, User};
 use crate::resp::client::{Call, Client};
 use crate::resp::exec::{Batch, Step};
-use crate::resp::key_count::locked;
 use crate::resp::memory::Share;
 use crate::resp::reply::{Protocol, Reply};
 use crate::resp::request::{ARGUMENT_OVERHEAD_BYTES, Limits};

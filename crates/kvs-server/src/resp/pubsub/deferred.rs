@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use kvs::entities::Bytes;
 
 use super::{Kind, Message, Request};
+use crate::common::locked;
 use crate::resp::commands::ErrorReply;
-use crate::resp::key_count::locked;
 use crate::resp::server::Server;
 
 /// Maximum total size of a transaction's messages.

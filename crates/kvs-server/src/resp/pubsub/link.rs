@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::broker::Broker;
 use super::wire::{Batch, Request, Response, decode, encode};
-use crate::resp::key_count::locked;
+use crate::common::locked;
 
 /// The name under which servers register their handler.
 pub(super) const REGION: &str = "redis/pubsub";

@@ -8,8 +8,8 @@ use tokio::sync::Notify;
 
 use super::wire::Message;
 use super::{Kind, Name};
+use crate::common::locked;
 use crate::resp::client::ClientInfo;
-use crate::resp::key_count::locked;
 use crate::resp::reply::Reply;
 
 /// Maximum total size of the messages that wait for one subscriber.

@@ -27,8 +27,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::commands::ErrorReply;
-use super::key_count::locked;
 use super::server::Server;
+use crate::common::locked;
 use broker::Broker;
 use link::{Inbound, Link, REGION, Receipt};
 

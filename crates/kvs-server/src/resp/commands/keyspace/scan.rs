@@ -8,6 +8,7 @@ use kvs::entities::Place;
 
 use super::cursor::{self, Cursor};
 use super::type_name;
+use crate::common::locked;
 use crate::frontend::RedisStrings;
 use crate::frontend::access;
 use crate::frontend::users::Categories;
@@ -18,7 +19,6 @@ use crate::resp::commands::util::args::{LIMIT_MAX, args, args_and_options};
 use crate::resp::commands::util::collect::REPLY_BYTES_MAX;
 use crate::resp::commands::util::glob;
 use crate::resp::commands::{CommandResult, ErrorReply, Request, is};
-use crate::resp::key_count::locked;
 use crate::resp::request::decimal;
 
 /// The default `COUNT` of `SCAN`.
