@@ -96,3 +96,11 @@ pub struct IdempotentRequest {
     pub(crate) key: KeyParts,
     pub(crate) digest: u64,
 }
+
+impl IdempotentRequest {
+    /// Replaces the text of the key, so that a server can give each user its own keys.
+    #[doc(hidden)]
+    pub fn map_text(&mut self, map: impl FnOnce(&[u8]) -> Vec<u8>) {
+        self.key.text.0 = map(&self.key.text.0);
+    }
+}

@@ -3,6 +3,7 @@
 use kvs_core::DbaError;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::header;
+use kvs_sort::board::{BoardCommand, closings_feed};
 
 use crate::protocol::{KeyCommand, LeaseCommand, WholeCommand};
 use crate::registry::Command;
@@ -13,7 +14,7 @@ const DEPTH_MAX: usize = 4;
 impl Command {
     /// Calls `visit` with each entity that this command uses when it is sent to `name`, and with the command on that entity.
     /// An entity that is only locked, watched or copied gets a [`Watch`](Self::Watch). The name that a transaction or batch
-    /// is sent to only selects the node, and isn't visited.
+    /// is sent to only selects the node, and isn't visited. Declaring a board with periods counts as a write to its feed.
     ///
     /// # Errors
     /// Returns the first error of `visit`, or fails if a nested command is invalid.
@@ -49,13 +50,53 @@ impl Command {
                 visit(&other.0, &on_source)?;
                 return visit(name, command);
             }
+            command @ Self::Board(BoardCommand::Declare { rules }) if rules.has_closings() => {
+                visit(&closings_feed(name), &Self::add_to_feed(Bytes::default()))?;
+                return visit(name, command);
+            }
             command => return visit(name, command),
         };
-        let too_deep = || DbaError::decode("command", "it is nested too deeply");
-        let depth_left = depth_left.checked_sub(1).ok_or_else(too_deep)?;
+        let depth_left = descend(depth_left)?;
         nested.into_iter().try_for_each(|(name, Bytes(command))| {
             Self::from_bytes(command)?.visit_parts(name, depth_left, visit)
         })
+    }
+
+    /// Replaces the text of each idempotency key in this command and its nested commands.
+    ///
+    /// # Errors
+    /// Fails if a nested command is invalid.
+    #[doc(hidden)]
+    pub fn map_idempotency_keys(self, map: impl Fn(&[u8]) -> Vec<u8>) -> Result<Self, DbaError> {
+        self.map_keys(DEPTH_MAX, &map)
+    }
+
+    fn map_keys(self, depth_left: usize, map: &dyn Fn(&[u8]) -> Vec<u8>) -> Result<Self, DbaError> {
+        let (mut outer, claim) = self.split_claim();
+        let nested: Vec<&mut Bytes> = match &mut outer {
+            Self::Key(KeyCommand::Idempotent { request, command }) => {
+                request.map_text(map);
+                vec![command]
+            }
+            Self::Key(
+                KeyCommand::FindReply { request } | KeyCommand::StoreReply { request, .. },
+            ) => {
+                request.map_text(map);
+                Vec::new()
+            }
+            Self::At { query, .. } => vec![query],
+            Self::Several(batch) => batch.commands.iter_mut().map(|it| &mut it.1).collect(),
+            Self::Together(step)
+            | Self::Lease(LeaseCommand::Acquire(step) | LeaseCommand::Step { step, .. }) => {
+                step.commands.iter_mut().map(|it| &mut it.1).collect()
+            }
+            _ => Vec::new(),
+        };
+        for encoded in nested {
+            let mapped = Self::from_bytes(&encoded.0)?.map_keys(descend(depth_left)?, map)?;
+            encoded.0 = mapped.to_bytes()?;
+        }
+        Ok(outer.with_claim(claim))
     }
 
     /// Returns the types of the headers that the command stores exactly as its sender encoded them.
@@ -80,8 +121,15 @@ impl Command {
     }
 }
 
+/// Returns the nesting depth that is left one level down.
+fn descend(depth_left: usize) -> Result<usize, DbaError> {
+    depth_left.checked_sub(1).ok_or_else(|| DbaError::decode("command", "it is nested too deeply"))
+}
+
 #[cfg(test)]
 mod tests {
+    use kvs_sort::board::{Cycle, Rules};
+
     use super::*;
     use crate::protocol::Together;
 
@@ -111,6 +159,16 @@ mod tests {
         let found = parts(&Command::Lease(LeaseCommand::Step { id: 1, step })).unwrap();
         let expected = [("locked", true), ("from", false), ("to", false)];
         assert_eq!(found, expected.map(|(name, is_query)| (name.to_owned(), is_query)));
+    }
+
+    #[test]
+    fn a_board_with_periods_writes_its_feed() {
+        let mut rules = Rules::default();
+        let declare =
+            |rules: &Rules| Command::Board(BoardCommand::Declare { rules: rules.clone() });
+        assert_eq!(parts(&declare(&rules)).unwrap().len(), 1);
+        rules.periods = vec![Cycle::Season];
+        assert_eq!(parts(&declare(&rules)).unwrap()[0], ("address/closings".to_owned(), false));
     }
 
     #[test]

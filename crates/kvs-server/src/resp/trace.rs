@@ -133,6 +133,8 @@ pub(super) fn redacted<'a>(
     let shown = match command.name {
         "AUTH" => 1,
         "ACL" => 2,
+        // A restore writes the users with their password hashes.
+        "ENTITY.EXEC" | "ENTITY.LOAD" if request.get(1).is_some_and(|name| name == kvs::USERS) => 2,
         "HELLO" => {
             let options = if has(2, "SETNAME") { 4 } else { 2 };
             options + usize::from(has(options, "AUTH"))

@@ -270,6 +270,12 @@ impl Rules {
         Ok(self)
     }
 
+    /// Returns whether any period closes, so that the board writes to its [feed](super::closings_feed).
+    #[doc(hidden)]
+    pub fn has_closings(&self) -> bool {
+        self.periods.iter().any(|cycle| *cycle != Cycle::AllTime)
+    }
+
     fn problem(&self) -> Option<String> {
         let count = self.columns.len();
         if !(1..=COLUMNS_MAX).contains(&count) {

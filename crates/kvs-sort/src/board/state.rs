@@ -105,9 +105,7 @@ impl<'a> Board<'a> {
             }
             return Err(BoardRefusal::AlreadyDeclared { rules: board.rules().to_string() }.into());
         }
-        if rules.periods != [Cycle::AllTime]
-            && check_partition(&closings_feed(rows.name())).is_err()
-        {
+        if rules.has_closings() && check_partition(&closings_feed(rows.name())).is_err() {
             return Err(BoardRefusal::invalid("the name is too long for a feed of closings").into());
         }
         if rows.header().await?.is_some() {

@@ -30,7 +30,16 @@ pub(crate) async fn export(args: ExportArgs, target: &Target, out: &mut Output) 
         .and_then(|path| path.extension())
         .is_some_and(|it| it.eq_ignore_ascii_case("csv"));
     let format = format.unwrap_or(if is_csv { Format::Csv } else { Format::JsonLines });
-    let selection = Selection { name, limit, period, query, text, sort, is_descending: descending };
+    let selection = Selection {
+        name,
+        limit,
+        period,
+        query,
+        text,
+        sort,
+        is_descending: descending,
+        rights: None,
+    };
     let kvs = target.open().await?;
     let mut chunks = export::export(&kvs, &selection, format, bare).await?;
     if let Some(path) = output {
@@ -87,8 +96,17 @@ pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) 
             "{path} is an RDB file, whose keys have their own names; run `kvs import {path}`"
         )));
     }
-    let options =
-        ImportOptions { kind, member, score, key, value, time, append, read: read.into() };
+    let options = ImportOptions {
+        kind,
+        member,
+        score,
+        key,
+        value,
+        time,
+        append,
+        read: read.into(),
+        rights: None,
+    };
     let source = input::source(&path)?;
     let kvs = target.open_or_create().await?;
     let bar = progress::bar(out.is_json(), "importing", Unit::Records, None);

@@ -9,6 +9,7 @@ use kvs::{Kvs, Outcome};
 use serde::de::DeserializeOwned;
 
 use super::input::Input;
+use super::key_rights::KeyRights;
 use super::reader::{self, Records};
 use super::row::Row;
 use super::types;
@@ -33,6 +34,8 @@ pub(crate) struct ImportOptions {
     pub(crate) append: bool,
     /// How to read the numbers and dates of a file that is not an export.
     pub(crate) read: ReadOptions,
+    /// `None` if the store checks the rights itself.
+    pub(crate) rights: Option<Arc<dyn KeyRights>>,
 }
 
 impl ImportOptions {

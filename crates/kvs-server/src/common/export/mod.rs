@@ -7,12 +7,14 @@
 //! - [`writer`] and [`reader`]: CSV and JSON Lines. [`description`]: the type and declaration in a file.
 //! - [`columns`] and [`cell`]: rows as CSV.
 //! - [`import`]: validates a file, then writes it in batches. [`input`]: an export or any other file, as rows.
+//! - [`key_rights`]: what a restricted user may do with the other keys that an entity refers to.
 
 mod cell;
 mod columns;
 mod description;
 mod import;
 mod input;
+mod key_rights;
 mod reader;
 mod row;
 #[cfg(test)]
@@ -22,5 +24,6 @@ mod values;
 mod writer;
 
 pub(crate) use import::{ImportOptions, import, is_export};
+pub(crate) use key_rights::KeyRights;
 pub(crate) use types::Selection;
 pub(crate) use writer::{Chunk, Format, export};

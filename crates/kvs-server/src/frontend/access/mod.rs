@@ -5,9 +5,10 @@ mod indexes;
 mod listing;
 
 use kvs::Database;
+use kvs::board::{Rules, closings_feed};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::users::{DEFAULT, Denied, Right, User};
+use super::users::{Denied, Right, User};
 #[cfg(feature = "search")]
 pub(crate) use indexes::{check_index, check_index_source, readable_indexes};
 #[cfg(feature = "search")]
@@ -23,7 +24,7 @@ pub(crate) fn index_in(_directory: &[u8]) -> Option<&str> {
     None
 }
 
-/// Returns whether the user may read every name in every database, including the internal ones.
+/// Returns whether the user may list every name in every database, including the internal ones.
 pub(crate) fn sees_everything(user: &User) -> bool {
     user.is_admin() || user.is_read_only_password()
 }
@@ -57,11 +58,25 @@ pub(crate) fn check_directory(
     if index_in(name).is_some() { user.check_all_keys(right, database) } else { Ok(()) }
 }
 
+/// Checks that the user may write the feed to which a board with these rules adds its closings.
+pub(crate) fn check_closings(
+    user: &User,
+    database: Database,
+    board: &[u8],
+    rules: &Rules,
+) -> Result<(), Denied> {
+    if rules.has_closings() {
+        check_key(user, Right::Write, database, &closings_feed(board))
+    } else {
+        Ok(())
+    }
+}
+
 /// Returns the text under which the user's idempotency key `text` is stored, so that no other user gets its reply.
 pub(crate) fn idempotency_text(user: &User, text: &[u8]) -> Vec<u8> {
     let limit = kvs::IdempotencyKey::BYTES_MAX;
     // An invalid key stays invalid.
-    if user.name() == DEFAULT || text.is_empty() || text.len() > limit {
+    if !user.is_stored() || text.is_empty() || text.len() > limit {
         return text.to_vec();
     }
     // A user's name contains no space.

@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use futures_util::future::{join, join3};
 use kvs::{Database, Kvs};
 
-use super::access::sees_everything;
-use super::users::{Right, User};
+use super::access::{may_read, sees_everything};
+use super::users::User;
 use crate::common::top::{BigKeys, HotKey, HotKeys, NodeReport, NodeState, NodeStats, Top};
 use big_keys::ScanCache;
 use hot_keys::{KeyRates, Sampler};
@@ -81,7 +81,7 @@ impl Diagnostics {
         let keys = totals.iter().filter_map(|(stored, rate)| {
             let (database, key) = Database::split(stored);
             let rounded = (rate * 100.0).round() / 100.0;
-            user.may(Right::Read, database, key).then(|| HotKey::new(database, key, rounded))
+            may_read(user, database, key).then(|| HotKey::new(database, key, rounded))
         });
         HotKeys { keys: keys.take(limit).collect(), missing_nodes }
     }
@@ -89,7 +89,7 @@ impl Diagnostics {
     /// Returns the `limit` biggest keys of the cluster that `user` may read.
     pub(crate) async fn big_keys(&self, kvs: &Kvs, user: &User, limit: usize) -> BigKeys {
         let scan = self.scans.latest(kvs).await;
-        let mut report = scan.report(limit, |database, key| user.may(Right::Read, database, key));
+        let mut report = scan.report(limit, |database, key| may_read(user, database, key));
         if !sees_everything(user) {
             // An error may name a key.
             report.error = report.error.map(|_| "the scan failed; an admin can see why".to_owned());
@@ -106,5 +106,21 @@ impl Diagnostics {
         entries.sort_by_key(|entry| Reverse(entry.time_ms));
         entries.truncate(limit);
         SlowCommands { entries, missing_nodes }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whoever knows the name of a chunk can read it, whichever database its file is in.
+    #[tokio::test]
+    async fn only_an_admin_sees_hot_chunks() {
+        let (kvs, diagnostics) = (Kvs::memory(), Diagnostics::default());
+        let chunk = [kvs::CHUNKS_PREFIX, b"id"].concat();
+        diagnostics.key_sampler.count(Database::ZERO, || [chunk.as_slice(), b"key".as_slice()]);
+        for (user, count) in [(User::full(), 2), (User::with_rules("app", "on ~* db=0 +@all"), 1)] {
+            assert_eq!(diagnostics.hot_keys(&kvs, &user, 10).await.keys.len(), count);
+        }
     }
 }

@@ -144,6 +144,11 @@ impl User {
         self.is_enabled
     }
 
+    /// Returns whether the user is stored in the ring, unlike `default`.
+    pub(crate) fn is_stored(&self) -> bool {
+        matches!(self.origin, Origin::Stored { .. })
+    }
+
     /// Returns whether this is a client that hasn't authenticated.
     pub(crate) fn is_anonymous(&self) -> bool {
         self.origin == Origin::Anonymous
@@ -211,11 +216,11 @@ impl User {
         self.commands.allow_all() && self.has_all_data() && self.has_all_channels()
     }
 
-    /// Returns whether the user has `right` to `key`. Only admins and the password files have the empty keys of databases
-    /// 1 to 15, where the server keeps its own data, such as the users.
+    /// Returns whether the user has `right` to `key`. Only admins have the empty keys of databases 1 to 15, where the
+    /// server keeps its own data, such as the users.
     pub(crate) fn may(&self, right: Right, database: Database, key: &[u8]) -> bool {
         if key.is_empty() && !database.is_zero() {
-            return self.is_admin() || (self.is_read_only_password() && right == Right::Read);
+            return self.is_admin();
         }
         self.may_use(database) && self.patterns(right).any(|it| glob::matches(it, key, false))
     }

@@ -19,6 +19,7 @@ use utoipa::ToSchema;
 
 use super::replies::Uploaded;
 use crate::http::archive_dir::{path, unless_disk_full};
+use crate::http::auth::Caller;
 use crate::http::operation::{Content, Describe, Operation};
 use crate::http::preconditions::{Preconditions, Validators};
 use crate::http::request::{Path, Store};
@@ -123,10 +124,16 @@ async fn list(State(app): State<App>) -> ApiResult<Json<ArchiveList>> {
 async fn get(
     transfer: Transfer,
     State(app): State<App>,
+    Caller(user): Caller,
     Path(name): Path<String>,
     preconditions: Preconditions,
     headers: HeaderMap,
 ) -> ApiResult<Streamed<Download>> {
+    if !user.is_admin() && !app.users.list().is_empty() {
+        let problem =
+            "archives contain the users' password hashes, so only an admin may download them";
+        return Err(ApiError::new(StatusCode::FORBIDDEN, problem));
+    }
     let path = path(&app.archives, &name)?;
     let opened = path.clone();
     let (file, metadata) = blocking(move || {

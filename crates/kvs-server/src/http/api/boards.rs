@@ -18,9 +18,12 @@ use crate::common::board::query::{self, PageQuery, ScoreRange, View};
 use crate::common::board::reply;
 use crate::common::board::{Board, Score};
 use crate::common::tree::{Tree, list};
+use crate::frontend::access::check_closings;
 use crate::frontend::users::Right;
+use crate::http::auth::Caller;
 use crate::http::request::{JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::http::response::{ApiError, ApiResult, Json, NoContent, Shaped, Upserted};
+use crate::http::rights::forbidden;
 use crate::http::route::{Needs, Parameter, Route};
 
 /// The rules to declare.
@@ -92,10 +95,12 @@ struct Cleared {
 /// Declares a board.
 async fn declare(
     Store(kvs): Store,
+    Caller(user): Caller,
     Path(name): Path<String>,
     JsonBody(declaration): JsonBody<BoardDeclaration>,
 ) -> ApiResult<Upserted<Declared>> {
     let rules = declaration.into_rules()?;
+    check_closings(&user, kvs.selected_database(), name.as_bytes(), &rules).map_err(forbidden)?;
     let is_created = query::board(kvs.entities(), name, None).raw().declare(&rules).await?;
     Ok(Upserted { is_created, body: Declared { created: is_created } })
 }

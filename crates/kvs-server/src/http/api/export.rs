@@ -1,6 +1,7 @@
 //! `/v1/export` and `/v1/import`: an entity as a CSV or JSON Lines file.
 
 use std::io::{Seek, Write};
+use std::sync::Arc;
 
 use axum::body::Body;
 use axum::http::StatusCode;
@@ -8,16 +9,18 @@ use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIO
 use futures_util::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use kvs::env::blocking;
-use kvs::{Kvs, Raw};
+use kvs::{Database, Kvs};
 use serde::Serialize;
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use crate::common::columns::{self, ReadOptions};
 use crate::common::error::Failure;
-use crate::common::export::{self, Format, ImportOptions, Selection};
+use crate::common::export::{self, Format, ImportOptions, KeyRights, Selection};
 use crate::common::records::Source;
-use crate::frontend::users::Right;
+use crate::frontend::access::check_key;
+use crate::frontend::users::{Right, User};
+use crate::http::auth::Caller;
 use crate::http::operation::{Content, Describe, Operation};
 use crate::http::request::{Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, Json, Streamed};
@@ -53,6 +56,20 @@ impl Describe for Download {
             &content,
             &[("Content-Disposition", "suggests a file name")],
         );
+    }
+}
+
+/// A user in the database of its request.
+#[derive(Debug)]
+struct UserRights(Arc<User>, Database);
+
+impl KeyRights for UserRights {
+    fn may_read(&self, key: &[u8]) -> bool {
+        check_key(&self.0, Right::Read, self.1, key).is_ok()
+    }
+
+    fn may_write(&self, key: &[u8]) -> bool {
+        check_key(&self.0, Right::Write, self.1, key).is_ok()
     }
 }
 
@@ -112,6 +129,7 @@ async fn export(
         text: parameters.take("text"),
         sort: parameters.take("sort"),
         is_descending: parameters.flag("descending")?,
+        rights: Some(Arc::new(UserRights(scope.user.clone(), kvs.selected_database()))),
     };
     let selection = permitted(&kvs, &scope, selection).await?;
     let chunks = export::export(&kvs, &selection, format, is_bare).await;
@@ -148,16 +166,13 @@ async fn permitted(kvs: &Kvs, scope: &Scope, selection: Selection) -> ApiResult<
         }
     }
     scope.require(name)?;
-    if kvs.type_of(name).await?.as_deref() == Some(kvs::timeline::TYPE) {
-        let feeds = kvs.timeline::<Raw>(name).following().await?;
-        scope.require_merged(feeds.iter().map(Vec::as_slice))?;
-    }
     Ok(selection)
 }
 
 async fn import(
     transfer: Transfer,
     Store(kvs): Store,
+    Caller(user): Caller,
     Path(name): Path<String>,
     mut parameters: Parameters,
     body: Body,
@@ -174,6 +189,7 @@ async fn import(
         time: parameters.take("time"),
         append: parameters.flag("append")?,
         read: read_options(&mut parameters).map_err(ApiError::bad_request)?,
+        rights: Some(Arc::new(UserRights(user, kvs.selected_database()))),
     };
     let source = spool(&transfer, body).await.map_err(ApiError::from_failure)?;
     // The semaphore is never closed.

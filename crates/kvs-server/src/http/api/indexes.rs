@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kvs::Kvs;
 use kvs::env::uncancelled;
-use kvs::search::{Fields, Found, Hit, Index, IndexSource};
+use kvs::search::{Fields, Found, Hit, Index, IndexSource, SearchError};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -113,10 +113,15 @@ async fn create(
     let fields = fields(declared).map_err(ApiError::bad_request)?;
     // Building the index continues even if the client disconnects.
     let created = uncancelled(async move {
-        match table {
+        let created = match table {
             Some(table) => kvs.index_of_table::<Document>(&name, &fields, &table).await.map(drop),
             None => kvs.index::<Document>(&name, &fields).await.map(drop),
+        };
+        // This error describes the existing index.
+        if matches!(created, Err(kvs::Error::Search(SearchError::OtherFields { .. }))) {
+            check_index(&kvs, &user, Right::Read, &name).await?;
         }
+        created.map_err(ApiError::from)
     });
     created.await?;
     Ok(NoContent)

@@ -43,7 +43,8 @@ export function show(view) {
         ? button("Stop", async () => { await remove(path("jobs", job.id)); await refresh(); }, { "aria-label": `Stop job ${job.id}` }) : "",
     ])) : make("p", { class: "quiet" }, "No jobs have run since the node started.")));
     update(archives, make("div", {}, files.length ? table(["Archive", "#Size", "#Saved", ""], files.map((file) => [
-      make("a", { href: path("archives", file.name), download: file.name }, file.name), bytes(file.size), time(file.modified_ms),
+      user.admin ? make("a", { href: path("archives", file.name), download: file.name }, file.name) : file.name,
+      bytes(file.size), time(file.modified_ms),
       make("div", { class: "row" }, button("Load", async () => {
         if (!confirm(`Load ${file.name} into the cluster? Existing data with the same names will be overwritten.`)) return;
         await start("load", file.name);

@@ -109,6 +109,7 @@ async fn listings_timelines_and_exports_show_only_readable_names() {
         "/v1/timelines/app:home",
         "/v1/timelines/app:home/following",
         "/v1/export/app:feed",
+        "/v1/export/app:home",
     ] {
         let (status, body) = send(&at, "app", "get", url, "").await;
         assert!(
@@ -121,7 +122,6 @@ async fn listings_timelines_and_exports_show_only_readable_names() {
         ("post", "/v1/timelines/app:other/following", r#"{"feeds":["app:feed","secret"]}"#),
         ("get", "/v1/merge?feed=app:feed&feed=secret", ""),
         ("get", "/v1/events?timeline=app:home", ""),
-        ("get", "/v1/export/app:home", ""),
         ("get", "/v1/export/secret", ""),
         #[cfg(feature = "search")]
         ("put", "/v1/indexes/app:index", r#"{"text":["title"],"table":"secret"}"#),
@@ -129,6 +129,10 @@ async fn listings_timelines_and_exports_show_only_readable_names() {
         let (status, body) = send(&at, "app", method, url, body).await;
         assert!(status == 403 && !body.contains("secret"), "{method} {url}: {status} {body}");
     }
+    let url = "/v1/import/app:other?as=timeline";
+    let (status, body) = send(&at, "app", "post", url, "feed\napp:feed\nsecret\n").await;
+    assert!(status == 400 && body.contains("no permissions"), "{status} {body}");
+    assert_eq!(kvs.type_of("app:other").await.unwrap(), None);
 }
 
 #[tokio::test]
@@ -143,6 +147,7 @@ async fn the_password_files_work_under_every_name_but_that_of_a_user() {
         ("default:all", "/v1/users", 200, r#""rules":"on ~app:* resetchannels -@all +@read""#),
         ("default:some", "/v1/users", 403, "admin"),
         ("default:some", "/v1/jobs", 200, "jobs"),
+        ("default:some", "/v1/archives/old.zip", 403, "password hashes"),
         ("app:pw", "/metrics", 200, ""),
     ] {
         let (found, _, body) = ask(&at, "get", url, &login(credentials), "").await;

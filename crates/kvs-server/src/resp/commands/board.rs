@@ -16,6 +16,7 @@ use super::{CommandResult, ErrorReply, Request};
 use crate::common::board::query::{self, PageQuery, ScoreRange, View};
 use crate::common::board::{Board, Score, parse, reply};
 use crate::common::tree::{Tree, list};
+use crate::frontend::access::check_closings;
 use crate::resp::client::Call;
 
 /// The default `LIMIT` of `BOARD.PAGE`.
@@ -51,6 +52,7 @@ async fn declare(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
+    check_closings(&call.user, call.database, &key, &rules)?;
     let is_created = handle(call, key, None).raw().declare(&rules).await?;
     call.reply.count(is_created.into());
     Ok(())

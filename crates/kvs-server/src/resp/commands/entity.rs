@@ -22,7 +22,6 @@ use super::spec::Flag::*;
 use super::spec::{Command, Group, Needs, run};
 use super::util::args::{LIMIT_MAX, args_and_options, number};
 use super::{CommandResult, ErrorReply, Request, entity_access};
-use crate::frontend::access::sees_everything;
 use crate::frontend::users::{Categories, Right};
 use crate::resp::blocking::Input;
 use crate::resp::client::Call;
@@ -82,7 +81,7 @@ async fn exec(call: &mut Call, request: Request) -> CommandResult {
         options = options.command(id(&arguments.value()?)?);
     }
     arguments.end()?;
-    let response = if sees_everything(&call.user) {
+    let response = if call.user.is_unrestricted() && !call.user.is_stored() {
         call.entities().execute(&name.into(), command, &options).await?
     } else {
         let command = entities::Command::from_bytes(&command)?;
@@ -118,7 +117,7 @@ async fn run_batch(
     let mut commands = Vec::new();
     for [name, command] in pairs.iter().take(LIMIT_MAX) {
         let command = entities::Command::from_bytes(command)?;
-        entity_access::check(call, name, &command).await?;
+        let command = entity_access::authorize(call, name, command).await?;
         if !is_accepted(&command) {
             return Err(ErrorReply::new(format!(
                 "ERR {request_name} takes only {accepted}; nothing was changed"

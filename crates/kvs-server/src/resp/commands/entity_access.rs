@@ -8,7 +8,7 @@ use kvs::timeline::TimelineCommand;
 use kvs::{CallOptions, Database, Files, Lifetime};
 
 use super::{CommandResult, ErrorReply};
-use crate::frontend::access::{self, check_key, index_in, may_read};
+use crate::frontend::access::{self, check_key, idempotency_text, index_in, may_read};
 use crate::frontend::users::{Denied, Right, User};
 use crate::resp::client::Call;
 
@@ -20,10 +20,25 @@ const REFERRING_TYPES: [&str; 2] = [Files::TYPE, kvs::board::TYPE];
 /// A right that a command needs to the index with this name.
 type IndexUse = (Database, String, Right);
 
-/// Checks that the user may send `command` to the entity `name`.
-pub(super) async fn check(call: &Call, name: &[u8], command: &Command) -> CommandResult {
-    if access::sees_everything(&call.user) {
+/// Checks that the user may send `command` to the entity `name`, and returns it with the user's own idempotency keys.
+pub(super) async fn authorize(
+    call: &Call,
+    name: &[u8],
+    command: Command,
+) -> Result<Command, ErrorReply> {
+    check(call, name, &command).await?;
+    if !call.user.is_stored() {
+        return Ok(command);
+    }
+    Ok(command.map_idempotency_keys(|text| idempotency_text(&call.user, text))?)
+}
+
+async fn check(call: &Call, name: &[u8], command: &Command) -> CommandResult {
+    if call.user.is_admin() {
         return Ok(());
+    }
+    if call.user.is_read_only_password() {
+        return command.try_for_each_part(name, check_hides_users);
     }
     let mut indexes = Vec::new();
     command
@@ -34,6 +49,12 @@ pub(super) async fn check(call: &Call, name: &[u8], command: &Command) -> Comman
         access::check_index(&kvs, &call.user, right, &index).await??;
     }
     Ok(())
+}
+
+/// Refuses a command on the stored users, who have password hashes. A listing's name only selects the database.
+fn check_hides_users(stored: &[u8], part: &Command) -> CommandResult {
+    let is_listing = matches!(part, Command::Names { .. } | Command::Count { .. });
+    if stored == kvs::USERS && !is_listing { Err(Denied::Admin.into()) } else { Ok(()) }
 }
 
 /// Checks a command on one entity. If that stores an index, the check is added to `indexes` instead.
@@ -83,7 +104,7 @@ pub(super) fn check_chunk_writes(user: &User) -> Result<(), Denied> {
     ))
 }
 
-/// Checks and runs the command of a user who doesn't see everything. Listings leave out what the user may not read.
+/// Checks and runs a command. Listings leave out what the user may not read.
 pub(super) async fn run(
     call: &Call,
     name: &[u8],
@@ -92,7 +113,7 @@ pub(super) async fn run(
 ) -> Result<Answer, ErrorReply> {
     let (user, (database, key)) = (&*call.user, Database::split(name));
     match &command {
-        Command::Names { prefix, place, limit } => {
+        Command::Names { prefix, place, limit } if !access::sees_everything(user) => {
             return Ok(Answer::value(names(call, database, &prefix.0, place, *limit).await?));
         }
         Command::Key(KeyCommand::Lifetime { kind: None })
@@ -101,13 +122,23 @@ pub(super) async fn run(
             // Stored users exist only at feature level 2.
             return Ok(Answer::value(None::<Lifetime>));
         }
-        _ => check(call, name, &command).await?,
+        _ => {}
     }
-    let lists_feeds = matches!(command, Command::Timeline(TimelineCommand::Following));
+    let command = authorize(call, name, command).await?;
     let answer = call.entities().execute(&name.into(), command.to_bytes()?, options).await?;
-    if lists_feeds && let Ok(mut feeds) = answer.read::<Vec<Bytes>>() {
+    if matches!(command, Command::Timeline(TimelineCommand::Following))
+        && let Ok(mut feeds) = answer.read::<Vec<Bytes>>()
+    {
         feeds.retain(|feed| may_read(user, database, &feed.0));
         return Ok(Answer::value(feeds));
+    }
+    // An online backup reads every name that is listed.
+    if user.is_read_only_password()
+        && matches!(command, Command::Names { .. })
+        && let Ok(mut page) = answer.read::<Names>()
+    {
+        page.names.retain(|found| found.name != kvs::USERS);
+        return Ok(Answer::value(page));
     }
     Ok(answer)
 }

@@ -69,10 +69,15 @@ async fn create(call: &mut Call, request: Request) -> CommandResult {
     let (kvs, name) = (call.kvs(), self::name(name)?);
     let source = table.clone().map_or(IndexSource::Documents, IndexSource::Table);
     check_index_source(&call.user, Right::Write, call.database, &name, &source)?;
-    match table {
-        Some(table) => kvs.index_of_table::<Document>(&name, &fields, &table).await?,
-        None => kvs.index(&name, &fields).await?,
+    let created = match table {
+        Some(table) => kvs.index_of_table::<Document>(&name, &fields, &table).await.map(|_| ()),
+        None => kvs.index::<Document>(&name, &fields).await.map(|_| ()),
     };
+    // This error describes the existing index.
+    if matches!(created, Err(kvs::Error::Search(SearchError::OtherFields { .. }))) {
+        check_index(&kvs, &call.user, Right::Read, &name).await??;
+    }
+    created?;
     call.reply.simple("OK");
     Ok(())
 }

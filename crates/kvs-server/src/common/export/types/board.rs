@@ -93,6 +93,11 @@ impl DataType for Boards {
                     .refused(format!("the board {:?} is not declared; declare it first", job.name))
             })?,
         };
+        let closings = board::closings_feed(job.name.as_bytes());
+        let is_denied = job.options.rights.as_ref().is_some_and(|it| !it.may_write(&closings));
+        if is_restore && rules.has_closings() && is_denied {
+            return Err(job.input.refused("no permissions to write the board's feed of closings"));
+        }
         let fields = score_fields(job, &rules)?;
         let [member] = job.input.columns([Role::MEMBER], &job.options)?;
         let data = job.input.optional("data");

@@ -14,6 +14,8 @@ mod table;
 mod timeline;
 mod zset;
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use futures_util::{Stream, StreamExt};
 use kvs::board::Period;
@@ -22,6 +24,7 @@ use serde_json::Value;
 
 use super::import::{ImportOptions, Job};
 use super::input::Input;
+use super::key_rights::KeyRights;
 use super::row::Row;
 use crate::common::error::{Failure, Result};
 
@@ -81,6 +84,8 @@ pub(crate) struct Selection {
     /// The field that sorts the results of a search.
     pub(crate) sort: Option<String>,
     pub(crate) is_descending: bool,
+    /// `None` if the store checks the rights itself.
+    pub(crate) rights: Option<Arc<dyn KeyRights>>,
 }
 
 pub(super) type Rows = BoxStream<'static, Row, Failure>;

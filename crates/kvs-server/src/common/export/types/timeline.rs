@@ -1,5 +1,7 @@
 //! Timelines: a row with `feed` for each followed feed. The read marker is part of the declaration.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use futures_util::stream;
 use kvs::timeline::{self, Timeline, TimelineCursor};
@@ -11,6 +13,7 @@ use super::{DataType, Export, Selection};
 use crate::common::error::Result;
 use crate::common::export::import::{Importer, Job};
 use crate::common::export::input::Role;
+use crate::common::export::key_rights::KeyRights;
 use crate::common::export::row::Row;
 
 pub(super) struct Timelines;
@@ -33,7 +36,9 @@ impl DataType for Timelines {
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {
         let timeline = kvs.timeline::<Raw>(&*selection.name);
         let marker = timeline.marker().await?.map(|marker| marker.to_string());
-        let feeds = stream::iter(timeline.following().await?.into_iter().map(Ok::<_, DbaError>));
+        let mut feeds = timeline.following().await?;
+        feeds.retain(|feed| selection.rights.as_ref().is_none_or(|rights| rights.may_read(feed)));
+        let feeds = stream::iter(feeds.into_iter().map(Ok::<_, DbaError>));
         Ok(Export::new(json!(Declaration { marker }), ["feed"], feeds, |feed| {
             Ok(Row::default().with_bytes("feed", &feed))
         }))
@@ -43,7 +48,8 @@ impl DataType for Timelines {
         let [feed] = job.input.columns([Role("feed", "value")], &job.options)?;
         let marker = job.declaration::<Declaration>()?.marker.map(|marker| marker.parse());
         let marker = marker.transpose().map_err(|error| job.input.refused(error))?;
-        job.run(Follows { timeline: job.kvs.timeline(&*job.name), marker, feed }).await
+        let rights = job.options.rights.clone();
+        job.run(Follows { timeline: job.kvs.timeline(&*job.name), marker, feed, rights }).await
     }
 }
 
@@ -52,6 +58,7 @@ struct Follows {
     timeline: Timeline<Raw>,
     marker: Option<TimelineCursor>,
     feed: String,
+    rights: Option<Arc<dyn KeyRights>>,
 }
 
 #[async_trait]
@@ -59,7 +66,11 @@ impl Importer for Follows {
     type Item = Vec<u8>;
 
     fn parse(&mut self, mut row: Row) -> Result<Self::Item, String> {
-        row.required_bytes(&self.feed)
+        let feed = row.required_bytes(&self.feed)?;
+        if self.rights.as_ref().is_some_and(|rights| !rights.may_read(&feed)) {
+            return Err("no permissions to read this feed".to_owned());
+        }
+        Ok(feed)
     }
 
     async fn write(&mut self, items: &[Self::Item]) -> Result {

@@ -19,6 +19,7 @@ async fn an_index_needs_all_of_its_source() {
         "SEARCH.QUERY app:all * COUNT name",
         "SEARCH.QUERY app:table *",
         "SEARCH.CREATE app:new TEXT name TABLE secret:table",
+        "SEARCH.CREATE app:table TEXT other",
         "FILE.LIST search/app:all",
     ] {
         let reply = app.run(request).await;

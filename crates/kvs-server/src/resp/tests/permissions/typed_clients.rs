@@ -3,9 +3,10 @@
 use std::fmt::Debug;
 
 use futures_util::TryStreamExt;
-use kvs::Database;
+use kvs::{CallOptions, Database, IdempotencyKey};
 
 use super::*;
+use crate::frontend::auth::Passwords;
 
 impl Fixture {
     async fn connect(&self, name: &str, rules: &str) -> Kvs {
@@ -72,6 +73,38 @@ async fn a_reader_sends_queries_but_no_writes() {
         assert_eq!(kvs.register::<i64>("app:count").get().await.unwrap(), Some(7), "{rules}");
         assert_refused(kvs.increment("app:count", 1).await);
     }
+}
+
+#[tokio::test]
+async fn no_user_gets_the_stored_replies_of_another() {
+    let fixture = Fixture::start().await;
+    let key = IdempotencyKey::new("order-7").unwrap();
+    for (name, expected) in [("one", 1), ("other", 2), ("one", 1)] {
+        let kvs = fixture.connect(name, APP).await;
+        let sold = kvs.transact_once(["app:sold"], &key, &1_i64, |step| async move {
+            Ok::<_, kvs::Error>(step.register::<i64>("app:sold").increment(1).await?)
+        });
+        assert_eq!(sold.await.unwrap(), expected, "{name}");
+        let options = CallOptions::default().idempotency_key(key.clone());
+        let count = kvs.register::<i64>("app:count").with(options);
+        assert_eq!(count.increment(1).await.unwrap(), expected, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn the_read_only_password_cannot_read_the_users() {
+    let fixture = Fixture::start().await;
+    let users = |kvs: &Kvs| kvs.entities().all_databases().register::<u8>(kvs::USERS);
+    users(&fixture.server.kvs).set(&7).await.unwrap();
+    fixture.admin().await.prepare("RPUSH digits 1").await;
+    let passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
+    fixture.users().set_passwords(passwords);
+    let address = fixture.listening.address().to_string();
+    let kvs = Kvs::connect_as([address], "default", "some").await.unwrap();
+    assert_refused(users(&kvs).get().await);
+    let everything = kvs.entities().all_databases();
+    let page = everything.names_from(b"", Default::default(), 10).await.unwrap();
+    assert_eq!(Vec::from_iter(page.names.into_iter().map(|it| it.name)), [b"digits"]);
 }
 
 #[tokio::test]

@@ -53,6 +53,15 @@ async fn a_timeline_shows_only_readable_feeds() {
 }
 
 #[tokio::test]
+async fn a_board_with_periods_needs_its_feed_of_closings() {
+    let fixture = Fixture::start().await;
+    let mut app = fixture.user("app", &format!("{APP} ~race")).await;
+    assert_eq!(app.run("BOARD.DECLARE race COLUMNS points PERIODS season").await, NO_KEY);
+    app.prepare("BOARD.DECLARE app:race COLUMNS points PERIODS season").await;
+    app.prepare("BOARD.DECLARE race COLUMNS points").await;
+}
+
+#[tokio::test]
 async fn a_script_has_the_rights_of_its_user() {
     let fixture = Fixture::start().await;
     fixture.admin().await.prepare("SET secret hidden; SET app:a 1").await;
