@@ -40,6 +40,11 @@ pub(super) fn lost(outcome: Outcome) -> DbaError {
     ring("the owner of the bucket changed".to_owned(), outcome)
 }
 
+/// The owner gave up the bucket while the command was in flight, because its store rejects writes.
+pub(super) fn not_stored(why: &str, outcome: Outcome) -> DbaError {
+    ring(format!("the owner of the bucket can't write: {why}"), outcome)
+}
+
 fn ring(reason: String, outcome: Outcome) -> DbaError {
     DbaError::Ring { operation: COMMAND, reason, outcome, is_retryable: true }
 }

@@ -20,7 +20,7 @@ use super::cluster_keys::{self, ClusterKeys};
 use super::logging::Logger;
 use super::options::ServeOptions;
 use super::settings::Settings;
-use crate::common::error::{Failure, Result};
+use crate::common::error::{Failure, Result, one_line};
 use crate::common::secret::{self, Secret};
 use crate::frontend::Node;
 use crate::frontend::auth::Passwords;
@@ -54,6 +54,7 @@ impl Reloader {
                 tracing::info!("SIGHUP: reloading certificates, passwords, keys and the log level");
                 for (item, result) in self.reload().await {
                     if let Err(error) = &result {
+                        let error = one_line(error);
                         tracing::error!(item, %error, "reload failed; the previous value stays in use");
                     }
                     failed.insert(item, result.is_err());

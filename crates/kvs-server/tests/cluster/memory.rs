@@ -24,16 +24,10 @@ fn a_full_memory_backend_refuses_writes_until_data_is_deleted() {
 
     // This request is larger than the pool for requests.
     set(client, 0, 12 << 20).unwrap();
-    let refused = (1..100).find(|key| set(client, *key, 1 << 20).is_err()).unwrap();
+    let (refused, error) =
+        (1..100).find_map(|key| Some((key, set(client, key, 1 << 20).err()?))).unwrap();
     assert!(refused > 10, "{refused}");
-    until(
-        || "the error doesn't give the reason".to_owned(),
-        || {
-            set(client, refused, 1)
-                .err()
-                .filter(|it| it.text.contains("the memory backend is full"))
-        },
-    );
+    assert!(error.text.contains("the memory backend is full"), "{}", error.text);
     let value: Vec<u8> = until(|| "no reads".to_owned(), || client.send(cmd("GET").arg(0)).ok());
     assert_eq!(value.len(), 12 << 20);
     until(|| "no deletes".to_owned(), || client.send::<u64>(cmd("DEL").arg(0)).ok());

@@ -153,6 +153,7 @@ fn each_file_is_reloaded_or_kept_separately() {
     file("kvs.toml", "log-level = \"info,kvs_rng=debug\"");
     let log = reload(&node);
     assert!(log.contains("--password-file: cannot read") && log.contains("kvs_rng=debug"), "{log}");
+    assert!(log.contains("No such file"), "{log}");
     assert!(is_accepted("second") && is_accepted("second reader"));
     wait_for_metric("kvs_reload_failed{item=\"read-password\"} 0\n");
 

@@ -323,7 +323,12 @@ impl Entities {
             }
             (Err(DbaError::Ring { outcome: Outcome::Unknown, .. }), Some(entry)) => {
                 let committed = Box::pin(deposed::await_commit(&bucket, entry, until));
-                committed.await.map_err(error::lost)?;
+                committed.await.map_err(|outcome| {
+                    match self.driver.participation.failing.why() {
+                        Some(why) => error::not_stored(&why, outcome),
+                        None => error::lost(outcome),
+                    }
+                })?;
                 entry.seq
             }
             (Err(error), _) => return Err(error),
