@@ -7,7 +7,7 @@
 //! - A write reserves the size of its request.
 //! - A read reserves the expected size of its reply. That size is unknown until the read has run, so it is predicted
 //!   from the connection's recent replies. The first read with each command reserves the largest possible reply. Reads that
-//!   are expected to be small reserve nothing and never wait.
+//!   are expected to be small reserve nothing and never wait. A reply that is larger than predicted waits briefly for memory.
 
 mod budget;
 
@@ -108,16 +108,25 @@ impl Cost {
                 metrics::counter!("kvs_redis_commands_shed_total").increment(1);
                 return OVERLOADED.to_vec();
             };
-            if matches!(self, Self::Read(_)) {
-                server.memory.wait_for_replies(bytes).await;
-            }
-            if self == Self::Guess {
-                match timeout(GUESS_LEASE, &mut command).await {
-                    Ok(reply) => return reply,
-                    Err(_elapsed) => drop(reservation),
+            let (reply, expected_bytes) = match self {
+                Self::Free | Self::Write(_) => return command.await,
+                Self::Read(_) => {
+                    server.memory.wait_for_replies(bytes).await;
+                    (command.await, bytes)
                 }
+                Self::Guess => match timeout(GUESS_LEASE, &mut command).await {
+                    Ok(reply) => (reply, RESERVED_BYTES),
+                    Err(_elapsed) => {
+                        drop(reservation);
+                        (command.await, RESERVED_BYTES)
+                    }
+                },
+            };
+            // The reservation limits how many such replies wait outside their pool.
+            if reply.len() > expected_bytes {
+                server.memory.wait_for_replies(reply.len()).await;
             }
-            command.await
+            reply
         })
     }
 }

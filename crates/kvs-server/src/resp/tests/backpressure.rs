@@ -182,13 +182,27 @@ async fn unread_replies_leave_memory_for_small_ones() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_unexpectedly_large_reply_waits_for_memory() {
+    let server = Arc::new(server(None).memory(250_000));
+    let (mut first, _task) = connect_to(&server);
+    assert_reply(&mut first, set(200_000), "+OK\r\n").await;
+    assert_reply(&mut first, "GET k\r\n", "$200000\r\n").await;
+    let (mut second, _task) = connect_to(&server);
+    second.write_all(b"GET k\r\n").await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    expect_bytes(&mut first, &format!("{}\r\n", "v".repeat(200_000))).await;
+    expect_bytes(&mut second, "$200000\r\n").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn queued_replies_count_against_the_memory_budget() {
     let server = Arc::new(server(None).memory(300_000));
     let (mut other, _task) = connect_to(&server);
     assert_reply(&mut other, set(200_000), "+OK\r\n").await;
     let (mut stream, _task) = connect_to(&server);
     stream.write_all(b"FEED.WATCH f 0\r\nGET k\r\nGET k\r\nINCR n\r\n").await.unwrap();
-    sleep(Duration::from_secs(1)).await;
+    // Longer than a reply waits for memory.
+    sleep(Duration::from_secs(3)).await;
     assert_reply(&mut other, "FEED.ADD f a\r\n", ":1\r\n").await;
     expect_bytes(&mut stream, "*1\r\n*2\r\n:1\r\n$1\r\na\r\n$200000\r\n").await;
     expect_bytes(&mut stream, &format!("{}\r\n", "v".repeat(200_000))).await;
