@@ -7,6 +7,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use kvs::cluster::Level;
 use kvs::{BACKUP_STATE, DbaError, Kvs, Raw, Register};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -14,6 +15,8 @@ use utoipa::ToSchema;
 
 use super::Node;
 
+/// Why no scheduled backup runs below feature level 2.
+pub(crate) const NEEDS_UPGRADE: &str = "scheduled backups start only after `kvs ring upgrade`";
 /// How long a status request waits for the cluster before it uses the state that this node last saw.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after a failed backup. It doubles with each further failure, up to [`BACKOFF_MAX_MS`] or the interval.
@@ -36,7 +39,7 @@ pub(crate) struct BackupStatus {
     pub(crate) last_failure: Option<FailedBackup>,
     /// The number of failed attempts since the last good backup.
     pub(crate) failures: u32,
-    /// When the next attempt is due. Null without a schedule, and while a backup is running.
+    /// When the next attempt is due. Null without a schedule, below feature level 2, and while a backup is running.
     #[schema(required)]
     pub(crate) next_ms: Option<u64>,
 }
@@ -225,7 +228,16 @@ impl Backups {
 pub(crate) async fn status(node: &dyn Node) -> BackupStatus {
     let Some(backups) = node.backups() else { return BackupStatus::default() };
     backups.refresh().await;
-    backups.last_seen()
+    let mut status = backups.last_seen();
+    if status.schedule.is_some()
+        && let Some(member) = backups.kvs.node()
+        && let Some(layout) = member.layout().filter(|layout| layout.level() < Level::V2)
+    {
+        let node = layout.member(member.id()).map(|it| it.name.clone()).unwrap_or_default();
+        let failure = FailedBackup { node, at_ms: backups.now_ms(), error: NEEDS_UPGRADE.into() };
+        (status.next_ms, status.last_failure) = (None, Some(failure));
+    }
+    status
 }
 
 #[cfg(test)]

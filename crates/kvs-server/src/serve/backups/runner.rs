@@ -18,7 +18,7 @@ use crate::common::location::name::BackupName;
 use crate::common::location::{Location, local, until};
 use crate::common::period::Period;
 use crate::frontend::backups::{
-    BackupState, Backups, Claim, FailedBackup, GoodBackup, RunningBackup,
+    BackupState, Backups, Claim, FailedBackup, GoodBackup, NEEDS_UPGRADE, RunningBackup,
 };
 use crate::frontend::disk_reserve::unless_disk_full;
 use crate::frontend::shutdown::stopped;
@@ -99,7 +99,7 @@ impl Runner {
             match claimed {
                 Ok(Some(claim)) => Box::pin(self.back_up(&claim, &mut stop)).await,
                 Err(DbaError::Unsupported { .. }) if errors % POLLS_PER_WARNING == 5 => {
-                    tracing::warn!("scheduled backups start only after `kvs ring upgrade`");
+                    tracing::warn!("{NEEDS_UPGRADE}");
                 }
                 Err(error) if errors % POLLS_PER_WARNING == 5 => {
                     tracing::warn!(%error, "scheduled backups are waiting for the cluster");
