@@ -121,7 +121,7 @@ impl fmt::Display for Failure {
             | Self::Incomplete { what, .. }
             | Self::Input { what, .. } => f.write_str(what),
             Self::Server(error @ ClientError::Password { .. }) => {
-                write!(f, "{error} (--password-file)")
+                write!(f, "{error} (see --password-file and --user)")
             }
             Self::Server(error) => error.fmt(f),
             Self::Output(_) => f.write_str("cannot write the output"),
