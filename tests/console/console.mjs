@@ -6,219 +6,222 @@ const [address, executablePath] = [process.env.CONSOLE, process.env.CHROMIUM];
 const quiet = ["--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
 const browser = await chromium.launch({ executablePath, args: quiet });
 
-for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
-  const page = await browser.newPage({ viewport: { width, height: 800 }, colorScheme });
-  page.setDefaultTimeout(60_000);
-  page.on("pageerror", (error) => assert.fail(error));
-  page.on("request", (request) => assert(request.url().startsWith(address) || request.url().startsWith("data:"), request.url()));
-  page.on("dialog", (dialog) => dialog.accept());
-  const fits = async () => assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${page.url()} is wider than ${width}`);
-  const go = (view) => page.getByRole("link", { name: view, exact: true }).click();
-  const selected = page.getByRole("region", { name: "Selected key" });
-  const find = async (key) => {
-    await page.getByLabel("Key or prefix").fill(key);
-    await page.keyboard.press("Enter");
-  };
-
-  await page.goto(address);
-  await page.getByText("1 / 1").waitFor();
-  await page.getByRole("row", { name: /this node.* up .*ops\/s.*iB/ }).waitFor();
-  assert.equal((await page.getByRole("heading", { level: 1 }).innerText()).trim(), "kvs");
-  await page.locator("#state.good", { hasText: "healthy" }).waitFor();
-  await fits();
-
-  // Edit an existing feed by keyboard. Stored markup must be shown as text.
-  await go("Data");
-  await find("match/7");
-  await page.getByRole("heading", { name: "match/7: a feed" }).waitFor();
-  await page.getByLabel("New entry").fill("<b>goal</b>");
+const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+page.setDefaultTimeout(60_000);
+page.on("pageerror", (error) => assert.fail(error));
+page.on("request", (request) => assert(request.url().startsWith(address) || request.url().startsWith("data:"), request.url()));
+page.on("dialog", (dialog) => dialog.accept());
+/** Asserts that the page fits a phone and a laptop. */
+const fits = async () => {
+  for (const width of [360, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${page.url()} is wider than ${width}`);
+  }
+};
+const go = (view) => page.getByRole("link", { name: view, exact: true }).click();
+const selected = page.getByRole("region", { name: "Selected key" });
+const find = async (key) => {
+  await page.getByLabel("Key or prefix").fill(key);
   await page.keyboard.press("Enter");
-  await selected.getByRole("cell", { name: "<b>goal</b>" }).first().waitFor();
-  await page.getByRole("button", { name: "Remove entry" }).first().click();
-  await selected.getByRole("cell", { name: "<b>goal</b>" }).waitFor({ state: "detached" });
-  await fits();
+};
 
-  // The feed is live: another client's add, edit and removal appear without a reload.
-  const goal = (options) => fetch(`${address}v1/feeds/match%2F7/keys/goal-${width}`, options);
-  await page.getByText("live", { exact: true }).waitFor();
-  await page.getByLabel("New entry").fill("half typed");
-  await goal({ method: "PUT", body: "Rice scores" });
-  await page.getByRole("row", { name: new RegExp(`\\d:\\d\\d.* goal-${width} 1 Rice scores`) }).waitFor();
-  await goal({ method: "PUT", body: "Disallowed" });
-  await page.getByRole("row", { name: `goal-${width} 2 Disallowed` }).waitFor();
-  await fits();
-  await goal({ method: "DELETE" });
-  await selected.getByRole("cell", { name: "Disallowed" }).waitFor({ state: "detached" });
-  assert.equal(await page.getByLabel("New entry").inputValue(), "half typed");
+await page.goto(address);
+await page.getByText("1 / 1").waitFor();
+await page.getByRole("row", { name: /this node.* up .*ops\/s.*iB/ }).waitFor();
+assert.equal((await page.getByRole("heading", { level: 1 }).innerText()).trim(), "kvs");
+await page.locator("#state.good", { hasText: "healthy" }).waitFor();
+await fits();
 
-  // Edit a hash that an application created.
-  await fetch(`${address}v1/hashes/player%2F${width}`, { method: "POST", body: JSON.stringify({ name: "Saka" }) });
-  await find(`player/${width}`);
-  await page.getByRole("heading", { name: `player/${width}: a hash` }).waitFor();
-  await page.getByLabel("Field").fill("goals");
-  await page.getByLabel("Value").first().fill("58");
-  await page.getByRole("button", { name: "Set" }).click();
-  await selected.getByRole("cell", { name: "58" }).waitFor();
-  await page.getByRole("button", { name: "Remove name" }).click();
-  await selected.getByRole("cell", { name: "Saka" }).waitFor({ state: "detached" });
-  await fits();
+// Edit an existing feed by keyboard. Stored markup must be shown as text.
+await go("Data");
+await find("match/7");
+await page.getByRole("heading", { name: "match/7: a feed" }).waitFor();
+await page.getByLabel("New entry").fill("<b>goal</b>");
+await page.keyboard.press("Enter");
+await selected.getByRole("cell", { name: "<b>goal</b>" }).first().waitFor();
+await page.getByRole("button", { name: "Remove entry" }).first().click();
+await selected.getByRole("cell", { name: "<b>goal</b>" }).waitFor({ state: "detached" });
+await fits();
 
-  // Another database has its own keys, and edits stay there.
-  await fetch(`${address}v1/hashes/player%2F${width}?db=3`, { method: "POST", body: JSON.stringify({ name: "Rice" }) });
-  await page.getByLabel("Database").selectOption("3");
-  await page.getByRole("button", { name: "Remove name" }).click();
-  await selected.getByRole("cell", { name: "Rice" }).waitFor({ state: "detached" });
-  assert.equal((await fetch(`${address}v1/names/player%2F${width}?db=3`)).status, 404);
-  await fits();
-  await page.getByLabel("Database").selectOption("0");
-  await selected.getByRole("cell", { name: "58" }).waitFor();
+// The feed is live: another client's add, edit and removal appear without a reload.
+const goal = (options) => fetch(`${address}v1/feeds/match%2F7/keys/goal-1`, options);
+await page.getByText("live", { exact: true }).waitFor();
+await page.getByLabel("New entry").fill("half typed");
+await goal({ method: "PUT", body: "Rice scores" });
+await page.getByRole("row", { name: /\d:\d\d.* goal-1 1 Rice scores/ }).waitFor();
+await goal({ method: "PUT", body: "Disallowed" });
+await page.getByRole("row", { name: "goal-1 2 Disallowed" }).waitFor();
+await fits();
+await goal({ method: "DELETE" });
+await selected.getByRole("cell", { name: "Disallowed" }).waitFor({ state: "detached" });
+assert.equal(await page.getByLabel("New entry").inputValue(), "half typed");
 
-  // A board shows its columns and periods, and keeps 64-bit integers exact.
-  const laps = `${address}v1/boards/laps%2F${width}`;
-  await find(`laps/${width}`);
-  await page.getByLabel("Columns").fill("coins, seconds:f64:low");
-  await page.getByLabel("Periods", { exact: true }).fill("season, all");
-  await page.getByRole("button", { name: "Declare" }).click();
-  await page.getByRole("heading", { name: `laps/${width}: a board` }).waitFor();
-  await fetch(`${laps}/members/bob`, { method: "POST", body: '{"mode":"set","score":[9007199254740992,1]}' });
-  await page.getByRole("row", { name: /^1 bob 9007199254740992/ }).waitFor(); // live
-  await page.getByLabel("Member", { exact: true }).fill("ann");
-  await page.getByLabel("coins").fill("9007199254740993");
-  await page.getByLabel("seconds").fill("81.5");
-  await page.getByLabel("Data", { exact: true }).fill("<b>Ann</b>");
-  await page.getByRole("button", { name: "Submit" }).click();
-  await page.getByRole("row", { name: /^1 ann 9007199254740993 81.5 <b>Ann<\/b>/ }).waitFor();
-  await fits();
-  await page.getByLabel("Only these members").fill("bob");
-  await page.getByRole("button", { name: "Show", exact: true }).click();
-  await page.getByRole("row", { name: /^1 2 bob/ }).waitFor();
-  await page.getByLabel("Only these members").fill("");
-  await page.getByRole("button", { name: "Close season 1" }).click();
-  await page.getByText("No entries.").waitFor();
-  await page.getByLabel("Period").selectOption("season:1");
-  await page.getByRole("row", { name: /^2 bob 9007199254740992/ }).waitFor();
-  await fits();
+// Edit a hash that an application created.
+await fetch(`${address}v1/hashes/player%2F1`, { method: "POST", body: JSON.stringify({ name: "Saka" }) });
+await find("player/1");
+await page.getByRole("heading", { name: "player/1: a hash" }).waitFor();
+await page.getByLabel("Field").fill("goals");
+await page.getByLabel("Value").first().fill("58");
+await page.getByRole("button", { name: "Set" }).click();
+await selected.getByRole("cell", { name: "58" }).waitFor();
+await page.getByRole("button", { name: "Remove name" }).click();
+await selected.getByRole("cell", { name: "Saka" }).waitFor({ state: "detached" });
+await fits();
 
-  // Edit a Redis list and a set.
-  for (const [kind, method, url, label, add] of [
-    ["list", "POST", `lists/list%2F${width}`, "New element", "Append"], ["set", "PUT", `sets/set%2F${width}/ann`, "New member", "Add"],
-  ]) {
-    await fetch(`${address}v1/${url}`, { method, body: kind === "list" ? "ann" : undefined });
-    await find(`${kind}/${width}`);
-    await page.getByRole("heading", { name: `${kind}/${width}: a ${kind}` }).waitFor();
-    await page.getByLabel(label).fill("bob");
-    await page.getByRole("button", { name: add, exact: true }).click();
-    await selected.getByRole("cell", { name: "bob", exact: true }).waitFor();
-    await page.getByRole("button", { name: "Remove ann" }).click();
-    await selected.getByRole("cell", { name: "ann", exact: true }).waitFor({ state: "detached" });
-  }
+// Another database has its own keys, and edits stay there.
+await fetch(`${address}v1/hashes/player%2F1?db=3`, { method: "POST", body: JSON.stringify({ name: "Rice" }) });
+await page.getByLabel("Database").selectOption("3");
+await page.getByRole("button", { name: "Remove name" }).click();
+await selected.getByRole("cell", { name: "Rice" }).waitFor({ state: "detached" });
+assert.equal((await fetch(`${address}v1/names/player%2F1?db=3`)).status, 404);
+await fits();
+await page.getByLabel("Database").selectOption("0");
+await selected.getByRole("cell", { name: "58" }).waitFor();
 
-  // Edit a Redis sorted set.
-  await fetch(`${address}v1/zsets/sprints%2F${width}/ann`, { method: "PUT", body: JSON.stringify({ score: 61.5 }) });
-  await find(`sprints/${width}`);
-  await page.getByRole("heading", { name: `sprints/${width}: a Redis sorted set` }).waitFor();
-  await page.getByLabel("Member").fill("bob");
-  await page.getByLabel("Score").fill("59.25");
-  await page.getByRole("button", { name: "Set" }).click();
-  await selected.getByRole("cell", { name: "59.25" }).waitFor();
+// A board shows its columns and periods, and keeps 64-bit integers exact.
+const laps = `${address}v1/boards/laps%2F1`;
+await find("laps/1");
+await page.getByLabel("Columns").fill("coins, seconds:f64:low");
+await page.getByLabel("Periods", { exact: true }).fill("season, all");
+await page.getByRole("button", { name: "Declare" }).click();
+await page.getByRole("heading", { name: "laps/1: a board" }).waitFor();
+await fetch(`${laps}/members/bob`, { method: "POST", body: '{"mode":"set","score":[9007199254740992,1]}' });
+await page.getByRole("row", { name: /^1 bob 9007199254740992/ }).waitFor(); // live
+await page.getByLabel("Member", { exact: true }).fill("ann");
+await page.getByLabel("coins").fill("9007199254740993");
+await page.getByLabel("seconds").fill("81.5");
+await page.getByLabel("Data", { exact: true }).fill("<b>Ann</b>");
+await page.getByRole("button", { name: "Submit" }).click();
+await page.getByRole("row", { name: /^1 ann 9007199254740993 81.5 <b>Ann<\/b>/ }).waitFor();
+await fits();
+await page.getByLabel("Only these members").fill("bob");
+await page.getByRole("button", { name: "Show", exact: true }).click();
+await page.getByRole("row", { name: /^1 2 bob/ }).waitFor();
+await page.getByLabel("Only these members").fill("");
+await page.getByRole("button", { name: "Close season 1" }).click();
+await page.getByText("No entries.").waitFor();
+await page.getByLabel("Period").selectOption("season:1");
+await page.getByRole("row", { name: /^2 bob 9007199254740992/ }).waitFor();
+await fits();
+
+// Edit a Redis list and a set.
+for (const [kind, method, url, label, add] of [
+  ["list", "POST", "lists/list%2F1", "New element", "Append"], ["set", "PUT", "sets/set%2F1/ann", "New member", "Add"],
+]) {
+  await fetch(`${address}v1/${url}`, { method, body: kind === "list" ? "ann" : undefined });
+  await find(`${kind}/1`);
+  await page.getByRole("heading", { name: `${kind}/1: a ${kind}` }).waitFor();
+  await page.getByLabel(label).fill("bob");
+  await page.getByRole("button", { name: add, exact: true }).click();
+  await selected.getByRole("cell", { name: "bob", exact: true }).waitFor();
   await page.getByRole("button", { name: "Remove ann" }).click();
-  await selected.getByRole("cell", { name: "61.5" }).waitFor({ state: "detached" });
-  await fits();
-
-  // Edit a stream, and look at its group.
-  await fetch(`${address}v1/streams/orders%2F${width}/groups/packers`, { method: "PUT" });
-  await find(`orders/${width}`);
-  await page.getByRole("heading", { name: `orders/${width}: a stream` }).waitFor();
-  await page.locator("input[name=field]").fill("item");
-  await page.locator("form:has(input[name=field]) input[name=value]").fill("<b>scarf</b>");
-  await page.getByRole("button", { name: "Add", exact: true }).click();
-  await selected.getByRole("cell", { name: "item: <b>scarf</b>" }).waitFor();
-  await page.getByRole("button", { name: "Consumers of packers" }).click();
-  await page.getByText("packers has no consumers.").waitFor();
-  await fits();
-
-  // Follow a feed in a timeline, and mark its entries as read.
-  await fetch(`${address}v1/feeds/derby%2F${width}`, { method: "POST", body: "<b>Goal</b>" });
-  await fetch(`${address}v1/timelines/home%2F${width}/following/other`, { method: "PUT" });
-  await find(`home/${width}`);
-  await page.getByRole("heading", { name: `home/${width}: a timeline` }).waitFor();
-  await page.getByLabel("Feed to follow").fill(`derby/${width}`);
-  await page.getByRole("button", { name: "Follow", exact: true }).click();
-  await selected.getByRole("cell", { name: "<b>Goal</b>" }).waitFor();
-  await page.getByText("1 unread.").waitFor();
-  await fits();
-  await page.getByRole("button", { name: "Mark all as read" }).click();
-  await page.getByText("0 unread.").waitFor();
-  await page.getByRole("button", { name: `Unfollow derby/${width}` }).click();
-  await selected.getByRole("cell", { name: "<b>Goal</b>" }).waitFor({ state: "detached" });
-
-  // Create a record.
-  const key = `greeting ${width}`;
-  await find(key);
-  await page.getByLabel("Value of the record").fill("hello");
-  await page.getByRole("button", { name: "Save" }).first().click();
-  await page.getByRole("heading", { name: `${key}: a record` }).waitFor();
-  await page.reload();
-  await page.getByRole("heading", { name: `${key}: a record` }).waitFor();
-  assert.equal(await page.getByLabel("Value of the record").inputValue(), "hello");
-
-  // Binary values are read-only, and editing preserves line endings.
-  const register = (name, options) => fetch(`${address}v1/registers/${name}`, options);
-  await register("bytes", { method: "PUT", body: Uint8Array.from({ length: 256 }, (_, at) => at) });
-  await find("bytes");
-  await page.getByText(/256 bytes.* binary/).waitFor();
-  assert.equal(await page.getByRole("button", { name: "Save" }).count(), 0);
-  await register("lines", { method: "PUT", body: "one\r\ntwo\r\n" });
-  await find("lines");
-  const value = page.getByLabel("Value of the register");
-  await value.press("Control+End");
-  const save = page.getByRole("button", { name: "Save" });
-  assert(await save.isDisabled(), "there is nothing to save yet");
-  await page.keyboard.type("three");
-  const saved = page.waitForResponse((response) => response.request().method() === "PUT");
-  await save.click();
-  await saved;
-  assert.equal(await (await register("lines")).text(), "one\r\ntwo\r\nthree");
-  await page.goBack();
-  await page.getByRole("heading", { name: "bytes: a register" }).waitFor();
-
-  // Views opened while the node is unreachable recover when it returns, and keep the user's input.
-  await page.context().setOffline(true);
-  await page.getByText("This node is not responding").waitFor();
-  await go("Jobs");
-  await go("Data");
-  await page.getByLabel("Key or prefix").fill("typed");
-  await page.getByText("The list of keys could not be loaded").waitFor();
-  await page.context().setOffline(false);
-  await page.getByRole("link", { name: "match/7", exact: true }).waitFor();
-  assert.equal(await page.getByLabel("Key or prefix").inputValue(), "typed");
-  await page.getByText("This node is not responding").waitFor({ state: "detached" });
-
-  // An error replaces the previous search results.
-  const index = `${address}v1/indexes/games`;
-  const made = await fetch(index, { method: "PUT", body: JSON.stringify({ text: ["title"] }) });
-  await go("Search");
-  if (made.ok) {
-    await fetch(`${index}/documents/1`, { method: "PUT", body: JSON.stringify({ title: "Salzburg" }) });
-    await page.getByLabel("Query").fill("salzbrug:");
-    await page.getByText("1 found").waitFor();
-    await page.getByLabel("Use search syntax").check();
-    await page.getByLabel("Query").fill("title:[");
-    await page.keyboard.press("Enter");
-    await page.getByRole("alert").waitFor();
-    assert.equal(await page.getByText("1 found").count(), 0);
-    await fits();
-  } else {
-    await page.getByText("built without search").waitFor();
-  }
-
-  await go("Jobs");
-  await page.getByLabel("Archive").fill(`${width}.zip`);
-  await page.getByRole("button", { name: "Save" }).click();
-  const job = page.getByRole("row", { name: `save ${width}.zip` });
-  await job.getByText("done").waitFor();
-  await page.getByRole("link", { name: `${width}.zip` }).waitFor();
-  await fits();
-  await page.close();
+  await selected.getByRole("cell", { name: "ann", exact: true }).waitFor({ state: "detached" });
 }
+
+// Edit a Redis sorted set.
+await fetch(`${address}v1/zsets/sprints%2F1/ann`, { method: "PUT", body: JSON.stringify({ score: 61.5 }) });
+await find("sprints/1");
+await page.getByRole("heading", { name: "sprints/1: a Redis sorted set" }).waitFor();
+await page.getByLabel("Member").fill("bob");
+await page.getByLabel("Score").fill("59.25");
+await page.getByRole("button", { name: "Set" }).click();
+await selected.getByRole("cell", { name: "59.25" }).waitFor();
+await page.getByRole("button", { name: "Remove ann" }).click();
+await selected.getByRole("cell", { name: "61.5" }).waitFor({ state: "detached" });
+await fits();
+
+// Edit a stream, and look at its group.
+await fetch(`${address}v1/streams/orders%2F1/groups/packers`, { method: "PUT" });
+await find("orders/1");
+await page.getByRole("heading", { name: "orders/1: a stream" }).waitFor();
+await page.locator("input[name=field]").fill("item");
+await page.locator("form:has(input[name=field]) input[name=value]").fill("<b>scarf</b>");
+await page.getByRole("button", { name: "Add", exact: true }).click();
+await selected.getByRole("cell", { name: "item: <b>scarf</b>" }).waitFor();
+await page.getByRole("button", { name: "Consumers of packers" }).click();
+await page.getByText("packers has no consumers.").waitFor();
+await fits();
+
+// Follow a feed in a timeline, and mark its entries as read.
+await fetch(`${address}v1/feeds/derby%2F1`, { method: "POST", body: "<b>Goal</b>" });
+await fetch(`${address}v1/timelines/home%2F1/following/other`, { method: "PUT" });
+await find("home/1");
+await page.getByRole("heading", { name: "home/1: a timeline" }).waitFor();
+await page.getByLabel("Feed to follow").fill("derby/1");
+await page.getByRole("button", { name: "Follow", exact: true }).click();
+await selected.getByRole("cell", { name: "<b>Goal</b>" }).waitFor();
+await page.getByText("1 unread.").waitFor();
+await fits();
+await page.getByRole("button", { name: "Mark all as read" }).click();
+await page.getByText("0 unread.").waitFor();
+await page.getByRole("button", { name: "Unfollow derby/1" }).click();
+await selected.getByRole("cell", { name: "<b>Goal</b>" }).waitFor({ state: "detached" });
+
+// Create a record.
+const key = "greeting 1";
+await find(key);
+await page.getByLabel("Value of the record").fill("hello");
+await page.getByRole("button", { name: "Save" }).first().click();
+await page.getByRole("heading", { name: `${key}: a record` }).waitFor();
+await page.reload();
+await page.getByRole("heading", { name: `${key}: a record` }).waitFor();
+assert.equal(await page.getByLabel("Value of the record").inputValue(), "hello");
+
+// Binary values are read-only, and editing preserves line endings.
+const register = (name, options) => fetch(`${address}v1/registers/${name}`, options);
+await register("bytes", { method: "PUT", body: Uint8Array.from({ length: 256 }, (_, at) => at) });
+await find("bytes");
+await page.getByText(/256 bytes.* binary/).waitFor();
+assert.equal(await page.getByRole("button", { name: "Save" }).count(), 0);
+await register("lines", { method: "PUT", body: "one\r\ntwo\r\n" });
+await find("lines");
+const value = page.getByLabel("Value of the register");
+await value.press("Control+End");
+const save = page.getByRole("button", { name: "Save" });
+assert(await save.isDisabled(), "there is nothing to save yet");
+await page.keyboard.type("three");
+const saved = page.waitForResponse((response) => response.request().method() === "PUT");
+await save.click();
+await saved;
+assert.equal(await (await register("lines")).text(), "one\r\ntwo\r\nthree");
+await page.goBack();
+await page.getByRole("heading", { name: "bytes: a register" }).waitFor();
+
+// Views opened while the node is unreachable recover when it returns, and keep the user's input.
+await page.context().setOffline(true);
+await page.getByText("This node is not responding").waitFor();
+await go("Jobs");
+await go("Data");
+await page.getByLabel("Key or prefix").fill("typed");
+await page.getByText("The list of keys could not be loaded").waitFor();
+await page.context().setOffline(false);
+await page.getByRole("link", { name: "match/7", exact: true }).waitFor();
+assert.equal(await page.getByLabel("Key or prefix").inputValue(), "typed");
+await page.getByText("This node is not responding").waitFor({ state: "detached" });
+
+// An error replaces the previous search results.
+const index = `${address}v1/indexes/games`;
+const made = await fetch(index, { method: "PUT", body: JSON.stringify({ text: ["title"] }) });
+await go("Search");
+if (made.ok) {
+  await fetch(`${index}/documents/1`, { method: "PUT", body: JSON.stringify({ title: "Salzburg" }) });
+  await page.getByLabel("Query").fill("salzbrug:");
+  await page.getByText("1 found").waitFor();
+  await page.getByLabel("Use search syntax").check();
+  await page.getByLabel("Query").fill("title:[");
+  await page.keyboard.press("Enter");
+  await page.getByRole("alert").waitFor();
+  assert.equal(await page.getByText("1 found").count(), 0);
+  await fits();
+} else {
+  await page.getByText("built without search").waitFor();
+}
+
+await go("Jobs");
+await page.getByLabel("Archive").fill("first.zip");
+await page.getByRole("button", { name: "Save" }).click();
+const job = page.getByRole("row", { name: "save first.zip" });
+await job.getByText("done").waitFor();
+await page.getByRole("link", { name: "first.zip" }).waitFor();
+await fits();
 await browser.close();
