@@ -50,7 +50,7 @@ pub(crate) enum NodeState {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 pub(crate) struct NodeStats {
     pub(crate) uptime_seconds: u64,
-    /// The size of the storage engine's tables, without recent writes that are only in its log.
+    /// The size of the storage engine's tables and of its unflushed write buffers.
     pub(crate) data_bytes: Option<u64>,
     /// The size of the file system that holds the data directory.
     pub(crate) disk_total_bytes: Option<u64>,

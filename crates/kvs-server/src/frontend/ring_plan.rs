@@ -4,6 +4,8 @@ use kvs::cluster::{Change, Node, ProposeError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::usage::data_bytes;
+
 /// One node's estimate of the rebalance that a change would cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct RingPlan {
@@ -45,10 +47,7 @@ impl RingPlan {
         let layout = node.layout();
         let name = |id| Some(layout.as_ref()?.member(id)?.name.clone());
         let local_buckets = forecast.members.get(&node.id()).map_or(0, |member| member.buckets);
-        let stats = node.store().engine_stats();
-        let stored_bytes =
-            stats.tables_bytes.map(|bytes| bytes + stats.write_buffer_bytes.unwrap_or(0));
-        let bytes = stored_bytes.and_then(|stored_bytes| {
+        let bytes = data_bytes(node).and_then(|stored_bytes| {
             stored_bytes.saturating_mul(forecast.copies.into()).checked_div(local_buckets.into())
         });
         let members = forecast.members.iter().map(|(id, member)| MemberPlan {

@@ -1,4 +1,12 @@
-//! The resource usage of the process. It is read from `/proc`, and unknown on systems other than Linux.
+//! The resource usage of a node. That of its process is read from `/proc`, and unknown on systems other than Linux.
+
+use kvs::cluster::Node;
+
+/// Returns the size of the storage engine's tables and write buffers, if the engine reports it.
+pub(crate) fn data_bytes(node: &Node) -> Option<u64> {
+    let stats = node.store().engine_stats();
+    Some(stats.tables_bytes? + stats.write_buffer_bytes.unwrap_or(0))
+}
 
 /// The memory and processor time that the process uses.
 #[derive(Clone, Copy, Debug, Default)]

@@ -10,7 +10,7 @@ pub(super) use super::parameter::Parameter;
 pub(super) use super::rights::Needs;
 use super::router::App;
 
-/// The paths under `/v1` that belong to no numbered database. All other routes take [`Parameter::DATABASE`].
+/// The paths under `/v1` that belong to no numbered database. Other routes take [`Parameter::DATABASE`] by default.
 const WITHOUT_DATABASE: &[&str] = &[
     "archives", "backups", "jobs", "nodes", "records", "ring", "slowlog", "top", "users", "whoami",
 ];
@@ -113,6 +113,14 @@ impl Route {
     /// Declares query parameters.
     pub(super) fn with(mut self, parameters: &[Parameter]) -> Self {
         self.accepts.parameters = [parameters, &*self.accepts.parameters].concat().into();
+        self
+    }
+
+    /// Removes [`Parameter::DATABASE`], which the other routes of this resource take.
+    pub(super) fn without_database(mut self) -> Self {
+        let parameters = self.accepts.parameters.iter().copied();
+        self.accepts.parameters =
+            parameters.filter(|it| it.name != Parameter::DATABASE.name).collect();
         self
     }
 

@@ -91,11 +91,11 @@ fn keys_are_grouped_paged_and_filtered() {
         "SET both entity EX 3600",
         "RING.PUT both record",
         "RING.PUT only/one row ROW first",
-        "FILE.PUT photos cat.jpg chunk",
         "ACL SETUSER app on >app-secret ~app:1* ~b?th %R~photos +@read +@write db=0",
     ] {
         server.prepare(0, command);
     }
+    server.prepare(0, &format!("FILE.PUT photos cat.jpg {}", "x".repeat(100_000)));
     server.prepare(3, "SET other 1");
 
     let top = [
@@ -126,11 +126,16 @@ fn keys_are_grouped_paged_and_filtered() {
     let (_, both) = server.ask(APP, "GET /v1/keys/entry?key=both", "");
     assert!(both["found"][0]["details"]["ttl_ms"].is_u64() && both["writable"] == true, "{both}");
     assert_eq!(both["found"][1]["details"], json!({ "size_bytes": 6, "ttl_ms": null }));
-    assert_eq!(server.ask(APP, "GET /v1/keys/entry?key=photos", "").1["writable"], false);
+    let (_, photos) = server.ask(APP, "GET /v1/keys/entry?key=photos", "");
+    assert_eq!(photos["writable"], false);
+    assert!(photos["found"][0]["details"]["size_bytes"].as_u64() > Some(100_000), "{photos}");
+    let (_, nodes) = server.ask(APP, "GET /v1/nodes", "");
+    assert_ne!(nodes["nodes"][0]["stats"]["data_bytes"], 0, "unflushed writes are left out");
 
     for (login, request, status) in [
         (APP, "GET /v1/keys/entry?key=app:2", 403),
         (APP, "GET /v1/keys?db=3", 403),
+        (ADMIN, "GET /v1/commands/usage?db=x", 400),
         (APP, "DELETE /v1/keys/entry?key=app:2", 403),
         (APP, "PUT /v1/keys/entry/ttl?key=photos&for=1s", 403),
         (READ_ONLY, "DELETE /v1/keys/entry?key=both", 403),

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::common::locked;
 use crate::common::top::NodeStats;
-use crate::frontend::usage::Usage;
+use crate::frontend::usage::{Usage, data_bytes};
 
 pub(crate) struct Load {
     started: Instant,
@@ -59,11 +59,10 @@ impl Load {
 
     pub(super) fn stats(&self, kvs: &Kvs) -> NodeStats {
         let Sample { usage, cpu_percent, ops_per_second, connections } = *locked(&self.latest);
-        let store = kvs.node().map(|node| node.store());
-        let disk = store.and_then(|store| store.disk_room());
+        let disk = kvs.node().and_then(|node| node.store().disk_room());
         NodeStats {
             uptime_seconds: self.started.elapsed().as_secs(),
-            data_bytes: store.and_then(|store| store.engine_stats().tables_bytes),
+            data_bytes: kvs.node().and_then(data_bytes),
             disk_total_bytes: disk.as_ref().map(|disk| disk.total),
             disk_used_bytes: disk.as_ref().map(|disk| disk.total.saturating_sub(disk.free)),
             disk_free_bytes: disk.as_ref().map(|disk| disk.free),

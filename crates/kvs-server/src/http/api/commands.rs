@@ -58,6 +58,7 @@ async fn run(
 pub(in crate::http) fn routes() -> Vec<Route> {
     vec![
         Route::get("/v1/commands/usage", "list_commands", "Returns the syntax of each command of the Redis port", list)
+            .without_database()
             .needs(Needs::Login),
         Route::post(
             "/v1/commands",

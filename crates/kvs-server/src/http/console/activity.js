@@ -7,12 +7,13 @@ import { user } from "./session.js";
 
 const [KEYS, COMMANDS] = [20, 100];
 
-const keyLink = ({ key, db }) => make("a", { href: `/?db=${db}${keyHash(key)}` }, key);
+const keyLink = ({ key, db }) => make("a", { class: "key", href: `/?db=${db}${keyHash(key)}` }, key);
+const rate = (ops) => ops < 0.1 ? "< 0.1" : ops.toLocaleString(undefined, { minimumFractionDigits: 1, maximumFractionDigits: 1 });
 const missing = (nodes) => nodes.length ? make("p", { class: "fair" }, `No data from ${nodes.join(", ")}.`) : null;
 
 async function hottest() {
   const { keys, missing_nodes } = await get(`/v1/top/hot?limit=${KEYS}`);
-  const row = (it) => [keyLink(it), String(it.db), it.ops_per_second.toLocaleString(undefined, { minimumFractionDigits: 1, maximumFractionDigits: 1 })];
+  const row = (it) => [keyLink(it), String(it.db), rate(it.ops_per_second)];
   return [keys.length ? table(["Key", "#Database", "#Ops/s"], keys.map(row)) : quiet("No key is busy at the moment."), missing(missing_nodes)];
 }
 

@@ -8,7 +8,7 @@ export const DATABASE = Number(new URLSearchParams(location.search).get("db")) |
 
 /** Adds the selected database to the URL of a route that takes one. */
 export function inDatabase(url) {
-  if (!DATABASE || !/^\/v1\/(?!(archives|backups|jobs|nodes|records|ring|slowlog|top|users|whoami)\b)/.test(url)) return url;
+  if (!DATABASE || !/^\/v1\/(?!(archives|backups|commands\/usage|jobs|nodes|records|ring|slowlog|top|users|whoami)\b)/.test(url)) return url;
   return `${url}${url.includes("?") ? "&" : "?"}db=${DATABASE}`;
 }
 

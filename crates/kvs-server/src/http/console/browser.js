@@ -21,8 +21,8 @@ const groupRow = ({ prefix, keys, more }) => [
 
 const keyRow = ({ key, type, details }) => [
   make("a", { class: "key", href: keyHash(key) }, key), type,
-  details?.size_bytes == null ? "?" : bytes(details.size_bytes),
-  !details ? "?" : details.ttl_ms === null ? make("span", { class: "quiet" }, "none") : duration(details.ttl_ms / 1000)];
+  details?.size_bytes == null ? "–" : bytes(details.size_bytes),
+  !details ? "–" : details.ttl_ms === null ? make("span", { class: "quiet" }, "none") : duration(details.ttl_ms / 1000)];
 
 /** Moves the focus between the listed keys with the arrow keys. */
 function moveFocus(event) {

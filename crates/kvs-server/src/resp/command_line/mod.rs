@@ -38,7 +38,8 @@ const NEED_CONNECTION: &[&str] = &[
 /// The subcommands of `CLIENT` that do so.
 const CLIENT_SETTINGS: &[&str] = &["NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO", "SETNAME"];
 /// The commands whose string reply is text for people, and is shown without quotes.
-const RETURN_TEXT: &[&str] = &["CLIENT", "CLUSTER", "INFO", "RING.PLAN", "RING.STATUS"];
+const RETURN_TEXT: &[&str] =
+    &["CLIENT", "CLUSTER", "INFO", "RING.BACKUPS", "RING.PLAN", "RING.STATUS", "RING.TOP"];
 
 impl CommandLine for Arc<Server> {
     fn commands(&self) -> Vec<CommandUsage> {

@@ -9,9 +9,9 @@ mod scan;
 use std::ops::Bound;
 use std::time::Duration;
 
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::limits::PARTITION_BYTES_MAX;
-use kvs::{CallOptions, Database, DbaError, Expiry, Key, Kvs, Scan};
+use kvs::{CallOptions, Database, DbaError, Expiry, Files, Key, Kvs, Scan};
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 use utoipa::ToSchema;
@@ -37,7 +37,7 @@ const LIMIT_MAX: usize = 1_000;
 const DETAILS_CONCURRENCY: usize = 4;
 /// How long a page waits for the details of its keys.
 const DETAILS_TIME: Duration = Duration::from_secs(5);
-/// The size of an entity with more rows is estimated.
+/// The size of an entity with more rows is estimated, and a directory with more files has none.
 const EXACT_ROWS: u32 = 1_000;
 
 /// A page of keys and groups, each sorted by name.
@@ -66,7 +66,8 @@ struct KeyInfo {
 /// The size and TTL of a key.
 #[derive(Serialize, ToSchema)]
 struct KeyDetails {
-    /// The size of an entity's rows or of a record's value. Null for an entity below feature level 2.
+    /// The size of an entity's rows and files, or of a record's value. Null for a directory with over 1,000 files, and for
+    /// an entity below feature level 2.
     #[schema(required)]
     size_bytes: Option<u64>,
     /// Null if the key doesn't expire.
@@ -105,12 +106,27 @@ async fn details(kvs: &Kvs, Found { name, kind }: &Found) -> ApiResult<Option<Ke
             };
             match entities.stored_size(name.clone(), EXACT_ROWS, &options).await {
                 Err(DbaError::Unsupported { .. }) => (None, lifetime.left),
+                Ok(Some(rows)) if kind == Files::TYPE => {
+                    let files = file_bytes(kvs, name).await?;
+                    (files.map(|files| files.saturating_add(rows)), lifetime.left)
+                }
                 size => (size?, lifetime.left),
             }
         }
     };
     let ttl_ms = ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
     Ok(Some(KeyDetails { size_bytes, ttl_ms }))
+}
+
+/// Returns the total size of the files in a directory, unless there are too many to list.
+async fn file_bytes(kvs: &Kvs, directory: &[u8]) -> ApiResult<Option<u64>> {
+    let mut files = kvs.files(directory).list("").await?;
+    let mut bytes = 0_u64;
+    for _ in 0..=EXACT_ROWS {
+        let Some(file) = files.try_next().await? else { return Ok(Some(bytes)) };
+        bytes = bytes.saturating_add(file.size);
+    }
+    Ok(None)
 }
 
 fn record_key(name: &[u8]) -> Key {
