@@ -41,7 +41,7 @@ fn a_restarted_memory_node_replaces_its_member_and_gets_the_data_back() {
     let written = Written::fill(&mut Client::new(cluster[0].addresses().resp), "key", 20, 100);
     cluster[2].kill();
     cluster[2].start();
-    cluster[2].wait_for_log("it replaces that member");
+    cluster[2].wait_for_log("replaces a member that lost its disk");
     cluster[2].wait_for_log("this node is repaired");
     cluster.wait_for_all();
     cluster[1].kill();

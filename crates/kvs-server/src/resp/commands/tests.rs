@@ -59,6 +59,7 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
         }
         // Redis describes each subcommand separately, and one of them stands for the command here.
         let subcommand = match name {
+            "ACL" => "ACL CAT",
             "CLIENT" => "CLIENT ID",
             "CLUSTER" => "CLUSTER INFO",
             "COMMAND" => "COMMAND INFO",
