@@ -28,6 +28,8 @@ fn a_full_memory_backend_refuses_writes_until_data_is_deleted() {
         (1..100).find_map(|key| Some((key, set(client, key, 1 << 20).err()?))).unwrap();
     assert!(refused > 10, "{refused}");
     assert!(error.text.contains("the memory backend is full"), "{}", error.text);
+    set(client, refused, 1 << 20).unwrap_err();
+    assert!(!node.log().contains("can write its logs again"), "{}", node.log());
     let value: Vec<u8> = until(|| "no reads".to_owned(), || client.send(cmd("GET").arg(0)).ok());
     assert_eq!(value.len(), 12 << 20);
     until(|| "no deletes".to_owned(), || client.send::<u64>(cmd("DEL").arg(0)).ok());

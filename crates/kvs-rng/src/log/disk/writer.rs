@@ -93,6 +93,8 @@ impl Work {
 /// The result of one write.
 pub(crate) struct WriteDone {
     pub(crate) result: Result<()>,
+    /// Whether a full disk would have refused the write. Deletes and ownership changes may use the reserve.
+    pub(crate) needs_space: bool,
     /// The buckets in the write, ordered by id.
     pub(crate) buckets: Vec<WrittenBucket>,
     /// Buckets whose changes were skipped, because they were atomic with those of a failed bucket.
@@ -252,7 +254,8 @@ impl Writer {
             true => Ok(()),
             false => self.write_all(&changes, &buckets).await,
         };
-        WriteDone { result, buckets, abandoned }
+        let needs_space = changes.iter().any(|it| !it.makes_room);
+        WriteDone { result, needs_space, buckets, abandoned }
     }
 
     async fn write_all(&self, changes: &[Changes], buckets: &[WrittenBucket]) -> Result<()> {

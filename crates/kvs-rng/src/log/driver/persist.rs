@@ -67,7 +67,9 @@ impl Driver {
             }
             match &done.result {
                 Ok(()) => {
-                    self.participation.failing.written();
+                    if done.needs_space {
+                        self.participation.failing.written();
+                    }
                     self.batch(|| self.all_persisted(buckets));
                 }
                 Err(error) => {
