@@ -23,7 +23,7 @@ fn run_script(mut program: Command, directory: &Path, node: &Node) {
 fn the_data_pages_work_in_a_browser() {
     let Some(program) = browser("console.mjs") else { return };
     let directory = TempDir::new().unwrap();
-    let mut node = Node::new(directory.path(), "n", &[]);
+    let mut node = Node::new(directory.path(), "n", &["--buckets", "64"]);
     node.start();
     let add =
         ["feed", "add", "match/7", "12' Saka", "--connect", &node.addresses().resp.to_string()];

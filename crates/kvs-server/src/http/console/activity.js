@@ -23,8 +23,8 @@ async function biggest() {
   // A restricted user doesn't get the number of keys.
   const scanned = scanned_keys === null ? "" : ` (${count(scanned_keys, "key")})`;
   return [keys.length ? table(["Key", "Type", "#Database", "#Size"], keys.map(row)) : null,
-    quiet(complete ? `From a scan ${duration(age_seconds)} ago${scanned}.` : `Scanning${scanned}…`),
-    error && make("p", { class: "bad" }, error)];
+    error ? make("p", { class: "bad" }, `The last scan is incomplete${scanned}: ${error}`)
+      : quiet(complete ? `From a scan ${duration(age_seconds)} ago${scanned}.` : `Scanning${scanned}…`)];
 }
 
 async function slowLog() {
