@@ -173,6 +173,9 @@ struct InFlight {
     /// Each future returns its size in bytes.
     writes: FuturesUnordered<BoxFuture<'static, Result<usize>>>,
     bytes: usize,
+    /// Whether a write has succeeded. Until then there is only one, so that a cluster that refuses writes can say why. Further
+    /// writes would just time out waiting for a connection.
+    has_succeeded: bool,
 }
 
 impl InFlight {
@@ -182,7 +185,10 @@ impl InFlight {
         bytes: usize,
         write: impl Future<Output = Result<()>> + Send + 'static,
     ) -> Result<()> {
-        while self.writes.len() >= WRITTEN_AT_ONCE || self.bytes + bytes > BYTES_AT_ONCE {
+        while !self.has_succeeded
+            || self.writes.len() >= WRITTEN_AT_ONCE
+            || self.bytes + bytes > BYTES_AT_ONCE
+        {
             if !self.finish_one().await? {
                 break;
             }
@@ -208,6 +214,7 @@ impl InFlight {
     async fn finish_one(&mut self) -> Result<bool> {
         let ended = self.writes.try_next().await?;
         self.bytes -= ended.unwrap_or(0);
+        self.has_succeeded |= ended.is_some();
         Ok(ended.is_some())
     }
 }
@@ -271,10 +278,18 @@ mod tests {
             };
             in_flight.add(0, write).await.unwrap();
         }
-        // The second write now holds the lock, and isn't being polled.
+        // After this, the last write holds the lock, and isn't being polled.
         assert!(in_flight.finish_one().await.unwrap());
         let acquire = async { Ok(lock.acquire().await.is_ok()) };
         assert!(in_flight.drive_while(acquire).await.unwrap());
+    }
+
+    #[tokio::test]
+    async fn no_write_follows_a_refused_first_one() {
+        let mut in_flight = InFlight::default();
+        let refused = || async { Err::<(), _>(DbaError::Deadline { operation: "put" }) };
+        in_flight.add(0, refused()).await.unwrap();
+        assert!(in_flight.add(0, refused()).await.is_err());
     }
 
     #[tokio::test]
