@@ -85,6 +85,27 @@ fn an_archive_passes_through_pipes() {
 }
 
 #[test]
+fn an_interrupted_download_removes_its_temporary_file() {
+    use std::process::{Command, Stdio};
+
+    let store = Store::new();
+    let temporary = store.path("tmp");
+    std::fs::create_dir(&temporary).unwrap();
+    let is_empty = || std::fs::read_dir(&temporary).unwrap().next().is_none();
+    for subcommand in ["load", "verify"] {
+        let mut command = store.command(["dump", subcommand, "-"]);
+        let mut child = command.env("TMPDIR", &temporary).stdin(Stdio::piped()).spawn().unwrap();
+        let _open_pipe = child.stdin.take();
+        while is_empty() && child.try_wait().unwrap().is_none() {
+            std::thread::yield_now();
+        }
+        Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
+        ended(child).failed(1, "stopped by SIGINT; nothing was changed");
+        assert!(is_empty());
+    }
+}
+
+#[test]
 fn a_listing_tells_clusters_apart() {
     let store = Store::new();
     store.run(["dump", "list", "."]).noted("there are no archives");

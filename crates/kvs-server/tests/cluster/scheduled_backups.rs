@@ -154,8 +154,17 @@ fn a_node_serves_and_stops_while_the_object_store_hangs() {
     let http = node.addresses().http;
     assert!(get(http, "/v1/backups").contains(r#""running":{"node":"n0""#));
     assert!(get(http, "/metrics").contains("\nkvs_backup_last_success_timestamp_seconds 0\n"));
-    assert_eq!(node.terminate(), Some(0));
-    assert_eq!(fs::read_dir(node.data.join("archives")).unwrap().count(), 0);
+    let archives = node.data.join("archives");
+    let staged = || fs::read_dir(&archives).unwrap().count();
+    assert_eq!((node.terminate(), staged()), (Some(0), 0));
+
+    // A restart deletes the archive that a crash left behind.
+    node.start();
+    let _upload = until(|| "no second upload starts".to_owned(), || hanging.accept().ok());
+    node.kill();
+    assert_eq!(staged(), 1);
+    node.start();
+    assert_eq!((node.terminate(), staged()), (Some(0), 0));
 }
 
 #[test]

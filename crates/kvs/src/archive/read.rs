@@ -3,9 +3,10 @@
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
 
 use kvs_core::env::blocking;
-use kvs_core::{BoxStream, StoredRow, stream};
+use kvs_core::{BoxStream, DbaError, StoredRow, stream};
 use zip::ZipArchive;
 
 use super::counts::Counter;
@@ -38,6 +39,26 @@ impl Visitor for () {
     }
 }
 
+/// Stops a verification once its caller is gone. It could otherwise delay the exit of the process by minutes.
+pub(super) struct Cancellable<V> {
+    pub(super) visitor: V,
+    pub(super) caller: Weak<()>,
+}
+
+impl<V: Visitor> Visitor for Cancellable<V> {
+    fn visit(&mut self, row: &StoredRow) -> kvs_core::Result<()> {
+        if self.caller.strong_count() == 0 {
+            let source = io::ErrorKind::Interrupted.into();
+            return Err(DbaError::Io { what: "verification".to_owned(), source });
+        }
+        self.visitor.visit(row)
+    }
+
+    fn finish(&mut self) -> kvs_core::Result<()> {
+        self.visitor.finish()
+    }
+}
+
 /// A fully verified archive.
 pub(super) struct ArchiveReader {
     path: PathBuf,
@@ -49,10 +70,12 @@ pub(super) struct ArchiveReader {
 
 impl ArchiveReader {
     /// Opens an archive and verifies all of it.
-    pub(super) async fn open<V: Visitor>(path: &Path, mut visitor: V) -> Result<(Self, V)> {
-        let path = path.to_owned();
-        Ok(blocking(move || Self::check(path, &mut visitor).map(|reader| (reader, visitor)))
-            .await?)
+    pub(super) async fn open<V: Visitor>(path: &Path, visitor: V) -> Result<(Self, V)> {
+        let (path, caller) = (path.to_owned(), Arc::new(()));
+        let mut cancellable = Cancellable { visitor, caller: Arc::downgrade(&caller) };
+        let check =
+            move || Self::check(path, &mut cancellable).map(|reader| (reader, cancellable.visitor));
+        Ok(blocking(check).await?)
     }
 
     fn check(path: PathBuf, visitor: &mut impl Visitor) -> Result<Self, ArchiveError> {

@@ -162,3 +162,15 @@ async fn expired_rows_replace_nothing() {
         assert_eq!(kvs.feed::<u64>(name).len().await.unwrap(), 1, "{name}");
     }
 }
+
+#[test]
+fn a_verification_stops_when_its_caller_is_gone() {
+    use read::Visitor;
+
+    let caller = std::sync::Arc::new(());
+    let mut visitor = read::Cancellable { visitor: (), caller: std::sync::Arc::downgrade(&caller) };
+    let row = kvs_core::StoredRow { key: Vec::new(), value: Vec::new() };
+    assert!(visitor.visit(&row).is_ok());
+    drop(caller);
+    assert!(visitor.visit(&row).is_err());
+}

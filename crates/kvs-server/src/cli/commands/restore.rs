@@ -2,6 +2,7 @@
 
 use indicatif::{HumanBytes, HumanCount};
 use jiff::Timestamp;
+use kvs::Kvs;
 use kvs::archive::{self, RestoreOptions, Summary};
 use serde_json::json;
 
@@ -9,22 +10,13 @@ use crate::cli::args::RestoreArgs;
 use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
 use crate::common::error::{Failure, Result};
-use crate::common::location::ArchiveArgs;
+use crate::common::location::{ArchiveArgs, LocalArchive};
 use crate::common::output::Output;
 use crate::common::signals::Signals;
 
 pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -> Result {
-    let local = args.archive.fetch().await?;
-    let explain = |error| local.explain(error);
-    if args.replace && !args.delete_current_data {
-        let summary = archive::verify(local.path()).await.map_err(explain)?;
-        return Err(Failure::Refused(needs_confirmation(&args, target, &summary)));
-    }
-    if target.connect.is_empty() {
-        // Verify first, so that an invalid file does not leave an empty store behind.
-        archive::check(local.path()).await.map_err(explain)?;
-    }
-    let kvs = target.open_or_create().await?;
+    let mut signals = Signals::new()?;
+    let (local, kvs) = unless_stopped(&mut signals, Box::pin(prepare(&args, target))).await?;
     let options = RestoreOptions::default().replace(args.replace);
     let options = match (args.name, args.prefix) {
         (Some(name), _) => options.name(name),
@@ -36,10 +28,9 @@ pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -
         bar.set_length(progress.total.unwrap_or(progress.rows));
         bar.set_position(progress.rows);
     });
-    let mut signals = Signals::new()?;
     let rows = tokio::select! {
         biased;
-        rows = restored => rows.map_err(explain)?,
+        rows = restored => rows.map_err(|error| local.explain(error))?,
         _ = signals.next() => {
             let mut what = "the restore was stopped, and the data may be incomplete; run it again".to_owned();
             if args.replace && !target.connect.is_empty() {
@@ -49,6 +40,33 @@ pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -
         }
     };
     out.line(format_args!("loaded {} rows", HumanCount(rows)), &json!({ "rows": rows }))
+}
+
+/// Fetches the archive, and opens the store.
+async fn prepare(args: &RestoreArgs, target: &Target) -> Result<(LocalArchive, Kvs)> {
+    let local = args.archive.fetch().await?;
+    let explain = |error| local.explain(error);
+    if args.replace && !args.delete_current_data {
+        let summary = archive::verify(local.path()).await.map_err(explain)?;
+        return Err(Failure::Refused(needs_confirmation(args, target, &summary)));
+    }
+    if target.connect.is_empty() {
+        // Verify first, so that an invalid file does not leave an empty store behind.
+        archive::check(local.path()).await.map_err(explain)?;
+    }
+    Ok((local, target.open_or_create().await?))
+}
+
+/// Runs `work`, which changes no data, until a signal arrives. The signal's default action would leave a fetched archive behind.
+async fn unless_stopped<T>(
+    signals: &mut Signals,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    tokio::select! {
+        biased;
+        signal = signals.next() => Err(Failure::Refused(format!("stopped by {signal}; nothing was changed"))),
+        done = work => done,
+    }
 }
 
 /// Says what `--replace` would do.
@@ -67,17 +85,22 @@ fn needs_confirmation(args: &RestoreArgs, target: &Target, summary: &Summary) ->
         false => " The cluster refuses writes until the restore has finished.",
     };
     format!(
-        "--replace deletes {deleted}, and then loads the backup {}{taken}.{read_only} Nothing was changed. To continue, add \
-         --delete-current-data",
-        args.archive.location
+        "--replace deletes {deleted}, and then loads the backup {} ({} rows{taken}).{read_only} Nothing was changed. To \
+         continue, add --delete-current-data",
+        args.archive.location,
+        HumanCount(summary.rows)
     )
 }
 
 pub(crate) async fn verify(args: ArchiveArgs, out: &mut Output) -> Result {
-    let local = args.fetch().await?;
-    let spinner = progress::spinner(out.is_json(), "verifying");
-    let summary = archive::verify(local.path()).await.map_err(|error| local.explain(error))?;
-    drop(spinner);
+    let is_json = out.is_json();
+    let verified = async {
+        let local = args.fetch().await?;
+        let _spinner = progress::spinner(is_json, "verifying");
+        archive::verify(local.path()).await.map_err(|error| local.explain(error))
+    };
+    let mut signals = Signals::new()?;
+    let summary = unless_stopped(&mut signals, Box::pin(verified)).await?;
     let mut lines = vec![
         format!("{} is intact: {} rows", args.location, HumanCount(summary.rows)),
         format!("taken: {}", taken(&summary).unwrap_or_else(|| "unknown".to_owned())),

@@ -16,7 +16,6 @@ use super::{command, retention};
 use crate::common::error::{Result, one_line};
 use crate::common::location::name::BackupName;
 use crate::common::location::{Location, local, until};
-use crate::common::period::Period;
 use crate::frontend::backups::{
     BackupState, Backups, Claim, FailedBackup, GoodBackup, NEEDS_UPGRADE, RunningBackup,
 };
@@ -71,7 +70,7 @@ struct StagedFile(PathBuf);
 
 impl Drop for StagedFile {
     fn drop(&mut self) {
-        // The next backup on this node replaces a file that remains.
+        // If the file remains, this node deletes it at its next backup or restart.
         let _ = std::fs::remove_file(&self.0);
     }
 }
@@ -84,6 +83,9 @@ impl Runner {
                 "this backend has no snapshots, so scheduled backups are not point-in-time"
             );
         }
+        // A crash leaves the archive behind, finished or not, and this node may not run another backup for a long time.
+        let staged = self.staging_path();
+        drop([staged.with_extension("zip.partial"), staged].map(StagedFile));
         let (mut timer, mut errors) = (ClaimTimer::default(), 0);
         loop {
             let next = async {
@@ -170,10 +172,7 @@ impl Runner {
                 return;
             }
             (Err(_), Some(Interruption::Timeout)) => {
-                format!(
-                    "the backup took longer than --backup-timeout ({})",
-                    Period(self.schedule.timeout)
-                )
+                "the backup took longer than --backup-timeout".to_owned()
             }
             (Err(error), None) => one_line(&error),
         };
@@ -197,9 +196,7 @@ impl Runner {
         stop: impl Future<Output = ()>,
     ) -> io::Result<GoodBackup> {
         let (mut stop, name) = (pin!(stop), name.to_string());
-        // Several nodes may share the directory.
-        let node = self.kvs.node().map(|node| node.id().to_string()).unwrap_or_default();
-        let staged = StagedFile(self.archive_dir.join(format!(".scheduled-{node}.zip")));
+        let staged = StagedFile(self.staging_path());
         let (rows, size) = until(stop.as_mut(), self.write(&staged)).await?;
         let location = match &self.schedule.to {
             Destination::Directory { location, .. } => {
@@ -215,6 +212,12 @@ impl Runner {
         };
         let (node, finished_ms) = (self.node.clone(), self.backups.now_ms());
         Ok(GoodBackup { location, node, started_ms, finished_ms, size, rows })
+    }
+
+    /// Returns the file in which this node writes an archive. Several nodes may share the directory.
+    fn staging_path(&self) -> PathBuf {
+        let node = self.kvs.node().map(|node| node.id().to_string()).unwrap_or_default();
+        self.archive_dir.join(format!(".scheduled-{node}.zip"))
     }
 
     /// Writes and verifies the archive, without ever blocking writes. Returns its numbers of rows and bytes.
