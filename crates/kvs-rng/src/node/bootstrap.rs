@@ -29,13 +29,14 @@ enum Seed {
     Unreachable,
 }
 
-/// Returns whether this node should bootstrap now. `seeds` has the addresses of each of the `names`.
+/// Returns whether this node, which advertises `own`, should bootstrap now. `seeds` has the addresses of each of the `names`.
 pub(super) async fn is_due(
     transport: &Transport,
+    own: SocketAddr,
     names: &[String],
     seeds: &[Vec<SocketAddr>],
 ) -> bool {
-    let seeds = join_all(seeds.iter().map(|addresses| identify(transport, addresses))).await;
+    let seeds = join_all(seeds.iter().map(|addresses| identify(transport, own, addresses))).await;
     if seeds.first() == Some(&Seed::Itself) && !seeds.contains(&Seed::Member) {
         for (seed, _) in names.iter().zip(&seeds).filter(|(_, it)| **it == Seed::Unreachable) {
             tracing::info!(seed, "bootstrapping a cluster needs an answer from this seed; waiting");
@@ -51,7 +52,11 @@ fn is_first_of_new_nodes(seeds: &[Seed]) -> bool {
     new.len() == others.len()
 }
 
-async fn identify(transport: &Transport, addresses: &[SocketAddr]) -> Seed {
+async fn identify(transport: &Transport, own: SocketAddr, addresses: &[SocketAddr]) -> Seed {
+    // A connection to itself would log a warning each time.
+    if addresses.contains(&own) {
+        return Seed::Itself;
+    }
     for address in addresses {
         match timeout(TIMEOUT, transport.look(*address)).await {
             Ok(Ok(peer)) if peer.cluster.is_some() => return Seed::Member,

@@ -64,8 +64,13 @@ impl Joiner<'_> {
         let mut aborted = 0;
         loop {
             if self.config.bootstrap
-                && bootstrap::is_due(self.transport, &self.config.join, &seeds.by_name().await)
-                    .await
+                && bootstrap::is_due(
+                    self.transport,
+                    self.me.address,
+                    &self.config.join,
+                    &seeds.by_name().await,
+                )
+                .await
             {
                 return Ok(None);
             }
