@@ -200,7 +200,7 @@ impl Run {
         let mut keys = Vec::from_iter(commands.iter().flat_map(|it| it.command.keys(&it.request)));
         keys.sort_unstable();
         keys.dedup();
-        let mut steps = Vec::from_iter(Step::user(&call.user));
+        let mut steps = Vec::from_iter(Step::user(&call.server, &call.user));
         steps.extend([Step::Select(call.database), Step::Pipelined]);
         steps.extend(commands.iter().map(|it| Step::next(it.request.clone())));
         // Like a single pop, a batch must not lose the items of a reply that is lost between nodes.

@@ -34,7 +34,7 @@ use super::request::Request;
 use super::script;
 use super::server::Server;
 use super::store::error_text;
-use crate::frontend::users::{DEFAULT, User};
+use crate::frontend::users::User;
 
 /// The name of the sharding region.
 const REGION: &str = "redis";
@@ -104,10 +104,11 @@ mod shared {
 }
 
 impl Step {
-    /// Returns the step that starts a batch of `user`. The built-in users need none: the client's node has checked their
-    /// commands, and has made the scripts of the read-only password read-only.
-    pub(crate) fn user(user: &Arc<User>) -> Option<Self> {
-        (user.name() != DEFAULT).then(|| Self::User(user.clone()))
+    /// Returns the step that starts a batch of `user`. A batch without one may read everything. That includes the stored users,
+    /// which the read-only password must not read. They exist only at feature level 2, like this step.
+    pub(crate) fn user(server: &Server, user: &Arc<User>) -> Option<Self> {
+        let is_needed = user.is_stored() || (user.is_read_only_password() && server.is_upgraded());
+        is_needed.then(|| Self::User(user.clone()))
     }
 
     /// Returns the step that starts a batch in `database`. Database 0 needs none.
@@ -145,7 +146,8 @@ pub(crate) async fn single_once(
     request: Request,
     once: Option<IdempotentRequest>,
 ) -> Vec<u8> {
-    let preamble = Step::user(&call.user).into_iter().chain(Step::select(call.database));
+    let preamble =
+        Step::user(&call.server, &call.user).into_iter().chain(Step::select(call.database));
     let batch = Batch {
         is_resp3: call.reply.protocol == Protocol::Resp3,
         keys: keys(&request).map(|key| Bytes(call.database.qualify(key))).collect(),
@@ -563,11 +565,12 @@ mod tests {
         assert!(bytes.ends_with(&[1, 1, 1, 9, 0, 3, 3, 7, 4, 1, 1, 1, b'a']), "{bytes:?}");
     }
 
-    #[test]
-    fn only_a_stored_user_travels_with_its_batch() {
-        assert!(Step::user(&User::full()).is_none());
+    #[tokio::test]
+    async fn a_stored_user_travels_with_its_batch() {
+        let server = crate::resp::tests::server(None);
+        assert!(Step::user(&server, &User::full()).is_none());
         let user = User::with_rules("app", "on ~app:* +get");
-        let bytes = Step::user(&user).unwrap().to_bytes().unwrap();
+        let bytes = Step::user(&server, &user).unwrap().to_bytes().unwrap();
         assert!(bytes.starts_with(b"\x01\x01\x05\x03app"), "{bytes:?}");
         assert!(matches!(Step::from_bytes(&bytes).unwrap(), Step::User(found) if found == user));
     }

@@ -271,7 +271,8 @@ fn execute(
     let Queue { commands, keys, share, .. } = queue;
     let (server, options) = (client.server.clone(), client.call().options());
     let is_resp3 = client.reply.protocol == Protocol::Resp3;
-    let (mut steps, mut selected) = (Vec::from_iter(Step::user(&client.user)), Database::ZERO);
+    let (mut steps, mut selected) =
+        (Vec::from_iter(Step::user(&server, &client.user)), Database::ZERO);
     for (command, database, request) in commands {
         // Each command runs in the database that it was checked in, even after an `AUTH` has moved the connection.
         if mem::replace(&mut selected, database) != database {

@@ -96,7 +96,7 @@ async fn the_read_only_password_cannot_read_the_users() {
     let fixture = Fixture::start().await;
     let users = |kvs: &Kvs| kvs.entities().all_databases().register::<u8>(kvs::USERS);
     users(&fixture.server.kvs).set(&7).await.unwrap();
-    fixture.admin().await.prepare("RPUSH digits 1").await;
+    fixture.admin().await.prepare(r#"RPUSH digits "\x0f""#).await;
     let passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
     fixture.users().set_passwords(passwords);
     let address = fixture.listening.address().to_string();
@@ -105,6 +105,16 @@ async fn the_read_only_password_cannot_read_the_users() {
     let everything = kvs.entities().all_databases();
     let page = everything.names_from(b"", Default::default(), 10).await.unwrap();
     assert_eq!(Vec::from_iter(page.names.into_iter().map(|it| it.name)), [b"digits"]);
+    // These commands run in a batch.
+    let mut reader = fixture.admin().await;
+    reader.prepare("AUTH some").await;
+    for request in [
+        r#"SORT_RO digits BY nosort GET "\xff\xffkvsdb*""#,
+        r#"MULTI; ENTITY.EXEC "\xff\xffkvsdb\x0f" "\x01\x04\x00"; EXEC"#,
+    ] {
+        let reply = reader.run(request).await;
+        assert!(reply.contains("-NOPERM "), "{request}: {reply}");
+    }
 }
 
 #[tokio::test]
