@@ -123,6 +123,14 @@ impl fmt::Display for Failure {
             Self::Server(error @ ClientError::Password { .. }) => {
                 write!(f, "{error} (see --password-file and --user)")
             }
+            Self::Server(ClientError::Refused { address, reply })
+                if reply.starts_with("unknown command") =>
+            {
+                write!(
+                    f,
+                    "{address} probably runs an older release; upgrade it, or connect to another node. It replied: {reply}"
+                )
+            }
             Self::Server(error) => error.fmt(f),
             Self::Output(_) => f.write_str("cannot write the output"),
             Self::Store(error) => error.fmt(f),
@@ -299,6 +307,14 @@ fn join_lines(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unknown_command_suggests_an_upgrade() {
+        let (address, reply) =
+            ("127.0.0.1:6380".parse().unwrap(), "unknown command 'ACL'".to_owned());
+        let text = one_line(&Failure::Server(ClientError::Refused { address, reply }));
+        assert!(text.contains("older release") && text.ends_with("'ACL'"), "{text}");
+    }
 
     #[test]
     fn causes_appear_once_in_one_line() {

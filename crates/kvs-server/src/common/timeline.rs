@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::try_join_all;
 use kvs::entities::Executor;
 use kvs::timeline::{Merge, TimelineCursor, TimelineEntry, TimelinePage};
-use kvs::{CallOptions, DbaError, Raw};
+use kvs::{CallOptions, DbaError, Eid, Raw};
 
 use crate::common::feed::FeedHandle;
 use crate::common::feed::reply::{Fields, Renderer};
@@ -15,6 +15,20 @@ use crate::common::tree::{Tree, text};
 pub(crate) const COUNT_DEFAULT: usize = 20;
 /// The number of feeds whose types are fetched concurrently.
 const TYPES_AT_ONCE: usize = 32;
+
+/// Hides the feed of a read marker from a user who may not read that feed. The marker keeps its time, so that it still
+/// separates read from unread entries, except within that millisecond.
+pub(crate) fn redact_marker(
+    marker: Option<TimelineCursor>,
+    may_read: impl FnOnce(&[u8]) -> bool,
+) -> Option<TimelineCursor> {
+    let marker = marker?;
+    if may_read(marker.feed()) {
+        return Some(marker);
+    }
+    // A cursor must name a feed. This name sorts before all others.
+    Some(TimelineCursor::new(marker.time_ms(), vec![0_u8], Eid(0)))
+}
 
 /// A page, with the renderers of its feeds.
 pub(crate) struct Page {

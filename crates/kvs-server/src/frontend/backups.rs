@@ -4,13 +4,14 @@
 //! spare it, and archives leave it out. An archive that an older release wrote may still contain it, so each node
 //! remembers the newest version that it has seen, and writes that back.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvs::cluster::Level;
 use kvs::{BACKUP_STATE, DbaError, Kvs, Raw, Register};
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use utoipa::ToSchema;
 
 use super::Node;
@@ -24,6 +25,12 @@ const FIRST_BACKOFF_MS: u64 = 5_000;
 const BACKOFF_MAX_MS: u64 = 600_000;
 /// A recorded time that is further ahead than this came from a wrong clock, and doesn't delay the next backup.
 const CLOCK_SKEW_MAX_MS: u64 = 600_000;
+/// How the layout's name for a running restore of all data starts; see `docs/FORMAT.md`.
+const FULL_RESTORE: &str = "restore by ";
+/// How often a node looks for a restore in its copy of the layout.
+const RESTORE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause between a restore and its backup. A restore loads the users only after writes have resumed.
+const AFTER_RESTORE_MS: u64 = 5_000;
 
 /// The status of scheduled backups. Times are Unix times in milliseconds.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -108,16 +115,19 @@ pub(crate) struct BackupState {
 
 impl BackupState {
     /// Returns when the next attempt is due, which may be in the past. Time is divided into slots of `every_ms` that
-    /// start at the Unix epoch, and each slot gets one good backup.
-    pub(crate) fn due_ms(&self, every_ms: u64, now_ms: u64) -> u64 {
+    /// start at the Unix epoch, and each slot gets one good backup. A backup that started before `restored_ms` is outdated.
+    pub(crate) fn due_ms(&self, every_ms: u64, now_ms: u64, restored_ms: u64) -> u64 {
         let is_plausible = |ms: &u64| *ms <= now_ms + CLOCK_SKEW_MAX_MS;
         let good = self.last_good.as_ref().map(|good| good.started_ms).filter(is_plausible);
-        let next_slot = good.map(|ms| (ms / every_ms + 1).saturating_mul(every_ms));
+        let scheduled = good.map(|ms| {
+            let next_slot = (ms / every_ms + 1).saturating_mul(every_ms);
+            if ms < restored_ms { next_slot.min(restored_ms + AFTER_RESTORE_MS) } else { next_slot }
+        });
         let failed = self.last_failure.as_ref().map(|failure| failure.at_ms).filter(is_plausible);
         let retry = failed.zip(self.failures.checked_sub(1)).map(|(ms, earlier_failures)| {
             ms + (FIRST_BACKOFF_MS << earlier_failures.min(16)).min(BACKOFF_MAX_MS).min(every_ms)
         });
-        next_slot.max(retry).unwrap_or(0)
+        scheduled.max(retry).unwrap_or(0)
     }
 
     /// Records a good backup, unless a later one is already recorded.
@@ -144,16 +154,39 @@ pub(crate) struct Backups {
     kvs: Kvs,
     schedule: Option<BackupSchedule>,
     newest: Arc<Mutex<BackupState>>,
+    /// When this node last saw a restore of all data finish, or 0.
+    restored_ms: Arc<AtomicU64>,
 }
 
 impl Backups {
     pub(crate) fn new(kvs: Kvs, schedule: Option<BackupSchedule>) -> Self {
-        Self { kvs, schedule, newest: Arc::default() }
+        Self { kvs, schedule, newest: Arc::default(), restored_ms: Arc::default() }
     }
 
     /// Returns the time, by the ring's clock.
     pub(crate) fn now_ms(&self) -> u64 {
         self.kvs.node().map_or(0, |node| node.env().clock.now_ms())
+    }
+
+    /// Returns when the next attempt is due, given the restores that this node has seen.
+    pub(crate) fn due_ms(&self, state: &BackupState, every_ms: u64, now_ms: u64) -> u64 {
+        state.due_ms(every_ms, now_ms, self.restored_ms.load(Ordering::Relaxed))
+    }
+
+    /// Makes a backup due whenever a restore has replaced all data. Never returns.
+    ///
+    /// Partial restores don't count, because retention would delete an older archive for each restored key.
+    pub(crate) async fn watch_restores(&self) {
+        let mut was_restoring = false;
+        loop {
+            sleep(RESTORE_POLL_INTERVAL).await;
+            let Some(layout) = self.kvs.node().and_then(|node| node.layout()) else { continue };
+            let restore = layout.saver().filter(|saver| saver.is_restore());
+            if was_restoring && restore.is_none() {
+                self.restored_ms.store(self.now_ms(), Ordering::Relaxed);
+            }
+            was_restoring = restore.is_some_and(|saver| saver.name.starts_with(FULL_RESTORE));
+        }
     }
 
     /// Returns the status as this node last saw it.
@@ -162,7 +195,7 @@ impl Backups {
         let waiting = self.schedule.as_ref().filter(|_| state.claim.is_none());
         BackupStatus {
             schedule: self.schedule.clone(),
-            next_ms: waiting.map(|schedule| state.due_ms(schedule.every_ms, now_ms).max(now_ms)),
+            next_ms: waiting.map(|it| self.due_ms(&state, it.every_ms, now_ms).max(now_ms)),
             running: state.claim.map(|claim| claim.backup),
             last_good: state.last_good,
             last_failure: state.last_failure,
@@ -258,26 +291,36 @@ mod tests {
     #[test]
     fn each_slot_gets_one_backup_and_failures_back_off() {
         let (mut state, now_ms) = (BackupState::default(), 10 * HOUR_MS);
-        assert_eq!(state.due_ms(HOUR_MS, now_ms), 0);
+        assert_eq!(state.due_ms(HOUR_MS, now_ms, 0), 0);
         state.record_good(&good(9 * HOUR_MS + 17));
         state.record_good(&good(9 * HOUR_MS - 5));
-        assert_eq!(state.due_ms(HOUR_MS, now_ms), 10 * HOUR_MS);
+        assert_eq!(state.due_ms(HOUR_MS, now_ms, 0), 10 * HOUR_MS);
         for seconds in [5, 10, 20, 40, 80, 160, 320, 600, 600] {
             state.record_failure(failure(now_ms));
-            assert_eq!(state.due_ms(HOUR_MS, now_ms), now_ms + seconds * 1_000);
+            assert_eq!(state.due_ms(HOUR_MS, now_ms, 0), now_ms + seconds * 1_000);
         }
-        assert_eq!(state.due_ms(2_000, now_ms), now_ms + 2_000);
+        assert_eq!(state.due_ms(2_000, now_ms, 0), now_ms + 2_000);
         state.record_good(&good(now_ms));
-        assert_eq!((state.failures, state.due_ms(HOUR_MS, now_ms)), (0, 11 * HOUR_MS));
+        assert_eq!((state.failures, state.due_ms(HOUR_MS, now_ms, 0)), (0, 11 * HOUR_MS));
+    }
+
+    #[test]
+    fn a_restore_makes_one_backup_due() {
+        let (mut state, restored_ms) = (BackupState::default(), HOUR_MS + 60_000);
+        state.record_good(&good(HOUR_MS));
+        let due_ms = state.due_ms(HOUR_MS, restored_ms, restored_ms);
+        assert_eq!(due_ms, restored_ms + AFTER_RESTORE_MS);
+        state.record_good(&good(due_ms));
+        assert_eq!(state.due_ms(HOUR_MS, due_ms, restored_ms), 2 * HOUR_MS);
     }
 
     #[test]
     fn a_time_from_a_wrong_clock_does_not_stop_backups() {
         let mut state = BackupState::default();
         state.record_good(&good(1_000 * HOUR_MS));
-        assert_eq!(state.due_ms(HOUR_MS, HOUR_MS), 0);
+        assert_eq!(state.due_ms(HOUR_MS, HOUR_MS, 0), 0);
         state.record_good(&good(HOUR_MS));
-        assert_eq!(state.due_ms(HOUR_MS, HOUR_MS), 2 * HOUR_MS);
+        assert_eq!(state.due_ms(HOUR_MS, HOUR_MS, 0), 2 * HOUR_MS);
     }
 
     #[test]

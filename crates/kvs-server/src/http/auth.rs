@@ -63,7 +63,9 @@ pub(super) async fn check(
         return refused;
     };
     request.extensions_mut().insert(Caller(user));
-    if matches!(*request.method(), Method::GET | Method::HEAD) {
+    // The command line logs its own commands, because only some of them change something.
+    let is_command = *request.method() == Method::POST && request.uri().path() == "/v1/commands";
+    if is_command || matches!(*request.method(), Method::GET | Method::HEAD) {
         return next.run(request).await;
     }
     let user = given.iter().flat_map(|(user, _)| user.chars()).take(USER_CHARS_MAX).collect();

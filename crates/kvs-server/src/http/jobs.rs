@@ -137,7 +137,7 @@ impl Jobs {
         let warning = match (job.state, job.job) {
             (State::Running, JobKind::Save | JobKind::Compact) => None,
             (State::Running, JobKind::Load) => Some(
-                "the archive is only partly loaded; load it again. After a load with `replace`, the cluster stays read-only until then",
+                "the archive may be only partly loaded; load it again. If a load with `replace` has left the cluster read-only, repeat it or run `kvs dump abort`",
             ),
             _ => return Err(conflict("the job has already finished")),
         };

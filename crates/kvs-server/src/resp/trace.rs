@@ -10,7 +10,7 @@ use std::time::Duration;
 use kvs::Database;
 
 use super::client::Client;
-use super::commands::{Command, Queue, database, is};
+use super::commands::{Command, Queue, database, entity_access, is};
 use super::request::Request;
 use crate::frontend::diagnostics::slow_log::Entry;
 
@@ -102,7 +102,11 @@ impl Client {
     }
 
     fn announce(&self, database: Database, command: &Command, request: &Request) {
-        self.server.diagnostics.key_sampler.count(database, || command.keys(request));
+        self.server.diagnostics.key_sampler.count(database, || {
+            let is_placeholder =
+                command.name == "ENTITY.EXEC" && entity_access::has_placeholder_name(request);
+            command.keys(request).filter(move |_| !is_placeholder)
+        });
         self.server.show_to_monitors(database, &self.info.from, command, request);
     }
 

@@ -33,7 +33,9 @@ fn a_server_reports_requests_from_both_ports() {
     assert_eq!(get("/v1/slowlog")["entries"][1]["command"], json!(["SET", "redis", "1"]));
     assert!(get("/v1/nodes")["nodes"][0]["stats"]["disk_free_bytes"].is_u64());
 
+    Store::new().run(["ls", "--connect", &node.resp]).done();
     let screen = Store::new().run(["top", "--connect", &node.resp]).done();
+    assert!(!screen.text().contains("\"names\""), "a listing is no hot key: {}", screen.text());
     for expected in [env!("CARGO_PKG_VERSION"), "\"http\"", "\"redis\"", "Biggest keys"] {
         assert!(screen.text().contains(expected), "{}", screen.text());
     }

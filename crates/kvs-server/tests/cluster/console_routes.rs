@@ -190,5 +190,6 @@ fn commands_run_with_the_callers_rights() {
 
     let log = server.node.log();
     assert!(log.contains(r#"command="RPUSH" key="app:list""#), "{log}");
+    assert!(!log.contains("path=/v1/commands") && !log.contains(r#"command="GET""#), "{log}");
     assert!(!log.contains("-secret") && !log.contains("private-value"), "{log}");
 }

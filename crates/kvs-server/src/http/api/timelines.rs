@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use super::replies::{AddedCount, AddedOne};
 use super::schemas::TimelinePage;
 use crate::common::board::parse::JsonData;
-use crate::common::timeline::Page;
+use crate::common::timeline::{Page, redact_marker};
 use crate::common::tree::{Tree, list};
 use crate::http::request::{JsonBody, Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, Json, NoContent, Shaped};
@@ -168,6 +168,7 @@ async fn unread(
 ) -> ApiResult<Json<Unread>> {
     let marker = kvs.timeline::<Raw>(&*name).marker().await?;
     let unread = followed(&kvs, &scope, &name).await?.unread(marker.as_ref()).await?;
+    let marker = redact_marker(marker, |feed| scope.require(feed).is_ok());
     let marker = marker.map(|marker| marker.to_string());
     Ok(Json(Unread { capped: unread == UNREAD_MAX, marker, unread }))
 }

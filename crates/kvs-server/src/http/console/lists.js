@@ -219,11 +219,13 @@ async function records(name) {
 }
 
 async function directory(name) {
+  // The server refuses changes to the files of a search index.
+  const is_index = name.startsWith("search/");
   const list = pages(["File", "#Size", "#Modified", ""], async (query) => {
     const { files, more } = await get(path("files", name) + query);
     return { items: files, next: more && `&after=${encodeURIComponent(files.at(-1).name)}` };
   }, (file) => [make("a", { href: path("files", name, file.name), download: file.name }, file.name), bytes(file.size), time(file.modified_ms),
-    removeButton(file.name, () => remove(path("files", name, file.name)), () => list.load())]);
+    is_index ? "" : removeButton(file.name, () => remove(path("files", name, file.name)), () => list.load())]);
   const file = make("input", { type: "file", name: "file", required: true });
   const sent = make("p", { role: "status" });
   const add = form(async () => {
@@ -242,7 +244,7 @@ async function directory(name) {
     await list.load();
   }, field("File to upload", file), make("button", { class: "main" }, "Upload"));
   await list.load();
-  return [add, sent, list.element];
+  return is_index ? [list.element] : [add, sent, list.element];
 }
 
 /** The label and the render function of each collection type. */

@@ -113,7 +113,9 @@ fn check(command: &Command, request: &Request) -> Result<(), CommandLineError> {
 /// Logs a request that may change something, like the other writes over HTTP. It logs only the command and its first
 /// key, because other arguments may be passwords or values.
 fn audit(user: &User, from: SocketAddr, command: &Command, request: &Request) {
-    if !command.is_read_only(request) || command.has(Flag::RunsScript) {
+    let affects_clients = command.name == "CLIENT"
+        && request.get(1).is_some_and(|it| is(it, "KILL") || is(it, "UNBLOCK"));
+    if !command.is_read_only(request) || command.has(Flag::RunsScript) || affects_clients {
         let key = command.keys(request).next().map(|key| shown(key));
         tracing::info!(user = user.name(), %from, command = command.name, key, "asked to change something");
     }

@@ -4,21 +4,35 @@
 //! data, so it also needs the right to read.
 
 use kvs::entities::{Answer, Bytes, Command, Entities as _, KeyCommand, Names, Place};
-use kvs::timeline::TimelineCommand;
+use kvs::timeline::{TimelineCommand, TimelineCursor};
 use kvs::{CallOptions, Database, Files, Lifetime};
 
 use super::{CommandResult, ErrorReply};
+use crate::common::timeline::redact_marker;
 use crate::frontend::access::{self, check_key, idempotency_text, index_in, may_read};
 use crate::frontend::users::{Denied, Right, User};
 use crate::resp::client::Call;
 
 /// The names whose TTL a client asks for, only to find out the feature level.
 const PROBED_NAMES: [&[u8]; 2] = [b"databases", b"import"];
+/// The name that a client addresses listings to.
+const LISTING_NAME: &[u8] = b"names";
 /// The types whose rows refer to data outside the entity, so that forged rows could reach it.
 const REFERRING_TYPES: [&str; 2] = [Files::TYPE, kvs::board::TYPE];
 
 /// A right that a command needs to the index with this name.
 type IndexUse = (Database, String, Right);
+
+/// Returns whether the name in an `ENTITY.EXEC` request is only a placeholder, as in a listing or a feature level probe.
+pub(crate) fn has_placeholder_name(request: &[Vec<u8>]) -> bool {
+    let [_, name, command, ..] = request else { return false };
+    let (key, decode) = (Database::split(name).1, || Command::from_bytes(command));
+    if key == LISTING_NAME {
+        return matches!(decode(), Ok(Command::Names { .. } | Command::Count { .. }));
+    }
+    PROBED_NAMES.contains(&key)
+        && matches!(decode(), Ok(Command::Key(KeyCommand::Lifetime { kind: None })))
+}
 
 /// Checks that the user may send `command` to the entity `name`, and returns it with the user's own idempotency keys.
 pub(super) async fn authorize(
@@ -131,6 +145,11 @@ pub(super) async fn run(
     {
         feeds.retain(|feed| may_read(user, database, &feed.0));
         return Ok(Answer::value(feeds));
+    }
+    if matches!(command, Command::Timeline(TimelineCommand::Marker))
+        && let Ok(marker) = answer.read::<Option<TimelineCursor>>()
+    {
+        return Ok(Answer::value(redact_marker(marker, |feed| may_read(user, database, feed))));
     }
     // An online backup reads every name that is listed.
     if user.is_read_only_password()

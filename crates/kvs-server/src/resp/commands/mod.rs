@@ -11,7 +11,7 @@ pub(crate) mod categories;
 mod connection;
 pub(crate) mod database;
 mod entity;
-mod entity_access;
+pub(super) mod entity_access;
 mod feed;
 mod feed_entries;
 mod file;

@@ -10,7 +10,7 @@ use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
 use super::util::args::{Options, args, args_and_options, number};
 use super::{CommandResult, ErrorReply, Request};
-use crate::common::timeline::{COUNT_DEFAULT, Page};
+use crate::common::timeline::{COUNT_DEFAULT, Page, redact_marker};
 use crate::frontend::users::Right;
 use crate::resp::client::Call;
 
@@ -117,6 +117,7 @@ async fn mark_all(call: &mut Call, request: Request) -> CommandResult {
 async fn marker(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "timeline.marker")?;
     let marker = handle(call, name).marker().await?;
+    let marker = redact_marker(marker, |feed| call.may_read(feed));
     call.reply.bulk_or_null(marker.map(|marker| marker.to_string()));
     Ok(())
 }

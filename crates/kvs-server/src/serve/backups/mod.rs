@@ -51,7 +51,14 @@ impl Scheduler {
                     node: settings.node_name.clone(),
                     archive_dir: settings.archive_dir.clone(),
                 };
-                env::spawn(runner.run(stopping))
+                let backups = backups.clone();
+                env::spawn(async move {
+                    tokio::select! {
+                        biased;
+                        () = runner.run(stopping) => {}
+                        () = backups.watch_restores() => {}
+                    }
+                })
             }
             None => env::spawn(observe(backups.clone(), stopping)),
         };

@@ -138,7 +138,7 @@ impl Runner {
         let has_failed_here = state.failures > 0
             && state.last_failure.as_ref().is_some_and(|it| it.node == self.node);
         let delay_ms = if has_failed_here { YIELD_MS } else { 0 };
-        state.due_ms(self.schedule.every_ms, now_ms).saturating_add(delay_ms)
+        self.backups.due_ms(state, self.schedule.every_ms, now_ms).saturating_add(delay_ms)
     }
 
     /// Runs a claimed backup, records its result, and applies retention.

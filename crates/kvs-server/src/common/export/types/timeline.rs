@@ -15,6 +15,7 @@ use crate::common::export::import::{Importer, Job};
 use crate::common::export::input::Role;
 use crate::common::export::key_rights::KeyRights;
 use crate::common::export::row::Row;
+use crate::common::timeline::redact_marker;
 
 pub(super) struct Timelines;
 
@@ -35,9 +36,11 @@ impl DataType for Timelines {
 
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {
         let timeline = kvs.timeline::<Raw>(&*selection.name);
-        let marker = timeline.marker().await?.map(|marker| marker.to_string());
+        let may_read = |feed: &[u8]| selection.rights.as_ref().is_none_or(|it| it.may_read(feed));
+        let marker = timeline.marker().await?;
+        let marker = redact_marker(marker, may_read).map(|marker| marker.to_string());
         let mut feeds = timeline.following().await?;
-        feeds.retain(|feed| selection.rights.as_ref().is_none_or(|rights| rights.may_read(feed)));
+        feeds.retain(|feed| may_read(feed.as_slice()));
         let feeds = stream::iter(feeds.into_iter().map(Ok::<_, DbaError>));
         Ok(Export::new(json!(Declaration { marker }), ["feed"], feeds, |feed| {
             Ok(Row::default().with_bytes("feed", &feed))

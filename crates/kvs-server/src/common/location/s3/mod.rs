@@ -244,15 +244,16 @@ fn parse_key(key: &str) -> io::Result<Key> {
 fn explain(error: object_store::Error) -> io::Error {
     use object_store::Error::{NotFound, PermissionDenied, Unauthenticated};
 
+    let cause = without_xml(&one_line(std::error::Error::source(&error).unwrap_or(&error)));
+    let denied = (ErrorKind::PermissionDenied, "access is denied; check the credentials");
     let (kind, summary) = match error {
         NotFound { .. } => (ErrorKind::NotFound, "the bucket or the object does not exist"),
-        PermissionDenied { .. } | Unauthenticated { .. } => {
-            (ErrorKind::PermissionDenied, "access is denied; check the credentials")
-        }
+        PermissionDenied { .. } | Unauthenticated { .. } => denied,
+        // The library doesn't classify the errors of a listing.
+        _ if cause.contains("status code: 401") || cause.contains("status code: 403") => denied,
         _ => (ErrorKind::Other, "the object store failed or is unreachable"),
     };
-    let cause = std::error::Error::source(&error).unwrap_or(&error);
-    io::Error::new(kind, format!("{summary}: {}", without_xml(&one_line(cause))))
+    io::Error::new(kind, format!("{summary}: {cause}"))
 }
 
 /// Reduces the XML response in an error to its code and message. The rest may repeat the request's credentials.

@@ -152,6 +152,13 @@ fn errors_keep_only_the_code_and_message_of_a_response() {
 }
 
 #[test]
+fn a_forbidden_listing_blames_the_credentials() {
+    let source = "Server returned non-2xx status code: 403 Forbidden: ".into();
+    let error = explain(object_store::Error::Generic { store: "S3", source });
+    assert!(error.to_string().starts_with("access is denied"), "{error}");
+}
+
+#[test]
 fn parts_cover_the_file() {
     assert_eq!(parts(10, 4).collect::<Vec<_>>(), [0..4, 4..8, 8..10]);
     assert_eq!(parts(0, 4).count(), 0);

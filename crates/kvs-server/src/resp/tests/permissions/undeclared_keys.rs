@@ -32,6 +32,17 @@ async fn sort_and_rename_stay_inside_the_prefix() {
 }
 
 #[tokio::test]
+async fn a_read_marker_does_not_name_an_unreadable_feed() {
+    let fixture = Fixture::start().await;
+    let mut admin = fixture.admin().await;
+    // The cursor ends with "secret" in Base64.
+    admin.prepare("TIMELINE.FOLLOW app:home secret; TIMELINE.MARK app:home 7.3.c2VjcmV0").await;
+    assert_eq!(admin.run("TIMELINE.MARKER app:home").await, "$12\r\n7.3.c2VjcmV0\r\n");
+    let mut app = fixture.user("app", APP).await;
+    assert_eq!(app.run("TIMELINE.MARKER app:home").await, "$6\r\n7.0.AA\r\n");
+}
+
+#[tokio::test]
 async fn a_timeline_shows_only_readable_feeds() {
     let fixture = Fixture::start().await;
     let feeds =
