@@ -20,6 +20,7 @@ pub(crate) fn printable(bytes: &[u8]) -> String {
 }
 
 /// The inverse of [`printable`]. A backslash that starts no escape stands for itself.
+#[cfg(feature = "server")]
 pub(crate) fn unescape(text: &str) -> Vec<u8> {
     let digit = |byte: &u8| char::from(*byte).to_digit(16).unwrap_or_default() as u8;
     let (mut bytes, mut rest) = (Vec::new(), text.as_bytes());
@@ -52,6 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg(feature = "server")]
     fn unescape_restores_any_bytes() {
         for bytes in [(0..=u8::MAX).collect(), br"\xff\\x".to_vec(), "Köln\u{202e}".into()] {
             assert_eq!(unescape(&printable(&bytes)), bytes);

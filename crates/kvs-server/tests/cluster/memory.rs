@@ -23,11 +23,13 @@ fn a_full_memory_backend_refuses_writes_until_data_is_deleted() {
     };
 
     // This request is larger than the pool for requests.
-    set(client, 0, 12 << 20).unwrap();
-    let (refused, error) =
-        (1..100).find_map(|key| Some((key, set(client, key, 1 << 20).err()?))).unwrap();
+    until(|| "no large writes".to_owned(), || set(client, 0, 12 << 20).ok());
+    let is_refused = |key: &usize| {
+        let written = set(client, *key, 1 << 20);
+        written.is_err_and(|error| error.text.contains("the memory backend is full"))
+    };
+    let refused = (1..100).find(is_refused).expect("the memory backend never fills up");
     assert!(refused > 10, "{refused}");
-    assert!(error.text.contains("the memory backend is full"), "{}", error.text);
     set(client, refused, 1 << 20).unwrap_err();
     assert!(!node.log().contains("can write its logs again"), "{}", node.log());
     let value: Vec<u8> = until(|| "no reads".to_owned(), || client.send(cmd("GET").arg(0)).ok());

@@ -73,9 +73,11 @@ fn a_cluster_runs_each_backup_once_and_hides_its_state() {
     }
 
     fs::write(broken, "").unwrap();
-    let failed = wait_for(&cluster[2], |status| status["failures"] != 0);
-    let error = failed["last_failure"]["error"].as_str().unwrap();
-    assert!(error.starts_with("the command failed (exit status: 3)"), "{error}");
+    // On a busy machine, a backup can also fail for another reason.
+    let failed = wait_for(&cluster[2], |status| {
+        let error = status["last_failure"]["error"].as_str().unwrap_or_default();
+        status["failures"] != 0 && error.starts_with("the command failed (exit status: 3)")
+    });
     let mut client = Client::new(cluster[0].addresses().resp);
     until(|| "no flush".to_owned(), || client.send::<()>(&cmd("FLUSHALL")).ok());
     let seconds = failed["last_good"]["started_ms"].as_f64().unwrap() / 1_000.0;

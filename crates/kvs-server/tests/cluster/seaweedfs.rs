@@ -1,5 +1,6 @@
 //! A real S3-compatible server: SeaweedFS, with all its ports on loopback and its telemetry off.
 
+use std::ffi::OsStr;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
@@ -33,6 +34,13 @@ impl SeaweedFs {
             let _ = writeln!(io::stderr(), "SKIPPED a test of S3 storage: SeaweedFS is required");
             return None;
         };
+        let server = (0..3).find_map(|_| Self::try_start(&binary));
+        assert!(server.is_some(), "SeaweedFS keeps exiting");
+        server
+    }
+
+    /// Returns `None` if the server exits, as it does if another test has taken one of its ports.
+    fn try_start(binary: &OsStr) -> Option<Self> {
         let directory = TempDir::new().unwrap();
         fs::write(directory.path().join("s3.json"), IDENTITIES).unwrap();
         let free = SERVICES.map(|_| [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()));
@@ -53,14 +61,16 @@ impl SeaweedFs {
             .stdout(Stdio::null())
             .stderr(Stdio::null());
         let mut server = Self { process: command.spawn().unwrap(), ports, _directory: directory };
-        until(
+        let is_running = until(
             || "SeaweedFS does not accept writes".to_owned(),
             || {
-                assert_eq!(server.process.try_wait().unwrap(), None, "SeaweedFS exited");
-                server.create_bucket().ok().filter(|reply| reply.starts_with("HTTP/1.1 201"))
+                if server.process.try_wait().unwrap().is_some() {
+                    return Some(false);
+                }
+                server.create_bucket().ok()?.starts_with("HTTP/1.1 201").then_some(true)
             },
         );
-        Some(server)
+        is_running.then_some(server)
     }
 
     /// Creates the bucket by writing a file through the filer, which needs no signature.

@@ -18,7 +18,11 @@ fn send(connection: &mut Connection, request: &str) -> RedisResult<String> {
     redis::Cmd::new().arg(request.split(' ').collect::<Vec<_>>()).query(connection)
 }
 
-fn is_closed_to_strangers(node: &Node) -> bool {
+fn key_count(connection: &mut Connection) -> u64 {
+    until(|| "no key count".to_owned(), || cmd("DBSIZE").query::<u64>(connection).ok())
+}
+
+fn requires_login(node: &Node) -> bool {
     let request = "GET /v1/ring HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n";
     exchange(node.addresses().resp, "PING\r\nQUIT\r\n").starts_with("-NOAUTH")
         && exchange(node.addresses().http, request).starts_with("HTTP/1.1 401")
@@ -49,7 +53,7 @@ fn users_hold_on_every_node_and_are_backed_up() {
     let [old, new] = [old, new].map(|password| format!("shop:{}@", password.trim()));
     for (node, address) in cluster.nodes().iter().zip(&nodes) {
         until(|| format!("{} lacks the new password", node.name), || connect(*address, &new).ok());
-        assert!(connect(*address, &old).is_ok() && is_closed_to_strangers(node));
+        assert!(connect(*address, &old).is_ok() && requires_login(node));
     }
     let mut shop = connect(nodes[2], &old).unwrap();
     stdout_of(as_ops("user rotate shop --finish", &[]));
@@ -61,9 +65,10 @@ fn users_hold_on_every_node_and_are_backed_up() {
 
     // Database 15 shares its bucket with the users.
     stdout_of(run("feed add shop:log sold --user shop --password-file", &[&shop_file]));
-    assert_eq!(cmd("DBSIZE").query::<u64>(&mut shop).unwrap(), 1);
-    send(&mut connect(nodes[1], "ops:ops-secret@").unwrap(), "FLUSHALL").unwrap();
-    assert_eq!(cmd("DBSIZE").query::<u64>(&mut shop).unwrap(), 0);
+    assert_eq!(key_count(&mut shop), 1);
+    let mut ops = connect(nodes[1], "ops:ops-secret@").unwrap();
+    until(|| "no flush".to_owned(), || send(&mut ops, "FLUSHALL").ok());
+    assert_eq!(key_count(&mut shop), 0);
     let archive = directory.join("backup.zip").to_str().unwrap().to_owned();
     stdout_of(as_ops("dump save", &[&archive]));
 
@@ -75,7 +80,7 @@ fn users_hold_on_every_node_and_are_backed_up() {
 
     cluster.nodes_mut().iter_mut().for_each(Node::kill);
     cluster[0].start();
-    assert!(is_closed_to_strangers(&cluster[0]));
+    assert!(requires_login(&cluster[0]));
     assert!(connect(nodes[0], "ops:ops-secret@").is_ok());
 
     let mut fresh = Node::new(&directory, "fresh", &["--password-file", &ops_file]);

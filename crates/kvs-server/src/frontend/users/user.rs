@@ -231,6 +231,7 @@ impl User {
     }
 
     /// Returns whether one pattern of the form `literal*` gives the user `right` to all keys that start with `prefix`.
+    #[cfg(any(test, feature = "search"))]
     pub(crate) fn may_all_with_prefix(
         &self,
         right: Right,

@@ -151,6 +151,7 @@ async fn a_user_sees_only_the_top_keys_that_it_may_read() {
     let listening = start(server).await;
     let mut raw = Raw::connect(&listening).await;
     raw.replies_to("SET other 1234567890\r\nGET other\r\nSET app:1 x\r\n").await;
+    while top(&mut raw).await["big"]["complete"].as_bool() == Some(false) {}
     for (login, keys) in [("", json!(["other", "app:1"])), ("AUTH app pw\r\n", json!(["app:1"]))] {
         raw.replies_to(login).await;
         let top = top(&mut raw).await;
