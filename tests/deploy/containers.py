@@ -106,12 +106,14 @@ def until(what, condition):
 
 
 def cluster_id():
-    """Waits until all containers are healthy and the only members of one cluster, and returns its ID."""
+    """Waits until all containers are healthy, in sync and the only members of one cluster, and returns its ID."""
 
     def ring_of(container):
         ring = json.loads(container.client().execute_command("RING.STATUS"))
         members = sorted((member["name"], member["state"]) for member in ring["members"])
-        return members == [(it.name, "up") for it in containers] and container.is_healthy() and ring
+        all_vote = all(member["role"] != "learner" for member in ring["members"])
+        is_settled = members == [(it.name, "up") for it in containers] and all_vote and ring["safe_to_stop"]
+        return is_settled and container.is_healthy() and ring
 
     [only] = {until(f"{it.name} is healthy", lambda: ring_of(it))["cluster_id"] for it in containers}
     return only
@@ -132,6 +134,7 @@ def main():
     start_first_alone(others)
     original = cluster_id()
     until("a write", lambda: first.client().set("score", "2:1"))
+    assert cluster_id() == original
 
     # Every container is recreated at a new address, and the first seed has also lost its volume.
     for container in containers:

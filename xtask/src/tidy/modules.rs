@@ -180,7 +180,7 @@ pub(super) const SERVER: &[Layer] = &[
     module("common", "errors, output and input parsers, for the command line and the server", &[]),
     module(
         "frontend",
-        "what both front ends share: passwords, TLS, the node's status",
+        "what both front ends share: users, TLS, diagnostics, the status of the node and its backups",
         &["common"],
     ),
     module("telemetry", "Prometheus metrics", &["common", "frontend"]),

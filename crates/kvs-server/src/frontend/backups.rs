@@ -5,7 +5,7 @@
 //! remembers the newest version that it has seen, and writes that back.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvs::cluster::Level;
@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 use utoipa::ToSchema;
 
 use super::Node;
+use crate::common::locked;
 
 /// Why no scheduled backup runs below feature level 2.
 pub(crate) const NEEDS_UPGRADE: &str = "scheduled backups start only after `kvs ring upgrade`";
@@ -240,7 +241,7 @@ impl Backups {
 
     /// Keeps `seen` unless this node has seen a newer state, and returns the newest.
     fn remember(&self, seen: Option<BackupState>) -> BackupState {
-        let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = locked(&self.newest);
         if let Some(seen) = seen.filter(|seen| seen.version >= newest.version) {
             *newest = seen;
         }
