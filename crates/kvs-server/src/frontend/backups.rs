@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 use utoipa::ToSchema;
 
 use super::Node;
+use super::reserved::may_exist;
 use crate::common::locked;
 
 /// Why no scheduled backup runs below feature level 2.
@@ -206,7 +207,12 @@ impl Backups {
 
     /// Reads the state, if the cluster answers in time.
     pub(crate) async fn refresh(&self) {
-        let _ = timeout(READ_TIMEOUT, self.read()).await;
+        let reading = async {
+            if matches!(may_exist(&self.kvs, BACKUP_STATE).await, Ok(true)) {
+                let _ = self.read().await;
+            }
+        };
+        let _ = timeout(READ_TIMEOUT, reading).await;
     }
 
     /// Applies `change` atomically, and returns its result. It is called again whenever another node wrote first.

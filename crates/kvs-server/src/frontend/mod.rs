@@ -20,6 +20,7 @@ pub(crate) mod glob;
 pub(crate) mod log_throttle;
 mod node;
 mod redis_strings;
+mod reserved;
 pub(crate) mod ring_plan;
 pub(crate) mod ring_status;
 pub(crate) mod shutdown;

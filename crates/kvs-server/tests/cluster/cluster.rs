@@ -10,6 +10,7 @@ use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::links::Links;
+use crate::membership::wait_for_rebalance;
 use crate::node::Node;
 use crate::until;
 
@@ -83,6 +84,7 @@ impl Cluster {
         }
         let cluster = Self { nodes, directory };
         cluster.wait_for_all();
+        wait_for_rebalance(&cluster);
         cluster
     }
 

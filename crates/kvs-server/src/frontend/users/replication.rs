@@ -23,6 +23,7 @@ use super::cache::Users;
 use super::list::{BLANK, ChangeError, UserList};
 use crate::frontend::auth::Passwords;
 use crate::frontend::log_throttle::Throttle;
+use crate::frontend::reserved::may_exist;
 
 /// The name of the copy in the data directory.
 const FILE: &str = "users";
@@ -106,9 +107,11 @@ impl Users {
     /// Keeps the users up to date until the result is dropped. Call this before clients can reach `kvs`.
     pub(crate) async fn follow(&self, kvs: &Kvs) -> Background {
         let follower = Arc::new(Follower { users: self.clone(), kvs: kvs.clone() });
-        if self.0.copy.lock().await.bytes.is_none() {
+        let has_copy = self.0.copy.lock().await.bytes.is_some();
+        // Peers come first: a read would elect an owner, and the next node to join an empty ring would need a rebalance.
+        if !has_copy && !follower.fetch().await {
             let refreshed = timeout(CALL_TIMEOUT, self.refresh(kvs)).await;
-            if !matches!(refreshed, Ok(Ok(()))) && !follower.fetch().await {
+            if !matches!(refreshed, Ok(Ok(()))) {
                 tracing::warn!(
                     "the users are unknown until the ring responds; only the password files work"
                 );
@@ -118,7 +121,12 @@ impl Users {
         if let Some(node) = kvs.node() {
             node.owners().on_call(REGION, Arc::new(Handler(Arc::downgrade(&follower))));
         }
-        Background::run(async move { follower.poll().await })
+        Background::run(async move {
+            if !has_copy {
+                sleep(POLL_INTERVAL).await;
+            }
+            follower.poll().await;
+        })
     }
 
     /// Applies `edit` to the users in the ring, atomically. Returns once the reachable nodes serve the result.
@@ -152,7 +160,7 @@ impl Users {
     pub(super) async fn refresh(&self, kvs: &Kvs) -> Result<(), DbaError> {
         let mut copy = self.0.copy.lock().await;
         let known = copy.bytes.clone().filter(|bytes| bytes != BLANK);
-        let stored = match known.is_some() || may_be_stored(kvs).await? {
+        let stored = match known.is_some() || may_exist(kvs, USERS).await? {
             true => register(kvs).get().await?,
             false => None,
         };
@@ -179,13 +187,6 @@ impl Users {
 
 fn register(kvs: &Kvs) -> Register<Raw> {
     kvs.entities().all_databases().register(USERS)
-}
-
-/// Returns `false` if the ring can't have users yet. Unlike a read, this needs no owner for their bucket, and no quorum.
-async fn may_be_stored(kvs: &Kvs) -> Result<bool, DbaError> {
-    let Some(store) = kvs.node().map(|node| node.entities()) else { return Ok(true) };
-    let Some(bucket) = store.part_of(USERS) else { return Ok(true) };
-    Ok(store.is_upgraded() && store.part(bucket).await?.is_some_and(|(used, _)| used == bucket))
 }
 
 /// Sends `request` to all other members, and returns their replies as they arrive.
