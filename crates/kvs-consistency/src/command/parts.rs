@@ -3,7 +3,6 @@
 use kvs_core::DbaError;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::header;
-use kvs_sort::board::{BoardCommand, closings_feed};
 
 use crate::protocol::{KeyCommand, LeaseCommand, WholeCommand};
 use crate::registry::Command;
@@ -50,11 +49,12 @@ impl Command {
                 visit(&other.0, &on_source)?;
                 return visit(name, command);
             }
-            command @ Self::Board(BoardCommand::Declare { rules }) if rules.has_closings() => {
-                visit(&closings_feed(name), &Self::add_to_feed(Bytes::default()))?;
+            command => {
+                if let Some(feed) = command.declared_feed(name) {
+                    visit(&feed, &Self::add_to_feed(Bytes::default()))?;
+                }
                 return visit(name, command);
             }
-            command => return visit(name, command),
         };
         let depth_left = descend(depth_left)?;
         nested.into_iter().try_for_each(|(name, Bytes(command))| {
@@ -128,7 +128,7 @@ fn descend(depth_left: usize) -> Result<usize, DbaError> {
 
 #[cfg(test)]
 mod tests {
-    use kvs_sort::board::{Cycle, Rules};
+    use kvs_sort::board::{BoardCommand, Cycle, Rules};
 
     use super::*;
     use crate::protocol::Together;
