@@ -24,6 +24,7 @@ mod values;
 mod writer;
 
 pub(crate) use import::{ImportOptions, import, is_export};
+#[cfg(feature = "server")]
 pub(crate) use key_rights::KeyRights;
 pub(crate) use types::Selection;
 pub(crate) use writer::{Chunk, Format, export};
