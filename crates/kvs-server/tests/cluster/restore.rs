@@ -104,7 +104,11 @@ fn a_killed_restore_is_repeated_and_a_node_that_missed_it_revives_nothing() {
     wait_for("kvs dump abort");
 
     cluster.nodes_mut()[2].kill();
-    cluster.wait_for(&[0, 1]);
+    let sees_it_down = || {
+        let ring = client.ring().ok()?;
+        ring["members"].as_array()?.iter().any(|it| it["state"] == "down").then_some(())
+    };
+    until(|| "n2 is not marked as down".to_owned(), sees_it_down);
     stdout_of(second.output().unwrap());
     cluster.nodes_mut()[2].start();
     cluster.wait_for_all();
