@@ -88,7 +88,7 @@ pub use protocol::{
     Unchanged, Watched, WholeCommand,
 };
 pub use registry::typed::Typed;
-pub use registry::{Command, Failure};
+pub use registry::{Command, Failure, type_names};
 pub use reply::Answer;
 pub use routing::database::without_database_prefixes;
 pub use routing::{Entities, EntityHandler, EntityRegion, NodeEntities, REGION, ReadThrottle};

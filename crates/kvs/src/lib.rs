@@ -139,7 +139,7 @@ pub use kvs_consistency::{
     Condition, Counter, Expiry, ExpiryCondition, Feed, Hash, Leaderboard, Lifetime, List, Register,
     RegisterError, Registers, Set, SortedSet, Table, TableQuery, TableRow, Transaction, ZSet,
 };
-pub use kvs_consistency::{ConsumerGroup, XStream};
+pub use kvs_consistency::{ConsumerGroup, XStream, type_names};
 #[doc(hidden)]
 pub use kvs_core::RowRef;
 pub use kvs_core::codec::ordered::{KeyOf, OrderedBytes};

@@ -125,6 +125,15 @@ registry! {
     Set: kvs_collections::set::SetCommand { is_replaced_by_set: true },
 }
 
+/// Returns the name of every data type, as stored in entity headers.
+///
+/// ```
+/// assert!(kvs_consistency::type_names().any(|name| name == "feed"));
+/// ```
+pub fn type_names() -> impl Iterator<Item = &'static str> {
+    DataType::ALL.iter().map(|data_type| data_type.name)
+}
+
 /// The descriptor of a data type, used by type-independent code.
 pub(crate) struct DataType {
     /// The name in the entity's header.
