@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::{Either, join, join3, select};
+use futures_util::future::{Either, join3, select};
 use kvs_core::env::{Background, Env};
 use kvs_core::{Durability, Store};
 use kvs_rng::hash::Hashing;
@@ -21,6 +21,7 @@ use crate::entities::{self, EntityClient};
 use crate::net::{PORT, Proxy, SimNetwork, address_of};
 use crate::random::Draw;
 use crate::rules::Rule;
+use crate::workloads::Context;
 use crate::world::{Machine, Phase, ROUNDS, Report, World};
 use crate::{admin_requests, probes};
 
@@ -101,6 +102,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     }
     let entities = entities::start(&node, node.env(), world.scenario.without)?;
     let probes = probes::run(world, index, &node, &entities);
+    let context = Context::new(world, index, start, &entities, &env);
     let boards = |name: &str| {
         BoardClient::new(world, &entities, index, &format!("{name} of node {index} start {start}"))
     };
@@ -116,7 +118,12 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
         entities: entities("operator"),
     };
     let operators = join3(backups.work(), admin_requests::carry_out(world, &node, index), probes);
-    match select(pin!(serve(world, index, start, &node, entities, boards)), pin!(operators)).await {
+    match select(
+        pin!(serve(world, index, start, &node, &context, entities, boards)),
+        pin!(operators),
+    )
+    .await
+    {
         Either::Left((ended, _)) => ended,
         Either::Right(_) => Ok(()),
     }
@@ -157,6 +164,7 @@ async fn serve(
     index: usize,
     start: u64,
     node: &Node,
+    context: &Context,
     entities: impl Fn(&str) -> EntityClient,
     boards: impl Fn(&str) -> Option<BoardClient>,
 ) -> turmoil::Result {
@@ -175,6 +183,9 @@ async fn serve(
                     }
                 }
                 clients.extend(boards("worker").map(|client| Background::run(client.work())));
+                if !world.scenario.workloads.is_empty() {
+                    clients.push(Background::run(world.workloads.clone().work(context.clone())));
+                }
             }
             Phase::Serving if !serves => {
                 entities("first caller").call_all().await;
@@ -190,7 +201,8 @@ async fn serve(
                         None => {}
                     }
                 };
-                join(reader.read_all(round), read_boards).await;
+                join3(reader.read_all(round), read_boards, world.workloads.finish(context, round))
+                    .await;
                 let reader = entities(&format!("reader {round}"));
                 if round == 1 {
                     reader.retry_unknown().await;

@@ -68,6 +68,7 @@ pub mod replicas;
 pub mod rules;
 pub mod run;
 pub mod scenario;
+pub mod workloads;
 pub mod world;
 
 /// The former name of [`admin_requests`].

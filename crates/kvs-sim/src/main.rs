@@ -5,11 +5,12 @@
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
 
+use clap::builder::PossibleValuesParser;
 use clap::{Parser, ValueEnum};
 use kvs_core::env::{Clock, SystemClock};
 use kvs_sim::rules::Rule;
 use kvs_sim::scenario::NODES;
-use kvs_sim::{Run, Scenario, run};
+use kvs_sim::{Run, Scenario, run, workloads};
 
 /// Simulates one cluster per seed, and checks the clients' histories.
 #[derive(Parser)]
@@ -27,6 +28,9 @@ struct Cli {
     /// Disable this rule, and expect a failure. Stops at the first seed that fails.
     #[arg(long, value_name = "RULE")]
     without: Option<Rule>,
+    /// Run only this workload besides records, entities and boards. Repeatable. By default the seed selects a few.
+    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(workloads::names()))]
+    workload: Vec<String>,
     /// Print every operation and the nodes' logs (filtered by `RUST_LOG`).
     #[arg(long)]
     verbose: bool,
@@ -54,12 +58,18 @@ fn main() -> ExitCode {
     let mut failed = Vec::new();
     for seed in seeds {
         let start = clock.monotonic();
-        let done = run(Scenario::new(seed, cli.nodes.map(usize::from)).without(cli.without));
+        let mut scenario = Scenario::new(seed, cli.nodes.map(usize::from)).without(cli.without);
+        if !cli.workload.is_empty() {
+            let is_named = |name: &&str| cli.workload.iter().any(|named| named == name);
+            scenario.workloads = workloads::names().filter(is_named).collect();
+        }
+        let done = run(scenario);
         let took = clock.monotonic().saturating_sub(start);
         print_summary(&done, took.as_millis());
         if cli.verbose {
             done.world.history.operations().iter().for_each(|it| println!("  {it}"));
             done.world.calls.all().iter().for_each(|it| println!("  {it}"));
+            done.world.workloads.history().iter().for_each(|it| println!("  {it}"));
             for (kind, history) in done.world.boards.histories() {
                 history.submits.iter().for_each(|it| println!("  {}: {it:?}", kind.name()));
             }
@@ -99,6 +109,12 @@ fn print_summary(run: &Run, wall_ms: u128) {
         run.world.time.ms() / 1000,
         run.hash,
     );
+    let acknowledged = run.world.workloads.acknowledged().into_iter();
+    let acknowledged: Vec<_> =
+        acknowledged.map(|(name, count)| format!("{name} {count}")).collect();
+    if !acknowledged.is_empty() {
+        println!("  acknowledged writes: {}", acknowledged.join(", "));
+    }
 }
 
 fn print_violations(run: &Run, cli: &Cli) {
@@ -123,7 +139,9 @@ fn print_violations(run: &Run, cli: &Cli) {
     let nodes = cli.nodes.map_or(String::new(), |nodes| format!(" --nodes {nodes}"));
     let without = cli.without.and_then(|rule| rule.to_possible_value());
     let without = without.map_or(String::new(), |rule| format!(" --without {}", rule.get_name()));
-    println!("  to replay: cargo xtask sim --seed {seed}{nodes}{without} --verbose");
+    let workloads: String =
+        cli.workload.iter().flat_map(|name| [" --workload ", name.as_str()]).collect();
+    println!("  to replay: cargo xtask sim --seed {seed}{nodes}{without}{workloads} --verbose");
 }
 
 /// The maximum number of violations printed per run.

@@ -10,6 +10,7 @@ use crate::operator::{OperatorPattern, backup};
 use crate::probes::compactions;
 use crate::random::Draw;
 use crate::rules::{self, Rule};
+use crate::workloads;
 
 /// The default duration of the phase with clients and faults.
 pub const DURATION_MS: u64 = 16_000;
@@ -108,6 +109,8 @@ pub struct Scenario {
     pub short_logs: bool,
     /// Whether a single link may be cut at the end, when all other faults are over.
     pub cuts_link: bool,
+    /// The names of the [workloads] that run besides records, entities and boards.
+    pub workloads: Vec<&'static str>,
     /// The disabled rule, if any.
     pub without: Option<Rule>,
     /// The faults in order, each with its time in milliseconds after the clients start.
@@ -188,6 +191,7 @@ impl Scenario {
             late_stores: false,
             short_logs,
             cuts_link: true,
+            workloads: workloads::of_seed(seed),
             without: None,
             faults: plan.faults,
         }

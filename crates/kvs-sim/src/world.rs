@@ -24,6 +24,7 @@ use crate::history::History;
 use crate::net::{Links, Noise};
 use crate::probes::Probes;
 use crate::scenario::Scenario;
+use crate::workloads::Workloads;
 
 /// A phase of a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,6 +119,8 @@ pub struct World {
     pub calls: Calls,
     /// The calls to leaderboards.
     pub boards: Boards,
+    /// The workloads that the scenario selects.
+    pub workloads: Workloads,
     /// The versions assigned to writes.
     pub mints: Mints,
     /// The network links.
@@ -167,6 +170,7 @@ impl World {
                     .map(|index| machine(index, SimClock::new(time.clone())))
                     .collect(),
             ),
+            workloads: Workloads::new(&scenario.workloads),
             scenario: Arc::new(scenario),
             time,
             calls: Calls::new(history.clone()),
@@ -318,7 +322,8 @@ impl World {
         let calls = self.calls.all();
         let calls = calls.iter().map(|call| format!("{call:?}"));
         let boards = format!("{:?}", self.boards.histories());
-        xxh3_64(operations.chain(calls).chain([boards]).collect::<Vec<_>>().join("\n").as_bytes())
+        let lines = operations.chain(calls).chain([boards]).chain(self.workloads.history());
+        xxh3_64(lines.collect::<Vec<_>>().join("\n").as_bytes())
     }
 
     fn lock(&self) -> MutexGuard<'_, Shared> {

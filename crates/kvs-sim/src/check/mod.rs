@@ -67,5 +67,6 @@ pub(crate) fn all(world: &World) -> Vec<Violation> {
     violations.extend(backups::check(&world.backups.all(), &operations, &calls));
     violations.extend(entities::check(&calls, world.reports().len()));
     violations.extend(boards::check(&world.boards));
+    violations.extend(world.workloads.violations());
     violations
 }

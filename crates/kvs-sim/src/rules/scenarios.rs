@@ -37,6 +37,7 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         late_stores: false,
         short_logs: false,
         cuts_link: false,
+        workloads: Vec::new(),
         without: Some(rule),
         faults: Vec::new(),
     };
@@ -66,11 +67,12 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         // The next ordinary seed that selects a big bucket.
         Rule::SlowTransfers => {
             let mut ordinary = (0..).map(|later| Scenario::new(seed.wrapping_add(later), None));
-            Scenario { without: Some(rule), ..ordinary.find(big_bucket::is_drawn).unwrap_or(calm) }
+            let drawn = ordinary.find(big_bucket::is_drawn).unwrap_or(calm);
+            Scenario { workloads: Vec::new(), without: Some(rule), ..drawn }
         }
         // The faults of ordinary seeds are enough.
         Rule::ExpiryHorizon | Rule::Relays => {
-            Scenario { without: Some(rule), ..Scenario::new(seed, None) }
+            Scenario { workloads: Vec::new(), without: Some(rule), ..Scenario::new(seed, None) }
         }
         // The layout changes while a disk is full.
         Rule::Patience => {

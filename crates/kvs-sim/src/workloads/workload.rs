@@ -1,0 +1,94 @@
+//! The interface between the simulation and a workload.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use kvs_consistency::Executor;
+use kvs_core::CallOptions;
+use kvs_core::env::Env;
+use tokio::time::sleep;
+
+use crate::random::Draw;
+use crate::world::{Phase, World};
+
+/// The clients, the history and the check for one feature.
+///
+/// One value serves all nodes of a run, and outlives their processes. A crash drops a node's futures at any `await`,
+/// so record a write before sending it.
+#[async_trait]
+pub(crate) trait Workload: Debug + Send + Sync {
+    /// Runs a node's clients while [`Context::is_working`]. Called again after each restart.
+    async fn work(&self, context: &Context);
+
+    /// Finishes open work, such as retries. Called on every node after the cluster has healed.
+    async fn settle(&self, _context: &Context) {}
+
+    /// Reads the final state. Called on every node after all nodes have settled.
+    async fn read(&self, context: &Context);
+
+    /// Checks the history, and describes each violation.
+    fn violations(&self) -> Vec<String>;
+
+    /// Returns the number of acknowledged writes.
+    fn acknowledged(&self) -> usize;
+
+    /// Returns one line per call, for `--verbose` and for the hash of the run.
+    fn history(&self) -> Vec<String>;
+}
+
+/// A workload's access to one running node.
+#[derive(Clone)]
+pub(crate) struct Context {
+    pub(crate) world: World,
+    /// The node's index.
+    pub(crate) node: usize,
+    pub(crate) entities: Executor,
+    /// The node's clock and randomness.
+    pub(crate) env: Env,
+    /// This client's own random sequence.
+    pub(crate) draw: Draw,
+    name: String,
+}
+
+impl Context {
+    pub(crate) fn new(
+        world: &World,
+        node: usize,
+        start: u64,
+        entities: &Executor,
+        env: &Env,
+    ) -> Self {
+        let name = format!("workloads of node {node} start {start}");
+        let draw = Draw::new(world.scenario.seed, &name);
+        Self {
+            world: world.clone(),
+            node,
+            entities: entities.clone(),
+            env: env.clone(),
+            draw,
+            name,
+        }
+    }
+
+    /// Returns the context for another client on this node, with its own random sequence.
+    pub(crate) fn named(&self, name: &str) -> Self {
+        let name = format!("{}: {name}", self.name);
+        Self { draw: Draw::new(self.world.scenario.seed, &name), name, ..self.clone() }
+    }
+
+    /// Returns whether faults are still being injected.
+    pub(crate) fn is_working(&self) -> bool {
+        self.world.phase() == Phase::Working
+    }
+
+    /// Returns options with a random deadline.
+    pub(crate) fn options(&self) -> CallOptions {
+        CallOptions::default().deadline(Duration::from_millis(self.draw.between(500, 5000)))
+    }
+
+    /// Sleeps for a random time of up to `ms_max` milliseconds.
+    pub(crate) async fn pause(&self, ms_max: u64) {
+        sleep(Duration::from_millis(self.draw.between(1, ms_max))).await;
+    }
+}
