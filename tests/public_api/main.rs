@@ -93,3 +93,12 @@ mod search;
 mod sharding;
 mod sort;
 mod store;
+
+/// These types hold a lock that is not unwind-safe, and implement the auto traits themselves.
+const _: fn() = || {
+    fn unwind_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    unwind_safe::<kvs_core::Session>();
+    unwind_safe::<kvs_core::engine::Memory>();
+    unwind_safe::<kvs_core::env::Pause>();
+    unwind_safe::<kvs_sharding::LocalSharding>();
+};

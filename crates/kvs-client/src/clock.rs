@@ -1,9 +1,10 @@
 //! A clock that follows the servers' time.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::env::Clock;
+use parking_lot::Mutex;
 
 /// How often the clock is synchronized, because this machine may be suspended and the server's clock may be adjusted.
 const SYNC_INTERVAL: Duration = Duration::from_secs(60);
@@ -22,7 +23,7 @@ impl ServerClock {
     }
 
     fn last(&self) -> Option<(Duration, u64)> {
-        *self.set.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.set.lock()
     }
 
     /// Returns whether the clock was synchronized recently.
@@ -34,7 +35,7 @@ impl ServerClock {
     /// Sets the clock from a request that was sent at `sent_at` ([since boot](Clock::since_boot)). The request's
     /// latency makes the clock run ahead, which is safer than running behind.
     pub(crate) fn set(&self, sent_at: Duration, now_ms: u64) {
-        *self.set.lock().unwrap_or_else(PoisonError::into_inner) = Some((sent_at, now_ms));
+        *self.set.lock() = Some((sent_at, now_ms));
     }
 }
 

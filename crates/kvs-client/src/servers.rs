@@ -1,13 +1,14 @@
 //! A connection pool with retries and failover.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs_core::env::{Clock, Env};
 use kvs_core::{
     BoxStream, CallOptions, Database, DbaError, Key, Outcome, RecordPage, RecordPlace, stream,
 };
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -236,7 +237,7 @@ impl Servers {
             };
             match reply {
                 Ok(()) => {
-                    self.idle().push(link);
+                    self.idle.lock().push(link);
                     return Ok(());
                 }
                 Err(error) if error.is_retryable() => failed = error,
@@ -333,7 +334,7 @@ impl Servers {
         let Some(_slot) = slot else { return Err(DbaError::Deadline { operation: "request" }) };
         let mut link = self.link();
         let reply = self.try_all(&mut link, deadline, policy, attempt).await;
-        self.idle().push(link);
+        self.idle.lock().push(link);
         reply
     }
 
@@ -394,7 +395,7 @@ impl Servers {
 
     /// Returns an idle link or a new one.
     fn link(&self) -> Link {
-        let idle = self.idle().pop();
+        let idle = self.idle.lock().pop();
         idle.unwrap_or_else(|| match self.reply_timeout {
             Some(reply_timeout) => self.new_link().answering_within(reply_timeout),
             None => self.new_link(),
@@ -405,10 +406,6 @@ impl Servers {
     pub(crate) fn new_link(&self) -> Link {
         let first = self.links_created.fetch_add(1, Ordering::Relaxed);
         Link::new(&self.addresses, self.password.as_deref(), first)
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<Link>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

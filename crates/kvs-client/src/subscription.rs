@@ -5,11 +5,12 @@
 //! feature level 2 does, readers are woken periodically instead.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::entity::{Changes, RemoteSubscription};
 use kvs_core::env::Background;
+use parking_lot::Mutex;
 use redis::cmd;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -37,7 +38,7 @@ pub(crate) struct Subscriber {
 impl Subscriber {
     /// Returns the table that readers subscribe to, and starts the task if necessary. Returns `None` outside a runtime.
     pub(crate) fn changes(&self, servers: &Servers) -> Option<Arc<Changes>> {
-        let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut task = self.task.lock();
         if task.as_ref().is_none_or(Background::is_over) {
             Handle::try_current().ok()?;
             let (readers, link) = (self.readers.clone(), servers.new_link());

@@ -1,7 +1,7 @@
 //! Delivers the entries in entities' [outboxes](kvs_core::entity::outbox) to their feeds.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::entity::Scope;
@@ -9,6 +9,7 @@ use kvs_core::entity::operation::LifecycleStep;
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, CommandId, DbaError, EntityStore};
+use parking_lot::Mutex;
 use tokio::task::yield_now;
 
 use crate::execute;
@@ -73,7 +74,7 @@ impl Courier {
         let Some(command) = (data_type.lifecycle)(LifecycleStep::Outbox(None)) else {
             return Ok(());
         };
-        self.timers().remove(name);
+        self.timers.lock().remove(name);
         // A dry run needs neither the entity's lock nor the ownership of its bucket.
         let (dry_run, options) =
             (Arc::new(Scope::dry_run(name.clone(), store.rows())), CallOptions::default());
@@ -91,7 +92,7 @@ impl Courier {
                 }
             })?;
         }
-        let mut timers = self.timers();
+        let mut timers = self.timers.lock();
         if let Some(due_ms) = outbox.due_ms.filter(|_| timers.len() < TIMERS_MAX) {
             timers.insert(name.clone(), (due_ms, data_type));
         }
@@ -100,13 +101,9 @@ impl Courier {
 
     /// Returns the entities whose outboxes are due.
     pub(crate) fn due(&self, now_ms: u64) -> Vec<(Arc<[u8]>, &'static DataType)> {
-        let timers = self.timers();
+        let timers = self.timers.lock();
         let due = timers.iter().filter(|(_, (due_ms, _))| *due_ms <= now_ms);
         due.map(|(name, (_, data_type))| (name.clone(), *data_type)).collect()
-    }
-
-    fn timers(&self) -> MutexGuard<'_, Timers> {
-        self.timers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

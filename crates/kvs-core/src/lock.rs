@@ -2,8 +2,10 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use quick_cache::DefaultHashBuilder;
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
@@ -19,6 +21,9 @@ type Table = HashMap<Arc<[u8]>, VecDeque<oneshot::Sender<Held>>, DefaultHashBuil
 pub struct Locks {
     table: Mutex<Table>,
 }
+
+impl UnwindSafe for Locks {}
+impl RefUnwindSafe for Locks {}
 
 impl Locks {
     /// Locks `name`. Waiters are served in FIFO order.
@@ -48,7 +53,7 @@ impl Locks {
     /// assert!(held.is_some() && locks.try_lock(&name).is_none());
     /// ```
     pub fn try_lock(self: &Arc<Self>, name: &Arc<[u8]>) -> Option<Held> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let Entry::Vacant(free) = table.entry(name.clone()) else { return None };
         free.insert(VecDeque::new());
         Some(Held(Some((self.clone(), name.clone()))))
@@ -74,7 +79,7 @@ impl Locks {
 
     /// Waits until every lock that is currently held has been released.
     pub async fn settled(self: &Arc<Self>) {
-        let names: Vec<_> = self.table().keys().cloned().collect();
+        let names: Vec<_> = self.table.lock().keys().cloned().collect();
         for name in names {
             drop(self.lock(&name).await);
         }
@@ -82,7 +87,7 @@ impl Locks {
 
     /// Joins the queue for `name`. Returns `None` if the lock has become free.
     fn queue_up(&self, name: &[u8]) -> Option<oneshot::Receiver<Held>> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let waiters = table.get_mut(name)?;
         if waiters.len() == waiters.capacity() {
             // Drop cancelled waiters before the queue grows.
@@ -96,15 +101,11 @@ impl Locks {
 
     /// Dequeues the next waiter for `name`, or frees the lock if there is none.
     fn next(&self, name: &Arc<[u8]>) -> Option<oneshot::Sender<Held>> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let (name, mut waiters) = table.remove_entry(name)?;
         let next = waiters.pop_front()?;
         table.insert(name, waiters);
         Some(next)
-    }
-
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -200,8 +201,8 @@ mod tests {
         for _ in 0..1_000 {
             assert!(unconstrained(locks.lock(&name)).now_or_never().is_none());
         }
-        assert!(locks.table()[&name].len() < 10);
+        assert!(locks.table.lock()[&name].len() < 10);
         drop(held);
-        assert!(locks.table().is_empty());
+        assert!(locks.table.lock().is_empty());
     }
 }

@@ -7,18 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::future::poll_fn;
 use std::ops::Bound::{Excluded, Unbounded};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering, fence};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 use std::{iter, mem};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 type Name = Arc<[u8]>;
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Subscriptions to entities, by name. A store notifies them after each commit.
 ///
@@ -45,6 +43,9 @@ pub struct Changes {
     is_used: AtomicBool,
     has_new_names: Notify,
 }
+
+impl UnwindSafe for Changes {}
+impl RefUnwindSafe for Changes {}
 
 #[derive(Default)]
 struct Table {
@@ -95,7 +96,7 @@ impl Changes {
 
     /// Returns an empty subscription, to which names can be [added](Changed::add).
     pub fn subscribe(self: &Arc<Self>) -> Changed {
-        let mut table = lock(&self.table);
+        let mut table = self.table.lock();
         table.next_id += 1;
         let id = table.next_id;
         table.subscriptions.insert(id, Subscription::default());
@@ -114,7 +115,7 @@ impl Changes {
         if !self.has_subscribers() {
             return;
         }
-        let table = &mut *lock(&self.table);
+        let table = &mut *self.table.lock();
         let Some((name, _)) = table.names.get_key_value(name) else { return };
         let name = name.clone();
         if let Some(subscribers) = table.names.get_mut(&name) {
@@ -129,7 +130,7 @@ impl Changes {
 
     /// Wakes the subscribers of the names that match. `matches` must not call into this table.
     pub fn notify_if(&self, matches: impl Fn(&[u8]) -> bool) {
-        let table = &mut *lock(&self.table);
+        let table = &mut *self.table.lock();
         for (name, subscribers) in table.names.iter_mut().filter(|(name, _)| matches(name)) {
             subscribers.notify(name, &mut table.subscriptions);
         }
@@ -137,14 +138,14 @@ impl Changes {
 
     /// Returns the names that have a subscriber.
     pub fn names(&self) -> BTreeSet<Arc<[u8]>> {
-        lock(&self.table).names.keys().cloned().collect()
+        self.table.lock().names.keys().cloned().collect()
     }
 
     /// Waits for names that got their first subscriber since the last call. This is for the one task that subscribes to them
     /// in other processes. Cancel-safe.
     pub async fn new_names(&self) -> BTreeSet<Arc<[u8]>> {
         loop {
-            let names = mem::take(&mut lock(&self.table).new_names);
+            let names = mem::take(&mut self.table.lock().new_names);
             if !names.is_empty() {
                 return names;
             }
@@ -174,7 +175,7 @@ impl Changed {
     /// Subscribes to `name`. Returns `false` if the subscription already had that name.
     pub fn add(&self, name: &[u8]) -> bool {
         let name = Name::from(name);
-        let table = &mut *lock(&self.changes.table);
+        let table = &mut *self.changes.table.lock();
         if !table.subscriptions.get_mut(&self.id).is_some_and(|it| it.names.insert(name.clone())) {
             return false;
         }
@@ -192,7 +193,7 @@ impl Changed {
 
     /// Unsubscribes from `name`. Returns `false` if the subscription didn't have that name.
     pub fn remove(&self, name: &[u8]) -> bool {
-        let table = &mut *lock(&self.changes.table);
+        let table = &mut *self.changes.table.lock();
         let Some(subscription) = table.subscriptions.get_mut(&self.id) else { return false };
         subscription.changed.remove(name);
         let was_subscribed = subscription.names.remove(name);
@@ -211,7 +212,7 @@ impl Changed {
     /// Like [`next`](Self::next), but returns the changed names. Those beyond `limit` are left for the next call.
     pub async fn next_names(&self, limit: usize) -> Vec<Arc<[u8]>> {
         poll_fn(|context| {
-            let table = &mut *lock(&self.changes.table);
+            let table = &mut *self.changes.table.lock();
             let Some(subscription) = table.subscriptions.get_mut(&self.id) else {
                 return Poll::Pending;
             };
@@ -238,7 +239,7 @@ impl Changed {
 
 impl Drop for Changed {
     fn drop(&mut self) {
-        let table = &mut *lock(&self.changes.table);
+        let table = &mut *self.changes.table.lock();
         for name in table.subscriptions.remove(&self.id).unwrap_or_default().names {
             self.changes.unsubscribe(table, self.id, &name);
         }
@@ -264,6 +265,9 @@ pub struct RemoteSubscription {
     state: Mutex<RemoteNames>,
     has_update: Notify,
 }
+
+impl UnwindSafe for RemoteSubscription {}
+impl RefUnwindSafe for RemoteSubscription {}
 
 #[derive(Default)]
 struct RemoteNames {
@@ -292,7 +296,7 @@ impl SubscriptionUpdate {
 impl RemoteSubscription {
     /// Adds a name.
     pub fn insert(&self, name: Arc<[u8]>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.wanted.insert(name.clone()) {
             state.unsent.insert(name);
             self.has_update.notify_one();
@@ -301,7 +305,7 @@ impl RemoteSubscription {
 
     /// Replaces all names.
     pub fn replace(&self, names: BTreeSet<Arc<[u8]>>) {
-        let state = &mut *lock(&self.state);
+        let state = &mut *self.state.lock();
         state.unsent.extend(state.wanted.symmetric_difference(&names).cloned());
         state.wanted = names;
         self.has_update.notify_one();
@@ -309,26 +313,26 @@ impl RemoteSubscription {
 
     /// Returns all names.
     pub fn names(&self) -> BTreeSet<Arc<[u8]>> {
-        lock(&self.state).wanted.clone()
+        self.state.lock().wanted.clone()
     }
 
     /// Marks all names as unsent, because the other process may have lost them.
     pub fn reset(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.unsent = state.wanted.clone();
         self.has_update.notify_one();
     }
 
     /// Waits until there is an update to send. Cancel-safe.
     pub async fn updated(&self) {
-        while lock(&self.state).unsent.is_empty() {
+        while self.state.lock().unsent.is_empty() {
             self.has_update.notified().await;
         }
     }
 
     /// Returns up to `limit` unsent changes, and marks them as sent.
     pub fn take_update(&self, limit: usize) -> SubscriptionUpdate {
-        let state = &mut *lock(&self.state);
+        let state = &mut *self.state.lock();
         let unsent = iter::from_fn(|| state.unsent.pop_first()).take(limit);
         let (add, remove) = unsent.partition(|name| state.wanted.contains(name));
         SubscriptionUpdate { add, remove }
@@ -345,6 +349,9 @@ const WATCHED_MAX: usize = 65_536;
 #[derive(Debug, Default)]
 pub struct Watches(Mutex<Tokens>);
 
+impl UnwindSafe for Watches {}
+impl RefUnwindSafe for Watches {}
+
 #[derive(Debug, Default)]
 struct Tokens {
     last: u64,
@@ -359,7 +366,7 @@ impl Watches {
 
     /// Watches the entity `name`, and returns its token.
     pub fn watch(&self, name: &Arc<[u8]>) -> u64 {
-        let mut tokens = lock(&self.0);
+        let mut tokens = self.0.lock();
         if let Some(token) = tokens.unchanged.get(name) {
             return *token;
         }
@@ -374,12 +381,12 @@ impl Watches {
 
     /// Returns whether the entity is unchanged since `token` was issued. The caller must hold the entity's lock.
     pub fn is_unchanged(&self, name: &[u8], token: u64) -> bool {
-        lock(&self.0).unchanged.get(name) == Some(&token)
+        self.0.lock().unchanged.get(name) == Some(&token)
     }
 
     /// Invalidates the entity's token. Call this once the change is visible, and before releasing the entity's lock.
     pub fn changed(&self, name: &[u8]) {
-        let unchanged = &mut lock(&self.0).unchanged;
+        let unchanged = &mut self.0.lock().unchanged;
         if !unchanged.is_empty() {
             unchanged.remove(name);
         }
@@ -387,7 +394,7 @@ impl Watches {
 
     /// Invalidates all tokens.
     pub fn all_changed(&self) {
-        lock(&self.0).unchanged.clear();
+        self.0.lock().unchanged.clear();
     }
 }
 
@@ -421,7 +428,7 @@ mod tests {
         drop((one, other));
         assert_eq!(changes.names(), names("1"));
         drop(same);
-        let table = lock(&changes.table);
+        let table = changes.table.lock();
         assert!(table.names.is_empty() && table.new_names.is_empty());
         assert!(table.subscriptions.is_empty() && !changes.has_subscribers());
     }
@@ -469,6 +476,6 @@ mod tests {
             watches.watch(&number.to_be_bytes().as_slice().into());
         }
         assert!(!watches.is_unchanged(&two, other));
-        assert!(lock(&watches.0).unchanged.len() <= WATCHED_MAX);
+        assert!(watches.0.lock().unchanged.len() <= WATCHED_MAX);
     }
 }

@@ -9,8 +9,10 @@
 //! lexicographically.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::Bytes;
@@ -47,6 +49,9 @@ const VERSION: u8 = 1;
 #[derive(Clone, Debug, Default)]
 pub struct Session(Arc<Mutex<Seen>>);
 
+impl UnwindSafe for Session {}
+impl RefUnwindSafe for Session {}
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Seen {
     positions: BTreeMap<u32, Bytes>,
@@ -73,7 +78,7 @@ impl Session {
 
     /// Returns the session's progress in a bucket.
     pub fn reached(&self, bucket: u32) -> Reached {
-        let seen = self.seen();
+        let seen = self.0.lock();
         match seen.positions.get(&bucket) {
             Some(position) => Reached::Position(position.0.clone()),
             None if seen.is_partial => Reached::Forgotten,
@@ -84,7 +89,7 @@ impl Session {
     /// Advances a bucket to `position`. A lower position is ignored. One longer than [`POSITION_BYTES_MAX`] bytes makes
     /// the bucket untracked.
     pub fn advance(&self, bucket: u32, position: &[u8]) {
-        let mut seen = self.seen();
+        let mut seen = self.0.lock();
         let has_capacity = seen.positions.len() < SESSION_BUCKETS_MAX;
         match seen.positions.get_mut(&bucket) {
             Some(before) if before.0.as_slice() >= position => {}
@@ -102,9 +107,9 @@ impl Session {
 
     /// Merges the progress of `other` into this session. A bucket that is untracked in either stays untracked.
     pub fn join(&self, other: &Self) {
-        let Seen { positions, is_partial } = other.seen().clone();
+        let Seen { positions, is_partial } = other.0.lock().clone();
         if is_partial {
-            let mut seen = self.seen();
+            let mut seen = self.0.lock();
             seen.positions.retain(|bucket, _| positions.contains_key(bucket));
         }
         for (bucket, position) in positions {
@@ -112,12 +117,12 @@ impl Session {
                 self.advance(bucket, &position.0);
             }
         }
-        self.seen().is_partial |= is_partial;
+        self.0.lock().is_partial |= is_partial;
     }
 
     /// Serializes the session.
     pub fn to_bytes(&self) -> Result<Vec<u8>> {
-        let bytes = postcard::to_io(&*self.seen(), vec![VERSION]);
+        let bytes = postcard::to_io(&*self.0.lock(), vec![VERSION]);
         bytes.map_err(|error| DbaError::encode("session", error))
     }
 
@@ -137,10 +142,6 @@ impl Session {
             at_most("position length in bytes", position.0.len(), POSITION_BYTES_MAX)?;
         }
         Ok(Self(Arc::new(Mutex::new(seen))))
-    }
-
-    fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,9 +3,9 @@
 //! A transfer is limited to a fixed rate, and slows down further if the receiving node is slow to store it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
 /// The default transfer rate, in bytes per second.
@@ -49,7 +49,7 @@ impl Throttle {
             return None;
         }
         let time = Duration::from_secs_f64(bytes as f64 / rate as f64);
-        let mut next_start = self.next_start.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next_start = self.next_start.lock();
         let until = next_start
             .map_or_else(Instant::now, |next_start| next_start.max(Instant::now()))
             + time;

@@ -3,8 +3,7 @@
 //! This replaces tokio's `watch` channel, which wakes its waiters in random order and so would make simulations
 //! nondeterministic.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// A shared value that wakes its waiters in FIFO order when it changes.
@@ -30,24 +29,20 @@ impl<T: Copy> WatchCell<T> {
         Self { state: Mutex::new(state), changed: Notify::new() }
     }
 
-    fn state(&self) -> MutexGuard<'_, State<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn get(&self) -> T {
-        self.state().value
+        self.state.lock().value
     }
 
     /// Returns the value, and the version to pass to [`changed`](Self::changed).
     pub(crate) fn seen(&self) -> (T, Version) {
-        let state = self.state();
+        let state = self.state.lock();
         (state.value, state.version)
     }
 
     /// Updates the value and wakes all waiters.
     pub(crate) fn update(&self, change: impl FnOnce(&mut T)) {
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             change(&mut state.value);
             state.version.0 += 1;
         }
@@ -68,7 +63,7 @@ impl<T: Copy> WatchCell<T> {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
-            if is_done(&self.state()) {
+            if is_done(&self.state.lock()) {
                 return;
             }
             changed.await;
@@ -92,19 +87,19 @@ mod tests {
                 let (cell, order) = (cell.clone(), order.clone());
                 spawn(async move {
                     cell.until(|value| value == 2).await;
-                    order.lock().unwrap().push(n);
+                    order.lock().push(n);
                 })
             })
             .collect();
         for value in 1..=2 {
             tokio::task::yield_now().await;
-            assert!(order.lock().unwrap().is_empty());
+            assert!(order.lock().is_empty());
             cell.update(|it| *it = value);
         }
         for waiter in waiters {
             waiter.await.unwrap();
         }
-        assert_eq!(*order.lock().unwrap(), (0..32).collect::<Vec<_>>());
+        assert_eq!(*order.lock(), (0..32).collect::<Vec<_>>());
     }
 
     #[tokio::test]

@@ -12,7 +12,6 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use crate::batch::{Batch, PendingBatch};
 use crate::document::Change;
 use crate::error::{Result, SearchError};
-use crate::local::locked;
 use crate::published::newest;
 use crate::shared::{Shared, TRIES_MAX};
 use crate::wire_error::WireError;
@@ -38,7 +37,7 @@ impl Shared {
     pub(crate) async fn write(self: &Arc<Self>, batches: Vec<Batch>) -> Result<()> {
         let wait = |batch| {
             let (done, answer) = oneshot::channel();
-            locked(&self.pending).push_back(PendingBatch { batch: Arc::new(batch), done });
+            self.pending.lock().push_back(PendingBatch { batch: Arc::new(batch), done });
             answer
         };
         let (answers, this): (Vec<_>, _) = (batches.into_iter().map(wait).collect(), self.clone());
@@ -72,12 +71,12 @@ impl Shared {
     /// Publishes as many queued batches as fit in one commit.
     async fn commit(self: &Arc<Self>, open: &mut Option<Writer>) {
         let now = self.env.clock.monotonic();
-        let next = locked(&self.committed).map_or(now, |last| last.saturating_add(self.pause));
+        let next = self.committed.lock().map_or(now, |last| last.saturating_add(self.pause));
         if next > now {
             // If no timer thread is available, the commit just happens early.
             after(next - now).await.ok();
         }
-        *locked(&self.committed) = Some(self.env.clock.monotonic());
+        *self.committed.lock() = Some(self.env.clock.monotonic());
         let group = self.group();
         let batches = group.iter().map(|one| one.batch.clone()).collect();
         match self.publish(open, batches).await {
@@ -100,7 +99,7 @@ impl Shared {
     }
 
     fn group(&self) -> Vec<PendingBatch> {
-        let (mut pending, mut bytes) = (locked(&self.pending), 0);
+        let (mut pending, mut bytes) = (self.pending.lock(), 0);
         // Drop the batches whose caller gave up because an earlier batch failed.
         pending.retain(|one| !one.done.is_closed());
         let is_full = |one: &PendingBatch| {
@@ -209,7 +208,7 @@ impl Shared {
                 }
             }
         };
-        *locked(&self.closer) = Some(Background::run(closing));
+        *self.closer.lock() = Some(Background::run(closing));
     }
 
     /// Closes the writer if it is open, after finishing and publishing its merges.

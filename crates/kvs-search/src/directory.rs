@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
+use parking_lot::Mutex;
 use tantivy::directory::error::{DeleteError, LockError, OpenReadError, OpenWriteError};
 use tantivy::directory::{
     AntiCallToken, DirectoryLock, FileHandle, FileSlice, Lock, MmapDirectory, TerminatingWrite,
@@ -14,7 +15,7 @@ use tantivy::directory::{
 use tantivy::{Directory, TantivyError};
 
 use crate::error::Result;
-use crate::local::{Local, Location, PartialFile, locked};
+use crate::local::{Local, Location, PartialFile};
 
 /// The file that lists the segments.
 pub(crate) const META: &str = "meta.json";
@@ -47,7 +48,7 @@ impl View {
 
     /// Returns the segment list, as tantivy's `meta.json`.
     pub(crate) fn meta(&self) -> String {
-        let in_memory = locked(&self.in_memory);
+        let in_memory = self.in_memory.lock();
         let meta = in_memory.get(Path::new(META)).map(Vec::as_slice).unwrap_or_default();
         String::from_utf8_lossy(meta).into_owned()
     }
@@ -79,7 +80,7 @@ impl Directory for View {
             return mapped.get_file_handle(path);
         }
         let found = match self.local.location() {
-            Location::Memory(files) => locked(files).get(&name(path)).cloned(),
+            Location::Memory(files) => files.lock().get(&name(path)).cloned(),
             Location::Directory(_) => None,
         };
         let bytes = found.ok_or_else(|| OpenReadError::FileDoesNotExist(path.to_owned()))?;
@@ -92,7 +93,7 @@ impl Directory for View {
     }
 
     fn exists(&self, path: &Path) -> Result<bool, OpenReadError> {
-        Ok(locked(&self.in_memory).contains_key(path) || self.has(&name(path)))
+        Ok(self.in_memory.lock().contains_key(path) || self.has(&name(path)))
     }
 
     fn open_write(&self, path: &Path) -> Result<WritePtr, OpenWriteError> {
@@ -109,12 +110,12 @@ impl Directory for View {
     }
 
     fn atomic_read(&self, path: &Path) -> Result<Vec<u8>, OpenReadError> {
-        let found = locked(&self.in_memory).get(path).cloned();
+        let found = self.in_memory.lock().get(path).cloned();
         found.ok_or_else(|| OpenReadError::FileDoesNotExist(path.to_owned()))
     }
 
     fn atomic_write(&self, path: &Path, data: &[u8]) -> io::Result<()> {
-        locked(&self.in_memory).insert(path.to_owned(), data.to_vec());
+        self.in_memory.lock().insert(path.to_owned(), data.to_vec());
         Ok(())
     }
 

@@ -1,13 +1,14 @@
 //! [`Indexes`]: creates, opens and drops the indexes of a store.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::env::{Env, blocking};
 use kvs_core::file::{Files, file_key};
 use kvs_core::limits::check_partition;
 use kvs_core::{Copies, Database, DbaError, stream};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -17,7 +18,7 @@ use crate::fields::Fields;
 use crate::follow_state::{FollowState, HASHES};
 use crate::hashes::HashSchema;
 use crate::index::Index;
-use crate::local::{Local, locked};
+use crate::local::Local;
 use crate::published::{KeyState, MANIFEST, Manifest, Publisher, current, newest};
 use crate::request::{Answer, Remote, Request};
 use crate::shared::{SEARCHES_MAX, Shared, TRIES_MAX, empty};
@@ -364,7 +365,7 @@ impl Indexes {
 
     /// Deletes the local copies of indexes that other processes dropped. `names` lists all existing indexes.
     pub async fn retain(&self, names: &[String]) -> Result<()> {
-        let open: Vec<_> = locked(&self.open).values().cloned().collect();
+        let open: Vec<_> = self.open.lock().values().cloned().collect();
         for shared in open {
             // The index may have been created after `names` was listed.
             if !names.contains(&shared.name) && !Self::exists(&shared.files).await? {
@@ -375,7 +376,7 @@ impl Indexes {
         let this = self.clone();
         blocking(move || {
             // Hold the lock, so that no index is opened during the deletion.
-            let open = locked(&this.open);
+            let open = this.open.lock();
             needed.extend(open.keys().map(|name| this.dir_prefix(name)));
             let is_needed = |dir: &str| {
                 database_of(dir) != this.database
@@ -389,7 +390,7 @@ impl Indexes {
     /// Finishes running merges and closes all writers. Call this before a short-lived process exits, or its merges have
     /// to be redone.
     pub async fn close(&self) {
-        let open: Vec<_> = locked(&self.open).values().cloned().collect();
+        let open: Vec<_> = self.open.lock().values().cloned().collect();
         for shared in open {
             shared.close().await;
         }
@@ -424,7 +425,7 @@ impl Indexes {
     }
 
     fn known(&self, name: &str) -> Option<Arc<Shared>> {
-        locked(&self.open).get(name).cloned()
+        self.open.lock().get(name).cloned()
     }
 
     /// Returns the state of an existing index. Names that don't exist are not cached, so they use no memory.
@@ -439,7 +440,7 @@ impl Indexes {
     }
 
     fn shared(&self, name: &str, files: Files) -> Result<Arc<Shared>> {
-        let mut open = locked(&self.open);
+        let mut open = self.open.lock();
         if let Some(shared) = open.get(name) {
             return Ok(shared.clone());
         }

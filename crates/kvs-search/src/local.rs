@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, BufReader, Cursor, Read, Write};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kvs_core::Copies;
 use kvs_core::env::boot_id;
+use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::error::{Result, SearchError};
@@ -101,7 +102,7 @@ impl Local {
 
     /// Returns whether the file exists with this length and checksum.
     pub(crate) fn holds(&self, name: &str, bytes: u64, checksum: u64) -> Result<bool> {
-        let known = self.state().intact.get(name).copied();
+        let known = self.0.state.lock().intact.get(name).copied();
         match known {
             Some(Some(known)) if known != (bytes, checksum) => return Ok(false),
             Some(None) if name.ends_with(DELETES) => {}
@@ -118,26 +119,26 @@ impl Local {
         if measured != (bytes, checksum) {
             return Ok(false);
         }
-        self.state().intact.insert(name.to_owned(), Some(measured));
+        self.0.state.lock().intact.insert(name.to_owned(), Some(measured));
         Ok(true)
     }
 
     fn length(&self, name: &str) -> Option<u64> {
         match self.location() {
             Location::Directory(dir) => fs::metadata(dir.join(name)).ok().map(|it| it.len()),
-            Location::Memory(files) => locked(files).get(name).map(|bytes| bytes.len() as u64),
+            Location::Memory(files) => files.lock().get(name).map(|bytes| bytes.len() as u64),
         }
     }
 
     /// Like [`holds`](Self::holds), but always reads the whole file.
     pub(crate) fn recheck(&self, name: &str, bytes: u64, checksum: u64) -> Result<bool> {
-        self.state().intact.remove(name);
+        self.0.state.lock().intact.remove(name);
         self.holds(name, bytes, checksum)
     }
 
     /// Returns the length and checksum of a file.
     pub(crate) fn measure(&self, name: &str) -> Result<(u64, u64)> {
-        if let Some(Some(known)) = self.state().intact.get(name) {
+        if let Some(Some(known)) = self.0.state.lock().intact.get(name) {
             return Ok(*known);
         }
         let (mut file, mut checksum, mut length) = (self.read(name)?, Xxh3Default::new(), 0);
@@ -164,7 +165,7 @@ impl Local {
     fn read(&self, name: &str) -> Result<Box<dyn Read + Send>> {
         match self.location() {
             Location::Directory(dir) => Ok(Box::new(BufReader::new(File::open(dir.join(name))?))),
-            Location::Memory(files) => match locked(files).get(name) {
+            Location::Memory(files) => match files.lock().get(name) {
                 Some(bytes) => Ok(Box::new(Cursor::new(bytes.clone()))),
                 None => Err(io::Error::from(io::ErrorKind::NotFound).into()),
             },
@@ -175,7 +176,7 @@ impl Local {
     pub(crate) fn exists(&self, name: &str) -> bool {
         match self.location() {
             Location::Directory(dir) => dir.join(name).exists(),
-            Location::Memory(files) => locked(files).contains_key(name),
+            Location::Memory(files) => files.lock().contains_key(name),
         }
     }
 
@@ -194,30 +195,30 @@ impl Local {
 
     /// Records that the local writer created this unpublished file.
     pub(crate) fn own(&self, name: &str) {
-        self.state().own.insert(name.to_owned());
+        self.0.state.lock().own.insert(name.to_owned());
     }
 
     /// Releases the unpublished files of an earlier writer.
     pub(crate) fn disown_all(&self) {
-        let mut state = self.state();
+        let mut state = self.0.state.lock();
         state.own.clear();
         state.uploading.clear();
     }
 
     /// Protects exactly these files from deletion until they are published.
     pub(crate) fn publishing(&self, names: BTreeSet<String>) {
-        self.state().uploading = names;
+        self.0.state.lock().uploading = names;
     }
 
     /// Records that the writer no longer needs this file.
     pub(crate) fn disown(&self, name: &str) {
-        self.state().own.remove(name);
+        self.0.state.lock().own.remove(name);
     }
 
     /// Deletes all files except those that `is_named` accepts and those about to be published. Open readers can still
     /// read a deleted file.
     pub(crate) fn clean(&self, is_named: impl Fn(&str) -> bool) -> Result<()> {
-        let mut state = self.state();
+        let mut state = self.0.state.lock();
         let State { intact, own, uploading, .. } = &mut *state;
         let is_needed =
             |name: &str| is_named(name) || own.contains(name) || uploading.contains(name);
@@ -233,7 +234,7 @@ impl Local {
                     fs::write(dir.join(BOOT), boot)?;
                 }
             }
-            Location::Memory(files) => locked(files).retain(|name, _| is_needed(name)),
+            Location::Memory(files) => files.lock().retain(|name, _| is_needed(name)),
         }
         intact.retain(|name, _| is_needed(name));
         Ok(())
@@ -247,19 +248,15 @@ impl Local {
 
     /// Clears the recorded write failure, which may be from a background merge that no caller saw.
     pub(crate) fn forget_failure(&self) {
-        self.state().failure = None;
+        self.0.state.lock().failure = None;
     }
 
     /// Replaces a tantivy error with the file error that caused it, because tantivy drops the details.
     pub(crate) fn explained(&self, error: SearchError) -> SearchError {
-        match (error, self.state().failure.take()) {
+        match (error, self.0.state.lock().failure.take()) {
             (SearchError::Engine(_), Some(failure)) => failure,
             (error, _) => error,
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        locked(&self.0.state)
     }
 }
 
@@ -328,12 +325,12 @@ impl PartialFile {
                 fs::rename(&path.0, path.0.with_file_name(&self.name))?;
             }
             (Content::Memory(bytes), Location::Memory(files)) => {
-                locked(files).insert(self.name.clone(), bytes.into());
+                files.lock().insert(self.name.clone(), bytes.into());
             }
             (Content::Memory(_), Location::Directory(_)) => {}
         }
         let measured = Some((self.length, self.checksum.digest()));
-        self.local.state().intact.insert(self.name, measured);
+        self.local.0.state.lock().intact.insert(self.name, measured);
         Ok(())
     }
 }
@@ -357,7 +354,7 @@ impl Write for PartialFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.add(bytes).map_err(|failure| {
             let wire = io::Error::other(failure.to_string());
-            self.local.state().failure = Some(failure);
+            self.local.0.state.lock().failure = Some(failure);
             wire
         })?;
         Ok(bytes.len())
@@ -366,10 +363,6 @@ impl Write for PartialFile {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
-}
-
-pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! The state that all handles to an index share within a process, including its cached snapshot.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::DbaError;
 use kvs_core::env::{Background, Env, blocking, spawn};
 use kvs_core::file::{FileError, Files};
+use parking_lot::Mutex;
 use tantivy::ReloadPolicy;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex as AsyncMutex, Semaphore};
@@ -19,7 +20,7 @@ use crate::document::FieldHandles;
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
 use crate::follow_state::FollowState;
-use crate::local::{Local, locked};
+use crate::local::Local;
 use crate::published::{current, fetch, newest};
 use crate::request::Remote;
 use crate::snapshot::Snapshot;
@@ -114,7 +115,7 @@ impl Shared {
     /// Returns the cached snapshot if it is recent enough. With a commit interval, also refreshes it in the background
     /// before it gets too old, so that a steady stream of searches never waits for other nodes.
     fn cached(self: &Arc<Self>, changes: u64) -> Option<Arc<Snapshot>> {
-        let mut cache = locked(&self.snapshot);
+        let mut cache = self.snapshot.lock();
         let cache = cache.as_mut().filter(|cache| self.is_fresh_enough(cache, changes))?;
         let age = self.env.clock.monotonic().saturating_sub(cache.checked_at);
         let is_refreshing =
@@ -146,7 +147,7 @@ impl Shared {
         loop {
             tries += 1;
             let (checked_at, mark) = (self.env.clock.monotonic(), self.changed.mark());
-            let known = locked(&self.snapshot).as_ref().map(|cache| cache.snapshot.clone());
+            let known = self.snapshot.lock().as_ref().map(|cache| cache.snapshot.clone());
             let snapshot = match self.published(known).await {
                 Ok(snapshot) => snapshot,
                 // The index changed during the download.
@@ -157,7 +158,7 @@ impl Shared {
                 }
                 Err(error) => return self.fall_back(changes, error),
             };
-            let mut cache = locked(&self.snapshot);
+            let mut cache = self.snapshot.lock();
             // If this process wrote in the meantime, the snapshot is only good for the current caller.
             if self.changed.is_at(mark) {
                 *cache = Some(CachedSnapshot {
@@ -189,7 +190,7 @@ impl Shared {
             SearchError::File(error) => error.is_retryable(),
             _ => false,
         };
-        let mut cache = locked(&self.snapshot);
+        let mut cache = self.snapshot.lock();
         match cache.as_mut() {
             Some(cache) if is_unavailable && self.is_fresh_enough(cache, changes) => {
                 tracing::debug!(%error, "the store is unavailable; searching a cached snapshot of the index");
@@ -202,7 +203,7 @@ impl Shared {
 
     /// Drops the cached snapshot, so that the next search loads the index again.
     pub(crate) fn unload(&self) {
-        let mut cache = locked(&self.snapshot);
+        let mut cache = self.snapshot.lock();
         self.changed.invalidate();
         *cache = None;
     }

@@ -1,7 +1,7 @@
 //! Test support: a shared store that can pause or crash a process at any directory command.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
 use futures_core::future::BoxFuture;
 use kvs_core::engine::memory::Memory;
@@ -9,9 +9,9 @@ use kvs_core::entity::{self, LocalEntities};
 use kvs_core::env::{Env, ManualClock};
 use kvs_core::file::{self, Directories, DirectoryAnswer, DirectoryCommand, FileError, Files};
 use kvs_core::{CallOptions, Copies, DbaError, Durability, Outcome, RowKind, Store};
+use parking_lot::Mutex;
 use serde_json::Value;
 
-use crate::local::locked;
 use crate::{Fields, Index, Indexes};
 
 /// A fault injected at a directory command.
@@ -39,7 +39,7 @@ impl Process {
 
     /// Injects a fault at the `at`-th command from now.
     pub(crate) fn inject(&self, at: usize, fault: Fault) {
-        *locked(&self.fault) = Some((self.commands() + at, fault));
+        *self.fault.lock() = Some((self.commands() + at, fault));
     }
 
     async fn pass(
@@ -73,7 +73,7 @@ impl Directories for Process {
             return Err(crashed(&command));
         }
         let number = 1 + self.commands.fetch_add(1, Ordering::SeqCst);
-        let fault = locked(&self.fault).take_if(|(at, _)| *at == number);
+        let fault = self.fault.lock().take_if(|(at, _)| *at == number);
         match fault {
             Some((_, Fault::Pause(others))) => others.await,
             Some((_, Fault::Crash { happens })) => {

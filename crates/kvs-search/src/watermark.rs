@@ -1,8 +1,6 @@
 //! Tracks this process's writes to an index, so that its searches read their own writes.
 
-use std::sync::Mutex;
-
-use crate::local::locked;
+use parking_lot::Mutex;
 
 /// The current watermark of an index in this process.
 #[derive(Default)]
@@ -20,7 +18,7 @@ pub(crate) struct Watermark {
 impl WriteTracker {
     /// Returns the current watermark.
     pub(crate) fn mark(&self) -> Watermark {
-        *locked(&self.0)
+        *self.0.lock()
     }
 
     /// Returns whether a snapshot loaded after `mark` still includes all writes of this process.
@@ -31,19 +29,19 @@ impl WriteTracker {
     /// Records a write that started at `before` and left the index at `changes`. A count lower than the previous one
     /// means that the index was recreated under the same name.
     pub(crate) fn raise(&self, before: Watermark, changes: u64) {
-        let mut now = locked(&self.0);
+        let mut now = self.0.lock();
         let others = if *now == before { 0 } else { now.changes };
         *now = Watermark { changes: others.max(changes), epoch: now.epoch + 1 };
     }
 
     /// Marks the cached snapshot as stale.
     pub(crate) fn invalidate(&self) {
-        locked(&self.0).epoch += 1;
+        self.0.lock().epoch += 1;
     }
 
     /// Resets the count, because the index was dropped or recreated.
     pub(crate) fn forget(&self) {
-        let mut now = locked(&self.0);
+        let mut now = self.0.lock();
         *now = Watermark { changes: 0, epoch: now.epoch + 1 };
     }
 }

@@ -1,8 +1,9 @@
 //! Per-key concurrency limits.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
@@ -52,17 +53,11 @@ impl<K: Ord + Clone> Limiter<K> {
     }
 
     fn semaphore(&self, key: &K) -> Arc<Semaphore> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let new = || (Arc::new(Semaphore::new(self.capacity)), 0);
         let (semaphore, callers) = table.entry(key.clone()).or_insert_with(new);
         *callers += 1;
         semaphore.clone()
-    }
-}
-
-impl<K: Ord> Limiter<K> {
-    fn table(&self) -> MutexGuard<'_, BTreeMap<K, (Arc<Semaphore>, usize)>> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -80,7 +75,7 @@ struct Registration<K: Ord> {
 
 impl<K: Ord> Drop for Registration<K> {
     fn drop(&mut self) {
-        let mut table = self.limiter.table();
+        let mut table = self.limiter.table.lock();
         let Some((_, callers)) = table.get_mut(&self.key) else { return };
         *callers -= 1;
         if *callers == 0 {
@@ -107,9 +102,9 @@ mod tests {
         assert!(limiter.acquire(&other, 1, soon()).await.is_ok());
         drop(first);
         let third = limiter.acquire(&id, 1, soon()).await.unwrap();
-        assert_eq!(limiter.table().len(), 1);
+        assert_eq!(limiter.table.lock().len(), 1);
         drop((_second, third));
-        assert_eq!(limiter.table().len(), 0);
+        assert_eq!(limiter.table.lock().len(), 0);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,9 +1,11 @@
 //! Sharding within one process.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 
 use crate::config::Config;
 use crate::dispatcher::{Dispatcher, Shards, encode_message, encode_reply};
@@ -21,6 +23,9 @@ pub struct LocalSharding {
     names: Mutex<BTreeSet<String>>,
 }
 
+impl UnwindSafe for LocalSharding {}
+impl RefUnwindSafe for LocalSharding {}
+
 impl LocalSharding {
     /// Creates a sharding with these limits.
     pub fn new(config: Config) -> Self {
@@ -37,7 +42,7 @@ impl LocalSharding {
         handler: H,
     ) -> Result<Region<H::Message, H::Reply>, StartError> {
         check_start(name, &self.config)?;
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.names.lock();
         if !names.insert(name.to_owned()) {
             return Err(StartError::Taken { name: name.to_owned() });
         }

@@ -1,10 +1,11 @@
 //! The mailboxes and in-memory state of entities at their owner.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::{Instant, timeout_at};
 
@@ -61,7 +62,7 @@ impl<S> Mailboxes<S> {
 
     /// Adds a message to the entity's mailbox. Fails if the mailbox is full.
     pub(crate) fn enqueue(self: &Arc<Self>, name: Name) -> Result<Enqueued<S>, Cause> {
-        let mut records = self.records();
+        let mut records = self.records.lock();
         let Records { entities, idle, .. } = &mut *records;
         let record = entities.entry(name.clone()).or_insert_with(Record::new);
         if record.messages >= self.mailbox_max {
@@ -77,7 +78,7 @@ impl<S> Mailboxes<S> {
     }
 
     fn dequeue(&self, name: &Name) {
-        let mut records = self.records();
+        let mut records = self.records.lock();
         let Records { entities, idle, next_number } = &mut *records;
         let Some(record) = entities.get_mut(name) else { return };
         record.messages -= 1;
@@ -102,7 +103,7 @@ impl<S> Mailboxes<S> {
     pub(crate) fn sweep(&self) {
         let now = Instant::now();
         loop {
-            let mut records = self.records();
+            let mut records = self.records.lock();
             let first = records.idle.first_key_value();
             if first.is_none_or(|(&(since, _), _)| now.duration_since(since) < self.keep) {
                 return;
@@ -116,7 +117,7 @@ impl<S> Mailboxes<S> {
     /// Hands over the entities of `shard`: refuses queued messages, lets running ones finish, and drops all state.
     #[cfg(feature = "cluster")]
     pub(crate) fn hand_over(&self, shard: u32) {
-        let mut records = self.records();
+        let mut records = self.records.lock();
         let start: Name = (shard, Arc::default());
         let in_shard =
             records.entities.range(start..).take_while(|((other, _), _)| *other == shard);
@@ -130,20 +131,16 @@ impl<S> Mailboxes<S> {
     /// Hands over the entities for which `is_lost` returns `true`.
     #[cfg(feature = "cluster")]
     pub(crate) fn hand_over_if(&self, is_lost: impl Fn(&[u8]) -> bool) {
-        let names: Vec<_> = self.records().entities.keys().cloned().collect();
+        let names: Vec<_> = self.records.lock().entities.keys().cloned().collect();
         for name in names.iter().filter(|(_, entity)| is_lost(entity)) {
-            let removed = self.records().hand_over(name);
+            let removed = self.records.lock().hand_over(name);
             drop(removed);
         }
     }
 
     /// Returns the number of entities in memory.
     pub(crate) fn len(&self) -> usize {
-        self.records().entities.len()
-    }
-
-    fn records(&self) -> MutexGuard<'_, Records<S>> {
-        self.records.lock().unwrap_or_else(PoisonError::into_inner)
+        self.records.lock().entities.len()
     }
 }
 

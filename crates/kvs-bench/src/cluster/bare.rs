@@ -8,9 +8,10 @@ use std::mem;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -93,7 +94,7 @@ impl Store {
 
     /// Buffers a command's rows: one for a string, or a feed's entry (keyed newest first) and header.
     fn add(&self, [command, key, value]: [&str; 3]) {
-        let mut rows = self.unwritten.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.unwritten.lock();
         if command == "SET" {
             return rows.push((key.into(), value.into()));
         }
@@ -104,8 +105,8 @@ impl Store {
 
     /// Returns once all rows buffered so far have been written, by this or another connection.
     fn write(&self) -> Result {
-        let engine = self.engine.lock().unwrap_or_else(PoisonError::into_inner);
-        let rows = mem::take(&mut *self.unwritten.lock().unwrap_or_else(PoisonError::into_inner));
+        let engine = self.engine.lock();
+        let rows = mem::take(&mut *self.unwritten.lock());
         if rows.is_empty() { Ok(()) } else { engine.batch(&rows) }
     }
 }
@@ -122,6 +123,6 @@ mod tests {
         let store = Store::open(directory.path()).unwrap();
         store.add(request(whole).unwrap().0);
         store.write().unwrap();
-        assert_eq!(store.engine.lock().unwrap().get(b"k").unwrap(), 5);
+        assert_eq!(store.engine.lock().get(b"k").unwrap(), 5);
     }
 }

@@ -4,11 +4,13 @@
 //! taken, the transaction fails, and the caller begins again with all names so far, which are then locked in order. The
 //! set of names grows with each attempt, so two transactions can't keep failing each other.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::limits::{TRANSACTION_OPS_MAX, at_most};
 use kvs_core::{CallOptions, DbaError, Outcome, Result};
+use parking_lot::Mutex;
 
 use super::{Executor, Transaction};
 use crate::protocol::transaction::Unchanged;
@@ -67,6 +69,9 @@ impl Executor {
 #[derive(Clone)]
 pub struct LockSet(Arc<Mutex<State>>);
 
+impl UnwindSafe for LockSet {}
+impl RefUnwindSafe for LockSet {}
+
 struct State {
     names: Names,
     /// The first reason why the transaction can't commit.
@@ -76,21 +81,17 @@ struct State {
 impl LockSet {
     /// Returns the names in order.
     pub fn names(&self) -> Vec<Vec<u8>> {
-        self.state().names.iter().map(|name| name.to_vec()).collect()
+        self.0.lock().names.iter().map(|name| name.to_vec()).collect()
     }
 
     /// Returns whether `name` is one of the names.
     pub fn contains(&self, name: &[u8]) -> bool {
-        self.state().names.contains(name)
+        self.0.lock().names.contains(name)
     }
 
     /// Returns whether the open transaction can no longer commit. Its commit reports the reason.
     pub fn has_failed(&self) -> bool {
-        self.state().failure.is_some()
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().failure.is_some()
     }
 }
 
@@ -104,7 +105,7 @@ impl OnDemand {
     /// Returns the transaction once it holds the lock of `name`.
     async fn holding(&self, name: &Arc<[u8]>) -> Result<&dyn OpenTransaction> {
         let count = {
-            let state = self.locks.state();
+            let state = self.locks.0.lock();
             match (&state.failure, self.open.as_deref()) {
                 (Some(error), _) => return Err(failed(error)),
                 (None, Some(open)) if state.names.contains(name) => return Ok(open),
@@ -117,7 +118,7 @@ impl OnDemand {
             open.try_lock(name).await?.then_some(open).ok_or_else(contended)
         };
         let locked = locked.await;
-        let mut state = self.locks.state();
+        let mut state = self.locks.0.lock();
         state.names.insert(name.clone());
         locked.map_err(|error| failed(state.failure.get_or_insert(error)))
     }
@@ -137,12 +138,12 @@ impl OpenTransaction for OnDemand {
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
         let ran = self.holding(name).await?.run(name, command).await;
         ran.inspect_err(|error| {
-            self.locks.state().failure.get_or_insert_with(|| failed(error));
+            self.locks.0.lock().failure.get_or_insert_with(|| failed(error));
         })
     }
 
     async fn commit(&self) -> Result<()> {
-        let failure = self.locks.state().failure.take();
+        let failure = self.locks.0.lock().failure.take();
         match (failure, &self.open) {
             (Some(error), _) => Err(error),
             (None, Some(open)) => open.commit().await,

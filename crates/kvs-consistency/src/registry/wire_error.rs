@@ -4,7 +4,6 @@
 //! [`WireError::Refused`].
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 
 use kvs_collections::RegisterError;
 use kvs_core::entity::operation::Refusal;
@@ -13,6 +12,7 @@ use kvs_core::limits::LimitError;
 use kvs_core::{DbaError, Outcome};
 use kvs_sort::LeaderboardError;
 use kvs_sort::table::TableError;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::failure::{COMMAND, Failure};
@@ -313,7 +313,7 @@ struct Interner(BTreeSet<&'static str>);
 static INTERNED: Mutex<Interner> = Mutex::new(Interner(BTreeSet::new()));
 
 fn intern(text: String) -> &'static str {
-    INTERNED.lock().unwrap_or_else(PoisonError::into_inner).intern(text)
+    INTERNED.lock().intern(text)
 }
 
 impl Interner {

@@ -1,13 +1,14 @@
 //! Routing for an embedded store.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::entity::Changes;
 use kvs_core::entity::operation::{Access, Since};
 use kvs_core::env::{Background, Env, after};
 use kvs_core::{CallOptions, Dba, EntityStore, Result};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use super::entities::Entities;
@@ -36,7 +37,7 @@ impl Local {
 
     /// Starts the garbage collector, if there is a runtime for it.
     pub(crate) fn start_gc(&self) {
-        let mut gc = self.gc.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut gc = self.gc.lock();
         if gc.as_ref().is_none_or(Background::is_over) && Handle::try_current().is_ok() {
             let task =
                 gc::run(Arc::downgrade(&self.store), Courier::default(), self.env.clone(), after);

@@ -5,13 +5,14 @@
 //! and is validated, so a transaction that has lost its lease continues optimistically.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::{Started, Turn};
 use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, DbaError, EntityStore};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::step::{Stepped, run_step};
@@ -98,7 +99,7 @@ impl Leases {
         let expiry = (Instant::now() + IDLE_MAX).min(lease.granted + AGE_MAX);
         let leases = Arc::downgrade(&self.0);
         // Lock the table first, so that the expiry task can't run before the lease is inserted.
-        let mut table = self.table();
+        let mut table = self.0.lock();
         if table.len() < LEASES_MAX {
             let expire = Background::run(async move {
                 sleep_until(expiry).await;
@@ -109,11 +110,7 @@ impl Leases {
     }
 
     fn take(&self, id: u64) -> Option<Lease> {
-        let removed = self.table().remove(&id);
+        let removed = self.0.lock().remove(&id);
         removed.map(|(lease, _)| lease)
-    }
-
-    fn table(&self) -> MutexGuard<'_, LeaseMap> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

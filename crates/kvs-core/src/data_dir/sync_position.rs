@@ -15,7 +15,8 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 pub(super) const SYNCED: &str = "SYNCED";
 pub(super) const LOST: &str = "LOST";
@@ -43,7 +44,7 @@ impl Synced {
 
     /// Durably resets the position to zero.
     pub(super) fn restart(&self) -> io::Result<()> {
-        let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut noted = self.noted.lock();
         let file = self.open()?;
         file.write_all_at(&encode(0), 0)?;
         file.sync_all()?;
@@ -54,7 +55,7 @@ impl Synced {
     /// Records that the write `number` is synced. The first call replaces the stored position. Later calls only raise
     /// it, because syncs can finish out of order.
     pub(super) fn note(&self, number: u64) -> io::Result<()> {
-        let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut noted = self.noted.lock();
         if noted.as_ref().is_some_and(|(_, before)| number <= *before) {
             return Ok(());
         }

@@ -6,10 +6,12 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
 use std::ops::ControlFlow;
-use std::panic::AssertUnwindSafe;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+
+use parking_lot::{Mutex, RwLock};
 
 use super::{Engine, EngineResult, ExpiryHorizon, SnapshotScan, Visit, Wait, WriteSet, expiry};
 use crate::scan::{Order, Range, is_empty};
@@ -17,16 +19,17 @@ use crate::scan::{Order, Range, is_empty};
 /// The memory engine.
 #[derive(Debug, Default)]
 pub struct Memory {
-    // A writer that panics leaves the map consistent, so lock poisoning is ignored.
     rows: RwLock<Arc<Rows>>,
     /// The approximate memory of the rows. It changes only under their lock.
     bytes: AtomicU64,
     bytes_max: Option<u64>,
     /// The last key that was checked for expiry, if writers sweep.
     swept: Option<Mutex<Vec<u8>>>,
-    // Keeps the engine unwind-safe: a panic can't leave a horizon half changed.
-    horizon: AssertUnwindSafe<ExpiryHorizon>,
+    horizon: ExpiryHorizon,
 }
+
+impl UnwindSafe for Memory {}
+impl RefUnwindSafe for Memory {}
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -75,7 +78,7 @@ impl Memory {
     /// Checks the next `count` rows and drops those that have expired.
     fn sweep(&self, rows: &mut Rows, count: usize) {
         let Some(swept) = &self.swept else { return };
-        let mut last = swept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = swept.lock();
         let next = rows.range::<[u8], _>((Excluded(last.as_slice()), Excluded(expiry::END)));
         let next: Vec<_> = next.take(count).collect();
         let end = next.last().filter(|_| next.len() == count).map(|(key, _)| key.to_vec());
@@ -119,7 +122,7 @@ impl Engine for Memory {
     }
 
     fn get(&self, key: &[u8], _: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
-        let rows = self.rows.read().unwrap_or_else(PoisonError::into_inner);
+        let rows = self.rows.read();
         if let Some(value) = rows.get(key) {
             found(value);
         }
@@ -127,7 +130,7 @@ impl Engine for Memory {
     }
 
     fn write(&self, writes: &WriteSet, _: bool, _: Wait) -> EngineResult<()> {
-        let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.rows.write();
         let rows = Arc::make_mut(&mut rows);
         for (key, value) in writes.iter() {
             self.set(rows, key, value);
@@ -137,12 +140,12 @@ impl Engine for Memory {
     }
 
     fn scan(&self, range: &Range, order: Order, _: Wait, visit: Visit<'_>) -> EngineResult<()> {
-        scan(&self.rows.read().unwrap_or_else(PoisonError::into_inner), range, order, visit);
+        scan(&self.rows.read(), range, order, visit);
         Ok(())
     }
 
     fn with_snapshot(&self, read: &mut dyn FnMut(SnapshotScan<'_>)) -> EngineResult<()> {
-        let rows = self.rows.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let rows = self.rows.read().clone();
         read(&|range, order, visit| {
             scan(&rows, range, order, visit);
             Ok(())
@@ -151,7 +154,7 @@ impl Engine for Memory {
     }
 
     fn scan_all(&self, visit: Visit<'_>) -> EngineResult<()> {
-        let rows = self.rows.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let rows = self.rows.read().clone();
         walk(rows.iter(), visit);
         Ok(())
     }
@@ -165,7 +168,7 @@ impl Engine for Memory {
     }
 
     fn make_room(&self, _missing: u64) {
-        let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.rows.write();
         // While a snapshot shares the rows, changing them would copy them all.
         if let Some(rows) = Arc::get_mut(&mut rows) {
             self.sweep(rows, SWEPT_WHEN_FULL);
@@ -173,11 +176,11 @@ impl Engine for Memory {
     }
 
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
-        Some(&self.horizon.0)
+        Some(&self.horizon)
     }
 
     fn compact(&self) -> EngineResult<()> {
-        let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.rows.write();
         Arc::make_mut(&mut rows).retain(|key, value| {
             let is_expired = self.horizon.may_drop(key, value);
             if is_expired {

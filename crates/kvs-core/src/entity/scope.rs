@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::ranks::RankedWrites;
 use super::write_buffer::{self, WriteBuffer};
@@ -88,11 +89,11 @@ impl Scope {
 
     /// Locks the write buffer.
     pub(super) fn written(&self) -> MutexGuard<'_, WriteBuffer> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+        self.written.lock()
     }
 
     pub(super) fn ranked_writes(&self) -> MutexGuard<'_, RankedWrites> {
-        self.ranked_writes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ranked_writes.lock()
     }
 
     /// Returns whether the scope's user holds the entity's lock.

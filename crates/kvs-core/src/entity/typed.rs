@@ -21,9 +21,10 @@
 //! ```
 
 use std::borrow::Cow;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 
 use super::header;
 use crate::batch::Batch;
@@ -189,12 +190,6 @@ struct Seen {
     outdated: Option<Vec<u8>>,
 }
 
-impl CheckedRows {
-    fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 #[async_trait]
 impl Dba for CheckedRows {
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
@@ -203,7 +198,7 @@ impl Dba for CheckedRows {
             let shapes = self.check.verify(key.partition(), row.as_deref())?.map(Cow::into_owned);
             let outdated =
                 row.as_ref().filter(|it| typed::shapes(it) != shapes.as_deref()).cloned();
-            *self.seen() = Seen { shapes, outdated };
+            *self.seen.lock() = Seen { shapes, outdated };
         }
         Ok(row)
     }
@@ -221,7 +216,7 @@ impl Dba for CheckedRows {
             return Ok(());
         }
         let batch = {
-            let mut seen = self.seen();
+            let mut seen = self.seen.lock();
             let outdated = seen.outdated.take();
             stamp(batch, outdated.as_deref(), seen.shapes.as_deref())
         };

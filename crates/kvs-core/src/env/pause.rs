@@ -1,9 +1,12 @@
 //! Simulated process pauses.
 
 use std::future::poll_fn;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
+
+use parking_lot::Mutex;
 
 tokio::task_local! {
     static CURRENT: Pause;
@@ -13,6 +16,9 @@ tokio::task_local! {
 /// simulations. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct Pause(Arc<Mutex<State>>);
+
+impl UnwindSafe for Pause {}
+impl RefUnwindSafe for Pause {}
 
 #[derive(Debug, Default)]
 struct State {
@@ -24,13 +30,13 @@ struct State {
 impl Pause {
     /// Pauses all tasks in the group.
     pub fn begin(&self) {
-        self.lock().is_on = true;
+        self.0.lock().is_on = true;
     }
 
     /// Resumes the tasks.
     pub fn end(&self) {
         let held = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             state.is_on = false;
             std::mem::take(&mut state.held)
         };
@@ -56,15 +62,11 @@ impl Pause {
     }
 
     fn holds(&self, waker: &Waker) -> bool {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if state.is_on {
             state.held.push(waker.clone());
         }
         state.is_on
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

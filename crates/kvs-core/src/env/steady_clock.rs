@@ -4,9 +4,11 @@
 //! nothing would expire. So when its source falls behind, a [`SteadyClock`] continues from where it was on the monotonic
 //! clock. It runs 5% slow until the source has caught up, which takes 20 times as long as the step.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::Clock;
 
@@ -71,21 +73,17 @@ impl SteadyClock {
 
     /// Returns the time that the clock won't go back behind.
     pub fn floor(&self) -> TimeFloor {
-        self.advance(&mut self.state(), TimeFloor::default())
+        self.advance(&mut self.state.lock(), TimeFloor::default())
     }
 
     /// Adopts the floor of another node or of an earlier run, if it is higher.
     pub fn raise(&self, floor: TimeFloor) {
-        self.advance(&mut self.state(), floor);
+        self.advance(&mut self.state.lock(), floor);
     }
 
     /// Returns how far the clock is ahead of its source.
     pub fn lead_ms(&self) -> u64 {
         self.now_ms().saturating_sub(self.source.now_ms())
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Raises the floor to `other` and to the source's time, caches the current time, and returns the floor.

@@ -2,9 +2,11 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
 
 use crate::engine::{Engine, EngineError, Wait};
 use crate::error::{DbaError, Result};
@@ -124,7 +126,7 @@ impl Syncer {
 
 impl Shared {
     fn run(&self, engine: &dyn Engine) {
-        let mut stop = self.stop.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stop = self.stop.lock();
         loop {
             if self.dirty.swap(false, Ordering::AcqRel)
                 && let Err(error) = engine.sync(Wait::Allowed)
@@ -135,15 +137,14 @@ impl Shared {
             if *stop {
                 return;
             }
-            let woken = self.wake.wait_timeout(stop, INTERVAL);
-            stop = woken.unwrap_or_else(PoisonError::into_inner).0;
+            self.wake.wait_for(&mut stop, INTERVAL);
         }
     }
 }
 
 impl Drop for Syncer {
     fn drop(&mut self) {
-        *self.shared.stop.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *self.shared.stop.lock() = true;
         self.shared.wake.notify_all();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();

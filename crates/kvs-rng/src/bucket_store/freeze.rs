@@ -1,8 +1,8 @@
 //! Blocks writes briefly while the layout changes.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The deadline until which writes are rejected.
@@ -11,7 +11,7 @@ pub(crate) struct WriteFreeze(Mutex<Option<Instant>>);
 
 impl WriteFreeze {
     fn set(&self, until: Option<Instant>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = until;
+        *self.0.lock() = until;
     }
 
     /// Blocks writes for `time`, or until [`end`](Self::end), if `is_empty` resolves to `true`. Returns the result of
@@ -41,7 +41,7 @@ impl WriteFreeze {
 
     /// Returns whether writes are currently blocked.
     pub(crate) fn is_on(&self) -> bool {
-        let until = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = *self.0.lock();
         until.is_some_and(|until| Instant::now() < until)
     }
 }

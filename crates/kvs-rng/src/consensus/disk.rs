@@ -4,12 +4,13 @@
 //! A full disk is usually temporary, so writes are retried until space is available. To its peers, the node looks
 //! stalled during that time.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Store};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::watch_cell::WatchCell;
@@ -87,7 +88,7 @@ impl Disk {
 
     /// Returns the error that a write is currently retrying, if any.
     pub(crate) fn waits(&self) -> Option<String> {
-        self.waiting.why.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.waiting.why.lock().clone()
     }
 
     /// Stops retrying failed writes.
@@ -96,10 +97,7 @@ impl Disk {
     }
 
     fn note(&self, why: Option<String>) -> Option<String> {
-        std::mem::replace(
-            &mut *self.waiting.why.lock().unwrap_or_else(PoisonError::into_inner),
-            why,
-        )
+        std::mem::replace(&mut *self.waiting.why.lock(), why)
     }
 }
 

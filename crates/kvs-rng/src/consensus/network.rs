@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -16,6 +16,7 @@ use openraft::raft::{
     SnapshotResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend, RaftNetwork, RaftNetworkFactory};
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::time::Instant;
 
@@ -134,7 +135,7 @@ impl Caller {
         if !member(&from) {
             return;
         }
-        let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut heard = self.heard.lock();
         heard.insert(from, Instant::now());
         if heard.len() > layout.members().len() {
             heard.retain(|node, _| member(node));
@@ -143,7 +144,7 @@ impl Caller {
 
     /// Returns when a node was last heard from, if ever.
     pub(crate) fn heard(&self, node: NodeId) -> Option<Instant> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
+        self.heard.lock().get(&node).copied()
     }
 }
 

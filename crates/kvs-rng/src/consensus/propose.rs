@@ -6,8 +6,8 @@
 //! from the one that it replaces.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -80,9 +80,9 @@ pub(crate) struct Proposer {
     permits: Semaphore,
     lock: Mutex<()>,
     /// When a change was last deferred because of a rebalance.
-    waits: std::sync::Mutex<Option<Instant>>,
+    waits: parking_lot::Mutex<Option<Instant>>,
     /// The id and time of the latest backup keep-alive.
-    saves: std::sync::Mutex<Option<(u64, Instant)>>,
+    saves: parking_lot::Mutex<Option<(u64, Instant)>>,
 }
 
 impl Proposer {
@@ -94,7 +94,7 @@ impl Proposer {
         admission: Arc<dyn Admission>,
     ) -> Self {
         let (permits, lock) = (Semaphore::new(PROPOSALS_MAX), Mutex::new(()));
-        let (waits, saves) = (std::sync::Mutex::default(), std::sync::Mutex::default());
+        let (waits, saves) = (parking_lot::Mutex::default(), parking_lot::Mutex::default());
         Self { id, raft, published, caller, admission, permits, lock, waits, saves }
     }
 
@@ -128,18 +128,18 @@ impl Proposer {
 
     /// Returns whether a change is waiting until no bucket is joint.
     pub(crate) fn is_waited_for(&self) -> bool {
-        let waits = self.waits.lock().unwrap_or_else(PoisonError::into_inner);
+        let waits = self.waits.lock();
         waits.is_some_and(|since| since.elapsed() < WAIT)
     }
 
     /// Records when a change was deferred, or that none is waiting.
     fn waits(&self, since: Option<Instant>) {
-        *self.waits.lock().unwrap_or_else(PoisonError::into_inner) = since;
+        *self.waits.lock() = since;
     }
 
     /// Returns the time of this backup's last keep-alive.
     pub(crate) fn saver_heard(&self, saver: u64) -> Option<Instant> {
-        let saves = *self.saves.lock().unwrap_or_else(PoisonError::into_inner);
+        let saves = *self.saves.lock();
         saves.filter(|(id, _)| *id == saver).map(|(_, heard)| heard)
     }
 
@@ -153,7 +153,7 @@ impl Proposer {
         };
         let saves = layout.saver().is_some_and(|saver| saver.id == id);
         if saves {
-            let mut heard = self.saves.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut heard = self.saves.lock();
             *heard = Some((id, Instant::now()));
         }
         saves

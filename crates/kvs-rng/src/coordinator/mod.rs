@@ -60,11 +60,12 @@ mod telemetry;
 mod tests;
 mod write;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::CallOptions;
 use kvs_core::env::Env;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 

@@ -10,7 +10,6 @@
 
 use std::collections::BTreeMap;
 use std::future::ready;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -61,7 +60,7 @@ impl Coordinator {
 
     /// Returns the buckets that this node has pulled for their current stage.
     pub fn received(&self, layout: &Layout) -> Vec<Bucket> {
-        let received = self.inner.received.lock().unwrap_or_else(PoisonError::into_inner);
+        let received = self.inner.received.lock();
         let is_new = |(bucket, since): &(&Bucket, &u64)| layout.records_since(**bucket) == **since;
         received.iter().filter(is_new).map(|(bucket, _)| *bucket).collect()
     }
@@ -124,7 +123,7 @@ impl Coordinator {
     async fn note_received(&self, layout: &Layout, mut buckets: Vec<Bucket>) {
         let _stay = self.replica().fence().stay().await;
         buckets.retain(|bucket| self.since(*bucket) == layout.records_since(*bucket));
-        let mut received = self.inner.received.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut received = self.inner.received.lock();
         received.retain(|bucket, since| self.since(*bucket) == *since);
         for bucket in buckets {
             received.insert(bucket, layout.records_since(bucket));

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use foca::{BroadcastHandler, Invalidates};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::identity::Identity;
@@ -58,18 +59,14 @@ pub(super) struct Adverts(Arc<Mutex<BTreeMap<NodeId, Item>>>);
 impl Adverts {
     /// Returns the node's advert from this incarnation.
     pub(super) fn of(&self, identity: &Identity) -> Option<Advert> {
-        let items = self.items();
+        let items = self.0.lock();
         let item = items.get(&identity.node)?;
         (item.incarnation == identity.incarnation).then_some(item.advert)
     }
 
     /// Removes the node's advert.
     pub(super) fn forget(&self, node: &NodeId) {
-        self.items().remove(node);
-    }
-
-    fn items(&self) -> MutexGuard<'_, BTreeMap<NodeId, Item>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().remove(node);
     }
 }
 
@@ -85,7 +82,7 @@ impl BroadcastHandler<Identity> for Adverts {
         _sender: Option<&Identity>,
     ) -> Result<Option<Item>, Infallible> {
         let Some(item) = Item::decode(data) else { return Ok(None) };
-        let mut items = self.items();
+        let mut items = self.0.lock();
         let news = match items.get(&item.node) {
             Some(known) => item.newer_than(known),
             None => items.len() < MEMBERS_MAX,

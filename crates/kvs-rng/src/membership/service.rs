@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::env::net::{Datagrams, Network};
 use kvs_core::env::{Background, Env};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -116,7 +117,7 @@ impl Membership {
 
     /// Replaces the keys. The first encrypts, and any of them decrypts.
     pub(crate) fn set_keys(&self, keys: &[GossipKey]) {
-        self.shared.gossip().envelope.set_keys(keys);
+        self.shared.gossip.lock().envelope.set_keys(keys);
     }
 
     /// Announces that this node is leaving, so that peers mark it down immediately, and stops gossiping.
@@ -138,7 +139,7 @@ impl Membership {
 
     /// Returns the counters since startup.
     pub fn counters(&self) -> Counters {
-        self.shared.gossip().counters()
+        self.shared.gossip.lock().counters()
     }
 }
 
@@ -150,10 +151,6 @@ fn advertised(wanted: Option<SocketAddr>, bound: SocketAddr) -> SocketAddr {
 }
 
 impl Shared {
-    fn gossip(&self) -> MutexGuard<'_, Gossip> {
-        self.gossip.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs a command from outside the driver, and wakes the driver.
     fn command(&self, command: impl FnOnce(&mut Gossip, Duration)) {
         self.act(command);
@@ -162,7 +159,7 @@ impl Shared {
 
     /// Runs `action` at the current time, and publishes the resulting members.
     fn act<R>(&self, action: impl FnOnce(&mut Gossip, Duration) -> R) -> R {
-        let mut gossip = self.gossip();
+        let mut gossip = self.gossip.lock();
         let result = action(&mut gossip, self.start.elapsed());
         // Still under the lock, so that an older view never replaces a newer one.
         self.publish(gossip.members());
@@ -201,19 +198,19 @@ impl Shared {
     /// Sends the queued datagrams. Those that fail are dropped and counted, which the protocol tolerates.
     async fn flush(&self) {
         loop {
-            let next = self.gossip().outgoing();
+            let next = self.gossip.lock().outgoing();
             let Some((to, datagram)) = next else { return };
             match timeout(SEND_TIMEOUT, self.socket.send(&datagram, to)).await {
                 Ok(Ok(())) => {}
-                Ok(Err(_)) => self.gossip().unsent(),
+                Ok(Err(_)) => self.gossip.lock().unsent(),
                 // The send buffer is full, so leave the rest for later.
-                Err(_) => return self.gossip().unsent(),
+                Err(_) => return self.gossip.lock().unsent(),
             }
         }
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.gossip().deadline().and_then(|at| self.start.checked_add(at))
+        self.gossip.lock().deadline().and_then(|at| self.start.checked_add(at))
     }
 }
 

@@ -4,9 +4,9 @@
 //! sends with. Before a node changes its keys, it asks the other members for theirs and checks that this stays true.
 
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -93,12 +93,11 @@ pub(super) struct KeysInUse {
 
 impl KeysInUse {
     pub(super) fn get(&self) -> Option<KeyFingerprints> {
-        self.fingerprints.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.fingerprints.lock().clone()
     }
 
     pub(super) fn set(&self, keys: &[GossipKey]) {
-        *self.fingerprints.lock().unwrap_or_else(PoisonError::into_inner) =
-            KeyFingerprints::of(keys);
+        *self.fingerprints.lock() = KeyFingerprints::of(keys);
     }
 }
 

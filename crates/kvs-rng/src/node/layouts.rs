@@ -4,7 +4,7 @@
 //! have finished, and any leftover data of buckets that return to this node is deleted.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -46,8 +46,8 @@ pub(super) struct LayoutManager {
     bucket_stores: OnceLock<Weak<[Box<dyn BucketStore>]>>,
     entering: Mutex<()>,
     /// The first layout version of the current rebalance, and when this node saw it.
-    moving: std::sync::Mutex<Option<(u64, Instant)>>,
-    joint: std::sync::Mutex<JointTimer>,
+    moving: parking_lot::Mutex<Option<(u64, Instant)>>,
+    joint: parking_lot::Mutex<JointTimer>,
     joint_duration: Histogram,
 }
 
@@ -64,8 +64,8 @@ impl LayoutManager {
             raw: store.vital().raw(),
             bucket_stores: OnceLock::new(),
             entering: Mutex::default(),
-            moving: std::sync::Mutex::default(),
-            joint: std::sync::Mutex::default(),
+            moving: parking_lot::Mutex::default(),
+            joint: parking_lot::Mutex::default(),
             joint_duration: histogram!("kvs_ring_joint_duration_seconds"),
         }
     }
@@ -129,7 +129,7 @@ impl LayoutManager {
         }
         self.entered.send_replace(Some(newest.clone()));
         drop(change);
-        for duration in self.joint.lock().unwrap_or_else(PoisonError::into_inner).update(&newest) {
+        for duration in self.joint.lock().update(&newest) {
             self.joint_duration.record(duration);
         }
         for bucket_store in self.bucket_stores().iter().flat_map(|all| all.iter()) {
@@ -240,13 +240,13 @@ impl LayoutManager {
 
     /// Returns how long the current rebalance has been running, as seen by this node.
     pub(super) fn moving_for(&self) -> Duration {
-        let moving = self.moving.lock().unwrap_or_else(PoisonError::into_inner);
+        let moving = self.moving.lock();
         moving.map_or(Duration::ZERO, |(_, since)| since.elapsed())
     }
 
     fn track_rebalance(&self, layout: &Layout) {
         let began = layout.progress().map(|progress| progress.began);
-        let mut moving = self.moving.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut moving = self.moving.lock();
         if moving.map(|(began, _)| began) != began {
             *moving = began.map(|began| (began, Instant::now()));
         }

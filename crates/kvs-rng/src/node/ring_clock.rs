@@ -24,12 +24,13 @@
 //! Only a confirmed time raises the floor, so one wrong clock can't drag the ring forward. The only member of a ring is
 //! its own majority.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvs_core::engine::ExpiryHorizon;
 use kvs_core::env::{Clock, SteadyClock, TimeFloor};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// The maximum difference between two clocks that count as agreeing.
@@ -123,7 +124,7 @@ impl RingClock {
 
     /// Adopts `floor` if it is higher. After a reset the node checks its clock again, as after a start.
     pub(super) fn raise(&self, floor: TimeFloor) {
-        let _updating = self.updating.lock().unwrap_or_else(PoisonError::into_inner);
+        let _updating = self.updating.lock();
         if floor.resets > self.steady.floor().resets {
             tracing::warn!("the ring's time is reset to that of the system clocks");
             self.is_checked.store(false, Ordering::Release);
@@ -137,7 +138,7 @@ impl RingClock {
 
     /// Applies one round of readings.
     pub(super) fn update(&self, round: &Round<'_>) {
-        let _updating = self.updating.lock().unwrap_or_else(PoisonError::into_inner);
+        let _updating = self.updating.lock();
         let (clock, &Round { readings, members, quorum, .. }) = (&*self.majority, round);
         let majority = members.min(CLOCKS_MAX) / 2 + 1;
         let confirmed = if members <= 1 { Some(SYSTEM) } else { self.offset(round, majority) };

@@ -1,10 +1,11 @@
 //! Raises the ring's [feature level](Level), and finds out which release each member runs.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
@@ -47,12 +48,6 @@ impl Release {
 /// Caches each member's release until that member restarts.
 #[derive(Default)]
 pub(super) struct KnownReleases(Mutex<BTreeMap<NodeId, (Incarnation, Release)>>);
-
-impl KnownReleases {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Incarnation, Release)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 impl Node {
     /// Raises the ring's feature level to [`Level::LATEST`]. Call it after the last node was upgraded: from then on no node
@@ -102,7 +97,7 @@ impl Node {
         let Some(layout) = self.layout() else { return BTreeMap::new() };
         let client = &PeerClient::new(&self.transport, &self.membership);
         let up = &self.membership.members();
-        let cached = &self.releases.lock().clone();
+        let cached = &self.releases.0.lock().clone();
         let others = layout.members().values().filter(|member| member.id != self.id);
         let answers = others.map(|member| async move {
             let incarnation = up.get(&member.id)?.incarnation;
@@ -113,7 +108,7 @@ impl Node {
             Some((member.id, (incarnation, release)))
         });
         let known: BTreeMap<_, _> = join_all(answers).await.into_iter().flatten().collect();
-        self.releases.lock().clone_from(&known);
+        self.releases.0.lock().clone_from(&known);
         let others = known.into_iter().map(|(id, (_, release))| (id, release));
         others.chain([(self.id, Release::current())]).collect()
     }

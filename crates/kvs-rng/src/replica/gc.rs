@@ -4,13 +4,14 @@
 //! purged page by page.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::engine::WriteSet;
 use kvs_core::env::uncancelled;
 use kvs_core::{Key, Order, RowKind};
 use metrics::{Counter, counter};
+use parking_lot::{Mutex, RwLock};
 use tokio::time::{Instant, sleep};
 
 use super::error::ReplicaError;
@@ -56,27 +57,19 @@ struct Removal {
 }
 
 impl Collected {
-    fn read(&self) -> RwLockReadGuard<'_, Removal> {
-        self.removal.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, Removal> {
-        self.removal.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns whether a collection is in progress.
     pub(super) fn is_any(&self) -> bool {
-        self.read().collection.is_some()
+        self.removal.read().collection.is_some()
     }
 
     /// Returns whether a key with these versions counts as never written.
     pub(super) fn covers(&self, bucket: Bucket, versions: &Versions) -> bool {
-        self.read().collection.as_ref().is_some_and(|it| it.covers(bucket, versions))
+        self.removal.read().collection.as_ref().is_some_and(|it| it.covers(bucket, versions))
     }
 
     /// Returns the bucket to purge next, and the key to resume after.
     fn next(&self) -> Option<(Arc<Collection>, Bucket, Option<Key>)> {
-        let removal = self.read();
+        let removal = self.removal.read();
         let bucket = removal.left.first().copied()?;
         Some((removal.collection.clone()?, bucket, removal.after.clone()))
     }
@@ -84,7 +77,7 @@ impl Collected {
     /// Advances the cursor from `from` to `to`, or past the bucket if `to` is `None`. Does nothing if another task has
     /// already moved it.
     fn advance(&self, of: &Arc<Collection>, bucket: Bucket, from: Option<&Key>, to: Option<Key>) {
-        let mut removal = self.write();
+        let mut removal = self.removal.write();
         let is_same = removal.collection.as_ref().is_some_and(|it| Arc::ptr_eq(it, of));
         if is_same && removal.left.first() == Some(&bucket) && removal.after.as_ref() == from {
             if to.is_none() {
@@ -109,7 +102,7 @@ struct Seen {
 
 impl Ended {
     fn with<T>(&self, look: impl FnOnce(&mut Seen) -> T) -> T {
-        look(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        look(&mut self.0.lock())
     }
 
     fn note(&self, versions: &Versions) {
@@ -193,7 +186,7 @@ impl Replica {
     /// Sets or clears the current collection. There must be no concurrent access to the replica.
     pub async fn collect(&self, collection: Option<&Arc<Collection>>) -> Result<(), ReplicaError> {
         let inner = self.inner();
-        if inner.collected.read().collection.as_ref() == collection {
+        if inner.collected.removal.read().collection.as_ref() == collection {
             return Ok(());
         }
         if let Some(collection) = collection {
@@ -202,7 +195,7 @@ impl Replica {
         }
         let left = collection.map_or_else(BTreeSet::new, |it| it.buckets.clone());
         let collection = collection.cloned();
-        *inner.collected.write() = Removal { collection, left, after: None };
+        *inner.collected.removal.write() = Removal { collection, left, after: None };
         Ok(())
     }
 

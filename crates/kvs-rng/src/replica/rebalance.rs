@@ -10,11 +10,11 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
 use kvs_core::{Order, Result, RowKind};
+use parking_lot::Mutex;
 
 use super::error::ReplicaError;
 use super::handle::Replica;
@@ -42,13 +42,9 @@ impl Joining {
         Ok(Self { raw, buckets: Mutex::default(), forgotten: AtomicU64::new(forgotten) })
     }
 
-    fn buckets(&self) -> MutexGuard<'_, BTreeSet<Bucket>> {
-        self.buckets.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns whether this node must still pull a bucket.
     pub(super) fn is_on(&self, bucket: Bucket) -> bool {
-        self.buckets().contains(&bucket)
+        self.buckets.lock().contains(&bucket)
     }
 
     /// Returns whether this node may have deliberately dropped its own write `counter`.
@@ -71,12 +67,12 @@ impl Joining {
 impl Replica {
     /// Sets the incoming buckets that this node must still [pull](Self::joined).
     pub fn set_joining(&self, buckets: BTreeSet<Bucket>) {
-        *self.inner().joining.buckets() = buckets;
+        *self.inner().joining.buckets.lock() = buckets;
     }
 
     /// Marks an incoming bucket as having every acknowledged write, so that this node may assign versions in it.
     pub fn joined(&self, bucket: Bucket) {
-        self.inner().joining.buckets().remove(&bucket);
+        self.inner().joining.buckets.lock().remove(&bucket);
     }
 
     /// Returns the buckets that have any rows, including tombstones.

@@ -1,9 +1,9 @@
 //! Tracks each peer's latest write, so that a peer can detect that its data directory is a stale copy.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use kvs_core::Key;
+use parking_lot::Mutex;
 
 use super::error::ReplicaError;
 use super::handle::Replica;
@@ -33,7 +33,7 @@ pub(super) struct LastWrites(Mutex<BTreeMap<NodeId, LastWrite>>);
 impl LastWrites {
     /// Records the counters in `versions` for all nodes except `this` one.
     pub(super) fn note(&self, this: NodeId, bucket: Bucket, key: &Key, versions: &Versions) {
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.0.lock();
         for dot in versions.context().iter().filter(|dot| dot.node != this) {
             let is_news = match seen.get(&dot.node) {
                 Some(last) => last.counter < dot.counter,
@@ -50,7 +50,7 @@ impl LastWrites {
 impl Replica {
     /// Returns the latest write by `node` that this replica has stored since startup, if any.
     pub fn last_write_of(&self, node: NodeId) -> Option<LastWrite> {
-        let seen = self.inner().last_writes.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = self.inner().last_writes.0.lock();
         seen.get(&node).cloned()
     }
 

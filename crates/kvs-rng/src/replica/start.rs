@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, RowKind, Store};
+use parking_lot::Mutex;
 
 use super::error::ReplicaError;
 use crate::hash::Bucket;
@@ -213,11 +213,11 @@ impl Start {
     }
 
     fn is_repaired(&self, bucket: Bucket) -> bool {
-        self.repaired.lock().unwrap_or_else(PoisonError::into_inner).contains(&bucket)
+        self.repaired.lock().contains(&bucket)
     }
 
     pub(super) fn repaired(&self, bucket: Bucket) {
-        self.repaired.lock().unwrap_or_else(PoisonError::into_inner).insert(bucket);
+        self.repaired.lock().insert(bucket);
     }
 
     pub(super) async fn all_repaired(&self) -> Result<()> {
@@ -239,7 +239,7 @@ impl Start {
     pub(super) async fn begin_with_nothing(&self) -> Result<()> {
         let mut mark = self.mark.lock().await;
         self.write(&mut mark, |mark| mark.recovering = true).await?;
-        self.repaired.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.repaired.lock().clear();
         self.recovered.store(false, Ordering::Release);
         self.recovering.store(true, Ordering::Release);
         Ok(())

@@ -1,11 +1,12 @@
 //! The client side of a connection, which tracks calls in flight.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::env::Background;
 use metrics::{Histogram, histogram};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -66,7 +67,7 @@ impl Client {
 
     /// Returns why the connection no longer accepts calls, if so.
     pub(super) fn end(&self) -> Option<End> {
-        self.calls.table().end.clone()
+        self.calls.table.lock().end.clone()
     }
 
     /// Makes a call that must finish by `deadline`. `timeout` is the caller's total time limit.
@@ -149,17 +150,13 @@ struct Unsent {
 }
 
 impl Calls {
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn begin(
         &self,
         answer: oneshot::Sender<Result<Vec<u8>, Failure>>,
         method: u16,
         body: Vec<u8>,
     ) -> Result<u64, Reason> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         if let Some(end) = &table.end {
             return Err(Reason::Ended(end.reason.clone()));
         }
@@ -179,14 +176,14 @@ impl Calls {
 
     /// Takes a call's request for writing, unless the call was cancelled. The call then counts as sent.
     fn take(&self, id: u64) -> Option<Frame> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let Unsent { method, body } = table.waiting.get_mut(&id)?.unsent.take()?;
         table.unsent -= body.len();
         Some(Frame { kind: Kind::Request, id, code: method, body })
     }
 
     fn forget(&self, id: u64) -> Option<Waiting> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let waiting = table.waiting.remove(&id);
         if let Some(Waiting { unsent: Some(unsent), .. }) = &waiting {
             table.unsent -= unsent.body.len();
@@ -199,7 +196,7 @@ impl Calls {
 
     /// Rejects new calls, and lets running ones finish.
     fn drain(&self, reason: &str) {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         table.end.get_or_insert(End { broken: false, reason: reason.to_owned() });
         if table.waiting.is_empty() {
             self.idle.notify_one();
@@ -208,7 +205,7 @@ impl Calls {
 
     /// Rejects new calls, and fails running ones.
     fn finish(&self, end: End) {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let waiting = std::mem::take(&mut table.waiting);
         table.unsent = 0;
         for (_, call) in waiting {
@@ -273,7 +270,7 @@ async fn run(
         },
         () = calls.idle.notified() => {
             let reason = "the peer is shutting down".to_owned();
-            calls.table().end.clone().unwrap_or(End { broken: false, reason })
+            calls.table.lock().end.clone().unwrap_or(End { broken: false, reason })
         }
     };
     if end.broken {
@@ -332,12 +329,12 @@ mod tests {
         assert!(calls.take(ids[0]).is_none());
         calls.forget(ids[1]);
         assert!(calls.take(ids[1]).is_none());
-        assert_eq!(calls.table().unsent, 2 * FRAME_MAX);
+        assert_eq!(calls.table.lock().unsent, 2 * FRAME_MAX);
         // A completed call leaves nothing behind either.
         calls.forget(ids[0]);
         calls.finish(End { broken: true, reason: String::new() });
-        assert_eq!(calls.table().unsent, 0);
-        assert!(calls.table().waiting.is_empty());
+        assert_eq!(calls.table.lock().unsent, 0);
+        assert!(calls.table.lock().waiting.is_empty());
         assert!(matches!(begin(&calls, 1), Err(Reason::Ended(_))));
     }
 

@@ -1,8 +1,10 @@
 //! Per-peer traffic counters.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::identity::NodeId;
 
@@ -76,7 +78,7 @@ pub(super) struct Counters {
 impl Counters {
     /// Returns the counters of `node`.
     pub(super) fn of(&self, node: NodeId) -> Arc<Traffic> {
-        let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.peers.lock();
         match peers.get(&node) {
             Some(traffic) => traffic.clone(),
             None if peers.len() < PEERS_MAX => peers.entry(node).or_default().clone(),
@@ -85,7 +87,7 @@ impl Counters {
     }
 
     pub(super) fn snapshot(&self) -> Vec<(NodeId, PeerCounters)> {
-        let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let peers = self.peers.lock();
         peers.iter().map(|(node, traffic)| (*node, traffic.snapshot())).collect()
     }
 }

@@ -3,13 +3,14 @@
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::env::net::{BoxByteStream, Listener, Network};
 use kvs_core::env::{WaitingRoom, spawn};
+use parking_lot::RwLock;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{sleep, timeout};
 
@@ -64,12 +65,12 @@ impl Node {
     }
 
     fn security(&self) -> Security {
-        self.security.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.security.read().clone()
     }
 
     /// Replaces the cluster keys, if connections use them. Returns whether that changes the key of outbound connections.
     pub(super) fn set_cluster_keys(&self, keys: ClusterKeys) -> bool {
-        let mut security = self.security.write().unwrap_or_else(PoisonError::into_inner);
+        let mut security = self.security.write();
         let Security::Noise(current) = &mut *security else { return false };
         let has_changed = !current.connects_like(&keys);
         *current = keys;
@@ -100,7 +101,7 @@ impl Node {
     }
 
     fn change(&self, change: impl FnOnce(&mut Hello)) {
-        change(&mut self.hello.write().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.hello.write());
         self.changed.notify_waiters();
     }
 
@@ -122,7 +123,7 @@ impl Node {
     }
 
     fn hello(&self, channel: Channel) -> Hello {
-        let hello = self.hello.read().unwrap_or_else(PoisonError::into_inner);
+        let hello = self.hello.read();
         Hello { channel, ..hello.clone() }
     }
 

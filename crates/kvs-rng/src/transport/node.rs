@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use kvs_core::env::net::Network;
 use kvs_core::env::{Env, spawn};
 use kvs_core::limits;
+use parking_lot::RwLock;
 use tokio::time::{Instant, timeout};
 
 use super::client::Failure;
@@ -133,12 +134,12 @@ impl Transport {
     /// The node that forwards requests to `node`, while there is no direct connection. [`call`](Self::call) itself is always
     /// direct.
     pub(crate) fn relay_to(&self, node: NodeId) -> Option<Target> {
-        self.relays.read().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
+        self.relays.read().get(&node).copied()
     }
 
     /// Replaces the table behind [`relay_to`](Self::relay_to).
     pub(crate) fn set_relays(&self, relays: BTreeMap<NodeId, Target>) {
-        *self.relays.write().unwrap_or_else(PoisonError::into_inner) = relays;
+        *self.relays.write() = relays;
     }
 
     /// Identifies the node that is at `address` now, using a temporary connection. This bypasses the pool, so it takes

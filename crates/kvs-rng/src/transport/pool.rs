@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::env::{Env, spawn};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -64,12 +65,6 @@ struct Slot {
     changed: Notify,
 }
 
-impl Slot {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 #[derive(Clone, Default)]
 enum State {
     /// No attempt was made yet, or the last connection closed gracefully.
@@ -118,7 +113,7 @@ impl Pool {
         deadline: Instant,
     ) -> Result<Arc<Client>, Reason> {
         let slot = self.slot(address, channel)?;
-        if let State::Ready(client) = &*slot.state()
+        if let State::Ready(client) = &*slot.state.lock()
             && client.end().is_none()
         {
             return Ok(client.clone());
@@ -128,7 +123,7 @@ impl Pool {
             let mut changed = std::pin::pin!(slot.changed.notified());
             changed.as_mut().enable();
             self.connect_if_due(&slot, address, channel);
-            let state = slot.state().clone();
+            let state = slot.state.lock().clone();
             match state {
                 State::Ready(client) => return Ok(client),
                 State::Failed { until, error, .. } => {
@@ -153,9 +148,9 @@ impl Pool {
 
     /// Returns whether the last attempt to connect to `address` failed.
     pub(super) fn has_failed(&self, address: SocketAddr, channel: Channel) -> bool {
-        let slot = self.slots().table.get(&(address, channel)).cloned();
+        let slot = self.slots.lock().table.get(&(address, channel)).cloned();
         slot.is_some_and(|slot| {
-            let mut state = slot.state();
+            let mut state = slot.state.lock();
             state.refresh();
             matches!(
                 *state,
@@ -168,7 +163,7 @@ impl Pool {
     /// the caller is cancelled.
     fn connect_if_due(self: &Arc<Self>, slot: &Arc<Slot>, address: SocketAddr, channel: Channel) {
         {
-            let mut state = slot.state();
+            let mut state = slot.state.lock();
             state.refresh();
             let failures = match &*state {
                 State::Idle => 0,
@@ -179,7 +174,7 @@ impl Pool {
         }
         let (pool, slot) = (self.clone(), slot.clone());
         spawn(async move {
-            let generation = pool.slots().generation;
+            let generation = pool.slots.lock().generation;
             let dialed = pool.dial.dial(address, channel).await;
             pool.connected(&slot, dialed, generation);
         });
@@ -187,8 +182,8 @@ impl Pool {
 
     fn connected(&self, slot: &Slot, dialed: Result<Client, ConnectError>, generation: u64) {
         {
-            let slots = self.slots();
-            let mut state = slot.state();
+            let slots = self.slots.lock();
+            let mut state = slot.state.lock();
             let before = if let State::Connecting { failures } = *state { failures } else { 0 };
             *state = match dialed {
                 _ if generation != slots.generation => State::Idle,
@@ -210,7 +205,7 @@ impl Pool {
     }
 
     fn slot(&self, address: SocketAddr, channel: Channel) -> Result<Arc<Slot>, Reason> {
-        let mut slots = self.slots();
+        let mut slots = self.slots.lock();
         if slots.closed {
             return Err(Reason::ShuttingDown);
         }
@@ -219,7 +214,7 @@ impl Pool {
         }
         if slots.table.len() >= SLOTS_MAX {
             slots.table.retain(|_, slot| {
-                let mut state = slot.state();
+                let mut state = slot.state.lock();
                 state.refresh();
                 matches!(*state, State::Ready(_) | State::Connecting { .. })
             });
@@ -234,10 +229,10 @@ impl Pool {
 
     /// Makes new calls use new connections. Each old connection closes once its last call has finished.
     pub(super) fn renew(&self) {
-        let mut slots = self.slots();
+        let mut slots = self.slots.lock();
         slots.generation += 1;
         for slot in slots.table.values() {
-            let mut state = slot.state();
+            let mut state = slot.state.lock();
             if !matches!(*state, State::Connecting { .. }) {
                 *state = State::Idle;
             }
@@ -247,19 +242,15 @@ impl Pool {
     /// Closes all connections, fails their calls, and rejects new ones.
     pub(super) fn close(&self) {
         let table = {
-            let mut slots = self.slots();
+            let mut slots = self.slots.lock();
             slots.closed = true;
             std::mem::take(&mut slots.table)
         };
         for slot in table.values() {
-            if let State::Ready(client) = &*slot.state() {
+            if let State::Ready(client) = &*slot.state.lock() {
                 client.close();
             }
         }
-    }
-
-    fn slots(&self) -> MutexGuard<'_, Slots> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

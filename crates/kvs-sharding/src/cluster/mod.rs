@@ -10,10 +10,11 @@ mod route;
 mod wire;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use kvs_core::env::Env;
 use kvs_rng::log::{BODY_MAX, Owners};
+use parking_lot::Mutex;
 
 use crate::config::Config;
 use crate::dispatcher::Dispatcher;
@@ -59,7 +60,7 @@ impl Sharding {
     ) -> Result<Region<H::Message, H::Reply>, StartError> {
         check_start(name, &self.config)?;
         self.check_sizes()?;
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.names.lock();
         if !names.insert(name.to_owned()) {
             return Err(StartError::Taken { name: name.to_owned() });
         }

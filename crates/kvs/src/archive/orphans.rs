@@ -1,7 +1,7 @@
 //! Marks the chunks of directories that a restore replaces as garbage, so that a cleanup deletes them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use kvs_consistency::Executor;
 use kvs_core::entity::header;
@@ -9,6 +9,7 @@ use kvs_core::file::{Files, Orphans};
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{BoxStream, Result, RowKind, RowRef, StoredRow, stream};
+use parking_lot::Mutex;
 
 use super::live_rows::is_header;
 
@@ -112,7 +113,7 @@ impl Incoming {
             markers.push(StoredRow { key, value: Envelope::new(&value).encode() });
         }
         let name = stored_key::decode(&directory.header)?.1.partition().to_vec();
-        let mut marker_counts = self.marker_counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut marker_counts = self.marker_counts.lock();
         *marker_counts.entry(name).or_default() += markers.len() as u64;
         drop(marker_counts);
         self.orphaned = Some(directory);

@@ -8,7 +8,6 @@
 //! 5. The emptied indexes are rebuilt. If that fails, the next search does it.
 
 use std::path::Path;
-use std::sync::PoisonError;
 
 use kvs_core::entity::ledger;
 use kvs_core::{BoxStream, Database, Dba, DbaError, Key, RowKind, Snapshot, StoredRow};
@@ -284,8 +283,7 @@ impl Kvs {
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => self.load_into_cluster(pages).await.map_err(halfway)?,
         };
-        let marker_counts =
-            std::mem::take(&mut *marker_counts.lock().unwrap_or_else(PoisonError::into_inner));
+        let marker_counts = std::mem::take(&mut *marker_counts.lock());
         for directory in marker_counts.keys() {
             // If this fails, the next cleanup deletes the chunks.
             let _ = Box::pin(self.files(directory.as_slice()).cleanup()).await;

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::env::Background;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::Result;
@@ -42,7 +43,7 @@ impl Watch {
             loop {
                 for http in &nodes {
                     let Ok(bytes) = memory_outside_engine(*http).await else { continue };
-                    let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut shared = shared.lock();
                     let (_, most) = shared.entry(*http).or_insert((bytes, bytes));
                     *most = most.max(bytes);
                 }
@@ -54,7 +55,7 @@ impl Watch {
 
     /// Returns the largest memory growth of any node, in MiB.
     pub(super) fn growth_mib(&self) -> f64 {
-        let usage = self.usage.lock().unwrap_or_else(PoisonError::into_inner);
+        let usage = self.usage.lock();
         let growth = usage.values().map(|(first, most)| most - first);
         growth.fold(0.0, f64::max) / f64::from(1 << 20)
     }

@@ -2,19 +2,20 @@
 
 use std::collections::HashMap;
 use std::marker::PhantomData;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
 use kvs_core::codec::Raw;
 use kvs_core::entity::Changes;
 use kvs_core::{Database, DbaError, Outcome, Result, Value};
 use kvs_feed::{ChangePage, FeedEvent, FeedPosition, FeedStart};
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::budget::Budget;
 use super::encoder::{Decoder, Encoder, SharedEvent};
 use super::event_id::EventId;
 use super::subscription::Subscription;
-use super::topic::{BATCH, Batch, Step, Topic, lock};
+use super::topic::{BATCH, Batch, Step, Topic};
 use crate::executor::Executor;
 use crate::routing::ReadThrottle;
 
@@ -158,7 +159,7 @@ impl<E: Encoder> Hub<E> {
 
     /// Returns the number of feeds that have a reader.
     pub fn feed_count(&self) -> usize {
-        lock(&self.0.topics).len()
+        self.0.topics.lock().len()
     }
 
     /// Returns the size of the events that buffers and readers hold.
@@ -199,7 +200,7 @@ impl<E: Encoder> Shared<E> {
 
     /// Returns the topic of a feed. If there is none, starts one at `now`.
     pub(super) fn topic(self: &Arc<Self>, name: &[u8], now: FeedPosition) -> Result<Arc<Topic<E>>> {
-        let mut topics = lock(&self.topics);
+        let mut topics = self.topics.lock();
         if let Some(topic) = topics.get(name).and_then(Weak::upgrade) {
             return Ok(topic);
         }

@@ -66,7 +66,7 @@ struct Slot<E: Encoder> {
 /// The follow set of a subscription to a timeline.
 struct Timeline {
     /// The mutex only makes the subscription `Sync`.
-    sets: std::sync::Mutex<BoxStream<'static, Vec<Vec<u8>>>>,
+    sets: parking_lot::Mutex<BoxStream<'static, Vec<Vec<u8>>>>,
     /// A follow set that the reader hasn't been told about.
     next: Option<Vec<Vec<u8>>>,
 }
@@ -162,9 +162,7 @@ impl<E: Encoder> Subscription<E> {
     /// Is ready once a slot is dirty or the follow set has changed.
     fn poll_work(&mut self, context: &mut Context<'_>) -> Poll<Result<()>> {
         if let Some(Timeline { sets, next }) = &mut self.timeline {
-            while let Ok(sets) = sets.get_mut()
-                && let Poll::Ready(Some(feeds)) = sets.poll_next_unpin(context)
-            {
+            while let Poll::Ready(Some(feeds)) = sets.get_mut().poll_next_unpin(context) {
                 // A change to feeds that aren't visible leaves the set as it was.
                 let current = self.slots.iter().map(|slot| &*slot.topic.name);
                 let feeds = feeds?;

@@ -1,7 +1,7 @@
 //! A hub's one subscription to a feed, and the buffer of its latest events.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
@@ -9,6 +9,7 @@ use kvs_core::Result;
 use kvs_core::codec::Raw;
 use kvs_core::env::Background;
 use kvs_feed::{FeedPosition, FeedStart};
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -23,10 +24,6 @@ const BUFFER_BYTES_MAX: usize = 4 << 20;
 pub(super) const BATCH: usize = 256;
 /// The delay before a topic follows its feed again after an error.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// An event and the position after it. The position can also advance without an event.
 pub(super) struct Step<T> {
@@ -80,13 +77,13 @@ impl<E: Encoder> Topic<E> {
 
     /// Returns the buffered steps after `position`, or `None` if the reader has to read the store.
     pub(super) fn after(&self, position: FeedPosition) -> Option<Batch<E::Event>> {
-        lock(&self.buffer).after(position)
+        self.buffer.lock().after(position)
     }
 }
 
 impl<E: Encoder> Drop for Topic<E> {
     fn drop(&mut self) {
-        let mut topics = lock(&self.hub.topics);
+        let mut topics = self.hub.topics.lock();
         // A new reader may have started another topic already.
         if topics.get(&self.name).is_some_and(|topic| topic.strong_count() == 0) {
             topics.remove(&self.name);
@@ -103,7 +100,7 @@ async fn run<E: Encoder>(
     let mut start = FeedStart::After(now);
     while let Err(error) = follow(&hub, &name, &buffer, start).await {
         // Without a buffer, each reader reads the store, and so gets the error.
-        if std::mem::replace(&mut *lock(&buffer), Buffer::new(None)).first.is_some() {
+        if std::mem::replace(&mut *buffer.lock(), Buffer::new(None)).first.is_some() {
             tracing::debug!(feed = ?String::from_utf8_lossy(&name), %error, "cannot follow a feed");
             hub.published.notify(&name);
         }
@@ -126,11 +123,11 @@ async fn follow<E: Encoder>(
             pages.try_next().await
         });
         let page = page.await;
-        lock(buffer).evict();
+        buffer.lock().evict();
         let Ok(page) = page else { continue };
         let Some(page) = page? else { return Ok(()) };
         let steps = hub.encode(name, page).await?;
-        lock(buffer).extend(steps);
+        buffer.lock().extend(steps);
         hub.published.notify(name);
     }
 }

@@ -13,8 +13,9 @@ mod trace;
 use std::any::{TypeId, type_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, LazyLock, PoisonError, RwLock};
+use std::sync::{Arc, LazyLock};
 
+use parking_lot::RwLock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -176,11 +177,11 @@ impl Shapes {
         static TRACED: LazyLock<RwLock<BTreeMap<TypeId, Option<Shapes>>>> =
             LazyLock::new(RwLock::default);
         let key = TypeId::of::<K>();
-        if let Some(shapes) = TRACED.read().unwrap_or_else(PoisonError::into_inner).get(&key) {
+        if let Some(shapes) = TRACED.read().get(&key) {
             return shapes.clone();
         }
         let shapes = Self::try_from(trace()).ok();
-        TRACED.write().unwrap_or_else(PoisonError::into_inner).insert(key, shapes.clone());
+        TRACED.write().insert(key, shapes.clone());
         shapes
     }
 

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use fjall::{AbstractTree, Keyspace, PersistMode, Snapshot};
+use parking_lot::{Mutex, RwLock};
 
 use super::{Tuning, filter};
 use crate::engine::{EngineError, EngineResult, EngineStats, ExpiryHorizon, WriteSet};
@@ -74,7 +75,7 @@ impl Database {
     /// Returns a snapshot of all finished commits, excluding any commit in progress.
     pub(super) fn snapshot(&self) -> Snapshot {
         // The lock keeps a commit from starting while fjall takes the snapshot.
-        let before_commit = self.before_commit.read().unwrap_or_else(PoisonError::into_inner);
+        let before_commit = self.before_commit.read();
         before_commit.as_ref().map_or_else(|| self.database.snapshot(), Snapshot::clone)
     }
 
@@ -84,9 +85,9 @@ impl Database {
     /// visible sequence number above the batch's. So readers share a snapshot from before the commit, which also keeps
     /// fjall's garbage collection away from the versions they read.
     fn commit(&self, commit: impl FnOnce() -> fjall::Result<()>) -> fjall::Result<()> {
-        let _lock = self.commit_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = self.commit_lock.lock();
         let publish = |snapshot| {
-            *self.before_commit.write().unwrap_or_else(PoisonError::into_inner) = snapshot;
+            *self.before_commit.write() = snapshot;
         };
         publish(Some(self.database.snapshot()));
         let result = commit();

@@ -33,13 +33,14 @@ mod throttle;
 
 use std::ops::ControlFlow;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, TryLockError, TryLockResult};
 use std::time::Duration;
 
 use fjall::compaction::Leveled;
 use fjall::config::PartitioningPolicy;
 use fjall::{DatabaseBuilder, Iter, KeyspaceCreateOptions, PersistMode, Readable};
+use parking_lot::{Mutex, RwLock};
 
 use super::read_latency::ReadLatency;
 use super::reclaim::Reclaimer;
@@ -187,8 +188,8 @@ impl Fjall {
         work: impl FnOnce(&Database) -> EngineResult<T>,
     ) -> EngineResult<T> {
         let database = match wait {
-            Wait::Allowed => self.database.read().unwrap_or_else(PoisonError::into_inner),
-            Wait::Never => try_locked(self.database.try_read())?,
+            Wait::Allowed => self.database.read(),
+            Wait::Never => self.database.try_read().ok_or(EngineError::WouldBlock)?,
         };
         match &*database {
             Some(database) => work(database),
@@ -220,15 +221,6 @@ impl Fjall {
 
     fn exceeds_cache(&self) -> bool {
         self.load.tables_bytes.load(Ordering::Relaxed) > self.tuning.cache_bytes
-    }
-}
-
-/// Converts the result of a `try_lock`. Poisoning is ignored, because a panic leaves the data consistent.
-fn try_locked<T>(lock: TryLockResult<T>) -> EngineResult<T> {
-    match lock {
-        Ok(held) => Ok(held),
-        Err(TryLockError::Poisoned(held)) => Ok(held.into_inner()),
-        Err(TryLockError::WouldBlock) => Err(EngineError::WouldBlock),
     }
 }
 
@@ -422,7 +414,7 @@ impl Engine for Fjall {
         }
         // Acknowledged writes are in the journals, whatever the state of the database.
         let sync_journals = || self.dir.sync_files("jnl").map_err(EngineError::write);
-        let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
+        let database = self.database.read();
         let Some(database) = &*database else { return sync_journals() };
         let written = self.written.load(Ordering::Relaxed);
         self.load.syncing(|| {

@@ -9,7 +9,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use std::sync::{PoisonError, RwLockWriteGuard, TryLockError};
+
+use parking_lot::RwLockWriteGuard;
 
 use super::database::{self, Database, POLL};
 use super::{Fjall, open_database};
@@ -81,7 +82,7 @@ impl Fjall {
 
     /// Deletes obsolete files if they exceed `missing` bytes and the database is not in use.
     pub(super) fn free_space(&self, missing: u64) -> EngineResult<()> {
-        let _guard = self.freeing_space.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.freeing_space.lock();
         let spare = self.with(Wait::Allowed, |database| {
             let bytes = disk_bytes(self.dir.data()).map_err(EngineError::read)?;
             Ok(bytes.saturating_sub(database.tables_bytes()))
@@ -123,14 +124,14 @@ impl Fjall {
     }
 
     /// Waits for exclusive access. Gives up after a timeout, because a reader may be waiting for the caller.
+    /// Polls, because a queued writer would block new readers.
     fn exclusive(&self) -> Option<RwLockWriteGuard<'_, Option<Database>>> {
-        (0..LOCK_ATTEMPTS_MAX).find_map(|_| match self.database.try_write() {
-            Ok(database) => Some(database),
-            Err(TryLockError::Poisoned(database)) => Some(database.into_inner()),
-            Err(TryLockError::WouldBlock) => {
+        (0..LOCK_ATTEMPTS_MAX).find_map(|_| {
+            let database = self.database.try_write();
+            if database.is_none() {
                 std::thread::sleep(POLL);
-                None
             }
+            database
         })
     }
 }

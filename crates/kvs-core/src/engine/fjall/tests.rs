@@ -73,7 +73,7 @@ fn a_lookup_loads_only_a_part_of_a_filter() {
         let engine = open(dir.path()).unwrap();
         let rows: Vec<_> = (0..20_000).map(|n| (key(2 * n), Some(Vec::new()))).collect();
         engine.write(&write_set(&rows), false, Wait::Allowed).unwrap();
-        let database = engine.database.read().unwrap();
+        let database = engine.database.read();
         let database = database.as_ref().unwrap();
         database.flush().unwrap();
         // fjall moves the table down as it is. Only the first level's filters are pinned outside the cache.
@@ -213,7 +213,7 @@ fn a_flush_during_a_commit_reveals_nothing_of_it() {
     };
     engine.write(&batch(b"old"), false, Wait::Allowed).unwrap();
     put(&engine, other, b"").unwrap();
-    let database = engine.database.read().unwrap();
+    let database = engine.database.read();
     let database = database.as_ref().unwrap();
     let tree = |key: &[u8]| &database.keyspace(key).unwrap().tree;
     let (read, scanned) = thread::scope(|scope| {
@@ -297,7 +297,7 @@ fn writers_that_wait_for_a_flush_see_that_it_fails() {
         let engine = Fjall::open(dir.path(), tuning).unwrap();
         let writes = write_set(&[(key(0), Some(vec![7; 50_000]))]);
         {
-            let database = engine.database.read().unwrap();
+            let database = engine.database.read();
             let keyspace = database.as_ref().unwrap().keyspace(&key(0)).unwrap();
             let flushes = keyspace.tree.get_flush_lock();
             for _ in 0..SEALED_MEMTABLES_MAX {

@@ -10,7 +10,8 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::{Engine, EngineResult, ExpiryHorizon, Wait, expiry};
 use crate::format::envelope::Envelope;
@@ -144,7 +145,7 @@ impl Reclaimer {
 
     /// Checks all tables once, and compacts those with enough garbage, for as long as `proceed` returns true.
     pub(super) fn pass(&self, engine: &impl Lsm, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
-        let mut kinds = self.kinds.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kinds = self.kinds.lock();
         for kind in RowKind::ALL.into_iter().take_while(|_| proceed()) {
             let state = kinds.entry(kind).or_default();
             if state.passes_to_skip > 0 {

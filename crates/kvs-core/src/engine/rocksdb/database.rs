@@ -15,8 +15,9 @@
 //! on disk and keeps the log's contents in memory.
 
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use rocksdb::{
     ColumnFamilyDescriptor, CompactionDecision, DB, DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME,
     ErrorKind, Options,
@@ -93,7 +94,7 @@ impl Database {
         if let Some(db) = self.writable() {
             return Ok(ReadHandle::Writable(db));
         }
-        let readable = self.readable.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let readable = self.readable.lock().clone();
         match readable {
             Some(db) => Ok(ReadHandle::Readable(db)),
             // The database was opened for writing concurrently.
@@ -109,12 +110,12 @@ impl Database {
         if wait == Wait::Never {
             return Err(EngineError::WouldBlock);
         }
-        let _opening = self.opening.lock().unwrap_or_else(PoisonError::into_inner);
+        let _opening = self.opening.lock();
         if self.writable().is_none() {
             let db = open(self.options.clone(), &self.horizon, dir).map_err(EngineError::read)?;
             // Can't fail, because `opening` is held.
             let _ = self.writable.set(db);
-            let readable = self.readable.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let readable = self.readable.lock().take();
             // Closing is slow, so do it outside the lock.
             drop(readable);
         }

@@ -2,8 +2,11 @@
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::index::Index;
 use super::ticker::Ticker;
@@ -19,10 +22,6 @@ const IDLE: Duration = Duration::from_secs(300);
 /// An index that its queries and writers share.
 pub(super) type SharedIndex = Arc<Mutex<Index>>;
 
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The rank indexes of one store or node, within one memory budget of 64 MiB. Entity stores use it through
 /// [`Counts`](super::Counts).
 ///
@@ -34,6 +33,9 @@ pub struct RankCache {
     /// Evicts idle indexes. Started with the first index. Without it, only memory pressure evicts them.
     ticker: OnceLock<Option<Ticker>>,
 }
+
+impl UnwindSafe for RankCache {}
+impl RefUnwindSafe for RankCache {}
 
 #[derive(Default)]
 struct Table {
@@ -70,17 +72,17 @@ impl RankCache {
 
     /// Returns the approximate memory of all indexes.
     pub fn bytes(&self) -> usize {
-        lock(&self.table).bytes
+        self.table.lock().bytes
     }
 
     /// Returns an unused group number.
     pub(super) fn new_group(&self) -> u64 {
-        lock(&self.table).tick()
+        self.table.lock().tick()
     }
 
     /// Returns the index of the rows under `prefix`, and marks it as used.
     pub(super) fn get(&self, group: u64, name: &[u8], prefix: &[u8]) -> Option<SharedIndex> {
-        let mut table = lock(&self.table);
+        let mut table = self.table.lock();
         let now = table.tick();
         let entry = table.entries(group, name)?.iter_mut().find(|it| *it.prefix == *prefix)?;
         entry.used = now;
@@ -98,7 +100,7 @@ impl RankCache {
         if self.ticker.get().is_none() {
             return Vec::new();
         }
-        let mut table = lock(&self.table);
+        let mut table = self.table.lock();
         let entries = table.entries(group, name).into_iter().flatten();
         entries.filter(|it| is_wanted(&it.prefix)).map(|it| it.index.clone()).collect()
     }
@@ -106,7 +108,7 @@ impl RankCache {
     /// Adds an index, or replaces the one with this prefix.
     pub(super) fn insert(&self, group: u64, name: &[u8], prefix: &[u8], index: &SharedIndex) {
         {
-            let mut table = lock(&self.table);
+            let mut table = self.table.lock();
             let used = table.tick();
             let entries = table.groups.entry(group).or_default().entry(name.into()).or_default();
             let oldest = entries.iter().map(|it| it.used).min();
@@ -120,17 +122,17 @@ impl RankCache {
         self.weigh(group, name, index);
         self.ticker.get_or_init(|| {
             let table = self.table.clone();
-            Ticker::start(IDLE, move || lock(&table).evict_idle())
+            Ticker::start(IDLE, move || table.lock().evict_idle())
         });
     }
 
     /// Records the current size of an index, and evicts indexes if the budget is exceeded.
     pub(super) fn weigh(&self, group: u64, name: &[u8], index: &SharedIndex) {
         let (bytes, is_costly) = {
-            let index = lock(index);
+            let index = index.lock();
             (INDEX_BYTES + name.len() + 2 * index.prefix().len() + index.bytes(), index.is_costly())
         };
-        let mut table = lock(&self.table);
+        let mut table = self.table.lock();
         let mut entries = table.entries(group, name).into_iter().flatten();
         let Some(entry) = entries.find(|it| Arc::ptr_eq(&it.index, index)) else { return };
         entry.is_costly = is_costly;
@@ -143,12 +145,12 @@ impl RankCache {
 
     /// Removes the indexes of one entity.
     pub(super) fn remove(&self, group: u64, name: &[u8]) {
-        lock(&self.table).remove(group, name, |_| true);
+        self.table.lock().remove(group, name, |_| true);
     }
 
     /// Removes the indexes of a group.
     pub(super) fn remove_group(&self, group: u64) {
-        let mut table = lock(&self.table);
+        let mut table = self.table.lock();
         let removed = table.groups.remove(&group).unwrap_or_default();
         table.bytes -= removed.values().flatten().map(|it| it.bytes).sum::<usize>();
     }
@@ -230,12 +232,12 @@ mod tests {
         assert!(matches!(cache.ticker.get(), Some(Some(_))));
         for _ in 0..3 {
             assert!(cache.get(0, b"cup", &[1]).is_some());
-            lock(&cache.table).evict_idle();
+            cache.table.lock().evict_idle();
         }
         assert_eq!(cache.bytes(), one_index);
-        lock(&cache.table).evict_idle();
+        cache.table.lock().evict_idle();
         assert_eq!(cache.bytes(), 0);
-        assert!(lock(&cache.table).groups.is_empty());
+        assert!(cache.table.lock().groups.is_empty());
     }
 
     #[test]

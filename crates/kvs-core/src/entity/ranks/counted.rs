@@ -1,10 +1,11 @@
 //! Answers rank queries from the in-memory indexes, and loads them on demand.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 
-use super::cache::{SharedIndex, lock};
+use super::cache::SharedIndex;
 use super::counts::Counts;
 use super::index::{Index, Needs, Rank, Selected, Unread, take};
 use super::keys::Keys;
@@ -45,7 +46,7 @@ impl<'a> Loaded<'a> {
         let Some(counts) = rows.counts(part.name) else { return Ok(None) };
         let cached = || counts.cache.get(counts.group, part.name, part.prefix);
         let is_enough = |index: &SharedIndex| {
-            let index = lock(index);
+            let index = index.lock();
             index.has(needs) && index.unread_for(needs).is_none()
         };
         if let Some(index) = cached().filter(is_enough) {
@@ -68,7 +69,7 @@ impl<'a> Loaded<'a> {
     async fn read<T>(&self, block: &Unread, query: impl FnOnce(&Keys) -> T + Send) -> Result<T> {
         let keys = read(self.rows, self.part, block).await?;
         let result = query(&keys);
-        let is_valid = lock(&self.index).learn(block, keys);
+        let is_valid = self.index.lock().learn(block, keys);
         match is_valid {
             true => self.counts.cache.weigh(self.counts.group, self.part.name, &self.index),
             false => self.counts.forget_one(self.part.name),
@@ -83,7 +84,7 @@ impl<T: CountedRows> Ranks for T {
         let Some(loaded) = Loaded::new(self, part, Needs::Key(key)).await? else {
             return Scanned(self).rank(part, key, is_there).await;
         };
-        let rank = lock(&loaded.index).rank(key, is_there);
+        let rank = loaded.index.lock().rank(key, is_there);
         match rank {
             Rank::Exact(before) => Ok(before),
             Rank::AtLeast(mut before, from) => {
@@ -107,7 +108,7 @@ impl<T: CountedRows> Ranks for T {
         let Some(loaded) = Loaded::new(self, part, needs).await? else {
             return Scanned(self).select(part, position).await;
         };
-        let selected = lock(&loaded.index).select(position);
+        let selected = loaded.index.lock().select(position);
         let block = match selected {
             None => return Ok(None),
             Some(Selected::Key(key)) => return Ok(Some(key)),
@@ -133,7 +134,7 @@ impl<T: CountedRows> Ranks for T {
                 return Scanned(self).beyond(part, key, order, n).await;
             };
             let (unread, until) = {
-                let index = lock(&loaded.index);
+                let index = loaded.index.lock();
                 let unread = index.beyond(&edge, order, n, &mut found);
                 (unread, index.until().map(<[u8]>::to_vec))
             };
@@ -163,15 +164,15 @@ async fn load(
         Some(index) => index,
         None => new_index(part, stored::blocks(rows, part).await?),
     };
-    let unread = lock(&index).unread_for(needs);
+    let unread = index.lock().unread_for(needs);
     if let Some(block) = unread {
         let keys = read(rows, part, &block).await?;
-        if !lock(&index).learn(&block, keys) {
+        if !index.lock().learn(&block, keys) {
             // The stored counts disagree with the rows, so count from scratch.
             index = new_index(part, Vec::new());
         }
     }
-    while !lock(&index).has(needs) {
+    while !index.lock().has(needs) {
         count_next_page(rows, part, &index).await?;
     }
     Ok(index)
@@ -193,15 +194,15 @@ async fn read(rows: &dyn Dba, part: Part<'_>, block: &Unread) -> Result<Keys> {
 async fn count_next_page(rows: &dyn Dba, part: Part<'_>, index: &SharedIndex) -> Result<()> {
     if let Some(by) = part.by {
         let sorted = Scanned(rows).sorted(part, by).await?;
-        let mut index = lock(index);
+        let mut index = index.lock();
         sorted.iter().for_each(|key| index.push(key));
         index.counted(None);
         return Ok(());
     }
-    let from = lock(index).until().unwrap_or_default().to_vec();
+    let from = index.lock().until().unwrap_or_default().to_vec();
     let scan = Scan::range(between(part, &from, None)).limit(PAGE);
     let page = rows.scan_with(part.name, &scan, part.options).await?;
-    let mut index = lock(index);
+    let mut index = index.lock();
     let keys = page.rows().map(|row| row.clustering.get(part.prefix.len()..).unwrap_or_default());
     keys.for_each(|key| index.push(key));
     let last = page.last().filter(|_| page.resume.is_some());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::cache::{RankCache, SharedIndex, lock};
+use super::cache::{RankCache, SharedIndex};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::entity::header;
@@ -86,7 +86,7 @@ impl Counts {
         }
         for index in indexes {
             let keys = changed_keys(rows, name, &index, writes).await.ok()?;
-            lock(&index).is_writing = true;
+            index.lock().is_writing = true;
             update.changes.push((index, keys));
         }
         Some(update)
@@ -111,7 +111,7 @@ async fn changed_keys(
     writes: &Batch,
 ) -> Result<KeyChanges> {
     let (prefix, by) = {
-        let index = lock(index);
+        let index = index.lock();
         (index.prefix().to_vec(), index.by())
     };
     let mut changes = Vec::new();
@@ -153,7 +153,7 @@ impl CountsUpdate {
     /// Applies the update once the write is visible, and before the entity's lock is released.
     pub fn apply(mut self) {
         self.is_done = self.changes.iter().all(|(shared, keys)| {
-            let mut index = lock(shared);
+            let mut index = shared.lock();
             let bytes = index.bytes();
             let is_valid = keys.iter().all(|(key, is_put)| match is_put {
                 true => index.insert(key),
@@ -171,7 +171,7 @@ impl CountsUpdate {
 
     /// Keeps the indexes unchanged, because the write was refused and is certain not to be applied.
     pub fn cancel(mut self) {
-        self.changes.iter().for_each(|(index, _)| lock(index).is_writing = false);
+        self.changes.iter().for_each(|(index, _)| index.lock().is_writing = false);
         self.is_done = true;
     }
 }

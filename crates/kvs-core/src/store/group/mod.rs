@@ -7,9 +7,10 @@
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::sync::Poison;
@@ -91,17 +92,13 @@ impl GroupSync {
 impl Shared {
     /// Ensures that a sync starts after this call.
     fn start(this: &Arc<Self>) {
-        let mut is_running = this.is_running();
+        let mut is_running = this.is_running.lock();
         if !*is_running {
             *is_running = true;
             drop(is_running);
             let mut job = SyncJob { shared: this.clone(), is_done: false };
             in_background(move || job.run());
         }
-    }
-
-    fn is_running(&self) -> MutexGuard<'_, bool> {
-        self.is_running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Publishes the result of syncing the first `upto` writes.
@@ -131,7 +128,7 @@ impl SyncJob {
             let is_synced = synced.is_ok();
             shared.finish(upto, synced);
             // Check under the lock, so that a later writer sees that no job is running and starts one.
-            let mut is_running = shared.is_running();
+            let mut is_running = shared.is_running.lock();
             self.is_done = !is_synced || shared.written.load(Ordering::Acquire) == upto;
             *is_running = !self.is_done;
         }
@@ -144,7 +141,7 @@ impl Drop for SyncJob {
             return;
         }
         if std::thread::panicking() {
-            *self.shared.is_running() = false;
+            *self.shared.is_running.lock() = false;
             self.shared.finish(0, Err(EngineError::write("the engine panicked")));
         } else {
             // The runtime shut down before the job started, and writers may be waiting for it.

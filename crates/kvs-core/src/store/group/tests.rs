@@ -1,7 +1,7 @@
 //! Group commit tests, on an engine whose syncs block until the test releases them.
 
 use std::path::Path;
-use std::sync::Condvar;
+use std::sync::{Condvar, Mutex};
 
 use super::*;
 use crate::engine::memory::Memory;

@@ -7,8 +7,9 @@
 use std::collections::BTreeMap;
 use std::mem::take;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::engine::{EngineError, EngineResult, WriteSet};
@@ -77,13 +78,9 @@ pub(super) struct Ticket {
 }
 
 impl Gaps {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Makes later scans of a partition look for gaps.
     pub(super) fn track(&self, id: u64) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if !state.is_failing && !state.partitions.contains_key(&id) {
             state.tick += 1;
             let partition = Partition { since: state.tick, used: state.tick, ..Default::default() };
@@ -95,7 +92,7 @@ impl Gaps {
 
     /// Begins a scan, which must be [finished](Self::finish). `None` if the partition isn't tracked.
     pub(super) fn begin(&self, id: u64) -> Option<Ticket> {
-        let state = &mut *self.lock();
+        let state = &mut *self.0.lock();
         let partition = state.partitions.get_mut(&id)?;
         state.tick += 1;
         partition.used = state.tick;
@@ -109,7 +106,7 @@ impl Gaps {
         let Ticket { gaps, id, since, puts, writes } = ticket;
         // Otherwise changing the gaps would copy them.
         drop(gaps);
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.change(id, |partition| {
             if partition.since == since {
                 partition.learn(found, puts);
@@ -128,7 +125,7 @@ impl Gaps {
         if rows(writes).next().is_none() {
             return write();
         }
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         for (id, _) in rows(writes) {
             let writes = state.writes_of(id);
             writes.begun = writes.begun.wrapping_add(1);
@@ -137,7 +134,7 @@ impl Gaps {
 
         let written = write();
 
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if !matches!(written, Err(EngineError::WouldBlock)) {
             state.is_failing = written.is_err();
         }
@@ -323,7 +320,7 @@ mod tests {
                 gaps.track(id);
                 gaps.finish(gaps.begin(id).unwrap(), vec![gap(&long, "b")]);
             }
-            assert!(gaps.lock().bytes <= Pool::DeletedRanges.bytes());
+            assert!(gaps.0.lock().bytes <= Pool::DeletedRanges.bytes());
         }
         assert!(gaps.begin(1).is_none());
         assert_eq!(gaps.begin(0).unwrap().since, 1);

@@ -4,10 +4,11 @@
 //! They are therefore valid for one [role](super::Role) only. Losing the bucket, a failed disk write and a flush all
 //! change the role, and the next owner starts from the stored counts.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_core::entity::{Counts, RankCache};
+use parking_lot::Mutex;
 
 use super::BucketLog;
 
@@ -20,13 +21,9 @@ pub(super) struct OwnerCounts {
 }
 
 impl OwnerCounts {
-    fn lock(&self) -> MutexGuard<'_, Option<Arc<Counts>>> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Drops the counts. Call it after the role has changed.
     pub(super) fn clear(&self) {
-        let mut counts = self.lock();
+        let mut counts = self.counts.lock();
         self.exists.store(false, Ordering::Release);
         *counts = None;
     }

@@ -6,12 +6,12 @@
 //! bucket's size and write rate. (This is a fuzzy dump; see Gray and Reuter, *Transaction Processing*, 1992.)
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{Order, Result, StoredRow};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::changes::Changes;
@@ -125,19 +125,15 @@ impl FuzzySnapshots {
         Self { rows, running: Mutex::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<(Bucket, NodeId), Snapshot>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns whether this page has been started.
     pub(crate) fn has(&self, of: Bucket, to: NodeId, position: Position, number: u64) -> bool {
-        let running = self.lock();
+        let running = self.running.lock();
         running.get(&(of, to)).is_some_and(|it| (it.position, it.number) == (position, number))
     }
 
     /// Returns whether `number` directly follows the current page.
     pub(crate) fn is_next(&self, of: Bucket, to: NodeId, number: u64) -> bool {
-        self.lock().get(&(of, to)).is_some_and(|it| it.number + 1 == number)
+        self.running.lock().get(&(of, to)).is_some_and(|it| it.number + 1 == number)
     }
 
     /// Starts the next page, or a new snapshot for page 0. The bucket's stored rows must reflect `position`.
@@ -152,7 +148,7 @@ impl FuzzySnapshots {
         number: u64,
         backlog: impl Fn(NodeId) -> Duration,
     ) {
-        let (mut running, of) = (self.lock(), (bucket.id, to));
+        let (mut running, of) = (self.running.lock(), (bucket.id, to));
         if number > 0 {
             match running.get_mut(&of) {
                 Some(it) if it.number + 1 == number && it.page.is_some() => it.advance(position),
@@ -177,14 +173,14 @@ impl FuzzySnapshots {
 
     /// Records that the throttle delays the current page until `send_at`, so that the snapshot doesn't count as idle.
     pub(crate) fn wait(&self, of: Bucket, to: NodeId, send_at: Instant) {
-        if let Some(it) = self.lock().get_mut(&(of, to)) {
+        if let Some(it) = self.running.lock().get_mut(&(of, to)) {
             it.used = send_at;
         }
     }
 
     /// Finishes the snapshot if the replica has acknowledged its last page, which reflects `position`.
     pub(crate) fn arrived(&self, of: Bucket, to: NodeId, position: Position) {
-        let mut running = self.lock();
+        let mut running = self.running.lock();
         if running.get(&(of, to)).is_some_and(|it| it.position == position) {
             running.remove(&(of, to));
         }
@@ -192,13 +188,13 @@ impl FuzzySnapshots {
 
     /// Aborts all snapshots of a bucket whose rows are being deleted.
     pub(crate) fn end(&self, bucket: Bucket) {
-        self.lock().retain(|(of, _), _| *of != bucket);
+        self.running.lock().retain(|(of, _), _| *of != bucket);
     }
 
     /// Buffers the rows that `changes` is about to write.
     pub(crate) fn note(&self, changes: &Changes) -> Result<()> {
         let bucket = changes.bucket.id;
-        let mut running = self.lock();
+        let mut running = self.running.lock();
         if running.is_empty() || changes.apply.is_empty() {
             return Ok(());
         }
@@ -235,7 +231,7 @@ impl FuzzySnapshots {
                 && it.generation == bucket.now().generation
         };
         let (range, reads) = {
-            let mut running = self.lock();
+            let mut running = self.running.lock();
             let Some(it) = running.get_mut(&of).filter(is_current) else { return Ok(None) };
             it.used = Instant::now();
             if let Some(page) = &it.page {
@@ -249,7 +245,7 @@ impl FuzzySnapshots {
         };
         let bytes: usize = found.iter().map(|row| row.key.len() + row.value.len()).sum();
 
-        let mut running = self.lock();
+        let mut running = self.running.lock();
         let Some(it) = running.get_mut(&of).filter(is_current) else { return Ok(None) };
         if let Some(page) = &it.page {
             // A concurrent duplicate request has built the page, and both must get the same one.
@@ -272,7 +268,7 @@ impl FuzzySnapshots {
     /// Aborts the snapshot for `to` if it has reached page number `pages`.
     #[cfg(test)]
     pub(crate) fn give_up(&self, of: Bucket, to: NodeId, pages: u64) -> bool {
-        let mut running = self.lock();
+        let mut running = self.running.lock();
         running.get(&(of, to)).is_some_and(|it| it.number >= pages)
             && running.remove(&(of, to)).is_some()
     }

@@ -8,12 +8,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{Order, Range, Result, StoredRow};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::changes::Changes;
@@ -119,7 +119,7 @@ impl Snapshots {
             ends: Vec::new(),
             used: Instant::now(),
         };
-        let mut running = self.lock();
+        let mut running = self.running.lock();
         running.remove(&(bucket.id, to));
         let is_same_kind = |other: Consumer| other.is_reader() == to.is_reader();
         let (limit, idle) =
@@ -132,12 +132,12 @@ impl Snapshots {
 
     /// Aborts all snapshots of a bucket whose rows are being deleted.
     pub(crate) fn end(&self, bucket: Bucket) {
-        self.lock().retain(|(of, _), _| *of != bucket);
+        self.running.lock().retain(|(of, _), _| *of != bucket);
     }
 
     /// Returns whether this replica has a snapshot at `position`.
     pub(crate) fn has(&self, of: Bucket, to: NodeId, position: Position) -> bool {
-        let running = self.lock();
+        let running = self.running.lock();
         running.get(&(of, Consumer::Replica(to))).is_some_and(|it| it.position == position)
     }
 
@@ -146,7 +146,7 @@ impl Snapshots {
         let bucket = changes.bucket.id;
         if changes.install.as_ref().is_some_and(|(install, _)| install.last) {
             // An installed snapshot is about to replace all the rows that these readers use.
-            self.lock().retain(|(of, to), _| *of != bucket || !to.is_reader());
+            self.running.lock().retain(|(of, to), _| *of != bucket || !to.is_reader());
         }
         if changes.apply.is_empty() || !self.is_running(bucket) {
             return Ok(());
@@ -164,17 +164,17 @@ impl Snapshots {
 
     /// Returns whether the bucket has an active snapshot.
     pub(crate) fn is_running(&self, bucket: Bucket) -> bool {
-        let mut running = self.lock();
+        let mut running = self.running.lock();
         running.retain(|_, it| it.used.elapsed() < IDLE_MAX);
         running.keys().any(|(of, _)| *of == bucket)
     }
 
     fn wants(&self, bucket: Bucket, inner: &[u8]) -> bool {
-        self.lock().iter().any(|((of, _), it)| *of == bucket && it.wants(inner))
+        self.running.lock().iter().any(|((of, _), it)| *of == bucket && it.wants(inner))
     }
 
     fn save_row(&self, bucket: Bucket, inner: &[u8], before: Option<&Vec<u8>>) {
-        let mut running = self.lock();
+        let mut running = self.running.lock();
         running.retain(|(of, _), it| {
             if *of == bucket && it.wants(inner) {
                 it.saved_bytes += inner.len() + before.map_or(0, Vec::len) + OVERHEAD;
@@ -197,7 +197,7 @@ impl Snapshots {
         (inner, now): (Vec<u8>, Option<Vec<u8>>),
         is_expired: impl FnOnce(&[u8]) -> bool,
     ) {
-        let mut running = self.lock();
+        let mut running = self.running.lock();
         let Some(it) = running.get_mut(&(bucket, Consumer::Reader(reader))) else { return };
         if it.wants(&inner) {
             it.saved_bytes += inner.len() + now.as_ref().map_or(0, Vec::len) + OVERHEAD;
@@ -214,7 +214,7 @@ impl Snapshots {
         reader: u64,
         range: Range,
     ) -> Option<BTreeMap<Vec<u8>, Option<Vec<u8>>>> {
-        let mut running = self.lock();
+        let mut running = self.running.lock();
         let it = running.get_mut(&(bucket.id, Consumer::Reader(reader)))?;
         it.used = Instant::now();
         let rows = it.saved.range::<Vec<u8>, _>(range);
@@ -232,7 +232,7 @@ impl Snapshots {
     ) -> Result<Option<Page>> {
         let index = usize::try_from(page).unwrap_or(usize::MAX);
         let (generation, after, known_end) = {
-            let mut running = self.lock();
+            let mut running = self.running.lock();
             let Some(it) = running.get_mut(&(bucket.id, Consumer::Replica(to))) else {
                 return Ok(None);
             };
@@ -261,7 +261,7 @@ impl Snapshots {
         let now = found.into_iter();
         let mut page: BTreeMap<Vec<u8>, Vec<u8>> =
             now.map(|row| (rows::inner(&row.key).to_vec(), row.value)).collect();
-        let mut running = self.lock();
+        let mut running = self.running.lock();
         let Some(it) = running.get_mut(&(bucket.id, Consumer::Replica(to))) else {
             return Ok(None);
         };
@@ -285,10 +285,6 @@ impl Snapshots {
         }
         let rows = page.into_iter().map(|(key, value)| StoredRow { key, value }).collect();
         Ok(Some((rows, is_last)))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<(Bucket, Consumer), Snapshot>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,13 +4,14 @@
 //! Kinkade, *Varieties of Concurrency Control in IMS/VS Fast Path*, 1985.)
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_core::engine::WriteSet;
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{Result, Store};
+use parking_lot::Mutex;
 
 use super::changes::Changes;
 use super::format::{self, Head};
@@ -129,14 +130,10 @@ impl Writer {
         }
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Queues work. Nothing is written until a caller [begins](Self::begin).
     pub(crate) fn push(&self, work: Work) {
         self.waiting.fetch_add(work.size(), Ordering::Relaxed);
-        self.queue().work.push_back(work);
+        self.queue.lock().work.push_back(work);
     }
 
     /// Returns whether the queue is too long to accept more commands. Without this limit, faster replicas could keep
@@ -148,13 +145,13 @@ impl Writer {
     /// Returns `true` if there is work and no task is draining the queue. The caller must then call
     /// [`next`](Self::next) until it returns `None`.
     pub(crate) fn begin(&self) -> bool {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         !queue.work.is_empty() && !std::mem::replace(&mut queue.is_writing, true)
     }
 
     /// Stops writing, as in a crash. Queued changes were never acknowledged, so they can be lost.
     pub(crate) fn close(&self) {
-        self.queue().is_closed = true;
+        self.queue.lock().is_closed = true;
     }
 
     /// Counts a write that bypassed the writer.
@@ -202,7 +199,7 @@ impl Writer {
 
     /// Dequeues the work for one write.
     fn take(&self) -> Option<Vec<Work>> {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         if queue.is_closed {
             return None;
         }

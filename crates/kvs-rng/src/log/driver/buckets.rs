@@ -1,10 +1,11 @@
 //! The table of open bucket logs, and loading a log from disk.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kvs_core::entity::{HeaderCache, Locks, RankCache};
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Order, Result};
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use crate::hash::Bucket;
@@ -68,23 +69,19 @@ impl Slot {
 }
 
 impl Buckets {
-    fn open(&self) -> MutexGuard<'_, Vec<Slot>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a bucket's log if it is open.
     pub(crate) fn get(&self, id: Bucket) -> Option<Arc<BucketLog>> {
-        self.open().get_mut(index_of(id))?.log().cloned()
+        self.open.lock().get_mut(index_of(id))?.log().cloned()
     }
 
     /// Returns all open logs.
     pub(crate) fn all(&self) -> Vec<Arc<BucketLog>> {
-        self.open().iter_mut().filter_map(|slot| slot.log().cloned()).collect()
+        self.open.lock().iter_mut().filter_map(|slot| slot.log().cloned()).collect()
     }
 
     /// Returns the cell for a bucket's log, creating it if necessary.
     pub(super) fn slot(&self, id: Bucket) -> Opening {
-        let (mut open, index) = (self.open(), index_of(id));
+        let (mut open, index) = (self.open.lock(), index_of(id));
         if open.len() <= index {
             open.resize_with(index + 1, Slot::default);
         }
@@ -95,7 +92,7 @@ impl Buckets {
 
     /// Removes the log from the table, so that its next user reloads it.
     pub(super) fn forget(&self, bucket: &Arc<BucketLog>) {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         let Some(slot) = open.get_mut(index_of(bucket.id)) else { return };
         if slot.log().is_some_and(|usage| Arc::ptr_eq(usage, bucket)) {
             *slot = Slot::default();

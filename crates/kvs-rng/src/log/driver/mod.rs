@@ -94,7 +94,7 @@ impl Driver {
             headers: HeaderCache::new(Pool::EntityHeaders.bytes() as u64, HEADER_BYTES_MAX),
             ranks: Arc::default(),
             locks: Arc::default(),
-            open: std::sync::Mutex::default(),
+            open: parking_lot::Mutex::default(),
         };
         // With leases, a take-over has to wait for them to expire, so slow owners are left alone.
         let detects_slow_owners = read_lease.is_zero();

@@ -9,12 +9,13 @@
 
 use std::cell::Cell;
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kvs_core::engine::WriteSet;
 use kvs_core::entity::header;
 use kvs_core::env::spawn;
 use kvs_core::{Batch, Outcome};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 
@@ -66,12 +67,6 @@ struct QueuedCommand {
     done: oneshot::Sender<Option<Committing>>,
 }
 
-impl WriteGroup {
-    fn lock(&self) -> MutexGuard<'_, GroupState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Clears `is_scheduled` on drop, so that the next command schedules a new task even if this one is dropped with its
 /// runtime.
 struct Scheduled(Arc<WriteGroup>);
@@ -98,7 +93,7 @@ impl Entities {
         writes: Batch,
     ) -> Committing {
         let (done, outcome) = oneshot::channel();
-        let mut group = self.group.lock();
+        let mut group = self.group.0.lock();
         group.commands.push(QueuedCommand {
             name,
             guard,
@@ -115,7 +110,7 @@ impl Entities {
                 // Let other ready tasks add their commands first.
                 yield_now().await;
                 drop(scheduled);
-                entities.write_group(entities.group.lock());
+                entities.write_group(entities.group.0.lock());
             });
         }
         Box::pin(async move {
@@ -147,7 +142,7 @@ impl Entities {
         // Buckets are always locked in id order. A discarded log and its replacement may both be here.
         commands.sort_by_cached_key(|it| (it.guard.bucket.id, Arc::as_ptr(&it.guard.bucket)));
         self.write_idle_buckets(&commands);
-        self.group.lock().writing -= 1;
+        self.group.0.lock().writing -= 1;
         for QueuedCommand { name, guard, writes, is_written, done } in commands {
             let submit_logged =
                 move || -> Committing { Box::pin(self.clone().submit_logged(name, guard, writes)) };

@@ -1,9 +1,10 @@
 //! Tracks which peers are reachable, from the results of recent calls.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::slow_owner::LatencyTracker;
@@ -48,18 +49,14 @@ impl PeerHealth {
         }
     }
 
-    fn failures(&self) -> MutexGuard<'_, BTreeMap<NodeId, Instant>> {
-        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records a successful call.
     pub(crate) fn answered(&self, node: NodeId) {
-        self.failures().remove(&node);
+        self.failed.lock().remove(&node);
     }
 
     /// Records a failed call.
     pub(crate) fn failed(&self, node: NodeId) {
-        self.failures().insert(node, Instant::now());
+        self.failed.lock().insert(node, Instant::now());
     }
 
     /// Returns whether gossip reports the node as up.
@@ -80,13 +77,13 @@ impl PeerHealth {
 
     /// Returns whether gossip reports the node as up, and its last call succeeded, however long ago that was.
     pub(crate) fn is_responsive(&self, node: NodeId) -> bool {
-        self.peers.is_up(node) && !self.failures().contains_key(&node)
+        self.peers.is_up(node) && !self.failed.lock().contains_key(&node)
     }
 
     /// Returns whether gossip reports the node as up, and no call has failed recently.
     pub(crate) fn seems_up(&self, node: NodeId) -> bool {
         let is_backing_off =
-            || self.failures().get(&node).is_some_and(|failed| failed.elapsed() < BACKOFF);
+            || self.failed.lock().get(&node).is_some_and(|failed| failed.elapsed() < BACKOFF);
         self.peers.is_up(node) && !is_backing_off()
     }
 

@@ -5,11 +5,12 @@
 //! lost, which the protocol tolerates.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs_core::memory::Pool;
+use parking_lot::Mutex;
 
 use super::health::PeerHealth;
 use super::item::{Item, WHAT};
@@ -78,10 +79,6 @@ impl Outbox {
         Self { peers, waiting: Mutex::default(), calls, is_closed }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerQueue>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Stops sending.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
@@ -102,7 +99,7 @@ impl Outbox {
         if self.is_closed() {
             return false;
         }
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         let peer = waiting.entry(to).or_default();
         if !item.message.is_request() && peer.serving > 0 {
             peer.answers.push_back(item);
@@ -123,12 +120,12 @@ impl Outbox {
     /// Returns `true` if messages are queued for `to` and another request is allowed. The caller must then call
     /// [`next`](Self::next) until it returns `None`.
     pub(crate) fn begin(&self, to: NodeId) -> bool {
-        self.lock().get_mut(&to).is_some_and(PeerQueue::begin)
+        self.waiting.lock().get_mut(&to).is_some_and(PeerQueue::begin)
     }
 
     /// Calls [`begin`](Self::begin) for all nodes, and returns those that the caller must send to.
     pub(crate) fn begin_all(&self) -> Vec<NodeId> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         let begun = waiting.iter_mut().filter_map(|(to, peer)| peer.begin().then_some(*to));
         begun.collect()
     }
@@ -138,7 +135,7 @@ impl Outbox {
         let (items, timeout) = self.take(to)?;
         let bytes: usize = items.iter().map(Item::size).sum();
         let sent = self.send(to, items, timeout).await;
-        if let Some(peer) = self.lock().get_mut(&to) {
+        if let Some(peer) = self.waiting.lock().get_mut(&to) {
             peer.sending = peer.sending.saturating_sub(bytes);
         }
         Some(sent)
@@ -146,7 +143,7 @@ impl Outbox {
 
     /// Returns how long a slow network may need for the data that is queued or in flight to a node.
     pub(crate) fn backlog(&self, to: NodeId) -> Duration {
-        let bytes = self.lock().get(&to).map_or(0, |peer| peer.bytes + peer.sending);
+        let bytes = self.waiting.lock().get(&to).map_or(0, |peer| peer.bytes + peer.sending);
         time_for(bytes).min(BACKLOG_MAX)
     }
 
@@ -175,7 +172,7 @@ impl Outbox {
 
     /// Dequeues the messages for one request, and computes its timeout.
     fn take(&self, to: NodeId) -> Option<(Vec<Item>, Duration)> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         let peer = waiting.get_mut(&to)?;
         let items = take(&mut peer.items);
         if items.is_empty() {
@@ -190,19 +187,19 @@ impl Outbox {
 
     /// Records that a request from `from` is being handled, so that replies wait for its response.
     pub(crate) fn serve(&self, from: NodeId) {
-        self.lock().entry(from).or_default().serving += 1;
+        self.waiting.lock().entry(from).or_default().serving += 1;
     }
 
     /// Takes the replies for a response to `from`.
     pub(crate) fn answers(&self, from: NodeId) -> Vec<Item> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         waiting.get_mut(&from).map(|peer| take(&mut peer.answers)).unwrap_or_default()
     }
 
     /// Records that a request from `from` is finished. If it was the last, returns the leftover replies, which the
     /// caller must send.
     pub(crate) fn served(&self, from: NodeId) -> VecDeque<Item> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         let Some(peer) = waiting.get_mut(&from) else { return VecDeque::new() };
         peer.serving = peer.serving.saturating_sub(1);
         if peer.serving == 0 { std::mem::take(&mut peer.answers) } else { VecDeque::new() }

@@ -11,11 +11,12 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join;
 use kvs_core::env::spawn;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::health::PeerHealth;
@@ -72,7 +73,7 @@ impl LatencyTracker {
     }
 
     fn of<T>(&self, node: NodeId, then: impl FnOnce(&mut PeerLatency) -> T) -> T {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         then(seen.entry(node).or_default())
     }
 

@@ -20,11 +20,12 @@ mod message;
 mod publisher;
 mod subscriber;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use kvs_core::Result;
 use kvs_core::entity::Changes;
 use kvs_core::env::{Background, Random};
+use parking_lot::Mutex;
 
 use super::disk::format;
 use super::disk::writes::Writes;
@@ -110,7 +111,7 @@ impl Notifier {
 
     /// Ends all subscriptions, and wakes the readers so that they notice the shutdown.
     pub(crate) fn close(&self) {
-        self.subscriber.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.subscriber.lock().take();
         self.publisher.close();
         self.readers.notify_all();
     }

@@ -1,11 +1,12 @@
 //! The replica's side: holds the subscriptions of other nodes, and sends them notifications.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kvs_core::entity::{Changed, Changes};
 use kvs_core::env::Background;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -45,7 +46,7 @@ impl Publisher {
 
     /// Applies a request of the node `from`. Returns `false` if its session is unknown or has ended.
     pub(super) fn subscribe(&self, from: NodeId, request: Subscribe) -> bool {
-        let mut sessions = self.sessions();
+        let mut sessions = self.sessions.lock();
         if request.is_first {
             sessions.retain(|_, session| session.subscription.strong_count() > 0);
             sessions.insert(from, self.open(from, request.session));
@@ -65,7 +66,7 @@ impl Publisher {
     }
 
     pub(super) fn close(&self) {
-        self.sessions().clear();
+        self.sessions.lock().clear();
     }
 
     fn open(&self, subscriber: NodeId, id: u64) -> Session {
@@ -82,10 +83,6 @@ impl Publisher {
             }
         });
         Session { id, subscription, renewed, _task: task }
-    }
-
-    fn sessions(&self) -> MutexGuard<'_, BTreeMap<NodeId, Session>> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

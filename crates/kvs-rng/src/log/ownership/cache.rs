@@ -1,9 +1,9 @@
 //! Caches the owners that other nodes have reported.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::hash::Bucket;
@@ -17,20 +17,16 @@ const AGE_MAX: Duration = Duration::from_secs(30);
 pub(crate) struct OwnerCache(Mutex<BTreeMap<Bucket, (NodeId, Instant)>>);
 
 impl OwnerCache {
-    fn known(&self) -> MutexGuard<'_, BTreeMap<Bucket, (NodeId, Instant)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records a bucket's owner; `None` removes the entry.
     pub(crate) fn note(&self, bucket: Bucket, owner: Option<NodeId>) {
         match owner {
-            Some(owner) => self.known().insert(bucket, (owner, Instant::now())),
-            None => self.known().remove(&bucket),
+            Some(owner) => self.0.lock().insert(bucket, (owner, Instant::now())),
+            None => self.0.lock().remove(&bucket),
         };
     }
 
     pub(crate) fn of(&self, bucket: Bucket) -> Option<NodeId> {
-        let (owner, at) = *self.known().get(&bucket)?;
+        let (owner, at) = *self.0.lock().get(&bucket)?;
         (at.elapsed() < AGE_MAX).then_some(owner)
     }
 }

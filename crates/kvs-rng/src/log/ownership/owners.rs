@@ -1,11 +1,12 @@
 //! The interface that a routing layer uses to find an entity's owner and to call it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::Database;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::sync::broadcast;
@@ -124,7 +125,7 @@ pub(crate) struct Regions(Mutex<BTreeMap<String, Arc<dyn RegionHandler>>>);
 
 impl Regions {
     fn of(&self, region: &str) -> Option<Arc<dyn RegionHandler>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(region).cloned()
+        self.0.lock().get(region).cloned()
     }
 
     /// Handles a call from another node.
@@ -220,7 +221,7 @@ impl Owners for Logs {
     }
 
     fn on_call(&self, region: &str, handler: Arc<dyn RegionHandler>) {
-        let mut regions = self.regions.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut regions = self.regions.0.lock();
         regions.insert(region.to_owned(), handler);
     }
 

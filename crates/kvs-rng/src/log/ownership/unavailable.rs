@@ -4,9 +4,10 @@
 //! take-over without waiting for one.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kvs_core::{DbaError, Result};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::hash::Bucket;
@@ -21,12 +22,6 @@ const RETRIED_MAX: usize = 64;
 /// The buckets whose last take-over found no majority.
 #[derive(Default)]
 pub(crate) struct UnavailableBuckets(Mutex<BTreeSet<Bucket>>);
-
-impl UnavailableBuckets {
-    fn known(&self) -> MutexGuard<'_, BTreeSet<Bucket>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 impl Driver {
     /// Like [`try_own`](Self::try_own), and records the bucket if it ends up without an owner.
@@ -45,8 +40,8 @@ impl Driver {
             None => Box::pin(self.try_own(bucket, name, until)).await,
         };
         match &owned {
-            Ok(_) | Err(DbaError::NotOwner { .. }) => self.ownership.unserved.known().remove(&id),
-            Err(DbaError::Quorum { .. }) => self.ownership.unserved.known().insert(id),
+            Ok(_) | Err(DbaError::NotOwner { .. }) => self.ownership.unserved.0.lock().remove(&id),
+            Err(DbaError::Quorum { .. }) => self.ownership.unserved.0.lock().insert(id),
             Err(_) => false,
         };
         owned
@@ -56,18 +51,18 @@ impl Driver {
 impl Logs {
     /// Returns the number of buckets that had no owner when this node last needed one.
     pub fn buckets_unserved(&self) -> usize {
-        self.driver.ownership.unserved.known().len()
+        self.driver.ownership.unserved.0.lock().len()
     }
 
     /// Returns these buckets.
     pub(crate) fn unserved(&self) -> BTreeSet<Bucket> {
-        self.driver.ownership.unserved.known().clone()
+        self.driver.ownership.unserved.0.lock().clone()
     }
 
     /// Retries the take-over of a batch of these buckets.
     pub async fn retry_unserved(&self) {
         let buckets: Vec<Bucket> = {
-            let mut known = self.driver.ownership.unserved.known();
+            let mut known = self.driver.ownership.unserved.0.lock();
             if let Some(layout) = self.driver.layouts.current() {
                 // Drop the buckets that have moved to other nodes.
                 known.retain(|bucket| layout.is_holder(*bucket, self.driver.id));

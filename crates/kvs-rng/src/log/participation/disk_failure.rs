@@ -5,10 +5,10 @@
 //! messages, redirects commands, and notifies the replicas of the affected buckets. They treat it as unreachable and
 //! continue without it. After the pause, the next write shows whether the disk has recovered.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs_core::DbaError;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// How long the node stops participating after a failed write.
@@ -24,20 +24,16 @@ struct Failed {
 }
 
 impl DiskFailure {
-    fn last(&self) -> MutexGuard<'_, Option<Failed>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the error if the last write failed less than [`PAUSE`] ago.
     pub(crate) fn why(&self) -> Option<String> {
-        let last = self.last();
+        let last = self.0.lock();
         let failed = last.as_ref().filter(|failed| failed.at.elapsed() < PAUSE)?;
         Some(failed.why.clone())
     }
 
     /// Records a successful write.
     pub(crate) fn written(&self) {
-        if self.last().take().is_some() {
+        if self.0.lock().take().is_some() {
             tracing::info!("this node can write its logs again");
         }
     }
@@ -45,7 +41,7 @@ impl DiskFailure {
     /// Records a failed write.
     pub(crate) fn not_written(&self, error: &DbaError) {
         let failed = Failed { at: Instant::now(), why: error.to_string() };
-        if self.last().replace(failed).is_none() {
+        if self.0.lock().replace(failed).is_none() {
             tracing::error!(%error, "this node can't write its logs; other replicas will take over its buckets");
         }
     }

@@ -15,13 +15,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use kvs_core::env::spawn;
 use kvs_core::store::Priority;
 use kvs_core::{DbaError, Ready, Result, Store};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
@@ -67,10 +68,6 @@ impl DiskSpace {
         Self { store: store.clone(), is_full, full_peers, filled }
     }
 
-    fn full_peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Notice>> {
-        self.full_peers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns whether this node was full at the last check.
     pub(crate) fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Relaxed)
@@ -78,24 +75,26 @@ impl DiskSpace {
 
     /// Returns whether another node has said that it is full.
     pub(crate) fn is_peer_full(&self, node: NodeId) -> bool {
-        self.full_peers().contains_key(&node)
+        self.full_peers.lock().contains_key(&node)
     }
 
     /// Returns whether any other node has said that it is full.
     pub(crate) fn has_full_peer(&self) -> bool {
-        !self.full_peers().is_empty()
+        !self.full_peers.lock().is_empty()
     }
 
     /// Returns whether another node has said that it refuses writes of this `priority`.
     fn peer_refuses(&self, node: NodeId, priority: Priority) -> bool {
-        self.full_peers().get(&node).is_some_and(|notice| priority < notice.lowest)
+        self.full_peers.lock().get(&node).is_some_and(|notice| priority < notice.lowest)
     }
 
     /// Records the `lowest` priority that a peer accepts. Returns whether that is news.
     pub(crate) fn note_peer(&self, node: NodeId, lowest: Priority) -> bool {
         let previous = match lowest {
-            Priority::Data => self.full_peers().remove(&node),
-            _ => self.full_peers().insert(node, Notice { lowest, received_at: Instant::now() }),
+            Priority::Data => self.full_peers.lock().remove(&node),
+            _ => {
+                self.full_peers.lock().insert(node, Notice { lowest, received_at: Instant::now() })
+            }
         };
         previous.map_or(Priority::Data, |notice| notice.lowest) != lowest
     }
@@ -111,7 +110,7 @@ impl DiskSpace {
 
     /// Checks the local disk, and forgets old notices. Returns the lowest priority that this node accepts.
     async fn refresh(&self) -> Priority {
-        self.full_peers().retain(|_, notice| notice.received_at.elapsed() < NOTICE_TTL);
+        self.full_peers.lock().retain(|_, notice| notice.received_at.elapsed() < NOTICE_TTL);
         let ready = self.store.ready().await;
         // The reserve includes a refused write for as long as it doesn't fit.
         let is_full = matches!(ready, Err(DbaError::DiskFull { .. } | DbaError::MemoryFull { .. }))

@@ -3,13 +3,14 @@
 //! A restarted node has forgotten which leases it granted, but it persisted their duration before granting the first.
 //! It assumes that a lease is outstanding for that long, whatever its current setting.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::engine::WriteSet;
 use kvs_core::env::{Background, Clock};
 use kvs_core::store::StoredRows;
 use kvs_core::{Result, Store};
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::log::disk::format;
@@ -60,13 +61,13 @@ impl Leases {
 
     /// Returns the time until which a newly opened core must assume an outstanding lease.
     pub(crate) fn bound(&self) -> Duration {
-        *self.bound.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.bound.lock()
     }
 
     /// Records that a core was discarded, along with its knowledge of leases.
     pub(crate) fn forgot(&self) {
         if let Some(now) = self.now() {
-            let mut bound = self.bound.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut bound = self.bound.lock();
             *bound = bound.max(now + self.lease);
         }
     }

@@ -5,11 +5,11 @@
 //! replaces one with a lost disk, because the other replicas count on its predecessor's entries.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, Store};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::hash::Bucket;
@@ -99,14 +99,10 @@ impl DoubtTracker {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Registers a bucket that is being opened with this stored head. Returns the loss counter for its next head, and
     /// whether it is in doubt for a reason that the head doesn't record.
     pub(crate) fn opens(&self, bucket: Bucket, head: Option<&Head>) -> (u64, bool) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         let is_new = match head {
             Some(head) => head.losses < known.losses.count,
             None => known.is_in_doubt(bucket),
@@ -118,17 +114,17 @@ impl DoubtTracker {
 
     /// Returns the loss counter for the head of an intact bucket.
     pub(crate) fn losses(&self) -> u64 {
-        self.known().losses.count
+        self.known.lock().losses.count
     }
 
     /// Records the doubt flag of an open bucket's newly stored head.
     pub(crate) fn note(&self, bucket: Bucket, is_in_doubt: bool) {
-        self.known().buckets.insert(bucket, is_in_doubt);
+        self.known.lock().buckets.insert(bucket, is_in_doubt);
     }
 
     /// Marks a bucket as intact until the node stops, if it has no head and is not open. Returns whether it did.
     pub(crate) fn ends_without_head(&self, bucket: Bucket) -> bool {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         let is_without = !known.buckets.contains_key(&bucket);
         if is_without {
             known.buckets.insert(bucket, false);
@@ -138,25 +134,25 @@ impl DoubtTracker {
 
     /// Returns whether a bucket may have lost entries.
     pub(crate) fn is_in_doubt(&self, bucket: Bucket) -> bool {
-        self.known().is_in_doubt(bucket)
+        self.known.lock().is_in_doubt(bucket)
     }
 
     /// Returns whether no bucket is in doubt.
     pub(crate) fn are_none(&self) -> bool {
-        let known = self.known();
+        let known = self.known.lock();
         !known.losses.replaced && !known.buckets.values().any(|is_in_doubt| *is_in_doubt)
     }
 
     /// Puts all buckets in doubt. Returns `false` if that was already recorded.
     async fn begin_with_nothing(&self) -> Result<bool> {
         let _guard = self.writing.lock().await;
-        let before = self.known().losses;
+        let before = self.known.lock().losses;
         if before.replaced {
             return Ok(false);
         }
         let losses = Losses { count: before.count.saturating_add(1), replaced: true };
         losses.write(&self.synced).await?;
-        let mut known = self.known();
+        let mut known = self.known.lock();
         known.losses = losses;
         known.buckets.values_mut().for_each(|is_in_doubt| *is_in_doubt = true);
         Ok(true)
@@ -165,11 +161,11 @@ impl DoubtTracker {
     /// Records that no bucket of this node is in doubt any more, including those without a head.
     pub(crate) async fn end(&self) -> Result<()> {
         let _guard = self.writing.lock().await;
-        let before = self.known().losses;
+        let before = self.known.lock().losses;
         if before.replaced {
             let losses = Losses { replaced: false, ..before };
             losses.write(&self.synced).await?;
-            self.known().losses = losses;
+            self.known.lock().losses = losses;
         }
         Ok(())
     }

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::hash::Bucket;
 use crate::layout::Layout;
@@ -25,17 +26,13 @@ impl Lag {
         Self { current: Mutex::default(), is_returning: AtomicBool::new(is_returning) }
     }
 
-    fn current(&self) -> MutexGuard<'_, BTreeMap<Bucket, bool>> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn note(&self, bucket: Bucket, is_current: bool) {
-        self.current().insert(bucket, is_current);
+        self.current.lock().insert(bucket, is_current);
     }
 
     /// Counts a log as current unless it is known to be behind.
     pub(super) fn assume_current(&self, bucket: Bucket) {
-        self.current().entry(bucket).or_insert(true);
+        self.current.lock().entry(bucket).or_insert(true);
     }
 
     pub(super) fn is_returning(&self) -> bool {
@@ -51,7 +48,7 @@ impl Driver {
             replicas.len() > 1 && replicas.contains(&self.id)
         };
         let mut behind: Vec<Bucket> = layout.buckets().filter(is_shared).collect();
-        let current = self.lag.current();
+        let current = self.lag.current.lock();
         behind.retain(|bucket| current.get(bucket) != Some(&true));
         if behind.is_empty() {
             self.lag.is_returning.store(false, Ordering::Relaxed);

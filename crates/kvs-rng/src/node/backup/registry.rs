@@ -1,11 +1,12 @@
 //! The snapshots that a node holds, and when it drops them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kvs_core::env::Background;
 use kvs_core::store::{EngineSnapshot, WritePause};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use crate::hash::Bucket;
@@ -49,17 +50,13 @@ impl Registry {
         Arc::new(Self { silence_max: silence_max.min(AGE_MAX), entries: Mutex::default() })
     }
 
-    fn entries(&self) -> MutexGuard<'_, BTreeMap<u64, Entry>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn len(&self) -> usize {
-        self.entries().len()
+        self.entries.lock().len()
     }
 
     /// Fails if no further snapshot may be taken.
     pub(super) fn check_capacity(&self) -> Result<(), String> {
-        check_capacity(&self.entries())
+        check_capacity(&self.entries.lock())
     }
 
     /// Holds a new snapshot and its pause. Both are dropped at `until`, unless writes are [resumed](Self::resume).
@@ -70,7 +67,7 @@ impl Registry {
         pause: WritePause,
         until: Instant,
     ) -> Result<(), String> {
-        let mut entries = self.entries();
+        let mut entries = self.entries.lock();
         check_capacity(&entries)?;
         let entry = Entry {
             part: Arc::new(part),
@@ -85,7 +82,7 @@ impl Registry {
 
     /// Ends the pause, and keeps the snapshot.
     pub(super) fn resume(&self, id: u64) -> Result<(), String> {
-        let mut entries = self.entries();
+        let mut entries = self.entries.lock();
         let entry = entries.get_mut(&id).ok_or("its pause had already timed out")?;
         entry.pause = None;
         entry.expires = Instant::now() + self.silence_max;
@@ -94,14 +91,14 @@ impl Registry {
 
     /// Returns a snapshot, and extends its lifetime.
     pub(super) fn renew(&self, id: u64) -> Result<Arc<Part>, String> {
-        let mut entries = self.entries();
+        let mut entries = self.entries.lock();
         let entry = entries.get_mut(&id).filter(|entry| entry.pause.is_none()).ok_or(ABSENT)?;
         entry.expires = (Instant::now() + self.silence_max).min(entry.taken + AGE_MAX);
         Ok(entry.part.clone())
     }
 
     pub(super) fn release(&self, id: u64) {
-        self.entries().remove(&id);
+        self.entries.lock().remove(&id);
     }
 }
 
@@ -117,7 +114,7 @@ async fn expire(registry: Weak<Registry>, id: u64, mut expires: Instant) {
     loop {
         sleep_until(expires).await;
         let Some(registry) = registry.upgrade() else { return };
-        let mut entries = registry.entries();
+        let mut entries = registry.entries.lock();
         let Some(entry) = entries.get(&id) else { return };
         if entry.expires <= expires {
             let was_paused = entry.pause.is_some();

@@ -4,10 +4,12 @@
 //! authentication, and for the DNS name [`SERVER_NAME`]. They don't name addresses, because those change.
 
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::env::net::BoxByteStream;
+use parking_lot::RwLock;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::ring;
@@ -34,6 +36,9 @@ const LINGER_BYTES: u64 = 64 << 10;
 /// The certificates of a node. Clones share them, so that [`reload`](Self::reload) reaches a running node.
 #[derive(Clone)]
 pub struct Certificates(Arc<RwLock<Configs>>);
+
+impl UnwindSafe for Certificates {}
+impl RefUnwindSafe for Certificates {}
 
 struct Configs {
     client: Arc<ClientConfig>,
@@ -121,12 +126,12 @@ impl Certificates {
     ) -> Result<(), CertificateError> {
         let configs = Configs::new(authority, chain, key)?;
         configs.verify().map_err(|error| problem("certificate", error))?;
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = configs;
+        *self.0.write() = configs;
         Ok(())
     }
 
     fn current<T>(&self, part: impl FnOnce(&Configs) -> T) -> T {
-        part(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        part(&self.0.read())
     }
 
     pub(super) async fn connecting(
