@@ -2,9 +2,10 @@
 
 use std::task::Poll;
 
-use super::spawn;
+use super::{Pause, spawn};
 
-/// Runs `work` on the runtime's blocking pool, or inline if there is no runtime.
+/// Runs `work` on the runtime's blocking pool. It runs inline if there is no runtime, and in a [simulated process](Pause),
+/// where a second thread would make the order of events unpredictable.
 ///
 /// The work runs to completion even if the future is dropped. A panic in `work` propagates to the caller.
 pub async fn blocking<T, F>(work: F) -> T
@@ -12,7 +13,8 @@ where
     T: Send + 'static,
     F: FnOnce() -> T + Send + 'static,
 {
-    let Ok(runtime) = tokio::runtime::Handle::try_current() else { return work() };
+    let runtime = tokio::runtime::Handle::try_current().ok();
+    let Some(runtime) = runtime.filter(|_| Pause::current().is_none()) else { return work() };
     joined(runtime.spawn_blocking(work)).await
 }
 
@@ -74,6 +76,13 @@ mod tests {
     use std::thread;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_simulated_process_uses_no_other_thread() {
+        let (here, work) = (thread::current().id(), || thread::current().id());
+        assert_eq!(Pause::default().over(blocking(work)).await, here);
+        assert_ne!(blocking(work).await, here);
+    }
 
     #[test]
     fn quick_work_runs_inline_if_there_are_other_threads() {

@@ -188,13 +188,14 @@ impl Consensus {
         self.update(wire::Update::Change(change), deadline).await
     }
 
-    /// Raises the feature level to the latest one, which all members of version `of` of the layout support.
+    /// Raises the feature level to `level`, which all members of version `of` of the layout support.
     pub(crate) async fn upgrade(
         &self,
         of: u64,
+        level: Level,
         deadline: Duration,
     ) -> Result<Arc<Layout>, ProposeError> {
-        let upgrade = wire::Upgrade { of, level: Level::LATEST };
+        let upgrade = wire::Upgrade { of, level };
         self.update(wire::Update::Upgrade(&upgrade), deadline).await
     }
 

@@ -212,6 +212,13 @@ impl Node {
         let replies = others.map(|member| monitor.read(member, Level::V3, SLOW_ROUND_TRIP_MAX));
         1 + join_all(replies).await.iter().flatten().count()
     }
+
+    /// Makes the node trust its system clock until a majority agrees on a time. The simulation uses it to show what goes
+    /// wrong then.
+    #[cfg(feature = "model")]
+    pub fn trust_own_clock(&self) {
+        self.clocks.clock.trust_own();
+    }
 }
 
 #[cfg(test)]

@@ -157,6 +157,14 @@ impl RingClock {
         }
     }
 
+    /// Treats the system clock as the last agreement.
+    #[cfg(feature = "model")]
+    pub(super) fn trust_own(&self) {
+        self.majority.offset_ms.store(self.own_reading().offset_ms, Ordering::Release);
+        self.majority.is_confirmed.store(true, Ordering::Release);
+        self.is_checked.store(true, Ordering::Release);
+    }
+
     /// Returns the offset of the majority's time, if it is known.
     fn offset(&self, round: &Round<'_>, majority: usize) -> Option<i64> {
         let (offsets, median) = (sorted_offsets(round.readings), median_offset(round.readings));

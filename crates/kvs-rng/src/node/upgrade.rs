@@ -75,7 +75,7 @@ impl Node {
             if layout.level() < Level::LATEST {
                 let others = layout.members().values().filter(|member| member.id != self.id);
                 try_join_all(others.map(|member| check_supports_latest(&client, member))).await?;
-                layout = match self.consensus.upgrade(layout.version(), CHANGE_TIMEOUT).await {
+                layout = match self.propose_level(&layout, Level::LATEST).await {
                     Err(ProposeError::Refused { layout: Some(newer), .. }) if newer != layout => {
                         newer
                     }
@@ -89,6 +89,18 @@ impl Node {
         }
         let reason = "the layout keeps changing: try again when the rebalance has finished";
         Err(ProposeError::NotNow(reason.to_owned()))
+    }
+
+    /// Raises the feature level to `level` without asking the members. The simulation uses it for the upgrade that an
+    /// earlier release would have made.
+    #[cfg(feature = "model")]
+    pub async fn upgrade_to(&self, level: Level) -> Result<Arc<Layout>, ProposeError> {
+        let layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
+        self.propose_level(&layout, level).await
+    }
+
+    async fn propose_level(&self, of: &Layout, level: Level) -> Result<Arc<Layout>, ProposeError> {
+        self.consensus.upgrade(of.version(), level, CHANGE_TIMEOUT).await
     }
 
     /// Returns the release of each member that is up and answers within a second. See [`upgrade`](Self::upgrade) for an
@@ -150,7 +162,7 @@ pub(super) async fn upgrade_if_only_member(
     if layout.level() == Level::LATEST || !layout.members().keys().eq([&node]) {
         return;
     }
-    match consensus.upgrade(layout.version(), ENTER_MAX).await {
+    match consensus.upgrade(layout.version(), Level::LATEST, ENTER_MAX).await {
         Ok(upgraded) => drop(timeout(ENTER_MAX, layouts.reach(upgraded.version())).await),
         Err(error) => tracing::warn!(%node, %error, "the feature level was not raised yet"),
     }
