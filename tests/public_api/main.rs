@@ -98,7 +98,7 @@ mod store;
 const _: fn() = || {
     fn unwind_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
     unwind_safe::<kvs_core::Session>();
-    unwind_safe::<kvs_core::engine::Memory>();
+    unwind_safe::<kvs_core::engine::memory::Memory>();
     unwind_safe::<kvs_core::env::Pause>();
     unwind_safe::<kvs_sharding::LocalSharding>();
 };
