@@ -22,37 +22,26 @@
 //! |---|---|
 //! | [`cli`] | argument parsing and the subcommands |
 //! | [`serve`] | `kvs serve`: configuration, startup and shutdown of a node |
-//! | [`resp`] | the Redis front end |
-//! | [`http`] | the HTTP front end: the `/v1` API, health checks and the web console |
-//! | [`telemetry`] | Prometheus metrics |
-//! | [`frontend`] | what the two front ends share: authentication, TLS, ring reports |
 //! | [`flags`] | the flags that `kvs serve` shares with the other commands |
-//! | [`common`] | what the command line and the server share: errors, output, input parsers |
+//! | [`output`], [`signals`] | plain and JSON output; SIGTERM and SIGINT |
 //! | [`allocator`] | the global allocator |
 //!
-//! Without the `server` feature, only [`cli`], [`flags`], [`common`] and [`allocator`] are built.
+//! Without the `server` feature, [`serve`] is not built.
 
 mod allocator;
 mod cli;
-mod common;
 mod flags;
-#[cfg(feature = "server")]
-mod frontend;
-#[cfg(feature = "server")]
-mod http;
-#[cfg(feature = "server")]
-mod resp;
+mod output;
 #[cfg(feature = "server")]
 mod serve;
-#[cfg(feature = "server")]
-mod telemetry;
+mod signals;
 
 use std::process::ExitCode;
 
 use cli::args::{self, Cli};
 use cli::{commands, exit};
-use common::error::{Failure, Result};
-use common::output::Output;
+use kvs_frontend::error::{Failure, Result};
+use output::Output;
 
 #[global_allocator]
 static ALLOCATOR: allocator::Allocator = allocator::Allocator;

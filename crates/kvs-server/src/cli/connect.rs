@@ -7,9 +7,9 @@ use clap::Args;
 use kvs::client::{Address, Authority, Connection, Servers};
 use kvs::env::Env;
 use kvs::{Database, Kvs};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::parse::secret;
 
-use crate::common::error::{Failure, Result};
-use crate::common::secret;
 use crate::flags::paths;
 
 /// How long a command waits for a reply. The server times out first, unless its `--gather-timeout` is longer.

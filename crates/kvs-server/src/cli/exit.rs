@@ -4,9 +4,9 @@ use std::io::{self, ErrorKind, Write};
 use std::process::ExitCode;
 
 use kvs::Outcome;
+use kvs_frontend::error::{Failure, one_line};
 use serde::Serialize;
 
-use crate::common::error::{Failure, one_line};
 use crate::flags::usage::problem;
 
 /// The JSON form of an error, for `--json`.

@@ -5,9 +5,8 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use kvs::limits::VALUE_BYTES_MAX;
-
-use crate::common::error::{Failure, Result};
-use crate::common::records::Source;
+use kvs_frontend::error::{Failure, Result};
+use kvs_transfer::records::Source;
 
 const STDIN: &str = "standard input";
 

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-
-use crate::common::progress::{Progress, Update};
+use kvs_transfer::progress::{Progress, Update};
 
 /// The animation interval of a spinner.
 const SPINNER_INTERVAL: Duration = Duration::from_millis(100);

@@ -1,10 +1,10 @@
 //! The target of a command: an embedded store or a server.
 
 use kvs::{Database, Kvs, ReserveGuard};
+use kvs_frontend::error::{Failure, Result};
 
 use crate::cli::args::{Command, Supports};
 use crate::cli::connect::ConnectArgs;
-use crate::common::error::{Failure, Result};
 use crate::flags::store::StoreArgs;
 
 /// The server in `--connect` if that flag is given, and the embedded store otherwise.

@@ -2,13 +2,12 @@
 
 use std::fmt::Debug;
 
+use kvs_frontend::error;
 use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, SubscriberExt as _};
-
-use crate::common::error;
 
 /// From now on, prints each warning of the module `target` and its submodules on stderr.
 pub(crate) fn print_from(target: &'static str, is_json: bool) {

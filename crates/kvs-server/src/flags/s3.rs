@@ -2,8 +2,7 @@
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
-
-use crate::common::location::S3Options;
+use kvs_transfer::location::S3Options;
 
 /// How to reach S3-compatible storage. Credentials come only from the environment.
 #[derive(Clone, Debug, Default, Args)]

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use kvs::{Backend, Kvs, Options};
+use kvs_frontend::error::{Failure, Result};
 use serde::Serialize;
 
-use crate::common::error::{Failure, Result};
 use crate::flags::paths;
 
 /// The default data directory.

@@ -1,6 +1,6 @@
 //! Usage errors.
 
-use crate::common::error::join_lines;
+use kvs_frontend::error::join_lines;
 
 /// Returns the message of a usage error as one line.
 pub(crate) fn problem(usage: &clap::Error) -> String {

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use kvs::cluster::Certificates;
 use kvs::env::blocking;
+use kvs_frontend::access::tls::Tls;
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::parse::secret::Secret;
 
 use super::certificate_expiry::{Expiry, check_dates};
 use super::settings::Settings;
-use crate::common::error::{Failure, Result};
-use crate::common::secret::Secret;
-use crate::frontend::tls::Tls;
 
 /// The files of one certificate.
 struct Files {

@@ -4,9 +4,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use kvs::cluster::{KeyError, KeyFingerprints};
-
-use crate::common::error::{Failure, Result};
-use crate::common::secret::Secret;
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::parse::secret::Secret;
 
 /// Returns the default path of the alternate key: that of the cluster key, with `.alt` appended.
 pub(super) fn alternate_path(key_file: &Path) -> PathBuf {

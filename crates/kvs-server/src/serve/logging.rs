@@ -3,13 +3,12 @@
 use std::io::{self, Write};
 
 use clap::ValueEnum;
+use kvs_frontend::error::{Failure, Result};
 use serde::Serialize;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, reload};
-
-use crate::common::error::{Failure, Result};
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::str::FromStr;
 
 use kvs::memory::MemoryBudget;
+use kvs_http::telemetry::cgroup;
 use serde::Serialize;
 
 use crate::allocator;
-use crate::telemetry::cgroup;
 
 /// The default on a system whose memory is unknown.
 const FALLBACK_BYTES: u64 = 2 << 30;

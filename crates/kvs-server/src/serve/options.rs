@@ -5,19 +5,19 @@ use std::path::{Path, PathBuf};
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args, Command, FromArgMatches};
 use kvs::cluster::Quorum;
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::parse::encoding;
+use kvs_frontend::parse::id_window::IdWindow;
+use kvs_frontend::parse::period::Period;
+use kvs_frontend::port::RedisStrings;
 use toml::{Table, Value};
 
 use super::backups::BackupOptions;
 use super::logging::LogFormat;
 use super::memory::Memory;
 use super::values::{Lease, Listen, redis_strings};
-use crate::common::encoding;
-use crate::common::error::{Failure, Result};
-use crate::common::id_window::IdWindow;
-use crate::common::period::Period;
 use crate::flags::store::{Durability, StoreArgs};
 use crate::flags::{paths, usage};
-use crate::frontend::RedisStrings;
 
 /// The options of `kvs serve`. `None` falls back to the config file, and then to the default. The config file uses the
 /// flag names, such as `resp-addr = "127.0.0.1:6380"`.

@@ -12,6 +12,12 @@ use std::time::Duration;
 use kvs::Kvs;
 use kvs::cluster::ClusterKeyError;
 use kvs::env::{Env, blocking};
+use kvs_frontend::access::auth::Passwords;
+use kvs_frontend::access::token::TokenKeys;
+use kvs_frontend::access::users::Users;
+use kvs_frontend::error::{Failure, Result, one_line};
+use kvs_frontend::parse::secret::{self, Secret};
+use kvs_frontend::status::Node;
 use tokio::signal::unix::Signal;
 use tokio::time::sleep;
 
@@ -20,12 +26,6 @@ use super::cluster_keys::{self, ClusterKeys};
 use super::logging::Logger;
 use super::options::ServeOptions;
 use super::settings::Settings;
-use crate::common::error::{Failure, Result, one_line};
-use crate::common::secret::{self, Secret};
-use crate::frontend::Node;
-use crate::frontend::auth::Passwords;
-use crate::frontend::token::TokenKeys;
-use crate::frontend::users::Users;
 
 /// The interval between checks of the certificate files.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,6 +8,15 @@ use std::time::Duration;
 use kvs::ClusterConfig;
 use kvs::cluster::{CLUSTER_NAME_MAX, Exposed, Hashing, Quorum};
 use kvs::env::open_files_max;
+use kvs_frontend::access::auth::Passwords;
+use kvs_frontend::access::token::TokenKeys;
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::parse::id_window::IdWindow;
+use kvs_frontend::parse::period::Period;
+use kvs_frontend::parse::secret::{self, Secret};
+use kvs_frontend::port::RedisStrings;
+use kvs_frontend::status::diagnostics::slow_log;
+use kvs_http::STREAMS_DEFAULT;
 use serde::Serialize;
 
 use super::backups::Schedule;
@@ -16,16 +25,7 @@ use super::logging::LogFormat;
 use super::memory::Memory;
 use super::options::ServeOptions;
 use super::values::{Lease, Listen};
-use crate::common::error::{Failure, Result};
-use crate::common::id_window::IdWindow;
-use crate::common::period::Period;
-use crate::common::secret::{self, Secret};
 use crate::flags::store::{DATA_DIR, Durability, StoreArgs};
-use crate::frontend::RedisStrings;
-use crate::frontend::auth::Passwords;
-use crate::frontend::diagnostics::slow_log;
-use crate::frontend::token::TokenKeys;
-use crate::http::STREAMS_DEFAULT;
 
 /// The settings of a node. See [`ServeOptions`] for their meaning.
 #[derive(Clone, Debug, Serialize)]

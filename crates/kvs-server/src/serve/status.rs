@@ -8,15 +8,14 @@ use futures_util::future::{BoxFuture, FutureExt, join3};
 use kvs::Kvs;
 use kvs::cluster::{self, Condition, NodeId, Release, State, Status, StopBlocker};
 use kvs::env::blocking;
-use serde_json::{Value, json};
-
-use crate::frontend::Node;
-use crate::frontend::backups::Backups;
-use crate::frontend::ring_status::{
+use kvs_frontend::status::Node;
+use kvs_frontend::status::backups::Backups;
+use kvs_frontend::status::ring_status::{
     EntityStatus, MemberRole, MemberState, MemberStatus, MovingStatus, QuorumStatus, RingState,
     RingStatus,
 };
-use crate::telemetry::process;
+use kvs_http::telemetry::process;
+use serde_json::{Value, json};
 
 /// A node during startup. It delegates to a [`Member`] once it has opened its store and joined the cluster.
 #[derive(Default)]

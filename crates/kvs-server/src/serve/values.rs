@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use kvs::cluster::READ_LEASE;
+use kvs_frontend::parse::period::Period;
+use kvs_frontend::port::RedisStrings;
 use serde::Serialize;
-
-use crate::common::period::Period;
-use crate::frontend::RedisStrings;
 
 /// Returns the parser for `--redis-strings`.
 pub(super) fn redis_strings() -> impl TypedValueParser<Value = RedisStrings> {

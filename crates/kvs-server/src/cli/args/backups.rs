@@ -2,8 +2,8 @@
 
 use clap::Args;
 use clap::builder::{PathBufValueParser, TypedValueParser};
+use kvs_transfer::location::Location;
 
-use crate::common::location::Location;
 use crate::flags::s3::S3Args;
 
 /// The arguments that name one archive.

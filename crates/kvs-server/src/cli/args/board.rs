@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use kvs::board::{Column, Cycle, Mode, Period, Ties};
+use kvs_frontend::types::board::query::{AROUND, ScoreRange, View};
+use kvs_frontend::types::board::{Score, parse};
 
 use super::IdArgs;
-use crate::common::board::query::{AROUND, ScoreRange, View};
-use crate::common::board::{Score, parse};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BoardCommand {

@@ -2,8 +2,7 @@
 
 use clap::Args;
 use kvs::{Column, DateOrder, DecimalMark};
-
-use crate::common::columns::{self, ReadOptions};
+use kvs_transfer::columns::{self, ReadOptions};
 
 /// Declared column types.
 #[derive(Debug, Args)]

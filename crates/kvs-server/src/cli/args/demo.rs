@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+#[cfg(feature = "server")]
+use kvs_frontend::parse::period::Period;
 
 use crate::cli::demo::season::Season;
-#[cfg(feature = "server")]
-use crate::common::period::Period;
 use crate::flags::paths;
 #[cfg(feature = "server")]
 use crate::serve::Listen;

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use kvs::board::{Mode, Period};
+use kvs_transfer::export::Format;
 
 use super::columns::ReadArgs;
-use crate::common::export::Format;
 use crate::flags::paths;
 
 /// What to export, and where to.

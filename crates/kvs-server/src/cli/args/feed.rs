@@ -2,10 +2,10 @@
 
 use clap::{ArgGroup, Args, Subcommand};
 use kvs::{Eid, EntryRef, FeedPosition};
+use kvs_frontend::parse::period::Period;
+use kvs_frontend::parse::time::Time;
 
 use super::IdArgs;
-use crate::common::period::Period;
-use crate::common::time::Time;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FeedCommand {

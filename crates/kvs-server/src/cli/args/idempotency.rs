@@ -2,8 +2,7 @@
 
 use clap::Args;
 use kvs::{CallOptions, DbaError, IdempotencyKey};
-
-use crate::common::id_window::IdWindow;
+use kvs_frontend::parse::id_window::IdWindow;
 
 #[derive(Debug, Args)]
 pub(crate) struct IdArgs {

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use kvs_frontend::types::search_request::weight;
 
 use super::columns::ReadArgs;
-use crate::common::search_request::weight;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum IndexCommand {

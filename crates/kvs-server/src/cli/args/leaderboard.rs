@@ -1,9 +1,9 @@
 //! Arguments of `kvs leaderboard`.
 
 use clap::Subcommand;
+use kvs_frontend::parse::score;
 
 use super::IdArgs;
-use crate::common::score;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeaderboardCommand {

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use kvs_frontend::parse::period::Period;
 
-use crate::common::period::Period;
 use crate::flags::paths;
 
 /// The matches to load and the retry policy.

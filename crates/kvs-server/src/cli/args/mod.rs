@@ -30,9 +30,9 @@ pub(crate) mod user;
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use kvs::Database;
+use kvs_frontend::parse::period::Period;
 
 use super::connect::ConnectArgs;
-use crate::common::period::Period;
 use crate::flags::store::StoreArgs;
 #[cfg(feature = "server")]
 use crate::serve::ServeOptions;

@@ -2,8 +2,7 @@
 
 use clap::{Args, Subcommand};
 use kvs::timeline::TimelineCursor;
-
-use crate::common::timeline::COUNT_DEFAULT;
+use kvs_frontend::types::timeline::COUNT_DEFAULT;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TimelineCommand {

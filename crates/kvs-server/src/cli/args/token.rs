@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use kvs_frontend::parse::period::Period;
 
-use crate::common::period::Period;
 use crate::flags::paths;
 
 #[derive(Debug, Args)]

@@ -2,9 +2,8 @@
 
 use clap::Args;
 use clap::builder::RangedU64ValueParser;
-
-use crate::common::period::Period;
-use crate::common::top::KEYS_MAX;
+use kvs_frontend::parse::period::Period;
+use kvs_frontend::status::top::KEYS_MAX;
 
 #[derive(Debug, Args)]
 pub(crate) struct TopArgs {

@@ -8,17 +8,17 @@ use comfy_table::CellAlignment::{Left, Right};
 use indicatif::{HumanBytes, HumanCount};
 use kvs::ReserveGuard;
 use kvs::archive::{ArchiveError, Progress};
+use kvs_frontend::error::{self, Failure, Result};
+use kvs_transfer::location::name::{BackupName, timestamp};
+use kvs_transfer::location::{Entry, LocalArchive, Location, local, until};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::cli::args::{ArchiveArgs, ListBackupsArgs, SaveArgs};
 use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::common::error::{self, Failure, Result};
-use crate::common::location::name::{BackupName, timestamp};
-use crate::common::location::{Entry, LocalArchive, Location, local, until};
-use crate::common::output::Output;
-use crate::common::signals::Signals;
+use crate::output::Output;
+use crate::signals::Signals;
 
 /// `kvs dump save`
 pub(super) async fn save(args: SaveArgs, target: &Target, out: &mut Output) -> Result {
@@ -136,7 +136,7 @@ pub(super) async fn status(target: &Target, out: &mut Output) -> Result {
     use jiff::SignedDuration;
 
     use crate::cli::connect::REPLY_TIMEOUT;
-    use crate::frontend::backups::{BackupStatus, FailedBackup};
+    use kvs_frontend::status::backups::{BackupStatus, FailedBackup};
 
     let server = target.connect.open_one(REPLY_TIMEOUT).await?;
     let status: BackupStatus = serde_json::from_str(&server.backup_status().await?)

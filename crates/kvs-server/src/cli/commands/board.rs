@@ -5,17 +5,17 @@ use std::path::Path;
 use comfy_table::CellAlignment::{Left, Right};
 use kvs::board::{BoardError, BoardInfo, Mode, Page, PeriodInfo, Rules, Submission, Submitted};
 use kvs::limits::VALUE_BYTES_MAX;
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::types::board::parse::{self, JsonSubmission};
+use kvs_frontend::types::board::query::{self, PageQuery, ScoreRange, View};
+use kvs_frontend::types::board::{Score, reply};
+use kvs_frontend::types::codec::to_text;
 use serde_json::{Value, json};
 
 use crate::cli::args::board::{BoardCommand, Declaration, Submit, SubmitOptions};
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::common::board::parse::{self, JsonSubmission};
-use crate::common::board::query::{self, PageQuery, ScoreRange, View};
-use crate::common::board::{Score, reply};
-use crate::common::codec::to_text;
-use crate::common::error::{Failure, Result};
-use crate::common::output::Output;
+use crate::output::Output;
 
 pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output) -> Result {
     match command {

@@ -1,14 +1,15 @@
 //! `kvs dump`: backup and restore of the whole store as one zip file.
 
+use kvs_frontend::error::Result;
+
 use super::{backups, restore};
 use crate::cli::args::DumpCommand;
 use crate::cli::target::Target;
-use crate::common::error::Result;
-use crate::common::output::Output;
+use crate::output::Output;
 
 pub(crate) async fn run(command: DumpCommand, target: &Target, out: &mut Output) -> Result {
     #[cfg(feature = "server")]
-    crate::cli::warnings::print_from(crate::common::location::LOG_TARGET, out.is_json());
+    crate::cli::warnings::print_from(kvs_transfer::location::LOG_TARGET, out.is_json());
     match command {
         DumpCommand::Save(args) => backups::save(args, target, out).await,
         DumpCommand::List(args) => backups::list(args, out).await,

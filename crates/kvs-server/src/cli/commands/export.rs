@@ -8,6 +8,10 @@ use std::path::Path;
 use futures_util::TryStreamExt;
 use kvs::BoxStream;
 use kvs::env::private;
+use kvs_frontend::error::{self, Failure, Result};
+use kvs_transfer::counts::Counts;
+use kvs_transfer::export::{self, Chunk, Format, ImportOptions, Selection};
+use kvs_transfer::rdb::is_rdb_file;
 use serde::Serialize;
 use serde_json::json;
 
@@ -16,12 +20,8 @@ use crate::cli::args::{ExportArgs, ImportArgs};
 use crate::cli::input;
 use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::common::counts::Counts;
-use crate::common::error::{self, Failure, Result};
-use crate::common::export::{self, Chunk, Format, ImportOptions, Selection};
-use crate::common::output::Output;
-use crate::common::rdb::is_rdb_file;
 use crate::flags::paths;
+use crate::output::Output;
 
 type Chunks = BoxStream<'static, Chunk, Failure>;
 

@@ -6,16 +6,16 @@ use kvs::{
     AddOptions, Added, CallOptions, Eid, Entry, EntryRef, Feed, FeedEvent, FeedRange, FeedStart,
     Kvs, Raw, Retention, Written,
 };
+use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::types::feed::reply::{self, Fields, Renderer};
+use kvs_frontend::types::feed::{self, FeedHandle, query, without_metadata};
+use kvs_frontend::types::tree::Tree;
 use serde_json::json;
 
 use crate::cli::args::FeedCommand;
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::common::error::{self, Failure, Result};
-use crate::common::feed::reply::{self, Fields, Renderer};
-use crate::common::feed::{self, FeedHandle, query, without_metadata};
-use crate::common::output::Output;
-use crate::common::tree::Tree;
+use crate::output::Output;
 
 pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output) -> Result {
     match command {

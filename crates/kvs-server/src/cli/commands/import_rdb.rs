@@ -7,15 +7,15 @@ use std::path::Path;
 use indicatif::HumanCount;
 use kvs::env::Env;
 use kvs::{Kvs, Options};
+use kvs_frontend::error::{self, Failure, Result};
+use kvs_transfer::rdb::{self, Examples, Existing, Plan, Report, Source};
 use serde_json::json;
 
 use crate::cli::args::RdbArgs;
 use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::common::error::{self, Failure, Result};
-use crate::common::output::Output;
-use crate::common::rdb::{self, Examples, Existing, Plan, Report, Source};
-use crate::common::signals::Signals;
+use crate::output::Output;
+use crate::signals::Signals;
 
 pub(crate) async fn run(path: &Path, args: &RdbArgs, target: &Target, out: &mut Output) -> Result {
     let source = Source::open(path)?;

@@ -2,6 +2,10 @@
 
 use kvs::search::{Hit, Index, SearchError, Verified};
 use kvs::{JsonRecord, Kvs, Table};
+use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::parse::index_fields::{Kind, fields};
+use kvs_frontend::types::search_request::SearchRequest;
+use kvs_transfer::coverage::Indexed;
 use serde_json::{Value, json};
 
 use super::index_put;
@@ -9,11 +13,7 @@ use super::table::report_gaps;
 use crate::cli::args::{IndexCommand, SearchArgs};
 use crate::cli::progress;
 use crate::cli::target::Target;
-use crate::common::coverage::Indexed;
-use crate::common::error::{self, Failure, Result};
-use crate::common::index_fields::{Kind, fields};
-use crate::common::output::Output;
-use crate::common::search_request::SearchRequest;
+use crate::output::Output;
 
 pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output) -> Result {
     match command {

@@ -5,6 +5,12 @@ use std::path::Path;
 
 use kvs::search::{Fields, Index};
 use kvs::{Column, ColumnType, DbaError, Outcome};
+use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::types::search_request::fresh_len;
+use kvs_transfer::columns::{Known, ReadOptions};
+use kvs_transfer::counts::{Counts, KEYS_TRACKED_MAX, OnRepeat};
+use kvs_transfer::coverage::Indexed;
+use kvs_transfer::documents::{Document, Documents, digest};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
@@ -12,13 +18,7 @@ use super::index::existing;
 use crate::cli::input;
 use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::common::columns::{Known, ReadOptions};
-use crate::common::counts::{Counts, KEYS_TRACKED_MAX, OnRepeat};
-use crate::common::coverage::Indexed;
-use crate::common::documents::{Document, Documents, digest};
-use crate::common::error::{self, Failure, Result};
-use crate::common::output::Output;
-use crate::common::search_request::fresh_len;
+use crate::output::Output;
 
 /// Joins the field values that form a document's key.
 const KEY_SEPARATOR: &str = "/";

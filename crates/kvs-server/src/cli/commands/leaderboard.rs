@@ -2,14 +2,14 @@
 
 use comfy_table::CellAlignment::{Left, Right};
 use kvs::{CallOptions, DbaError, Kvs, Standing};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::types::codec::{Codec, to_text};
+use kvs_frontend::types::leaderboard::Leaderboard;
 use serde_json::{Value, json};
 
 use crate::cli::args::LeaderboardCommand;
 use crate::cli::target::Target;
-use crate::common::codec::{Codec, to_text};
-use crate::common::error::{Failure, Result};
-use crate::common::leaderboard::Leaderboard;
-use crate::common::output::Output;
+use crate::output::Output;
 
 pub(crate) async fn run(command: LeaderboardCommand, target: &Target, out: &mut Output) -> Result {
     match command {

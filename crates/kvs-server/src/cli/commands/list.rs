@@ -1,11 +1,11 @@
 //! `kvs ls`: lists entities and their types.
 
 use futures_util::TryStreamExt;
+use kvs_frontend::error::Result;
 use serde_json::json;
 
 use crate::cli::target::Target;
-use crate::common::error::Result;
-use crate::common::output::Output;
+use crate::output::Output;
 
 pub(crate) async fn run(prefix: &str, target: &Target, out: &mut Output) -> Result {
     let mut names = target.open().await?.names(prefix);

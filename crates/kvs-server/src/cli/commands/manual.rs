@@ -3,10 +3,10 @@
 use clap::CommandFactory;
 use clap_complete::Shell;
 use clap_mangen::Man;
+use kvs_frontend::error::{Failure, Result};
 
 use crate::cli::args::Cli;
-use crate::common::error::{Failure, Result};
-use crate::common::output::Output;
+use crate::output::Output;
 
 /// Prints the completion script for `shell`.
 pub(crate) fn completions(shell: Shell, out: &mut Output) -> Result {

@@ -28,13 +28,13 @@ mod top;
 #[cfg(feature = "server")]
 mod user;
 
+use kvs_frontend::error::Result;
 use serde_json::json;
 
 use crate::cli::args::{Cli, Command};
 use crate::cli::target::Target;
 use crate::cli::{demo, load, progress};
-use crate::common::error::Result;
-use crate::common::output::Output;
+use crate::output::Output;
 #[cfg(feature = "server")]
 use crate::serve;
 

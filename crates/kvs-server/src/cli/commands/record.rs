@@ -5,14 +5,14 @@
 //! `RING.PUT`. `get` never guesses which of the two forms a record has.
 
 use kvs::{CallOptions, Key, Value};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::parse::period::Period;
+use kvs_frontend::types::limits;
 use serde_json::json;
 
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::common::error::{Failure, Result};
-use crate::common::limits;
-use crate::common::output::Output;
-use crate::common::period::Period;
+use crate::output::Output;
 
 pub(crate) async fn get(key: String, raw: bool, target: &Target, out: &mut Output) -> Result {
     let bytes = target.open().await?.records().get(&Key::from(key.as_str())).await?;

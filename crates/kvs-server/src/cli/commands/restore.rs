@@ -4,15 +4,15 @@ use indicatif::{HumanBytes, HumanCount};
 use jiff::Timestamp;
 use kvs::Kvs;
 use kvs::archive::{self, RestoreOptions, RestoredUsers, Summary};
+use kvs_frontend::error::{Failure, Result};
+use kvs_transfer::location::LocalArchive;
 use serde_json::json;
 
 use crate::cli::args::{ArchiveArgs, RestoreArgs};
 use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::common::error::{Failure, Result};
-use crate::common::location::LocalArchive;
-use crate::common::output::Output;
-use crate::common::signals::Signals;
+use crate::output::Output;
+use crate::signals::Signals;
 
 pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -> Result {
     let mut signals = Signals::new()?;

@@ -3,19 +3,19 @@
 use comfy_table::CellAlignment::{Left, Right};
 use kvs::client::Connection;
 use kvs::cluster::{self, Quorum};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::status::ring_plan::{MemberPlan, RingPlan};
+use kvs_frontend::status::ring_status::{
+    MemberRole, MemberState, MemberStatus, MovingStatus, RingStatus,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::cli::args::ring::{PlaceArgs, PlanCommand, RingCommand};
 use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
 use crate::cli::target::Target;
-use crate::common::error::{Failure, Result};
-use crate::common::output::Output;
 use crate::flags::store::StoreArgs;
-use crate::frontend::ring_plan::{MemberPlan, RingPlan};
-use crate::frontend::ring_status::{
-    MemberRole, MemberState, MemberStatus, MovingStatus, RingStatus,
-};
+use crate::output::Output;
 
 pub(crate) async fn run(command: RingCommand, target: &Target, out: &mut Output) -> Result {
     match command {

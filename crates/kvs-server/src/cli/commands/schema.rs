@@ -3,12 +3,12 @@
 use comfy_table::CellAlignment::{Left, Right};
 use futures_util::TryStreamExt;
 use kvs::{JsonRecord, Table};
+use kvs_frontend::error::Result;
 use serde_json::{Value, json};
 
 use crate::cli::args::SchemaCommand;
 use crate::cli::target::Target;
-use crate::common::error::Result;
-use crate::common::output::Output;
+use crate::output::Output;
 
 pub(crate) async fn run(command: SchemaCommand, target: &Target, out: &mut Output) -> Result {
     let SchemaCommand::Status = command;

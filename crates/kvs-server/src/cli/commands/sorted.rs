@@ -2,15 +2,15 @@
 
 use futures_util::{StreamExt, TryStreamExt};
 use kvs::{DbaError, Kvs, Order};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::types::codec::{Codec, to_text};
+use kvs_frontend::types::sorted::SortedSet;
 use serde_json::json;
 
 use crate::cli::args::SortedCommand;
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::common::codec::{Codec, to_text};
-use crate::common::error::{Failure, Result};
-use crate::common::output::Output;
-use crate::common::sorted::SortedSet;
+use crate::output::Output;
 
 pub(crate) async fn run(command: SortedCommand, target: &Target, out: &mut Output) -> Result {
     match command {

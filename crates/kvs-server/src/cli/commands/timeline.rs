@@ -2,15 +2,15 @@
 
 use kvs::timeline::{Merge, Timeline, UNREAD_MAX};
 use kvs::{Kvs, Raw};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::types::timeline::Page;
+use kvs_frontend::types::tree::Tree;
 use serde_json::json;
 
 use super::feed::print_fields;
 use crate::cli::args::timeline::{PageArgs, TimelineCommand};
 use crate::cli::target::Target;
-use crate::common::error::{Failure, Result};
-use crate::common::output::Output;
-use crate::common::timeline::Page;
-use crate::common::tree::Tree;
+use crate::output::Output;
 
 pub(crate) async fn run(command: TimelineCommand, target: &Target, out: &mut Output) -> Result {
     match command {

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use kvs::Database;
 use kvs::env::{Clock, SystemClock};
+use kvs_frontend::access::token::TokenKeys;
+use kvs_frontend::error::{Failure, Result};
 use serde_json::json;
 
 use crate::cli::args::TokenArgs;
-use crate::common::error::{Failure, Result};
-use crate::common::output::Output;
-use crate::frontend::token::TokenKeys;
+use crate::output::Output;
 
 /// Prints a token. It needs neither a store nor a server.
 pub(crate) fn run(

@@ -3,16 +3,16 @@
 use comfy_table::CellAlignment::{Left, Right};
 use console::Term;
 use indicatif::HumanBytes;
+use kvs_frontend::error::Result;
+use kvs_frontend::status::size_scan::SizeScan;
+use kvs_frontend::status::top::{BigKey, BigKeys, HotKey, HotKeys, NodeReport, NodeState, Top};
 use tokio::time::sleep;
 
 use crate::cli::args::TopArgs;
 use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
 use crate::cli::progress;
 use crate::cli::target::Target;
-use crate::common::error::Result;
-use crate::common::output::Output;
-use crate::common::size_scan::SizeScan;
-use crate::common::top::{BigKey, BigKeys, HotKey, HotKeys, NodeReport, NodeState, Top};
+use crate::output::Output;
 
 /// Moves the cursor to the top left corner, and clears the screen.
 const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";

@@ -4,16 +4,18 @@ use std::path::Path;
 
 use comfy_table::CellAlignment::{Left, Right};
 use kvs::client::Connection;
+use kvs_frontend::access::users::{
+    DEFAULT, Digest, PASSWORD_BITS, PasswordHash, generate_password,
+};
+use kvs_frontend::error::{Failure, Result, note};
+use kvs_frontend::parse::secret;
 use serde::Serialize;
 use serde_json::json;
 
 use crate::cli::args::user::{NewPassword, Rights, UserCommand};
 use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
 use crate::cli::input;
-use crate::common::error::{Failure, Result, note};
-use crate::common::output::Output;
-use crate::common::secret;
-use crate::frontend::users::{DEFAULT, Digest, PASSWORD_BITS, PasswordHash, generate_password};
+use crate::output::Output;
 
 /// The feature level from which a ring stores salted hashes.
 const SALTED_LEVEL: u64 = 3;

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use kvs::Kvs;
 use kvs::search::Fields;
+use kvs_frontend::error::Result;
 use serde::{Deserialize, Serialize};
 
 use super::file::Matches;
@@ -11,7 +12,6 @@ use super::model::Match;
 use super::season::Season;
 use super::season_inference::Seasons;
 use crate::cli::progress;
-use crate::common::error::Result;
 
 /// The name of the index.
 const INDEX: &str = "matches";

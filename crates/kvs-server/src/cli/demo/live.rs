@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kvs::entities::Executor;
 use kvs::{Feed, Kvs};
+use kvs_frontend::error::Result;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::sleep;
@@ -16,8 +17,7 @@ use super::season_inference::Seasons;
 use super::{selection, standings};
 use crate::cli::args::DemoArgs;
 use crate::cli::target::Target;
-use crate::common::error::Result;
-use crate::common::output::Output;
+use crate::output::Output;
 use crate::serve;
 
 /// The names that the page reads.

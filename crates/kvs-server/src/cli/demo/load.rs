@@ -17,6 +17,7 @@ use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use kvs::entities::Executor;
 use kvs::{DbaError, Eid, Entry, Feed, Raw, Result, Value, Versioned};
+use kvs_frontend::error::Failure;
 use serde::Serialize;
 
 use super::catalog::Catalog;
@@ -28,7 +29,6 @@ use super::season_inference::Seasons;
 use super::standings::{self, Table};
 use super::warnings;
 use crate::cli::progress::{self, Unit};
-use crate::common::error::Failure;
 
 /// The number of feeds that are filled concurrently.
 const FEEDS_AT_ONCE: usize = 16;

@@ -41,11 +41,12 @@ use std::path::Path;
 use file::Matches;
 use selection::Selection;
 
+use kvs_frontend::error::Result;
+
 use crate::cli::args::DemoArgs;
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::common::error::Result;
-use crate::common::output::Output;
+use crate::output::Output;
 
 /// The built-in data set.
 const FOOTBALL: &[u8] = include_bytes!("../../../data/football.json");

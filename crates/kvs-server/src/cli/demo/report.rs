@@ -7,6 +7,7 @@ use futures_util::TryStreamExt;
 use indicatif::HumanCount;
 use kvs::Standing;
 use kvs::entities::Executor;
+use kvs_frontend::error::{Failure, Result};
 use serde::Serialize;
 
 use super::load::{self, Summary};
@@ -14,8 +15,7 @@ use super::model::Match;
 use super::season::Date;
 use super::selection::Selection;
 use super::standings::{self, Table, Totals};
-use crate::common::error::{Failure, Result};
-use crate::common::output::Output;
+use crate::output::Output;
 
 /// The number of matches to show.
 const MATCHES: usize = 10;

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::TryStreamExt;
 use kvs::entities::Executor;
+use kvs_frontend::error::{Failure, Result};
 
 use super::catalog::{Catalog, nearest};
 use super::file::normalize;
 use super::season::Season;
 use super::{load, standings};
 use crate::cli::args::DemoArgs;
-use crate::common::error::{Failure, Result};
 
 /// The default table, if the file has it: the season that Leicester City won.
 const DIVISION: &str = "English Premier League";

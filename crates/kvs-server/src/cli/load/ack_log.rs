@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use crate::common::error::{Failure, Result};
+use kvs_frontend::error::{Failure, Result};
 
 /// A log with one acknowledged key per line. It does nothing if no file was given.
 pub(super) struct AckLog {

@@ -10,13 +10,13 @@ mod ack_log;
 mod records;
 mod workers;
 
+use kvs_frontend::error::{Failure, Result};
 use serde::Serialize;
 
 use crate::cli::args::LoadArgs;
 use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
 use crate::cli::demo;
-use crate::common::error::{Failure, Result};
-use crate::common::output::Output;
+use crate::output::Output;
 use ack_log::AckLog;
 use workers::{Stats, Work, Workload};
 

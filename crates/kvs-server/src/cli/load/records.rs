@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use kvs_frontend::error::{Failure, Result};
 use serde::Serialize;
 
 use crate::cli::demo::model::{Match, Score};
 use crate::cli::demo::season::{Date, Season};
 use crate::cli::demo::season_inference::Seasons;
-use crate::common::error::{Failure, Result};
 
 /// A key and its value.
 #[derive(Debug)]

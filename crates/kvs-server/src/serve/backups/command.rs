@@ -7,10 +7,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use kvs_transfer::location::local::detached;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 use tokio::time::{sleep, timeout};
-
-use crate::common::location::local::detached;
 
 /// How often the command is checked for having exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

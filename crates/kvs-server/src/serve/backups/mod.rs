@@ -1,6 +1,6 @@
 //! Scheduled backups.
 //!
-//! Every node with a schedule reads the [shared state](crate::frontend::backups) once a second. When a backup is due,
+//! Every node with a schedule reads the [shared state](kvs_frontend::status::backups) once a second. When a backup is due,
 //! the node that claims it first writes the archive to a local file, verifies it, stores it, records it, and applies
 //! retention. It renews its claim during that work. Another node takes over a claim that is no longer renewed.
 //!
@@ -15,13 +15,13 @@ mod runner;
 use std::time::Duration;
 
 use kvs::{Kvs, env};
+use kvs_frontend::port::shutdown::stopped;
+use kvs_frontend::status::backups::Backups;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::settings::Settings;
-use crate::frontend::backups::Backups;
-use crate::frontend::shutdown::stopped;
 pub(crate) use options::BackupOptions;
 pub(super) use options::Schedule;
 use runner::Runner;

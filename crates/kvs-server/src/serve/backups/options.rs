@@ -4,14 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
+use kvs_frontend::error::Result;
+use kvs_frontend::parse::period::Period;
+use kvs_frontend::status::backups::BackupSchedule;
+use kvs_transfer::location::{Location, S3Options};
 use serde::{Serialize, Serializer};
 
-use crate::common::error::Result;
-use crate::common::location::{Location, S3Options};
-use crate::common::period::Period;
 use crate::flags::paths;
 use crate::flags::s3::S3Args;
-use crate::frontend::backups::BackupSchedule;
 
 const EVERY_DEFAULT: Duration = Duration::from_secs(24 * 3_600);
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(12 * 3_600);

@@ -1,6 +1,6 @@
 //! Selects the scheduled backups to delete after a good one.
 
-use crate::common::location::name::BackupName;
+use kvs_transfer::location::name::BackupName;
 
 /// Returns the `files` to delete so that `keep` backups remain, counting `new`.
 ///

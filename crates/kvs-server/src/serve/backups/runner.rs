@@ -7,20 +7,20 @@ use std::time::Duration;
 
 use kvs::env::{Env, blocking};
 use kvs::{DbaError, Kvs};
+use kvs_frontend::cluster::has_level_3;
+use kvs_frontend::error::{Result, one_line};
+use kvs_frontend::port::shutdown::stopped;
+use kvs_frontend::status::backups::{
+    BackupState, Backups, Claim, FailedBackup, GoodBackup, NEEDS_UPGRADE, RunningBackup,
+};
+use kvs_transfer::location::name::BackupName;
+use kvs_transfer::location::{Location, local, until};
 use metrics::counter;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::options::{Destination, Schedule};
 use super::{command, retention};
-use crate::common::error::{Result, one_line};
-use crate::common::location::name::BackupName;
-use crate::common::location::{Location, local, until};
-use crate::frontend::backups::{
-    BackupState, Backups, Claim, FailedBackup, GoodBackup, NEEDS_UPGRADE, RunningBackup,
-};
-use crate::frontend::has_level_3;
-use crate::frontend::shutdown::stopped;
 
 /// How often a running backup renews its claim.
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);

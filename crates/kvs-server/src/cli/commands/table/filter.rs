@@ -2,10 +2,9 @@
 //! them.
 
 use kvs::TableInfo;
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::parse::json;
 use serde_json::{Deserializer, Value};
-
-use crate::common::error::{Failure, Result};
-use crate::common::json;
 
 /// Operators of other query languages. An unquoted value must not start with one of them.
 const OPERATORS: [char; 5] = ['=', '<', '>', '[', '{'];

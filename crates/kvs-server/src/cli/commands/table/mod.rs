@@ -11,20 +11,20 @@ use kvs::{
     CallOptions, Columns, DbaError, Indexes, JsonRecord, Kvs, Table, TableError, TableInfo,
     TableQuery, TableRow,
 };
+use kvs_frontend::error::{self, Failure, Result};
+use kvs_transfer::columns::ReadOptions;
+use kvs_transfer::columns::query::{Plain, Words, key_part};
+use kvs_transfer::counts::Counts;
+use kvs_transfer::coverage::{Coverage, Indexed};
+use kvs_transfer::export::{self, ImportOptions};
+use kvs_transfer::table::{Load, describe, one_or_list};
 use serde_json::{Value, json};
 
 use crate::cli::args::table::{FieldNames, TableCommand};
 use crate::cli::input;
 use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::common::columns::ReadOptions;
-use crate::common::columns::query::{Plain, Words, key_part};
-use crate::common::counts::Counts;
-use crate::common::coverage::{Coverage, Indexed};
-use crate::common::error::{self, Failure, Result};
-use crate::common::export::{self, ImportOptions};
-use crate::common::output::Output;
-use crate::common::table::{Load, describe, one_or_list};
+use crate::output::Output;
 use filter::{Condition, Predicate, as_json, as_text, select_index};
 
 /// The number of records that are aligned together as one printed table.

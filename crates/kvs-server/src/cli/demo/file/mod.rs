@@ -20,11 +20,11 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 use csv::StringRecord;
+use kvs_frontend::error::{Failure, Result};
+use kvs_transfer::records::{Record, RecordFile, RecordSpec, Source};
 
 use super::model::Match;
 use super::warnings;
-use crate::common::error::{Failure, Result};
-use crate::common::records::{Record, RecordFile, RecordSpec, Source};
 use dates::Order;
 
 pub(super) use names::{letters, normalize};

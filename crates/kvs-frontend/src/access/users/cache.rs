@@ -1,0 +1,185 @@
+//! A node's copy of the users, which authenticates clients without a request to the ring.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+
+use tokio::sync::{Mutex, watch};
+
+use super::guesses::Guesses;
+use super::hash_queue::HashQueue;
+use super::list::UserList;
+use super::login::Credentials;
+use super::password::Digest;
+use super::refusals::Refusals;
+use super::replication::LocalCopy;
+use super::user::{DEFAULT, Origin, User};
+use crate::access::auth::{Access, Passwords};
+use crate::parse::secret::Secret;
+
+/// The users of a node. Clones share them.
+#[derive(Clone)]
+pub struct Users(pub(super) Arc<Shared>);
+
+pub(super) struct Shared {
+    state: RwLock<State>,
+    version: AtomicU64,
+    changes: watch::Sender<()>,
+    anonymous: Arc<User>,
+    full: Arc<User>,
+    read_only: Arc<User>,
+    /// Locked from a read of the ring until its result is installed, so that the list never goes back in time.
+    pub(super) copy: Mutex<LocalCopy>,
+    pub(super) guesses: Guesses,
+    pub(super) hash_queue: HashQueue,
+    refusals: Refusals,
+}
+
+struct State {
+    passwords: Passwords,
+    /// `None` while the node can't find out whether the ring has users. Only the password files work then.
+    list: Option<Arc<UserList>>,
+}
+
+impl Users {
+    /// Creates the users of a node that keeps its copy in `file`, without any stored users.
+    pub(super) fn new(passwords: Passwords, file: Option<PathBuf>) -> Self {
+        Self(Arc::new(Shared {
+            state: RwLock::new(State { passwords, list: Some(Arc::default()) }),
+            version: AtomicU64::new(0),
+            changes: watch::Sender::new(()),
+            anonymous: Arc::new(User::built_in(Origin::Anonymous)),
+            full: User::full(),
+            read_only: Arc::new(User::built_in(Origin::ReadPasswordFile)),
+            copy: Mutex::new(LocalCopy::new(file)),
+            guesses: Guesses::new(),
+            hash_queue: HashQueue::default(),
+            refusals: Refusals::default(),
+        }))
+    }
+
+    fn state(&self) -> RwLockReadGuard<'_, State> {
+        self.0.state.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn update(&self, change: impl FnOnce(&mut State)) {
+        change(&mut self.0.state.write().unwrap_or_else(PoisonError::into_inner));
+        self.0.version.fetch_add(1, Ordering::Release);
+        self.0.changes.send_replace(());
+    }
+
+    /// Replaces the passwords of the password files. Clients that have logged in stay connected.
+    pub fn set_passwords(&self, passwords: Passwords) {
+        self.update(|state| state.passwords = passwords);
+    }
+
+    pub(super) fn set_list(&self, mut list: Option<UserList>) {
+        if let Some(list) = &mut list {
+            list.share_hashes(&self.list());
+        }
+        self.update(|state| state.list = list.map(Arc::new));
+    }
+
+    pub(super) fn known_list(&self) -> Option<Arc<UserList>> {
+        self.state().list.clone()
+    }
+
+    /// Returns the stored users.
+    pub fn list(&self) -> Arc<UserList> {
+        self.known_list().unwrap_or_default()
+    }
+
+    /// Returns `default` and the stored users, sorted by name.
+    pub fn all(&self) -> Vec<Arc<User>> {
+        let list = self.list();
+        let default = if self.has_password_file() { &self.0.full } else { &self.0.anonymous };
+        let default = User { is_enabled: !list.is_default_disabled, ..User::clone(default) };
+        let mut all: Vec<_> = list.users.values().cloned().chain([Arc::new(default)]).collect();
+        all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        all
+    }
+
+    /// Returns one of [`all`](Self::all).
+    pub fn get(&self, name: &[u8]) -> Option<Arc<User>> {
+        self.all().into_iter().find(|user| user.name.as_bytes() == name)
+    }
+
+    pub fn has_password_file(&self) -> bool {
+        self.state().passwords.are_required()
+    }
+
+    /// Returns the user of a client that hasn't authenticated, or `None` if it must.
+    pub fn anonymous(&self) -> Option<Arc<User>> {
+        let state = self.state();
+        let is_enabled = state.list.as_ref().is_some_and(|list| !list.is_default_disabled);
+        (is_enabled && !state.passwords.are_required()).then(|| self.0.anonymous.clone())
+    }
+
+    /// Returns the user with these credentials, or `None` if they are wrong or the user is disabled.
+    ///
+    /// This limits no guesses, and accepts a salted password only once it has matched. Call [`log_in`](Self::log_in) first.
+    pub fn authenticate(&self, name: &[u8], password: &[u8]) -> Option<Arc<User>> {
+        if name != DEFAULT.as_bytes() {
+            // Hashing first takes the same time whether or not the user exists.
+            let digest = Digest::of(password);
+            return self.list().get(name).filter(|user| user.accepts(&digest)).cloned();
+        }
+        if !self.has_password_file() {
+            return self.anonymous();
+        }
+        let access = self.state().passwords.access(password)?;
+        Some(if access == Access::Full { &self.0.full } else { &self.0.read_only }.clone())
+    }
+
+    /// Returns the current rights of a user that has logged in, or `None` if it was removed or disabled since.
+    pub fn current(&self, user: &Arc<User>) -> Option<Arc<User>> {
+        match user.origin {
+            Origin::Stored { .. } => {
+                let found = self.list().get(user.name.as_bytes()).cloned();
+                found.filter(|found| found.origin == user.origin && found.is_enabled)
+            }
+            Origin::Anonymous => self.anonymous(),
+            Origin::PasswordFile | Origin::ReadPasswordFile => Some(user.clone()),
+        }
+    }
+
+    /// Waits until `user` is removed or disabled, gets other rights to data, or loses the password of its `credentials`.
+    pub async fn revoked(self, user: Arc<User>, credentials: Option<Arc<Credentials>>) {
+        let mut changes = self.changes();
+        while self.current(&user).is_some_and(|current| current.has_same_rights(&user))
+            && credentials
+                .as_ref()
+                .is_none_or(|it| self.authenticate(&it.name, &it.password).is_some())
+        {
+            // `self` keeps the sender alive.
+            let _ = changes.changed().await;
+        }
+    }
+
+    /// Returns the log of the requests that this node has refused.
+    pub fn refusals(&self) -> &Refusals {
+        &self.0.refusals
+    }
+
+    /// Returns a number that grows with each change. Read it before [`current`](Self::current).
+    pub fn version(&self) -> u64 {
+        self.0.version.load(Ordering::Acquire)
+    }
+
+    /// Subscribes to changes.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.0.changes.subscribe()
+    }
+}
+
+impl From<Passwords> for Users {
+    fn from(passwords: Passwords) -> Self {
+        Self::new(passwords, None)
+    }
+}
+
+impl From<Option<Secret>> for Users {
+    fn from(password: Option<Secret>) -> Self {
+        Passwords::from(password).into()
+    }
+}

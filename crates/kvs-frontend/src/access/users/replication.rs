@@ -1,0 +1,305 @@
+//! Stores the users in the ring, and keeps each node's copy up to date.
+//!
+//! The list is one register, [`USERS`], which is changed by compare-and-set. The node that changes it then asks all others
+//! to read it again. Each node also polls it, for requests that it has missed.
+//!
+//! A node writes its copy to a file, so that it knows its users after a restart without a quorum. A new node asks the
+//! others for theirs.
+
+use std::io::{ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{Stream, StreamExt};
+use kvs::cluster::{NodeId, OwnerCallError, RegionHandler};
+use kvs::env::{Background, blocking};
+use kvs::{DbaError, Kvs, Raw, Register, USERS};
+use tokio::time::{sleep, timeout};
+
+use super::cache::Users;
+use super::commands::CommandInfo;
+use super::list::{BLANK, ChangeError, PASSWORD_RULES_MAX, UserList};
+use super::password::{Digest, PasswordHash};
+use super::rules::names_password;
+use crate::access::auth::Passwords;
+use crate::cluster::has_level_3;
+use crate::cluster::may_exist;
+use crate::log_throttle::Throttle;
+
+/// The name of the copy in the data directory.
+const FILE: &str = "users";
+/// The name under which nodes register their handler.
+const REGION: &str = "users";
+/// The request to read the ring. The reply is empty.
+const REFRESH: u8 = 0;
+/// The request for a node's copy. The reply is the encoded list, or empty if the node doesn't know it.
+const FETCH: u8 = 1;
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The interval between polls. It is added again for each [`POLL_BYTES`] of the list.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_BYTES: usize = 128 << 10;
+/// How often a change is tried when other nodes change the list concurrently.
+const ATTEMPTS_MAX: usize = 100;
+
+/// The encoded list that a node serves from, and its file.
+pub(super) struct LocalCopy {
+    file: Option<PathBuf>,
+    /// `None` until the list is known.
+    bytes: Option<Vec<u8>>,
+    /// Whether the file holds `bytes`.
+    is_saved: bool,
+}
+
+impl LocalCopy {
+    pub(super) fn new(file: Option<PathBuf>) -> Self {
+        Self { file, bytes: None, is_saved: true }
+    }
+
+    async fn save(&mut self) {
+        static WARNINGS: Throttle = Throttle::per_minute(1);
+        let file = self.file.clone().filter(|_| !self.is_saved);
+        let Some((file, bytes)) = file.zip(self.bytes.clone()) else { return };
+        let saved = blocking(move || write_privately(&file, &bytes)).await;
+        if let Err(error) = &saved
+            && WARNINGS.admit().is_some()
+        {
+            tracing::warn!(%error, "cannot save the users in the data directory; retrying");
+        }
+        self.is_saved = saved.is_ok();
+    }
+}
+
+/// Replaces `file` atomically. Like every temporary file, it gets the mode 0600.
+fn write_privately(file: &Path, bytes: &[u8]) -> std::io::Result<()> {
+    let directory = file.parent().ok_or(ErrorKind::NotFound)?;
+    let mut new = tempfile::NamedTempFile::new_in(directory)?;
+    new.write_all(bytes)?;
+    new.as_file().sync_all()?;
+    new.persist(file)?;
+    std::fs::File::open(directory)?.sync_all()
+}
+
+impl Users {
+    /// Creates the users of a node, from the copy in its data directory if it has one.
+    pub async fn open(passwords: Passwords, data_dir: Option<&Path>) -> Self {
+        let file = data_dir.map(|directory| directory.join(FILE));
+        let users = Self::new(passwords, file.clone());
+        let problem = match file.map(std::fs::read) {
+            Some(Ok(bytes)) => match UserList::decode(&bytes) {
+                Ok(list) => {
+                    users.0.copy.lock().await.bytes = Some(bytes);
+                    users.set_list(Some(list));
+                    return users;
+                }
+                Err(error) => error.to_string(),
+            },
+            Some(Err(error))
+                if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+            {
+                error.to_string()
+            }
+            _ => return users,
+        };
+        tracing::warn!(problem, "cannot read the users in the data directory; asking the ring");
+        users.set_list(None);
+        users
+    }
+
+    /// Keeps the users up to date until the result is dropped. Call this before clients can reach `kvs`.
+    pub async fn follow(&self, kvs: &Kvs) -> Background {
+        let follower = Arc::new(Follower { users: self.clone(), kvs: kvs.clone() });
+        let has_copy = self.0.copy.lock().await.bytes.is_some();
+        // Peers come first: a read would elect an owner, and the next node to join an empty ring would need a rebalance.
+        if !has_copy && !follower.fetch().await {
+            let refreshed = timeout(CALL_TIMEOUT, self.refresh(kvs)).await;
+            if !matches!(refreshed, Ok(Ok(()))) {
+                tracing::warn!(
+                    "the users are unknown until the ring responds; only the password files work"
+                );
+                self.set_list(None);
+            }
+        }
+        if let Some(node) = kvs.node() {
+            node.owners().on_call(REGION, Arc::new(Handler(Arc::downgrade(&follower))));
+        }
+        Background::run(async move {
+            if !has_copy {
+                sleep(POLL_INTERVAL).await;
+            }
+            follower.poll().await;
+        })
+    }
+
+    /// Creates or changes a user in the ring, as `ACL SETUSER` does. From feature level 3, plain passwords are salted.
+    pub async fn set(
+        &self,
+        kvs: &Kvs,
+        name: &[u8],
+        rules: &[Vec<u8>],
+        catalog: &'static [CommandInfo<'static>],
+    ) -> Result<(), ChangeError> {
+        if rules.iter().filter(|rule| names_password(rule)).count() > PASSWORD_RULES_MAX {
+            return Err(ChangeError::TooManyPasswords);
+        }
+        let plain = rules.iter().filter_map(|rule| rule.strip_prefix(b">"));
+        let digests = Vec::from_iter(plain.filter(|_| has_level_3(kvs)).map(Digest::of));
+        // Hashing comes first, so that a retry after a concurrent change is quick.
+        let salted =
+            blocking(|| Vec::from_iter(digests.into_iter().map(PasswordHash::salted))).await;
+        let (name, rules) = (name.to_vec(), rules.to_vec());
+        self.change(kvs, move |list| list.set_salted(&name, &rules, catalog, &salted)).await
+    }
+
+    /// Applies `edit` to the users in the ring, atomically. Returns once the reachable nodes serve the result.
+    ///
+    /// `edit` runs on the blocking pool, because it may compute slow hashes.
+    pub async fn change<T: Send + 'static>(
+        &self,
+        kvs: &Kvs,
+        edit: impl Fn(&mut UserList) -> Result<T, ChangeError> + Send + Sync + 'static,
+    ) -> Result<T, ChangeError> {
+        if kvs.node().is_some_and(|node| !node.entities().is_upgraded()) {
+            let on = "before `kvs ring upgrade`";
+            return Err(DbaError::Unsupported { operation: "changing users", on }.into());
+        }
+        let (mut copy, register) = (self.0.copy.lock().await, register(kvs));
+        let edit = Arc::new(edit);
+        for _ in 0..ATTEMPTS_MAX {
+            let stored = register.get().await?;
+            let old = stored.as_ref().map(|Raw(bytes)| bytes).or(copy.bytes.as_ref());
+            let mut list = UserList::decode(old.map_or(BLANK, Vec::as_slice))?;
+            list.share_hashes(&self.list());
+            let (may_salt, edit) = (has_level_3(kvs) || list.has_salted_hashes(), edit.clone());
+            let (result, list) = blocking(move || edit(&mut list).map(|it| (it, list))).await?;
+            if list.has_salted_hashes() && !may_salt {
+                let (operation, on) = ("a salted password hash", "before `kvs ring upgrade`");
+                return Err(DbaError::Unsupported { operation, on }.into());
+            }
+            let new = Raw(list.encode()?);
+            if register.compare_and_set(stored.as_ref(), Some(&new)).await? {
+                // Unlike its encoding, the list knows the digests of its new passwords.
+                self.set_list(Some(list));
+                self.install(&mut copy, new.0).await?;
+                drop(copy);
+                call_others(kvs, REFRESH).count().await;
+                return Ok(result);
+            }
+        }
+        Err(ChangeError::Contended)
+    }
+
+    /// Makes all reachable nodes serve the users that a restore has written. If that fails, their next poll does it.
+    pub async fn reload(&self, kvs: &Kvs) {
+        let _ = self.refresh(kvs).await;
+        call_others(kvs, REFRESH).count().await;
+    }
+
+    /// Reads the users from the ring, and serves them.
+    pub(super) async fn refresh(&self, kvs: &Kvs) -> Result<(), DbaError> {
+        let mut copy = self.0.copy.lock().await;
+        let known = copy.bytes.clone().filter(|bytes| bytes != BLANK);
+        let stored = match known.is_some() || may_exist(kvs, USERS).await? {
+            true => register(kvs).get().await?,
+            false => None,
+        };
+        match (stored, known) {
+            (Some(Raw(bytes)), _) => self.install(&mut copy, bytes).await,
+            (None, None) => self.install(&mut copy, BLANK.to_vec()).await,
+            // No change deletes the register, so the ring has lost it. Forgetting the users could open the ports to everyone.
+            (None, Some(bytes)) => {
+                register(kvs).compare_and_set(None, Some(&Raw(bytes))).await.map(drop)
+            }
+        }
+    }
+
+    /// Serves the encoded list `bytes`, and saves it.
+    async fn install(&self, copy: &mut LocalCopy, bytes: Vec<u8>) -> Result<(), DbaError> {
+        if copy.bytes.as_ref() != Some(&bytes) {
+            self.set_list(Some(UserList::decode(&bytes)?));
+            (copy.bytes, copy.is_saved) = (Some(bytes), false);
+        }
+        copy.save().await;
+        Ok(())
+    }
+}
+
+fn register(kvs: &Kvs) -> Register<Raw> {
+    kvs.entities().all_databases().register(USERS)
+}
+
+/// Sends `request` to all other members, and returns their replies as they arrive.
+fn call_others(
+    kvs: &Kvs,
+    request: u8,
+) -> impl Stream<Item = Result<Vec<u8>, OwnerCallError>> + Send + Unpin + use<> {
+    let calls = FuturesUnordered::new();
+    if let Some(node) = kvs.node()
+        && let Some(layout) = node.layout()
+    {
+        for peer in layout.members().keys().copied().filter(|peer| *peer != node.id()) {
+            let owners = node.owners();
+            calls.push(async move { owners.call(peer, REGION, vec![request], CALL_TIMEOUT).await });
+        }
+    }
+    calls
+}
+
+/// The users of a running node.
+struct Follower {
+    users: Users,
+    kvs: Kvs,
+}
+
+impl Follower {
+    async fn poll(&self) {
+        loop {
+            let refreshed = self.users.refresh(&self.kvs).await;
+            let size = self.users.0.copy.lock().await.bytes.as_ref().map(Vec::len);
+            if let Err(error) = refreshed {
+                tracing::debug!(%error, "cannot read the users");
+                if size.is_none() {
+                    self.fetch().await;
+                }
+            }
+            let intervals = 1 + size.unwrap_or(0) / POLL_BYTES;
+            sleep(POLL_INTERVAL * u32::try_from(intervals).unwrap_or(1)).await;
+        }
+    }
+
+    /// Takes the copy of another node if this one has none. Returns whether it has one now.
+    async fn fetch(&self) -> bool {
+        let mut replies = call_others(&self.kvs, FETCH);
+        while let Some(reply) = replies.next().await {
+            let Ok(bytes) = reply else { continue };
+            let mut copy = self.users.0.copy.lock().await;
+            if copy.bytes.is_some() || self.users.install(&mut copy, bytes).await.is_ok() {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+/// Answers other nodes. The reference is weak, because the node owns its handlers.
+struct Handler(Weak<Follower>);
+
+#[async_trait]
+impl RegionHandler for Handler {
+    async fn call(&self, _: NodeId, request: Vec<u8>) -> Vec<u8> {
+        let Some(follower) = self.0.upgrade() else { return Vec::new() };
+        match request.as_slice() {
+            [FETCH] => {
+                follower.users.known_list().and_then(|it| it.encode().ok()).unwrap_or_default()
+            }
+            [REFRESH] => {
+                // The next poll repeats a read that failed.
+                let _ = follower.users.refresh(&follower.kvs).await;
+                Vec::new()
+            }
+            _ => Vec::new(),
+        }
+    }
+}

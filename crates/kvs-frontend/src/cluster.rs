@@ -1,0 +1,16 @@
+//! What a front end asks of its cluster before it uses a feature.
+
+use kvs::{DbaError, Kvs};
+
+/// Returns `false` if the entity `name`, which needs feature level 2, can't exist yet. Unlike a read, this needs no owner
+/// for its bucket, and no quorum. So a node can poll a reserved entity, and an empty ring stays empty.
+pub(crate) async fn may_exist(kvs: &Kvs, name: &[u8]) -> Result<bool, DbaError> {
+    let Some(store) = kvs.node().map(|node| node.entities()) else { return Ok(true) };
+    let Some(bucket) = store.part_of(name) else { return Ok(true) };
+    Ok(store.is_upgraded() && store.part(bucket).await?.is_some_and(|(used, _)| used == bucket))
+}
+
+/// Returns whether a server's store has the features of level 3, as an embedded one does.
+pub fn has_level_3(kvs: &Kvs) -> bool {
+    kvs.node().is_none_or(|node| node.has_level(kvs::cluster::Level::V3))
+}

@@ -1,0 +1,267 @@
+//! The error type of the front ends, and its formatting.
+
+use std::any::type_name;
+use std::error::Error as StdError;
+use std::fmt;
+use std::io::{self, Write};
+
+use kvs::board::{BoardError, BoardRefusal};
+use kvs::client::ClientError;
+use kvs::{DbaError, FileError, LeaderboardError, Outcome, TableError};
+
+/// The result of a command.
+pub type Result<T = (), E = Failure> = std::result::Result<T, E>;
+
+/// The reason that a command failed.
+#[derive(Debug)]
+pub enum Failure {
+    /// The requested item does not exist. Nothing changed.
+    NotFound(String),
+    /// The input or the current state does not allow the command. Nothing changed.
+    Refused(String),
+    /// The arguments conflict with each other. Nothing changed.
+    Usage(String),
+    /// An I/O operation outside the store failed. Nothing changed in the store.
+    Input {
+        /// The operation or path that failed.
+        what: String,
+        /// The operating system's error.
+        source: io::Error,
+    },
+    /// Writing the output failed. The command itself has already run.
+    Output(io::Error),
+    /// The store returned an error.
+    Store(kvs::Error),
+    /// A server returned an error or is unreachable.
+    Server(ClientError),
+    /// A bulk operation completed only in part. It is safe to run it again.
+    Incomplete {
+        /// A description of the unfinished part.
+        what: String,
+        /// The error that stopped the operation, or `None` if it finished but failed verification.
+        source: Option<Box<kvs::Error>>,
+    },
+    /// An application stored values of another type where the command expects strings. Nothing changed.
+    NotStrings(String),
+    /// A long operation was interrupted. Its progress is kept, and running it again resumes it.
+    Interrupted {
+        /// A description of the operation.
+        work: String,
+        /// The error that interrupted it.
+        source: Box<kvs::Error>,
+    },
+}
+
+impl Failure {
+    /// Creates a [`Failure::NotFound`].
+    pub fn not_found(what: impl Into<String>) -> Self {
+        Self::NotFound(what.into())
+    }
+
+    /// Creates a [`Failure::Input`].
+    pub fn input(what: impl Into<String>, source: io::Error) -> Self {
+        Self::Input { what: what.into(), source }
+    }
+
+    /// Returns a converter for errors from reading strings out of the entity `name`, which may hold another type.
+    pub fn reading<E: Into<kvs::Error>>(kind: &str, name: &str) -> impl FnOnce(E) -> Self {
+        move |error| {
+            let error = error.into();
+            not_strings(kind, name, &error).map_or_else(|| error.into(), Self::NotStrings)
+        }
+    }
+
+    fn store_error(&self) -> Option<&kvs::Error> {
+        match self {
+            Self::Store(error) => Some(error),
+            Self::Interrupted { source, .. } => Some(source),
+            _ => None,
+        }
+    }
+
+    /// Returns whether anything may have changed.
+    pub fn outcome(&self) -> Outcome {
+        match self {
+            Self::Interrupted { .. } | Self::Incomplete { .. } | Self::Output(_) => {
+                Outcome::Unknown
+            }
+            Self::Server(error) => error.outcome(),
+            _ => self.store_error().map_or(Outcome::NotApplied, kvs::Error::outcome),
+        }
+    }
+
+    /// Returns whether the same command may succeed later.
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::Server(error) => error.is_retryable(),
+            Self::Incomplete { source: Some(error), .. } => error.is_retryable(),
+            _ => self.store_error().is_some_and(kvs::Error::is_retryable),
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotFound(what)
+            | Self::Refused(what)
+            | Self::Usage(what)
+            | Self::NotStrings(what)
+            | Self::Incomplete { what, .. }
+            | Self::Input { what, .. } => f.write_str(what),
+            Self::Server(error @ ClientError::Password { .. }) => {
+                write!(f, "{error} (see --password-file and --user)")
+            }
+            Self::Server(error @ ClientError::Refused { address, reply })
+                if error.is_unknown_command() =>
+            {
+                write!(
+                    f,
+                    "{address} probably runs an older release; upgrade it, or connect to another node. It replied: {reply}"
+                )
+            }
+            Self::Server(error) => error.fmt(f),
+            Self::Output(_) => f.write_str("cannot write the output"),
+            Self::Store(error) => error.fmt(f),
+            Self::Interrupted { work, .. } => write!(f, "{work} was interrupted"),
+        }
+    }
+}
+
+impl StdError for Failure {
+    fn source(&self) -> Option<&(dyn StdError + 'static)> {
+        match self {
+            Self::NotFound(_) | Self::Refused(_) | Self::Usage(_) | Self::NotStrings(_) => None,
+            Self::Server(error) => error.source(),
+            Self::Incomplete { source, .. } => {
+                source.as_ref().map(|error| &**error as &(dyn StdError + 'static))
+            }
+            Self::Input { source, .. } | Self::Output(source) => Some(source),
+            Self::Store(error) => error.source(),
+            Self::Interrupted { source, .. } => Some(&**source),
+        }
+    }
+}
+
+impl From<kvs::Error> for Failure {
+    fn from(error: kvs::Error) -> Self {
+        match error {
+            kvs::Error::File(error @ FileError::NotFound { .. }) => {
+                Self::NotFound(error.to_string())
+            }
+            #[cfg(feature = "search")]
+            kvs::Error::Search(error @ kvs::search::SearchError::NoIndex) => {
+                Self::NotFound(error.to_string())
+            }
+            kvs::Error::Board(
+                error @ BoardError::Refused { reason: BoardRefusal::NotDeclared, .. },
+            ) => Self::NotFound(error.to_string()),
+            kvs::Error::Archive(error @ kvs::archive::ArchiveError::NotFound { .. }) => {
+                Self::NotFound(error.to_string())
+            }
+            kvs::Error::Server(error) => Self::Server(error),
+            error => Self::Store(error),
+        }
+    }
+}
+
+impl From<DbaError> for Failure {
+    fn from(error: DbaError) -> Self {
+        Self::Store(error.into())
+    }
+}
+
+impl From<LeaderboardError> for Failure {
+    fn from(error: LeaderboardError) -> Self {
+        kvs::Error::from(error).into()
+    }
+}
+
+impl From<BoardError> for Failure {
+    fn from(error: BoardError) -> Self {
+        kvs::Error::from(error).into()
+    }
+}
+
+impl From<TableError> for Failure {
+    fn from(error: TableError) -> Self {
+        kvs::Error::from(error).into()
+    }
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        Self::Server(error)
+    }
+}
+
+impl From<FileError> for Failure {
+    fn from(error: FileError) -> Self {
+        kvs::Error::from(error).into()
+    }
+}
+
+/// Returns a message that names the entity, if `error` says that a value in it could not be decoded as a string.
+pub fn not_strings(kind: &str, name: &str, error: &kvs::Error) -> Option<String> {
+    match error {
+        kvs::Error::Dba(DbaError::Decode { what, detail }) if *what == type_name::<String>() => {
+            Some(format!("{kind} {name:?} holds a value of another type, not a string ({detail})"))
+        }
+        _ => None,
+    }
+}
+
+/// Prints a note on stderr, for example about how ambiguous input was interpreted.
+pub fn note(note: &str, json: bool) {
+    // A failure to write to stderr cannot be reported anywhere.
+    let _ = match json {
+        true => writeln!(io::stderr(), "{}", serde_json::json!({ "note": note })),
+        false => writeln!(io::stderr(), "kvs: {note}"),
+    };
+}
+
+/// Formats an error and its causes as one line, skipping causes that the text already contains.
+pub fn one_line(error: &dyn StdError) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(error) = cause {
+        let more = error.to_string();
+        if !text.contains(&more) {
+            text = format!("{text}: {more}");
+        }
+        cause = error.source();
+    }
+    join_lines(&text)
+}
+
+/// Joins the lines of `text` with spaces.
+pub fn join_lines(text: &str) -> String {
+    text.lines().map(str::trim).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_command_suggests_an_upgrade() {
+        let (address, reply) =
+            ("127.0.0.1:6380".parse().unwrap(), "unknown command 'ACL'".to_owned());
+        let text = one_line(&Failure::Server(ClientError::Refused { address, reply }));
+        assert!(text.contains("older release") && text.ends_with("'ACL'"), "{text}");
+    }
+
+    #[test]
+    fn causes_appear_once_in_one_line() {
+        let full = || io::Error::other("no space\n left");
+        let cases: [(Failure, &str); 4] = [
+            (Failure::input("a.txt", full()), "a.txt: no space left"),
+            (Failure::input("a.txt: no space\n left", full()), "a.txt: no space left"),
+            (Failure::Output(full()), "cannot write the output: no space left"),
+            (Failure::not_found("no key"), "no key"),
+        ];
+        for (failure, expected) in cases {
+            assert_eq!(one_line(&failure), expected);
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! What the front ends of kvs share: the command line, the Redis port and the HTTP port.
+//!
+//! Programs use `kvs-server`, `kvs-redis`, `kvs-http` and `kvs-transfer`, which re-export what they need from here. The hidden
+//! modules serve those crates, and may change in any release.
+
+#[cfg(feature = "server")]
+#[doc(hidden)]
+pub mod access;
+#[cfg(feature = "server")]
+#[doc(hidden)]
+pub mod cluster;
+pub mod error;
+#[cfg(feature = "server")]
+#[doc(hidden)]
+pub mod log_throttle;
+#[doc(hidden)]
+pub mod parse;
+#[cfg(feature = "server")]
+#[doc(hidden)]
+pub mod port;
+#[doc(hidden)]
+pub mod status;
+#[doc(hidden)]
+pub mod types;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Locks `mutex`, even if a thread has panicked while it held the lock.
+#[doc(hidden)]
+pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,25 @@
+//! What a node reports about itself and its cluster.
+//!
+//! - `Node`: the status of the local node. `ring_status` and `ring_plan`: reports that both ports return.
+//! - `backups`: the state of scheduled backups.
+//! - `diagnostics`: the slow log, the hottest and biggest keys, and the load of all nodes. `usage`: memory and CPU time.
+//! - [`top`]: the reports of `kvs top`. [`size_scan`]: finds the biggest keys. [`printable`]: binary keys as text.
+
+#[cfg(feature = "server")]
+pub mod backups;
+#[cfg(feature = "server")]
+pub mod diagnostics;
+#[cfg(feature = "server")]
+mod node;
+pub mod printable;
+#[cfg(feature = "server")]
+pub mod ring_plan;
+#[cfg(feature = "server")]
+pub mod ring_status;
+pub mod size_scan;
+pub mod top;
+#[cfg(feature = "server")]
+pub mod usage;
+
+#[cfg(feature = "server")]
+pub use node::Node;

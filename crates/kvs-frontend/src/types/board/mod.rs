@@ -1,0 +1,15 @@
+//! The parts of boards that the command line, the Redis port and HTTP share.
+//!
+//! - [`parse`]: scores, bounds and submissions, from text and JSON. [`query`]: selects periods and entries.
+//! - [`Board`]: the handle. [`reply`]: the fields of each reply, independent of the protocol.
+
+mod handle;
+pub mod parse;
+pub mod query;
+pub mod reply;
+
+pub use handle::Board;
+use kvs::board::Number;
+
+/// One number per column.
+pub type Score = Vec<Number>;

@@ -1,0 +1,257 @@
+//! `/v1/export` and `/v1/import`: an entity as a CSV or JSON Lines file.
+
+use std::io::{Seek, Write};
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::StatusCode;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use kvs::env::blocking;
+use kvs::{Database, Kvs};
+use kvs_frontend::access::check_key;
+use kvs_frontend::access::users::{Right, User};
+use kvs_frontend::error::Failure;
+use kvs_transfer::columns::{self, ReadOptions};
+use kvs_transfer::counts::{Counts, is_zero};
+use kvs_transfer::export::{self, Format, ImportOptions, KeyRights, Selection};
+use kvs_transfer::progress::Progress;
+use kvs_transfer::records::Source;
+use serde::Serialize;
+use tokio::sync::Semaphore;
+use utoipa::ToSchema;
+
+use crate::auth::Caller;
+use crate::operation::{Content, Describe, Operation};
+use crate::request::{Parameters, Path, Store};
+use crate::response::{ApiError, ApiResult, Json, Streamed};
+use crate::route::{Needs, Parameter, Route};
+use crate::tokens::Scope;
+use crate::transfer::Transfer;
+
+/// The largest body of an import.
+const BODY_BYTES_MAX: u64 = 16 << 30;
+
+/// Limits the imports that parse and write at the same time, each of which holds a batch and its largest record.
+static IMPORTS: Semaphore = Semaphore::const_new(4);
+
+/// The result of an import.
+#[derive(Serialize, ToSchema)]
+struct Imported {
+    /// The records that were combined with an earlier score, if any.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    merged: u64,
+    /// Remarks on how the file was read.
+    notes: Vec<String>,
+    /// The number of records in the file.
+    records: u64,
+    /// The records that replaced an earlier record of the file or stored data, if any.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    replaced: u64,
+    /// The records that were left out because their key was taken, if any.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    skipped: u64,
+    /// The type of the entity.
+    #[serde(rename = "type")]
+    kind: String,
+}
+
+/// An export in either format.
+struct Download;
+
+impl Describe for Download {
+    fn describe(operation: &mut Operation) {
+        let content = ["text/csv", "application/x-ndjson"].map(Content::text);
+        operation.respond(
+            StatusCode::OK,
+            &content,
+            &[("Content-Disposition", "suggests a file name")],
+        );
+    }
+}
+
+/// A user in the database of its request.
+#[derive(Debug)]
+struct UserRights(Arc<User>, Database);
+
+impl KeyRights for UserRights {
+    fn may_read(&self, key: &[u8]) -> bool {
+        check_key(&self.0, Right::Read, self.1, key).is_ok()
+    }
+
+    fn may_write(&self, key: &[u8]) -> bool {
+        check_key(&self.0, Right::Write, self.1, key).is_ok()
+    }
+}
+
+/// Returns the routes, in the order in which their examples run.
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/import/{name}", "import_entity", "Imports the body: an export, or any CSV, JSON or JSON Lines file", import)
+            .needs(Needs::Key(Right::Write))
+            .with(&[
+                Parameter::string("as", "the type to create: table, feed, leaderboard, board, sorted, list, set, zset, hash, stream, timeline or index; by default the export's, or that of the name"),
+                Parameter::string("member", "the column with the members"),
+                Parameter::string("score", "the column with the scores; for a board, one for each of its columns, separated by commas"),
+                Parameter::string("key", "the columns that form a key, separated by commas"),
+                Parameter::string("value", "the column with the values"),
+                Parameter::string("time", "the column with the times of a feed's entries"),
+                Parameter::flag("append", "adds the entries of a feed's export with new numbers and times, or adds to a list that exists"),
+                Parameter::string("mode", "how a score combines with the member's earlier one; default set").one_of(&["set", "add", "best"]),
+                Parameter::flag("allow_future", "accepts times in the future"),
+                Parameter::string("type", "declares a column's type, e.g. zip=string").repeatable(),
+                Parameter::string("date_order", "dmy, mdy or ymd; inferred by default").one_of(&["dmy", "mdy", "ymd"]),
+                Parameter::string("decimal", "point or comma; inferred by default").one_of(&["point", "comma"]),
+                Parameter::string("null", "text that marks a missing value"),
+                Parameter::string("records", "where a JSON object has its records, e.g. data.players"),
+            ])
+            .example_url("/v1/import/scorers?as=leaderboard&member=player&score=goals")
+            .example_body("player,goals\nann,3\nbob,5\n")
+            .example_response(200, r#"{"type":"leaderboard","records":2,"notes":["column types: goals: integer"]}"#),
+        Route::get("/v1/export/{name}", "export_entity", "Downloads an entity, or the results of a search, as CSV or JSON Lines", export)
+            .needs(Needs::Read)
+            .with(&[
+                Parameter::string("format", "csv or jsonl; default jsonl").one_of(&["csv", "jsonl"]),
+                Parameter::flag("bare", "omits the `_kvs` description"),
+                Parameter::integer("limit", "the maximum number of records; all by default"),
+                Parameter::string("period", "only this period of a board"),
+                Parameter::string("query", "the documents of an index that match this query"),
+                Parameter::string("text", "the documents of an index that match these words, as typed into a search box"),
+                Parameter::string("sort", "sorts search results by this field"),
+                Parameter::flag("descending", "reverses the order of `sort`"),
+            ])
+            .example_url("/v1/export/scorers?format=csv&bare")
+            .example_response(200, "rank,member,score\n1,bob,5.0\n2,ann,3.0\n"),
+    ]
+}
+
+async fn export(
+    transfer: Transfer,
+    Store(kvs): Store,
+    scope: Scope,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+) -> ApiResult<Streamed<Download>> {
+    let (format, is_bare) =
+        (parameters.parse("format")?.unwrap_or_default(), parameters.flag("bare")?);
+    let selection = Selection {
+        name,
+        limit: parameters.parse("limit")?,
+        period: parameters.parse("period")?,
+        query: parameters.take("query"),
+        text: parameters.take("text"),
+        sort: parameters.take("sort"),
+        is_descending: parameters.flag("descending")?,
+        rights: Some(Arc::new(UserRights(scope.user.clone(), kvs.selected_database()))),
+    };
+    let selection = permitted(&kvs, &scope, selection).await?;
+    let chunks = export::export(&kvs, &selection, format, is_bare).await;
+    let mut chunks = chunks.map_err(ApiError::from_failure)?.map_ok(|chunk| chunk.text);
+    // An error here still gets a status. After the head is sent, it can only cut the response short.
+    let first = chunks.try_next().await.map_err(ApiError::from_failure)?;
+    let (content_type, extension) = match format {
+        Format::Csv => ("text/csv; charset=utf-8", "csv"),
+        Format::JsonLines => ("application/x-ndjson", "jsonl"),
+    };
+    let file = selection.name.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
+    let headers = [
+        (CONTENT_TYPE, content_type.to_owned()),
+        (CONTENT_DISPOSITION, format!("attachment; filename=\"{file:.100}.{extension}\"")),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
+    ];
+    Ok(Streamed::new((headers, transfer.send(stream::iter(first.map(Ok)).chain(chunks)))))
+}
+
+/// Checks that the user may read what `selection` names, which may be a key or an index.
+async fn permitted(kvs: &Kvs, scope: &Scope, selection: Selection) -> ApiResult<Selection> {
+    let name = &*selection.name;
+    if scope.user.may_all(Right::Read, kvs.selected_database()) && scope.require(name).is_ok() {
+        return Ok(selection);
+    }
+    #[cfg(feature = "search")]
+    {
+        crate::rights::check_index(kvs, &scope.user, Right::Read, name).await?;
+        if scope.require(name).is_err() {
+            // A search never exports the key of the same name.
+            let query =
+                selection.query.or_else(|| selection.text.is_none().then(|| "*".to_owned()));
+            return Ok(Selection { query, ..selection });
+        }
+    }
+    scope.require(name)?;
+    Ok(selection)
+}
+
+async fn import(
+    transfer: Transfer,
+    Store(kvs): Store,
+    Caller(user): Caller,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+    body: Body,
+) -> ApiResult<Json<Imported>> {
+    let list = |names: Option<String>| {
+        names.iter().flat_map(|it| it.split(',')).map(str::to_owned).collect()
+    };
+    let options = ImportOptions {
+        kind: parameters.take("as"),
+        member: parameters.take("member"),
+        score: list(parameters.take("score")),
+        key: list(parameters.take("key")),
+        value: parameters.take("value"),
+        time: parameters.take("time"),
+        append: parameters.flag("append")?,
+        mode: parameters.parse("mode")?,
+        allow_future: parameters.flag("allow_future")?,
+        read: read_options(&mut parameters).map_err(ApiError::bad_request)?,
+        rights: Some(Arc::new(UserRights(user, kvs.selected_database()))),
+    };
+    let source = spool(&kvs, &transfer, body).await.map_err(ApiError::from_failure)?;
+    // The semaphore is never closed.
+    let _running = IMPORTS.acquire().await.ok();
+    let imported = export::import(&kvs, &name, source, options, Progress::default()).await;
+    let imported = imported.map_err(ApiError::from_failure)?;
+    let kind = imported.kind.to_owned();
+    let Counts { merged, records, replaced, skipped } = imported.counts;
+    Ok(Json(Imported { merged, notes: imported.notes, records, replaced, skipped, kind }))
+}
+
+fn read_options(parameters: &mut Parameters) -> Result<ReadOptions, String> {
+    let types =
+        std::iter::from_fn(|| parameters.take("type")).map(|text| columns::declaration(&text));
+    Ok(ReadOptions {
+        types: types.collect::<Result<_, _>>()?,
+        date_order: parameters
+            .take("date_order")
+            .as_deref()
+            .map(columns::date_order)
+            .transpose()?,
+        decimal_mark: parameters
+            .take("decimal")
+            .as_deref()
+            .map(columns::decimal_mark)
+            .transpose()?,
+        nulls: parameters.take("null").into_iter().collect(),
+        records: parameters.take("records"),
+    })
+}
+
+/// Copies the body to a temporary file, because an import reads it more than once.
+async fn spool(kvs: &Kvs, transfer: &Transfer, body: Body) -> Result<Source, Failure> {
+    let failed = |source| Failure::input("cannot receive the body; nothing was done", source);
+    let (mut chunks, mut bytes) = (transfer.receive(body), 0);
+    let file = blocking(tempfile::tempfile).await.map_err(failed)?;
+    let mut file = kvs.reserve_guard().await?.guard(file);
+    while let Some(chunk) = chunks.try_next().await.map_err(failed)? {
+        bytes += chunk.len() as u64;
+        if bytes > BODY_BYTES_MAX {
+            let gib = BODY_BYTES_MAX >> 30;
+            return Err(Failure::Refused(format!(
+                "the body is larger than {gib} GiB; nothing was done. Use `kvs import`"
+            )));
+        }
+        file = blocking(move || file.write_all(&chunk).map(|()| file)).await.map_err(failed)?;
+    }
+    file.rewind().map_err(failed)?;
+    blocking(move || Source::open("the body", file.into_inner())).await
+}

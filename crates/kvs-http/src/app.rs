@@ -1,0 +1,94 @@
+//! The state of the HTTP port.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use kvs_frontend::access::auth::Passwords;
+use kvs_frontend::access::token::TokenKeys;
+use kvs_frontend::access::users::Users;
+use kvs_frontend::parse::id_window::IdWindow;
+use kvs_frontend::port::command_line::CommandLineSlot;
+use kvs_frontend::status::Node;
+use kvs_frontend::status::diagnostics::Diagnostics;
+use tokio::sync::Semaphore;
+
+use super::events::{STREAMS_DEFAULT, Streams};
+use super::idempotency::memory::MemoryKeys;
+use super::jobs::Jobs;
+use super::memory_budget::transfers_max;
+use crate::telemetry::Telemetry;
+
+/// The state that all handlers share.
+#[derive(Clone)]
+pub struct App {
+    pub(super) node: Arc<dyn Node>,
+    pub(super) telemetry: Telemetry,
+    pub(super) diagnostics: Arc<Diagnostics>,
+    pub(super) jobs: Jobs,
+    /// The directory of backup archives.
+    pub(super) archives: Arc<Path>,
+    /// A permit for each [transfer](super::transfer).
+    pub(super) transfers: Arc<Semaphore>,
+    /// The window of the idempotency keys that clients send.
+    pub(super) id_window: IdWindow,
+    /// The idempotency keys of administrative requests.
+    pub(super) admin_keys: MemoryKeys,
+    /// The idempotency keys of other writes, below feature level 2.
+    pub(super) fallback_keys: MemoryKeys,
+    pub(super) streams: Arc<Streams>,
+    pub(super) command_line: CommandLineSlot,
+    pub(super) token_keys: TokenKeys,
+    pub(super) users: Users,
+}
+
+impl App {
+    /// Creates the state for `node`, with backups in the directory `archives`.
+    pub fn new(node: Arc<dyn Node>, telemetry: Telemetry, archives: PathBuf) -> Self {
+        let transfers = Arc::new(Semaphore::new(transfers_max()));
+        Self {
+            node,
+            telemetry,
+            diagnostics: Arc::default(),
+            jobs: Jobs::new(),
+            archives: archives.into(),
+            transfers,
+            id_window: IdWindow::default(),
+            admin_keys: MemoryKeys::default(),
+            fallback_keys: MemoryKeys::default(),
+            streams: Arc::new(Streams::new(STREAMS_DEFAULT as usize)),
+            command_line: CommandLineSlot::default(),
+            token_keys: TokenKeys::default(),
+            users: Passwords::default().into(),
+        }
+    }
+
+    /// Sets the window of idempotency keys.
+    pub fn with_id_window(self, id_window: IdWindow) -> Self {
+        Self { id_window, ..self }
+    }
+
+    /// Shares the diagnostics with the Redis port.
+    pub fn with_diagnostics(self, diagnostics: Arc<Diagnostics>) -> Self {
+        Self { diagnostics, ..self }
+    }
+
+    /// Runs the commands of `/v1/commands` through `command_line`.
+    pub fn with_command_line(self, command_line: CommandLineSlot) -> Self {
+        Self { command_line, ..self }
+    }
+
+    /// Sets the limit of concurrent event streams.
+    pub fn with_streams_max(self, limit: usize) -> Self {
+        Self { streams: Arc::new(Streams::new(limit)), ..self }
+    }
+
+    /// Sets the users that may log in.
+    pub(super) fn with_users(self, users: Users) -> Self {
+        Self { users, ..self }
+    }
+
+    /// Accepts the read tokens that these keys have signed.
+    pub fn with_token_keys(self, token_keys: TokenKeys) -> Self {
+        Self { token_keys, ..self }
+    }
+}

@@ -1,0 +1,95 @@
+//! The events of feeds and timelines.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use futures_util::stream::{self, Stream, StreamExt};
+use kvs::live::{Encoder, Hub, SharedEvent, Source, Start, Subscription, Update};
+use kvs::{DbaError, FeedChange, Raw};
+use kvs_frontend::types::tree::Tree;
+use serde_json::{Value, json};
+
+use super::renderers::Renderers;
+use super::sse::{self, Message};
+use crate::response::ApiError;
+use crate::tokens::Scope;
+
+/// Encodes a change as the `event` and `data` lines of a server-sent event.
+pub(super) struct FeedEncoder(pub(super) Renderers);
+
+impl Encoder for FeedEncoder {
+    type Event = Box<str>;
+
+    async fn encode(
+        &self,
+        feed: &[u8],
+        changes: Vec<FeedChange<Raw>>,
+    ) -> Result<Vec<(Box<str>, usize)>, DbaError> {
+        let renderer = self.0.get(feed, &changes).await?;
+        let encode = |change: FeedChange<Raw>| {
+            let (name, mut fields) = renderer.event(&change.event);
+            fields.insert(0, ("feed", Tree::Bytes(feed.to_vec())));
+            let lines = sse::fields(name, Tree::Map(fields));
+            let size = lines.len();
+            (lines.into(), size)
+        };
+        Ok(changes.into_iter().map(encode).collect())
+    }
+}
+
+/// Lets a connection send a shared event without copying it.
+struct SharedLines(Arc<SharedEvent<Box<str>>>);
+
+impl AsRef<[u8]> for SharedLines {
+    fn as_ref(&self) -> &[u8] {
+        self.0.event.as_bytes()
+    }
+}
+
+/// Subscribes, and returns the messages for the reader. The first one gives it an id.
+pub(super) async fn open(
+    hub: &Hub<FeedEncoder>,
+    source: Source,
+    start: Start,
+    scope: Scope,
+) -> Result<impl Stream<Item = Message> + use<>, ApiError> {
+    let resumed = match &start {
+        Start::After(id) => Some(Message::new(Bytes::new(), id)),
+        _ => None,
+    };
+    let subscription = hub.subscribe_where(source, start, scope.feed_filter()).await;
+    let subscription = subscription.map_err(ApiError::streaming)?;
+    let reader = Box::new(Reader { subscription, scope });
+    let ready = reader.list_feeds("ready")?;
+    let rest = stream::unfold(Some(reader), |reader| async {
+        let mut reader = reader?;
+        Some(match reader.next().await {
+            Ok(message) => (message, Some(reader)),
+            Err(error) => (Message::failed(&error), None),
+        })
+    });
+    Ok(stream::iter([resumed.unwrap_or(ready)]).chain(rest))
+}
+
+struct Reader {
+    subscription: Subscription<FeedEncoder>,
+    scope: Scope,
+}
+
+impl Reader {
+    async fn next(&mut self) -> Result<Message, ApiError> {
+        match self.subscription.next().await.map_err(ApiError::streaming)? {
+            Update::Event(event) => {
+                Ok(Message::new(Bytes::from_owner(SharedLines(event)), self.subscription.id()))
+            }
+            Update::Following => self.list_feeds("following"),
+        }
+    }
+
+    /// Checks the feeds against the token or the user, and lists them in an event with this `name`.
+    fn list_feeds(&self, name: &str) -> Result<Message, ApiError> {
+        self.scope.require_merged(self.subscription.feeds())?;
+        let feeds: Value = self.subscription.feeds().map(String::from_utf8_lossy).collect();
+        Ok(Message::new(sse::fields(name, json!({ "feeds": feeds })), self.subscription.id()))
+    }
+}

@@ -1,0 +1,214 @@
+//! Idempotency keys for requests that take several steps, and so can't store their response with their writes.
+//!
+//! One transaction claims the key before the request runs, and another records how it ended. Both use the stored reply of an
+//! ordinary idempotency key, so a claim has the same scope, window and garbage collection. Where the ring can't store a key, the
+//! same two steps use the node's [memory](super::memory).
+
+use std::collections::BTreeSet;
+
+use axum::http::StatusCode;
+use kvs::entities::{Bytes, Executor, IdempotentRequest};
+use kvs::env::Env;
+use kvs::{CallOptions, CommandId, DbaError, Kvs, Outcome, Value};
+use serde::{Deserialize, Serialize};
+
+use super::memory::Slot;
+use crate::response::{ApiError, ApiResult};
+
+/// The name that remembers the keys of requests without a name. An entity may have it too, because keys aren't data.
+pub(crate) const NO_NAME: &str = "/v1";
+/// A repeatable request takes over a claim of this age, because the node that made it may have failed.
+const ABANDONED_AFTER_MS: u64 = 60_000;
+
+/// A response, as a retry gets it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Stored {
+    pub(crate) status: u16,
+    /// JSON, or nothing.
+    pub(crate) body: Bytes,
+    /// The digest of the request's body, if the key's own digest doesn't cover it and the handler has read it.
+    pub(crate) request_digest: Option<u64>,
+}
+
+/// How a request ended.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum End {
+    Done(Stored),
+    NotApplied,
+    /// It failed, and may have changed something.
+    Unknown,
+}
+
+/// What is stored under a key.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) enum State {
+    /// The [`CommandId`] of the attempt that has claimed the key.
+    Running([u8; 16]),
+    Ended(End),
+}
+
+/// Where the state of a key is stored.
+enum Storage {
+    Entity { entities: Executor, names: BTreeSet<Vec<u8>>, request: IdempotentRequest },
+    Memory(Slot),
+}
+
+/// One attempt's claim to an idempotency key.
+pub(crate) struct Claim {
+    storage: Storage,
+    attempt: CommandId,
+    /// Whether running the request twice in a row does the same as running it once.
+    is_repeatable: bool,
+}
+
+impl Claim {
+    /// Prepares a claim among the keys of the entity `name`, which needn't exist.
+    pub(crate) fn new(
+        kvs: &Kvs,
+        name: &str,
+        request: IdempotentRequest,
+        is_repeatable: bool,
+    ) -> Self {
+        let (entities, names) = (kvs.entities().clone(), BTreeSet::from([name.into()]));
+        let storage = Storage::Entity { entities, names, request };
+        Self { storage, attempt: kvs.command_id(), is_repeatable }
+    }
+
+    /// Prepares a claim that only this node knows.
+    pub(crate) fn in_memory(slot: Slot, is_repeatable: bool) -> Self {
+        let attempt = CommandId::new(&Env::system());
+        Self { storage: Storage::Memory(slot), attempt, is_repeatable }
+    }
+
+    /// Returns the response to an earlier attempt, or else claims the key. The caller must then run the request, and call
+    /// [`end`](Self::end).
+    ///
+    /// # Errors
+    /// Fails with 409 if an earlier attempt is running, or has an unknown outcome and must not be repeated.
+    pub(crate) async fn take(&self) -> ApiResult<Option<Stored>> {
+        let conflict = |problem: &str, may_retry| {
+            ApiError::from_outcome(&problem, Outcome::Unknown, may_retry)
+                .with_status(StatusCode::CONFLICT)
+        };
+        match self.store_if(Self::may_follow, self.running()).await {
+            Ok(None) => Ok(None),
+            Ok(Some(State::Ended(End::Done(first)))) => Ok(Some(first)),
+            Ok(Some(State::Running(_))) => Err(conflict(
+                "a request with this Idempotency-Key is in progress, or its node has failed; retry later",
+                true,
+            )),
+            Ok(Some(State::Ended(_))) => Err(conflict(
+                "a request with this Idempotency-Key failed, and may have been applied in part; check the data, and use a \
+                 new key",
+                false,
+            )),
+            Err(error) => {
+                if error.may_have_changed() {
+                    self.end(End::NotApplied).await;
+                }
+                Err(error)
+            }
+        }
+    }
+
+    /// Records how the request ended. If that fails, retries find the claim and don't run it again.
+    pub(crate) async fn end(&self, end: End) {
+        if let Err(error) = self.store_if(Self::is_own, State::Ended(end)).await {
+            let error = error.message();
+            tracing::warn!(error, "cannot store the response to a request with an idempotency key");
+        }
+    }
+
+    fn running(&self) -> State {
+        State::Running(*self.attempt.as_bytes())
+    }
+
+    fn is_own(&self, state: &State) -> bool {
+        *state == self.running()
+    }
+
+    /// Returns whether this attempt may run after the one that has left `state`.
+    fn may_follow(&self, state: &State) -> bool {
+        match state {
+            State::Ended(End::Done(_)) => false,
+            State::Ended(End::NotApplied) => true,
+            State::Ended(End::Unknown) => self.is_repeatable,
+            State::Running(other) => {
+                let age_ms =
+                    self.attempt.made_ms().saturating_sub(CommandId::from_bytes(*other).made_ms());
+                self.is_repeatable && age_ms >= ABANDONED_AFTER_MS
+            }
+        }
+    }
+
+    /// Stores `new`, unless the key has a state that `may_replace` rejects. Returns that state.
+    async fn store_if(
+        &self,
+        may_replace: fn(&Self, &State) -> bool,
+        new: State,
+    ) -> ApiResult<Option<State>> {
+        let (entities, names, request) = match &self.storage {
+            Storage::Entity { entities, names, request } => (entities, names, request),
+            Storage::Memory(slot) => return slot.store_if(|state| may_replace(self, state), new),
+        };
+        let (options, env, new) = (CallOptions::default(), Env::system(), &new.to_bytes()?);
+        let stored = entities.transact(names.clone(), &options, &env, |step| async move {
+            let found = step.stored_reply(names, request).await?;
+            match found.map(|bytes| State::from_bytes(&bytes)).transpose()? {
+                Some(state) if !may_replace(self, &state) => Ok(Some(state)),
+                _ => step.store_reply(names, request, new.clone()).await.map(|()| None),
+            }
+        });
+        let stored: Result<Option<State>, DbaError> = stored.await;
+        Ok(stored?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::response::IntoResponse;
+    use kvs::IdempotencyKey;
+
+    use super::*;
+
+    fn done() -> Stored {
+        Stored { status: 200, body: Bytes(b"{}".to_vec()), request_digest: Some(7) }
+    }
+
+    #[test]
+    fn the_encoding_of_a_state_is_stable() {
+        for (state, bytes) in [
+            (State::Running([9; 16]), [&[0][..], &[9; 16]].concat()),
+            (State::Ended(End::Done(done())), vec![1, 0, 200, 1, 2, b'{', b'}', 1, 7]),
+            (State::Ended(End::NotApplied), vec![1, 1]),
+            (State::Ended(End::Unknown), vec![1, 2]),
+        ] {
+            assert_eq!(state.to_bytes().unwrap(), [&[1, 1][..], &bytes].concat());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_retry_runs_only_if_that_is_safe() {
+        for (end, is_repeatable, delay_ms, expected) in [
+            (Some(End::Done(done())), true, 0, Ok(Some(done()))),
+            (Some(End::NotApplied), false, 0, Ok(None)),
+            (Some(End::Unknown), true, 0, Ok(None)),
+            (Some(End::Unknown), false, 0, Err(409)),
+            (None, true, ABANDONED_AFTER_MS - 1, Err(409)),
+            (None, true, ABANDONED_AFTER_MS, Ok(None)),
+            (None, false, ABANDONED_AFTER_MS, Err(409)),
+        ] {
+            let (kvs, request) = (Kvs::memory(), IdempotencyKey::new("k").unwrap().request(b""));
+            let [first, retry] = [1_000, 1_000 + delay_ms].map(|now_ms| Claim {
+                attempt: CommandId::new(&Env::manual(now_ms, now_ms).0),
+                ..Claim::new(&kvs, "name", request.clone(), is_repeatable)
+            });
+            assert_eq!(first.take().await.unwrap(), None);
+            if let Some(end) = end.clone() {
+                first.end(end).await;
+            }
+            let found = retry.take().await.map_err(|error| error.into_response().status().as_u16());
+            assert_eq!(found, expected, "{end:?}, {is_repeatable}, {delay_ms}");
+        }
+    }
+}

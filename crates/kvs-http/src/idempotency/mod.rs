@@ -1,0 +1,222 @@
+//! The `Idempotency-Key` header, which every write honours in one of two ways.
+//!
+//! - A write that is one command takes [`WriteOptions`]. The entity stores the reply in the same batch as the write.
+//! - Every other write runs inside the middleware [`once`], which [`claim`]s the key first and stores the response afterwards.
+//!   The router adds it to each write, so a route can't ignore the header.
+//!
+//! A ring below feature level 2 can't store keys. There, [`once`] handles both kinds, and keeps the keys in [`memory`].
+//!
+//! [`digest`] tells whether a retry has the same body as the first request.
+
+pub(super) mod claim;
+mod digest;
+pub(super) mod memory;
+
+use std::sync::Arc;
+
+use axum::body::{Body, to_bytes};
+use axum::extract::{FromRequestParts, RawPathParams, Request, State};
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use kvs::cluster::Level;
+use kvs::entities::Bytes;
+use kvs::env::uncancelled;
+use kvs::{CallOptions, IdempotencyKey, Kvs, Outcome};
+use kvs_frontend::access::idempotency_text;
+
+use super::app::App;
+use super::auth::Caller;
+use super::operation::{Content, Describe, KeyHandling, Operation};
+use super::request::{Parameters, Store};
+use super::response::{ApiError, ApiResult};
+use super::route::{Needs, Route};
+use claim::{Claim, End, NO_NAME, Stored};
+use memory::Slot;
+
+const HEADER: &str = "idempotency-key";
+
+/// Extracts the request's idempotency key, if any. A handler that takes it must honour it.
+pub(super) struct RequestKey(pub(super) Option<SentKey>);
+
+/// An idempotency key that a client has sent.
+pub(super) struct SentKey {
+    /// The key as the client knows it.
+    pub(super) text: Vec<u8>,
+    /// The key as it is stored for the request's user.
+    pub(super) key: IdempotencyKey,
+    /// The text of `key`.
+    stored_text: Vec<u8>,
+}
+
+impl SentKey {
+    /// Returns the slot of an administrative request. It is in this node's memory, because those requests must work without a
+    /// quorum, and a restore must not delete its own key.
+    pub(super) fn admin_slot(&self, app: &App, arguments: &[u8]) -> Slot {
+        app.admin_keys.slot(NO_NAME.as_bytes(), &self.stored_text, arguments, app.id_window.0)
+    }
+
+    /// Returns a slot in this node's memory for a write to `name`, if the ring can't store keys, or couldn't when this key was
+    /// first used.
+    pub(super) fn fallback_slot(
+        &self,
+        app: &App,
+        kvs: &Kvs,
+        name: &str,
+        arguments: &[u8],
+    ) -> Option<Slot> {
+        let name = kvs.selected_database().qualify(name.as_bytes());
+        let slot = app.fallback_keys.slot(&name, &self.stored_text, arguments, app.id_window.0);
+        let level = kvs.node().and_then(|node| node.layout()).map(|layout| layout.level());
+        (level.is_some_and(|level| level < Level::V2) || slot.is_used()).then_some(slot)
+    }
+}
+
+impl FromRequestParts<App> for RequestKey {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
+        let mut values = parts.headers.get_all(HEADER).iter();
+        let Some(value) = values.next() else { return Ok(Self(None)) };
+        if values.next().is_some() {
+            return Err(ApiError::bad_request("Idempotency-Key is given twice; nothing was done"));
+        }
+        // The IETF draft puts the key in quotes, and most clients don't.
+        let text = match value.as_bytes() {
+            [b'"', text @ .., b'"'] | text => text,
+        };
+        let stored_text = idempotency_text(&Caller::of(parts).0, text);
+        let key = app.id_window.key(stored_text.as_slice())?;
+        Ok(Self(Some(SentKey { text: text.to_vec(), key, stored_text })))
+    }
+}
+
+impl Describe for RequestKey {
+    fn describe(operation: &mut Operation) {
+        operation.key_handling = KeyHandling::Handler;
+    }
+}
+
+/// Extracts the options of a write that is one command: its idempotency key, if any.
+pub(super) struct WriteOptions(pub(super) CallOptions);
+
+impl FromRequestParts<App> for WriteOptions {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
+        let RequestKey(sent) = RequestKey::from_request_parts(parts, app).await?;
+        let options = sent.map(|sent| CallOptions::default().idempotency_key(sent.key));
+        Ok(Self(options.unwrap_or_default()))
+    }
+}
+
+impl Describe for WriteOptions {
+    fn describe(operation: &mut Operation) {
+        operation.key_handling = KeyHandling::Entity;
+    }
+}
+
+/// What [`once`] needs to know about its route.
+#[derive(Clone)]
+pub(super) struct WriteRoute {
+    app: Arc<App>,
+    is_admin: bool,
+    key_handling: KeyHandling,
+}
+
+impl WriteRoute {
+    /// Returns `None` if `route` only reads, or if its handler honours the key at every feature level.
+    pub(super) fn of(route: &Route, app: &App) -> Option<Self> {
+        let (is_admin, key_handling) = (route.needs == Needs::Admin, route.operation.key_handling);
+        let this = || Self { app: Arc::new(app.clone()), is_admin, key_handling };
+        (route.is_write() && key_handling != KeyHandling::Handler).then(this)
+    }
+
+    /// Prepares the claim of a request. Returns `None` if the request has no key, or if the entity stores the key with the write.
+    async fn claim(&self, parts: &mut Parts) -> ApiResult<Option<Claim>> {
+        let app = &*self.app;
+        let RequestKey(Some(sent)) = RequestKey::from_request_parts(parts, app).await? else {
+            return Ok(None);
+        };
+        let target = parts.uri.path_and_query().map_or("", |target| target.as_str());
+        let arguments = format!("{} {target}", parts.method).into_bytes();
+        let is_repeatable = parts.method.is_idempotent();
+        if self.is_admin {
+            return Ok(Some(Claim::in_memory(sent.admin_slot(app, &arguments), is_repeatable)));
+        }
+        let Store(kvs) = Store::from_request_parts(parts, app).await?;
+        let in_path = RawPathParams::from_request_parts(parts, &()).await.ok();
+        let in_path = in_path.and_then(|all| all.iter().next().map(|(_, name)| name.to_owned()));
+        let name = in_path.or(Parameters::from_uri(&parts.uri)?.take("key"));
+        let name = name.as_deref().filter(|name| !name.is_empty()).unwrap_or(NO_NAME);
+        Ok(match sent.fallback_slot(app, &kvs, name, &arguments) {
+            Some(slot) => Some(Claim::in_memory(slot, is_repeatable)),
+            None if self.key_handling == KeyHandling::Entity => None,
+            None => Some(Claim::new(&kvs, name, sent.key.request(&arguments), is_repeatable)),
+        })
+    }
+}
+
+/// Middleware that runs a request with an idempotency key once, and gives its retries the first response.
+pub(super) async fn once(
+    State(route): State<WriteRoute>,
+    request: Request,
+    next: Next,
+) -> ApiResult {
+    let (mut parts, body) = request.into_parts();
+    let Some(claim) = route.claim(&mut parts).await? else {
+        return Ok(next.run(Request::from_parts(parts, body)).await);
+    };
+    // The handler must not use the key too.
+    parts.headers.remove(HEADER);
+    // The claim must end even if the client disconnects, which is when it retries.
+    uncancelled(async move {
+        if let Some(first) = claim.take().await? {
+            return replay(first, body).await;
+        }
+        let (body, digest) = digest::observe(body);
+        let (head, body) = next.run(Request::from_parts(parts, body)).await.into_parts();
+        let body = to_bytes(body, usize::MAX).await;
+        let is_unknown = head.extensions.get::<Outcome>() == Some(&Outcome::Unknown);
+        let end = match (&body, head.status) {
+            (Err(_), _) | (_, StatusCode::INTERNAL_SERVER_ERROR) => End::Unknown,
+            _ if is_unknown => End::Unknown,
+            (Ok(body), status) if status.is_success() || DEPEND_ON_DATA.contains(&status) => {
+                let (status, body) = (status.as_u16(), Bytes(body.to_vec()));
+                End::Done(Stored { status, body, request_digest: digest.get() })
+            }
+            _ => End::NotApplied,
+        };
+        claim.end(end).await;
+        let body = body.map_err(|error| ApiError::from_outcome(&error, Outcome::Unknown, false))?;
+        Ok(Response::from_parts(head, Body::from(body)))
+    })
+    .await
+}
+
+/// The refusals that count as a first response, because a later attempt could hit data that the client has never seen.
+const DEPEND_ON_DATA: [StatusCode; 2] = [StatusCode::NOT_FOUND, StatusCode::PRECONDITION_FAILED];
+
+/// Repeats the `first` response, if the retry has the same `body` as the first request.
+async fn replay(first: Stored, body: Body) -> ApiResult {
+    if let Some(expected) = first.request_digest
+        && digest::read(body).await? != expected
+    {
+        return Err(reused());
+    }
+    let status = StatusCode::from_u16(first.status).unwrap_or(StatusCode::OK);
+    Ok(match first.body.0 {
+        body if body.is_empty() => status.into_response(),
+        body => (status, [(CONTENT_TYPE, Content::JSON)], body).into_response(),
+    })
+}
+
+/// Returns the response to a request whose key belongs to another one.
+pub(super) fn reused() -> ApiError {
+    let reused =
+        "the Idempotency-Key was already used for a different request; this one was not applied";
+    ApiError::from_outcome(&reused, Outcome::NotApplied, false)
+        .with_status(StatusCode::UNPROCESSABLE_ENTITY)
+}

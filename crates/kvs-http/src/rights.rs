@@ -1,0 +1,151 @@
+//! What each route needs of its user, and the middleware that checks it.
+//!
+//! HTTP has no commands, so a user needs a whole right: read, write or admin. A route that declares nothing needs an admin.
+
+use axum::extract::rejection::RawPathParamsRejection;
+use axum::extract::{RawPathParams, Request, State};
+use axum::http::StatusCode;
+use axum::middleware::Next;
+use axum::response::Response;
+use kvs::Database;
+use kvs_frontend::access::token::Grant;
+use kvs_frontend::access::users::{Denied, Right, User};
+use kvs_frontend::access::{check_directory, check_key};
+
+use super::auth::Caller;
+use super::parameter::Parameter;
+use super::request::Parameters;
+use super::response::ApiError;
+use super::route::{Route, resource};
+
+/// The paths under `/v1` whose first parameter is the only key that their routes use. The handlers of timelines also check
+/// the followed feeds.
+pub(super) const NAMED_IN_PATH: &[&str] = &[
+    "boards",
+    "feeds",
+    "files",
+    "hashes",
+    "leaderboards",
+    "lists",
+    "names",
+    "records",
+    "registers",
+    "sets",
+    "sorted",
+    "streams",
+    "tables",
+    "timelines",
+    "zsets",
+];
+
+/// What a user needs for a route, apart from the request's database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Needs {
+    /// Nothing. The route reveals no data, or its handler makes all checks.
+    Login,
+    /// The read right. The handler checks or filters the names.
+    Read,
+    /// The write right. The handler checks the names.
+    Write,
+    /// This right, also to the key in the first path parameter.
+    Key(Right),
+    /// An admin, or the read-only password.
+    Inspect,
+    Admin,
+}
+
+impl Needs {
+    /// Returns what a route needs unless it declares something else.
+    pub(super) fn by_default(method: &str, path: &str) -> Self {
+        match NAMED_IN_PATH.contains(&resource(path)) && path.contains('{') {
+            true => Self::Key(if method == "get" { Right::Read } else { Right::Write }),
+            false => Self::Admin,
+        }
+    }
+}
+
+/// The part of a route that [`check`] needs.
+#[derive(Clone, Copy)]
+pub(super) struct Guard {
+    needs: Needs,
+    is_get: bool,
+    resource: &'static str,
+    pub(super) has_database: bool,
+}
+
+impl Guard {
+    pub(super) fn of(route: &Route) -> Self {
+        let mut parameters = route.accepts.parameters.iter();
+        Self {
+            needs: route.needs,
+            is_get: route.method == "get",
+            resource: resource(route.path),
+            has_database: parameters.any(|it| it.name == Parameter::DATABASE.name),
+        }
+    }
+
+    fn check(self, user: &User, database: Database, name: &[u8]) -> Result<(), Denied> {
+        if self.has_database {
+            user.check_database(database)?;
+        }
+        match self.needs {
+            Needs::Login => Ok(()),
+            Needs::Read => user.check_right(Right::Read),
+            Needs::Write => user.check_right(Right::Write),
+            Needs::Key(right) => {
+                user.check_right(right)?;
+                match self.resource {
+                    "files" => check_directory(user, right, database, name),
+                    "records" => check_key(user, right, Database::ZERO, name),
+                    // Their writes return scores and ranks.
+                    "boards" | "leaderboards" => [Right::Read, right]
+                        .into_iter()
+                        .try_for_each(|right| check_key(user, right, database, name)),
+                    _ => check_key(user, right, database, name),
+                }
+            }
+            Needs::Inspect if user.is_read_only_password() => Ok(()),
+            Needs::Inspect | Needs::Admin => {
+                user.has_admin_right().then_some(()).ok_or(Denied::Admin)
+            }
+        }
+    }
+}
+
+/// Middleware that refuses a request unless its user has what the route needs.
+pub(super) async fn check(
+    State(guard): State<Guard>,
+    Caller(user): Caller,
+    names: Result<RawPathParams, RawPathParamsRejection>,
+    request: Request,
+    next: Next,
+) -> Result<Response, ApiError> {
+    // `tokens::check` has authorized a request with a grant.
+    if !user.is_unrestricted() && request.extensions().get::<Grant>().is_none() {
+        if user.is_read_only_password() && !guard.is_get && guard.needs != Needs::Login {
+            let refused = "this password is read-only; nothing was done";
+            return Err(ApiError::new(StatusCode::FORBIDDEN, refused));
+        }
+        let database = user.resolve(Parameters::from_uri(request.uri())?.database()?);
+        let names = names.map_err(|problem| ApiError::bad_request(problem.body_text()))?;
+        let name = names.iter().next().map_or("", |(_, name)| name);
+        guard.check(&user, database, name.as_bytes()).map_err(forbidden)?;
+    }
+    Ok(next.run(request).await)
+}
+
+/// Converts a refusal into a response with the status 403.
+pub(super) fn forbidden(denied: Denied) -> ApiError {
+    ApiError::new(StatusCode::FORBIDDEN, format!("{denied}; nothing was done"))
+}
+
+/// Refuses the request unless `user` may search the index `name`, or with [`Right::Write`], change it.
+#[cfg(feature = "search")]
+pub(super) async fn check_index(
+    kvs: &kvs::Kvs,
+    user: &User,
+    right: Right,
+    name: &str,
+) -> Result<(), ApiError> {
+    kvs_frontend::access::check_index(kvs, user, right, name).await?.map_err(forbidden)
+}

@@ -1,0 +1,162 @@
+//! The definition of a `/v1` route: its handler and its OpenAPI description.
+
+use std::sync::Arc;
+
+use axum::handler::Handler;
+use axum::routing::{MethodRouter, delete, get, post, put};
+use kvs_frontend::access::users::Right;
+
+use super::app::App;
+use super::operation::{Operation, Signature};
+pub(super) use super::parameter::Parameter;
+pub(super) use super::rights::Needs;
+
+/// The paths under `/v1` that belong to no numbered database. Other routes take [`Parameter::DATABASE`] by default.
+const WITHOUT_DATABASE: &[&str] = &[
+    "archives", "backups", "jobs", "nodes", "records", "ring", "slowlog", "top", "users", "whoami",
+];
+
+/// A route, with an example request that a test runs.
+pub(super) struct Route {
+    /// The HTTP method in lower case, as OpenAPI spells it.
+    pub(super) method: &'static str,
+    pub(super) path: &'static str,
+    /// The operation ID. Generated clients name a function after it, so it must not change after a release.
+    pub(super) id: &'static str,
+    pub(super) summary: &'static str,
+    pub(super) operation: Operation,
+    pub(super) accepts: Accepts,
+    pub(super) needs: Needs,
+    pub(super) example: Example,
+    pub(super) handler: MethodRouter<App>,
+}
+
+/// The parameters and preconditions that a handler accepts. [`validate`](super::validate) rejects all others.
+#[derive(Clone)]
+pub(super) struct Accepts {
+    pub(super) parameters: Arc<[Parameter]>,
+    /// Whether the handler of a write evaluates [`preconditions`](super::preconditions).
+    pub(super) preconditions: bool,
+}
+
+/// An example request and its expected response.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Example {
+    /// The path and query string.
+    pub(super) url: &'static str,
+    pub(super) body: &'static str,
+    pub(super) status: u16,
+    /// The response body as JSON or text; empty if it is not documented.
+    pub(super) response: &'static str,
+}
+
+impl Route {
+    pub(super) fn get<T: 'static, A>(
+        path: &'static str,
+        id: &'static str,
+        summary: &'static str,
+        handler: impl Handler<T, App> + Signature<A>,
+    ) -> Self {
+        Self::new("get", path, id, summary, handler.operation(), get(handler))
+    }
+
+    pub(super) fn put<T: 'static, A>(
+        path: &'static str,
+        id: &'static str,
+        summary: &'static str,
+        handler: impl Handler<T, App> + Signature<A>,
+    ) -> Self {
+        Self::new("put", path, id, summary, handler.operation(), put(handler))
+    }
+
+    pub(super) fn post<T: 'static, A>(
+        path: &'static str,
+        id: &'static str,
+        summary: &'static str,
+        handler: impl Handler<T, App> + Signature<A>,
+    ) -> Self {
+        Self::new("post", path, id, summary, handler.operation(), post(handler))
+    }
+
+    pub(super) fn delete<T: 'static, A>(
+        path: &'static str,
+        id: &'static str,
+        summary: &'static str,
+        handler: impl Handler<T, App> + Signature<A>,
+    ) -> Self {
+        Self::new("delete", path, id, summary, handler.operation(), delete(handler))
+    }
+
+    fn new(
+        method: &'static str,
+        path: &'static str,
+        id: &'static str,
+        summary: &'static str,
+        operation: Operation,
+        handler: MethodRouter<App>,
+    ) -> Self {
+        let status = operation.responses.first().map_or(200, |usual| usual.status.as_u16());
+        let example = Example { url: path, status, ..Example::default() };
+        let database = (!WITHOUT_DATABASE.contains(&resource(path))).then_some(Parameter::DATABASE);
+        let accepts = Accepts {
+            parameters: database.into_iter().collect(),
+            preconditions: operation.is_conditional,
+        };
+        let needs = Needs::by_default(method, path);
+        Self { method, path, id, summary, operation, accepts, needs, example, handler }
+    }
+
+    /// Returns whether the route may change something. A `POST` that needs only the right to read doesn't.
+    pub(super) fn is_write(&self) -> bool {
+        self.method != "get" && self.needs != Needs::Key(Right::Read)
+    }
+
+    /// Declares what a user needs, in place of [`Needs::by_default`].
+    pub(super) fn needs(self, needs: Needs) -> Self {
+        Self { needs, ..self }
+    }
+
+    /// Declares query parameters.
+    pub(super) fn with(mut self, parameters: &[Parameter]) -> Self {
+        self.accepts.parameters = [parameters, &*self.accepts.parameters].concat().into();
+        self
+    }
+
+    /// Removes [`Parameter::DATABASE`], which the other routes of this resource take.
+    pub(super) fn without_database(mut self) -> Self {
+        let parameters = self.accepts.parameters.iter().copied();
+        self.accepts.parameters =
+            parameters.filter(|it| it.name != Parameter::DATABASE.name).collect();
+        self
+    }
+
+    /// Sets the URL of the example request.
+    pub(super) fn example_url(self, url: &'static str) -> Self {
+        Self { example: Example { url, ..self.example }, ..self }
+    }
+
+    /// Sets the body of the example request.
+    pub(super) fn example_body(self, body: &'static str) -> Self {
+        Self { example: Example { body, ..self.example }, ..self }
+    }
+
+    /// Sets the expected response to the example request.
+    pub(super) fn example_response(self, status: u16, response: &'static str) -> Self {
+        Self { example: Example { status, response, ..self.example }, ..self }
+    }
+
+    /// Returns whether the requests to this route are [logged](super::audit): all writes, and the reads that only an admin may make.
+    pub(super) fn is_audited(&self) -> bool {
+        match self.id {
+            // The command line logs its own commands, because only some of them change something.
+            "run_command" => false,
+            "get_archive" => true,
+            _ => self.method != "get" || self.needs == Needs::Admin,
+        }
+    }
+}
+
+/// Returns the segment of `path` that follows `/v1`.
+pub(super) fn resource(path: &str) -> &str {
+    path.split('/').nth(2).unwrap_or_default()
+}

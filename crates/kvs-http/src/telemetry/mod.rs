@@ -1,0 +1,111 @@
+//! Prometheus metrics, served at `/metrics` on the HTTP port.
+//!
+//! Each component records its own events with the `metrics` crate. Gauges, and counters that a component keeps anyway,
+//! are read at scrape time by [`node`] and [`process`], which takes the limits of a container from [`cgroup`].
+//!
+//! [`catalog`] lists all metrics. No label contains a key, an entity name or any other client-chosen value.
+
+mod catalog;
+pub mod cgroup;
+mod node;
+pub mod process;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use axum::body::Bytes;
+use kvs::env::{Background, blocking};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::status::Node;
+use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
+use metrics_util::MetricKindMask;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+
+/// How often samples are folded into their histograms. Until then each sample takes 16 bytes, which is a few MiB at
+/// 100,000 commands per second.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a rendered scrape is reused.
+const SCRAPE_CACHE_TTL: Duration = Duration::from_secs(1);
+/// How long a gauge, such as that of a removed member, stays exported after its last update.
+const GAUGE_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Histogram buckets for latencies, from an in-memory read to a client timeout.
+const SECONDS: &[f64] = &[
+    0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5,
+    1.0, 2.5, 10.0,
+];
+/// Histogram buckets for the joint-quorum phase of a migration.
+const STAGE_SECONDS: &[f64] = &[0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0];
+/// Histogram buckets for sizes, up to the largest value.
+const BYTES: &[f64] =
+    &[64.0, 256.0, 1_024.0, 4_096.0, 16_384.0, 65_536.0, 262_144.0, 1_048_576.0, 16_777_216.0];
+
+/// The process-wide metrics recorder.
+static METRICS: OnceLock<Result<PrometheusHandle, String>> = OnceLock::new();
+
+/// A handle for scraping the metrics of this process. Clones share the same state.
+#[derive(Clone)]
+pub struct Telemetry {
+    metrics: PrometheusHandle,
+    /// The last scrape and its time, which concurrent scrapers share.
+    last: Arc<Mutex<Option<(Instant, Bytes)>>>,
+    _upkeep: Arc<Background>,
+}
+
+impl Telemetry {
+    /// Installs the metrics recorder. If `enabled` is false, nothing is recorded.
+    ///
+    /// # Errors
+    /// Fails if the process already has a different recorder.
+    pub fn start(enabled: bool) -> Result<Self> {
+        let metrics = METRICS.get_or_init(|| {
+            let metrics = recorder(enabled).map_err(|problem| problem.to_string())?;
+            catalog::describe();
+            Ok(metrics)
+        });
+        let metrics = metrics
+            .clone()
+            .map_err(|problem| Failure::Refused(format!("cannot set up metrics: {problem}")))?;
+        let handle = metrics.clone();
+        let upkeep = Background::run(async move {
+            loop {
+                sleep(UPKEEP_INTERVAL).await;
+                handle.run_upkeep();
+            }
+        });
+        Ok(Self { metrics, last: Arc::default(), _upkeep: Arc::new(upkeep) })
+    }
+
+    /// Returns all metrics in the Prometheus text format.
+    pub(crate) async fn scrape(&self, local: &dyn Node) -> Bytes {
+        let mut last = self.last.lock().await;
+        if let Some((_, metrics)) = last.as_ref().filter(|(at, _)| at.elapsed() < SCRAPE_CACHE_TTL)
+        {
+            return metrics.clone();
+        }
+        node::update(local).await;
+        let metrics = self.metrics.clone();
+        let metrics = Bytes::from(
+            blocking(move || {
+                process::update();
+                metrics.render()
+            })
+            .await,
+        );
+        *last = Some((Instant::now(), metrics.clone()));
+        metrics
+    }
+}
+
+/// Builds the recorder. It is installed only if `enabled`, so disabled metrics cost nothing.
+fn recorder(enabled: bool) -> Result<PrometheusHandle, BuildError> {
+    let stages = Matcher::Full("kvs_ring_joint_duration_seconds".to_owned());
+    let builder = PrometheusBuilder::new()
+        .set_buckets_for_metric(stages, STAGE_SECONDS)?
+        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), SECONDS)?
+        .set_buckets_for_metric(Matcher::Suffix("_bytes".to_owned()), BYTES)?
+        // Every scrape updates all live gauges, so an idle gauge describes something that no longer exists.
+        .idle_timeout(MetricKindMask::GAUGE, Some(GAUGE_IDLE_TIMEOUT));
+    if enabled { builder.install_recorder() } else { Ok(builder.build_recorder().handle()) }
+}

@@ -1,0 +1,173 @@
+//! The `Idempotency-Key` header.
+
+use std::sync::Arc;
+
+use kvs::cluster::Level;
+use kvs::{ClusterConfig, Kvs};
+use kvs_frontend::access::auth::Passwords;
+use serde_json::json;
+
+use super::api::{SingleNode, ask, has_runnable_example, node};
+use super::listening;
+use crate::route::{Needs, Route, resource};
+use crate::route_table::routes;
+
+fn key(text: &str) -> String {
+    format!("Idempotency-Key: {text}\r\n")
+}
+
+/// Returns the URL of another `DELETE` that shares its keys with the example of `route`.
+fn other_request(route: &Route) -> String {
+    let url = route.example.url;
+    let name = match resource(route.path) {
+        _ if route.needs == Needs::Admin => return "/v1/jobs/999".to_owned(),
+        "keys" => return format!("/v1/keys/entry?db=0&{}", url.split(['?', '&']).nth(1).unwrap()),
+        _ => url.split(['/', '?']).nth(3).unwrap(),
+    };
+    format!("/v1/names/{name}?db=0")
+}
+
+#[tokio::test]
+async fn every_write_route_remembers_its_key() {
+    let (_directory, at) = node().await;
+    for route in routes().iter().filter(|route| route.is_write()) {
+        let (id, example) = (route.id, route.example);
+        let send = async |text: &str| {
+            let (status, _, body) =
+                ask(&at, route.method, example.url, &key(text), example.body).await;
+            (status, body)
+        };
+        if !has_runnable_example(route) {
+            let url = route.path.replace(['{', '}'], "");
+            let (_, _, refused) = ask(&at, route.method, &url, &key(""), "").await;
+            assert!(refused.contains("an empty idempotency key"), "{id}: {refused}");
+            continue;
+        }
+        let first = send(id).await;
+        assert_eq!(first.0, example.status, "{id}: {}", first.1);
+        assert_eq!(send(id).await, first, "{id}");
+        // The example of `/v1/commands` only reads.
+        if id != "run_command" {
+            let (status, _, body) = ask(&at, "delete", &other_request(route), &key(id), "").await;
+            assert_eq!(status, 422, "{id} has forgotten its key: {body}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn commands_are_applied_once() {
+    let (_directory, at) = node().await;
+    for (text, command, status, expected) in [
+        ("a", "INCRBY coins 50", 200, "(integer) 50"),
+        ("a", "INCRBY coins 50", 200, "(integer) 50"),
+        ("a", "INCRBY coins 60", 422, "already used"),
+        ("a", "STRLEN coins", 200, "(integer) 2"),
+        ("b", "INCRBY coins", 200, "wrong number of arguments"),
+        ("b", "EVAL \"return redis.call('INCR', KEYS[1])\" 1 coins", 200, "(integer) 51"),
+        ("b", "EVAL \"return redis.call('INCR', KEYS[1])\" 1 coins", 200, "(integer) 51"),
+        // These keys are in different buckets.
+        ("c", "DEL coins other", 200, "(integer) 1"),
+        ("d", "SET coins 7", 200, "OK"),
+        ("c", "DEL coins other", 200, "(integer) 1"),
+        ("c", "DEL coins another", 422, "already used"),
+        ("e", "INCR coins", 200, "(integer) 8"),
+        // These commands name no key.
+        ("f", "PUBLISH goals 1", 200, "(integer) 0"),
+        ("f", "PUBLISH goals 2", 422, "already used"),
+        ("g", "EVAL \"return redis.call('INCR', 'coins')\" 0", 200, "(integer) 9"),
+        ("g", "EVAL \"return redis.call('INCR', 'coins')\" 0", 200, "(integer) 9"),
+    ] {
+        let body = json!({ "command": command }).to_string();
+        let (found, _, response) = ask(&at, "post", "/v1/commands?db=1", &key(text), &body).await;
+        assert!(found == status && response.contains(expected), "{command}: {found} {response}");
+    }
+}
+
+#[tokio::test]
+async fn writes_of_several_steps_are_applied_once() {
+    let (_directory, at) = node().await;
+    let (file, import) = ("/v1/files/logs/a", "/v1/import/cup?as=leaderboard&mode=add");
+    for (method, url, text, body, status, expected) in [
+        ("delete", file, "a", "", 404, ""),
+        ("put", file, "b", "one", 201, ""),
+        // A late retry doesn't delete what was written since.
+        ("delete", file, "a", "", 404, ""),
+        ("post", file, "c", " two", 200, r#"{"size":7}"#),
+        ("post", file, "c", " two", 200, r#"{"size":7}"#),
+        ("post", file, "c", " ten", 422, r#""changed":"no""#),
+        ("put", file, "b", "one", 201, r#"{"size":3}"#),
+        ("get", file, "b", "", 200, "one two"),
+        // A request that changed nothing can be sent again.
+        ("post", import, "d", "member,score\nann,x\n", 400, "nothing was changed"),
+        ("post", import, "d", "member,score\nann,2\nann,3\n", 200, r#""merged":1"#),
+        ("post", import, "d", "member,score\nann,2\nann,3\n", 200, r#""merged":1"#),
+        ("get", "/v1/leaderboards/cup", "d", "", 200, r#""score":5.0"#),
+    ] {
+        let (found, _, response) = ask(&at, method, url, &key(text), body).await;
+        assert!(
+            found == status && response.contains(expected),
+            "{method} {url}: {found} {response}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_request_with_a_key_is_applied_once() {
+    let (_directory, at) = node().await;
+    let (feed, member) = ("/v1/feeds/goals", "/v1/leaderboards/cup/ann");
+    for (url, headers, body, status, expected) in [
+        (feed, key("a"), "x", 201, r#"{"eid":1}"#),
+        (feed, key("a"), "x", 201, r#"{"eid":1}"#),
+        (feed, key("\"a\""), "x", 201, r#"{"eid":1}"#),
+        (feed, key("a"), "y", 422, r#""changed":"no""#),
+        (feed, key(""), "x", 400, "an empty idempotency key"),
+        (feed, key(&"k".repeat(256)), "x", 400, "the limit is 255"),
+        (feed, key("b") + &key("c"), "x", 400, "given twice"),
+        (feed, String::new(), "x", 201, r#"{"eid":2}"#),
+        (member, key("a"), r#"{"delta":2}"#, 200, r#"{"score":2.0}"#),
+        (member, key("a"), r#"{ "delta": 2.0 }"#, 200, r#"{"score":2.0}"#),
+        (member, key("a"), r#"{"delta":3}"#, 422, "already used"),
+        (member, String::new(), r#"{"delta":1}"#, 200, r#"{"score":3.0}"#),
+    ] {
+        let (found, _, response) = ask(&at, "post", url, &headers, body).await;
+        assert!(
+            found == status && response.contains(expected),
+            "{headers}{body}: {found} {response}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn below_feature_level_2_the_node_remembers_keys() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut config =
+        ClusterConfig::new(directory.path().join("data"), "127.0.0.1:0".parse().unwrap());
+    config.node.level = Level::BASE;
+    let node = Arc::new(SingleNode(Kvs::cluster(config).await.unwrap()));
+    let at = listening(node, directory.path().join("archives"), Passwords::default()).await;
+    let (feed, file, commands) = ("/v1/feeds/goals", "/v1/files/logs/a", "/v1/commands");
+    let prize = r#"{"command":"INCRBY coins 50"}"#;
+    for (method, url, text, body, status, expected) in [
+        ("post", feed, "a", "x", 201, r#"{"eid":1}"#),
+        ("post", feed, "a", "x", 201, r#"{"eid":1}"#),
+        ("post", feed, "a", "y", 422, "already used"),
+        ("delete", "/v1/feeds/goals/1", "a", "", 422, "already used"),
+        ("put", file, "a", "one", 201, r#"{"size":3}"#),
+        ("post", file, "b", " two", 200, r#"{"size":7}"#),
+        ("post", file, "b", " two", 200, r#"{"size":7}"#),
+        ("post", commands, "a", prize, 200, "(integer) 50"),
+        ("post", commands, "a", prize, 200, "(integer) 50"),
+        // The keys outlast the upgrade.
+        ("post", commands, "u", r#"{"command":"RING.UPGRADE"}"#, 200, r#""is_error":false"#),
+        ("post", feed, "a", "x", 201, r#"{"eid":1}"#),
+        ("post", commands, "a", prize, 200, "(integer) 50"),
+        ("post", feed, "b", "x", 201, r#"{"eid":2}"#),
+        ("post", commands, "b", prize, 200, "(integer) 100"),
+    ] {
+        let (found, _, response) = ask(&at, method, url, &key(text), body).await;
+        assert!(
+            found == status && response.contains(expected),
+            "{method} {url} {body}: {found} {response}"
+        );
+    }
+}

@@ -1,0 +1,110 @@
+//! Read tokens and CORS.
+
+use kvs::Database;
+use kvs_frontend::access::token::TokenKeys;
+
+use super::api::{SingleNode, ask};
+use super::*;
+
+const KEY: &str = "0123456789abcdef0123456789abcdef";
+const ORIGIN: &str = "Origin: https://example.org\r\n";
+const ALLOWED: &str = "access-control-allow-origin: *";
+/// A Unix time in the year 2286.
+pub(super) const LATER_S: u64 = 9_999_999_999;
+
+/// Returns an app that accepts the tokens of [`token`].
+pub(super) fn app(kvs: &Kvs) -> App {
+    let (node, telemetry) = (Arc::new(SingleNode(kvs.clone())), Telemetry::start(true).unwrap());
+    App::new(node, telemetry, PathBuf::new()).with_token_keys(TokenKeys::parse(KEY).unwrap())
+}
+
+pub(super) fn token(prefixes: &[&str], expires_s: u64) -> String {
+    let prefixes = prefixes.iter().map(|prefix| (*prefix).to_owned()).collect();
+    TokenKeys::parse(KEY).unwrap().issue(Database::ZERO, prefixes, expires_s).unwrap()
+}
+
+pub(super) fn serve(app: App, password: Option<&str>) -> Listening {
+    let (address, passwords) = ("127.0.0.1:0".parse().unwrap(), password.map(Secret::from).into());
+    listen(address, app, passwords, Tls::default(), CONNECTIONS_MAX).unwrap()
+}
+
+#[tokio::test]
+async fn a_token_allows_only_reads_of_its_names() {
+    let kvs = Kvs::memory();
+    kvs.feed("match/1").add(&"goal".to_owned()).await.unwrap();
+    let valid = token(&["match/1"], LATER_S);
+    for password in [Some("secret"), None] {
+        let at = serve(app(&kvs), password);
+        for (method, path, status, has_cors) in [
+            ("get", "/v1/feeds/match%2F1", 200, true),
+            ("get", "/v1/feeds/match%2F1/1", 200, true),
+            ("get", "/v1/leaderboards/match%2F1%2Fscorers", 200, true),
+            ("get", "/v1/feeds/match%2F10", 403, true),
+            ("get", "/v1/feeds/match/1", 403, true),
+            ("get", "/v1/names", 403, false),
+            ("get", "/v1/ring", 403, false),
+            ("get", "/v1/archives/match%2F1", 403, false),
+            ("get", "/metrics", 403, false),
+            ("post", "/v1/feeds/match%2F1", 403, false),
+            ("delete", "/v1/names/match%2F1", 403, false),
+        ] {
+            let bearer = format!("{ORIGIN}Authorization: Bearer {valid}\r\n");
+            for (url, headers) in [(&*format!("{path}?token={valid}"), ORIGIN), (path, &bearer)] {
+                let (found, head, body) = ask(&at, method, url, headers, "").await;
+                assert_eq!((found, head.contains(ALLOWED)), (status, has_cors), "{url}: {body}");
+            }
+        }
+        for bad in [token(&["match/1"], 1), format!("{valid}x"), String::new()] {
+            let url = format!("/v1/feeds/match%2F1?token={bad}");
+            let (status, head, _) = ask(&at, "get", &url, ORIGIN, "").await;
+            // A browser would prompt for a password if the response asked for one.
+            assert_eq!((status, head.contains("www-authenticate")), (401, false), "{bad}");
+        }
+        let (status, head, _) = ask(&at, "get", "/v1/feeds/match%2F1", ORIGIN, "").await;
+        assert_eq!((status, head.contains(ALLOWED)), (403, false));
+    }
+    assert_eq!(kvs.feed::<String>("match/1").len().await.unwrap(), 1);
+}
+
+#[tokio::test]
+async fn preflights_allow_only_reads() {
+    let at = serve(app(&Kvs::memory()), Some("secret"));
+    for (method, path, is_allowed) in
+        [("GET", "/v1/feeds/a", true), ("POST", "/v1/feeds/a", false), ("GET", "/v1/ring", false)]
+    {
+        let headers = format!("{ORIGIN}Access-Control-Request-Method: {method}\r\n");
+        let (status, head, _) = ask(&at, "options", path, &headers, "").await;
+        assert_eq!((status == 204, head.contains(ALLOWED)), (is_allowed, is_allowed), "{head}");
+    }
+    let asked = "Access-Control-Request-Headers: authorization,kvs-console,*,last-event-id\r\n";
+    let headers = format!("{ORIGIN}Access-Control-Request-Method: GET\r\n{asked}");
+    let (_, head, _) = ask(&at, "options", "/v1/feeds/a", &headers, "").await;
+    let allowed = "access-control-allow-headers: authorization, last-event-id";
+    assert!(head.lines().any(|line| line == allowed), "{head}");
+}
+
+#[tokio::test]
+async fn a_token_covers_only_its_own_database() {
+    let at = serve(app(&Kvs::memory()), Some("secret"));
+    let (keys, one) = (TokenKeys::parse(KEY).unwrap(), Database::new(1).unwrap());
+    let tokens = [token(&["a"], LATER_S), keys.issue(one, vec!["a".to_owned()], LATER_S).unwrap()];
+    for (url, statuses) in [
+        ("/v1/feeds/a?", [200, 403]),
+        ("/v1/feeds/a?db=1&", [403, 200]),
+        ("/v1/feeds/a?db=2&", [403, 403]),
+        ("/v1/feeds/a?db=0&db=1&", [400, 403]),
+        ("/v1/lists/a?db=1&", [403, 200]),
+        ("/v1/sets/a?db=1&", [403, 200]),
+        ("/v1/streams/a?db=1&", [403, 200]),
+        ("/v1/lists/b?db=1&", [403, 403]),
+        ("/v1/merge?feed=a&db=1&", [403, 200]),
+        ("/v1/events?feed=a&db=2&", [403, 403]),
+        ("/v1/records/a?", [404, 403]),
+        ("/v1/records/a?db=1&", [403, 400]),
+    ] {
+        for (token, status) in tokens.iter().zip(statuses) {
+            let (found, _, body) = ask(&at, "get", &format!("{url}token={token}"), "", "").await;
+            assert_eq!(found, status, "{url}: {body}");
+        }
+    }
+}

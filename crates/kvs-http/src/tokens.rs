@@ -1,0 +1,210 @@
+//! Authorizes the requests that carry a read token, and allows those from other origins (CORS).
+//!
+//! A token is the only credential of its request: a password that a browser attaches as well is ignored. So a page of any
+//! origin may see the response. Such a request is logged only if it is refused.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::extract::rejection::RawPathParamsRejection;
+use axum::extract::{ConnectInfo, FromRequestParts, RawPathParams, Request, State};
+use axum::http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
+    ACCESS_CONTROL_REQUEST_METHOD, CACHE_CONTROL,
+};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use headers::authorization::Bearer;
+use headers::{Authorization, HeaderMapExt};
+use kvs::Database;
+use kvs::env::{Clock, SystemClock};
+use kvs_frontend::access::token::{Grant, TokenKeys};
+use kvs_frontend::access::users::{Credentials, Right, User, Users};
+use kvs_frontend::access::{check_key, may_read};
+use kvs_frontend::status::Node;
+use metrics::counter;
+
+use super::audit::Requested;
+use super::auth::Caller;
+use super::operation::Describe;
+use super::origin::CONSOLE_HEADER;
+use super::request::Parameters;
+use super::response::ApiError;
+use super::rights::{NAMED_IN_PATH, forbidden};
+
+/// The query parameter that holds a token.
+pub(super) const PARAMETER: &str = "token";
+
+/// Stands for the user of a request with a token, in the log of refusals.
+const TOKEN_USER: &str = "(token)";
+
+/// The paths whose handlers check the names that they read, with [`Scope`].
+const CHECKED_BY_HANDLER: &[&str] = &["/v1/events", "/v1/merge"];
+
+/// Returns whether a token can allow a `GET` of `path`.
+pub(super) fn is_readable(path: &str) -> bool {
+    let collection = path.strip_prefix("/v1/").and_then(|rest| rest.split_once('/'));
+    CHECKED_BY_HANDLER.contains(&path)
+        || collection.is_some_and(|(collection, _)| NAMED_IN_PATH.contains(&collection))
+}
+
+/// Middleware that answers CORS preflights, and adds a [`Grant`] to each request that its token allows.
+pub(super) async fn check(
+    State((keys, node, users)): State<(TokenKeys, Arc<dyn Node>, Users)>,
+    ConnectInfo(from): ConnectInfo<SocketAddr>,
+    names: Result<RawPathParams, RawPathParamsRejection>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let is_read = |method: &[u8]| matches!(method, b"GET" | b"HEAD");
+    if request.method() == Method::OPTIONS
+        && !keys.is_empty()
+        && is_readable(request.uri().path())
+        && let Some(method) = request.headers().get(ACCESS_CONTROL_REQUEST_METHOD)
+        && is_read(method.as_bytes())
+    {
+        return preflight(request.headers());
+    }
+    let Some(token) = token(&request, &keys) else { return next.run(request).await };
+    let requested = Requested::of(from, &request);
+    if !is_read(request.method().as_str().as_bytes()) || !is_readable(request.uri().path()) {
+        let problem =
+            "a read token allows only reads of the names that it covers; nothing was done";
+        let response = refusal(StatusCode::FORBIDDEN, problem.to_owned()).into_response();
+        requested.report_if_refused(&users, TOKEN_USER, &response);
+        return response;
+    }
+    let now_ms = node.kvs().map_or_else(|| SystemClock::default().now_ms(), |kvs| kvs.now_ms());
+    let mut response = match authorize(&keys, &token, now_ms, request.uri(), names.ok()) {
+        Ok(grant) => {
+            request.extensions_mut().insert(grant);
+            next.run(request).await
+        }
+        Err(refused) => refused.into_response(),
+    };
+    requested.report_if_refused(&users, TOKEN_USER, &response);
+    let headers = response.headers_mut();
+    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
+    headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("*"));
+    // A shared cache would keep serving the response after the token has expired.
+    headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("private"));
+    response
+}
+
+/// Allows a read with any headers but the console's. They are named one by one, because a browser would reuse a cached
+/// wildcard for a `POST` with that header.
+fn preflight(request: &HeaderMap) -> Response {
+    let asked = request.get(ACCESS_CONTROL_REQUEST_HEADERS).and_then(|names| names.to_str().ok());
+    let asked = asked.into_iter().flat_map(|names| names.split(',')).map(str::trim);
+    let allowed = asked.filter(|name| *name != "*" && !name.eq_ignore_ascii_case(CONSOLE_HEADER));
+    let allowed = allowed.collect::<Vec<_>>().join(", ");
+    let headers = [
+        (ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+        (ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD"),
+        (ACCESS_CONTROL_ALLOW_HEADERS, allowed.as_str()),
+        (ACCESS_CONTROL_MAX_AGE, "7200"),
+    ];
+    (StatusCode::NO_CONTENT, headers).into_response()
+}
+
+/// Returns the token in the query string, or else a bearer credential that has the form of a JWT.
+fn token(request: &Request, keys: &TokenKeys) -> Option<String> {
+    let in_query = Parameters::from_uri(request.uri()).ok().and_then(|mut it| it.take(PARAMETER));
+    in_query.or_else(|| {
+        let bearer = request.headers().typed_get::<Authorization<Bearer>>()?;
+        let text = bearer.token();
+        let is_jwt = text.starts_with("ey") && text.matches('.').count() == 2;
+        (is_jwt && !keys.is_empty()).then(|| text.to_owned())
+    })
+}
+
+fn authorize(
+    keys: &TokenKeys,
+    token: &str,
+    now_ms: u64,
+    uri: &Uri,
+    names: Option<RawPathParams>,
+) -> Result<Grant, ApiError> {
+    let grant = keys.verify(token, now_ms);
+    let grant = grant.map_err(|problem| refusal(StatusCode::UNAUTHORIZED, problem.to_string()))?;
+    if Parameters::from_uri(uri)?.database()? != grant.database {
+        let problem =
+            format!("the token covers only names in database {0} (db={0})", grant.database);
+        return Err(refusal(StatusCode::FORBIDDEN, problem));
+    }
+    if !CHECKED_BY_HANDLER.contains(&uri.path()) {
+        // No token covers the empty name.
+        let name = names.iter().flatten().next().map_or("", |(_, name)| name);
+        require(&grant, name.as_bytes())?;
+    }
+    Ok(grant)
+}
+
+fn require(grant: &Grant, name: &[u8]) -> Result<(), ApiError> {
+    if grant.covers(name) {
+        return Ok(());
+    }
+    let problem = format!("the token does not cover {:?}", String::from_utf8_lossy(name));
+    Err(refusal(StatusCode::FORBIDDEN, problem))
+}
+
+fn refusal(status: StatusCode, problem: String) -> ApiError {
+    counter!("kvs_http_token_refusals_total").increment(1);
+    ApiError::new(status, problem)
+}
+
+/// Extracts the names that a request may read: those of its token, or else those of its user.
+pub(super) struct Scope {
+    pub(super) grant: Option<Grant>,
+    pub(super) user: Arc<User>,
+    /// What the user has logged in with.
+    pub(super) credentials: Option<Arc<Credentials>>,
+    database: Database,
+}
+
+impl<S: Sync> FromRequestParts<S> for Scope {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
+        let Caller(user) = Caller::of(parts);
+        let database = user.resolve(Parameters::from_uri(&parts.uri)?.database()?);
+        let credentials = parts.extensions.get().cloned();
+        Ok(Self { grant: parts.extensions.get().cloned(), user, credentials, database })
+    }
+}
+
+impl Describe for Scope {}
+
+impl Scope {
+    /// Refuses the request unless it may read `name`.
+    pub(super) fn require(&self, name: impl AsRef<[u8]>) -> Result<(), ApiError> {
+        match &self.grant {
+            Some(grant) => require(grant, name.as_ref()),
+            None => {
+                check_key(&self.user, Right::Read, self.database, name.as_ref()).map_err(forbidden)
+            }
+        }
+    }
+
+    /// Returns the test for the feeds that a timeline shows. A token hides none, because it must cover all of them.
+    pub(super) fn feed_filter(&self) -> impl Fn(&[u8]) -> bool + use<> {
+        let (user, database) = (self.grant.is_none().then(|| self.user.clone()), self.database);
+        move |feed| user.as_ref().is_none_or(|user| may_read(user, database, feed))
+    }
+
+    /// Refuses the request unless it may read all of `feeds`. The error doesn't reveal their names.
+    pub(super) fn require_merged<'a>(
+        &self,
+        mut feeds: impl Iterator<Item = &'a [u8]>,
+    ) -> Result<(), ApiError> {
+        let Some(grant) = &self.grant else { return feeds.try_for_each(|feed| self.require(feed)) };
+        if feeds.all(|feed| grant.covers(feed)) {
+            return Ok(());
+        }
+        let problem = "the token does not cover all the feeds that this read would merge";
+        Err(refusal(StatusCode::FORBIDDEN, problem.to_owned()))
+    }
+}

@@ -1,0 +1,335 @@
+//! Executes a batch on this node, in one transaction.
+//!
+//! A script or a `SORT` may use keys that it doesn't declare, so the transaction locks keys on demand. If such a lock is
+//! taken, the batch starts again with all keys that it has reached.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs::entities::{Bytes, Executor, Failure, LockSet, Unchanged};
+use kvs::{CallOptions, Database, DbaError, Outcome};
+use kvs_frontend::access::users::User;
+use tokio::time::{Instant, sleep};
+
+use super::result::{BatchError, BatchResult, postpone};
+use super::script_host;
+use crate::call::{Batch, Call, Flag, Handler, Server, Step, check_replies};
+use crate::commands::registry;
+use crate::state::pubsub::Deferred;
+use crate::wire::{ErrorCode, ErrorReply, Protocol, Reply};
+
+/// The name that stores the idempotency keys of transactions without keys. An entity may have it too, because those aren't data.
+pub(super) const NO_KEY: &[u8] = b"/exec";
+/// How long a batch may keep restarting because of undeclared keys.
+const RESTARTS_MAX: Duration = Duration::from_secs(3);
+/// The initial backoff before a transaction is retried.
+const BACKOFF_MIN: Duration = Duration::from_millis(1);
+/// The maximum backoff.
+const BACKOFF_MAX: Duration = Duration::from_millis(100);
+/// A pipelined batch that has run for this long is committed before its next script, which has a time limit of its own.
+const SCRIPTS_START_WITHIN: Duration = Duration::from_millis(100);
+/// The maximum total size of a pipelined batch's replies.
+const PIPELINED_REPLIES_BYTES_MAX: usize = 1 << 20;
+/// The number of steps that precede the commands of a pipelined batch, not counting its user.
+const PREAMBLE_STEPS: usize = 2;
+
+/// The result of a batch's commands, and within it that of their commit.
+type Committed = Result<Result<(), DbaError>, BatchError>;
+
+impl Batch {
+    /// Executes the batch on this node.
+    ///
+    /// # Errors
+    /// Fails if the batch [should be routed again](should_reroute). Any other error is the batch's result.
+    pub(super) async fn execute(
+        &self,
+        server: &Arc<Server>,
+        options: &CallOptions,
+    ) -> Result<BatchResult, DbaError> {
+        let mut reply = self.reply();
+        match self.write(server, options, &mut reply).await {
+            Ok(Err(error)) if should_reroute(&error) => Err(error),
+            committed => Ok(conclude(server, reply, committed)),
+        }
+    }
+
+    /// Executes the batch locally although another node owns its keys. Such a transaction can conflict, and is retried
+    /// for up to `retry_for`.
+    pub(super) async fn execute_on_remote_keys(
+        self,
+        server: &Arc<Server>,
+        options: &CallOptions,
+        retry_for: Duration,
+    ) -> BatchResult {
+        let (deadline, mut backoff) = (Instant::now() + retry_for, BACKOFF_MIN);
+        loop {
+            let mut reply = self.reply();
+            let committed = self.write(server, options, &mut reply).await;
+            if let Ok(Err(error)) = &committed
+                && may_retry(error)
+                && Instant::now() < deadline
+            {
+                // Back off, because the owner may be refusing all writes.
+                sleep(backoff).await;
+                backoff = (backoff * 2).min(BACKOFF_MAX);
+                continue;
+            }
+            return conclude(server, reply, committed);
+        }
+    }
+
+    /// Executes a batch that declares no keys. If a script reaches any, nothing is committed, and they become the batch's
+    /// keys. Otherwise this returns the result.
+    pub(super) async fn execute_without_keys(
+        &mut self,
+        server: &Arc<Server>,
+        options: &CallOptions,
+    ) -> Option<BatchResult> {
+        let (mut reply, mut reached) = (self.reply(), BTreeSet::new());
+        let committed = Box::pin(self.attempt(server, options, &mut reached, &mut reply)).await;
+        if reached.is_empty() {
+            return Some(conclude(server, reply, committed));
+        }
+        self.keys = reached.into_iter().map(Bytes).collect();
+        None
+    }
+
+    fn reply(&self) -> Reply {
+        Reply::new(if self.is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 })
+    }
+
+    pub(super) fn has_script(&self) -> bool {
+        self.steps.iter().any(|step| step.script().is_some())
+    }
+
+    /// Executes the commands and writes their replies.
+    async fn write(
+        &self,
+        server: &Arc<Server>,
+        options: &CallOptions,
+        reply: &mut Reply,
+    ) -> Committed {
+        let (mut undeclared, deadline) = (BTreeSet::new(), Instant::now() + RESTARTS_MAX);
+        loop {
+            let known = undeclared.len();
+            match self.attempt(server, options, &mut undeclared, reply).await? {
+                Err(error)
+                    if undeclared.len() > known
+                        && may_retry(&error)
+                        && Instant::now() < deadline =>
+                {
+                    *reply = self.reply();
+                }
+                committed => return Ok(committed),
+            }
+        }
+    }
+
+    /// Executes the commands in one transaction, which locks the `undeclared` keys too. If the commit fails, it adds the keys
+    /// that the commands have reached to them.
+    async fn attempt(
+        &self,
+        server: &Arc<Server>,
+        options: &CallOptions,
+        undeclared: &mut BTreeSet<Vec<u8>>,
+        reply: &mut Reply,
+    ) -> Committed {
+        for step in &self.steps {
+            if let Some((name, script)) = step.script() {
+                Box::pin(server.scripts.prepare(&server.kvs, name, script)).await;
+            }
+        }
+        let (steps, once) = match self.steps.split_last() {
+            Some((Step::Once(request), steps)) => (steps, Some(request)),
+            _ => (self.steps.as_slice(), None),
+        };
+        let keys: BTreeSet<_> = self.keys.iter().map(|Bytes(key)| key.clone()).collect();
+        let unchanged = self.unchanged.iter();
+        let unchanged: Unchanged =
+            unchanged.map(|(Bytes(key), watched)| (key.as_slice().into(), *watched)).collect();
+        let entities = server.kvs.entities();
+        let names: Vec<_> = keys.union(undeclared).cloned().collect();
+        let begun = entities.transaction_on_demand(names, &unchanged, options).await;
+        if let Err(DbaError::Changed { .. }) = begun {
+            // The change may be an earlier attempt of this transaction.
+            let first_reply = match once {
+                Some(request) => entities.stored_reply(&keys, request).await?,
+                None => None,
+            };
+            match first_reply {
+                Some(first_reply) => reply.append(&first_reply),
+                None => reply.null_array(),
+            }
+            return Ok(Ok(()));
+        }
+        let (transaction, locks) = match begun {
+            Err(error) if should_reroute(&error) => return Ok(Err(error)),
+            begun => begun.map_err(begin_error)?,
+        };
+        let first_reply = match once {
+            Some(request) => transaction.stored_reply(&keys, request).await,
+            None => Ok(None),
+        };
+        let deferred = Deferred::default();
+        match first_reply {
+            Err(error) => return Ok(Err(error)),
+            // The commit below confirms that the earlier attempt was committed.
+            Ok(Some(first_reply)) => reply.append(&first_reply),
+            Ok(None) => {
+                let ran = run_steps(steps, server, &transaction, &locks, &deferred, reply).await;
+                // The commit of a failed transaction reports the cause.
+                if !locks.has_failed() {
+                    ran?;
+                }
+                if once.is_some() && locks.names().is_empty() {
+                    // The scripts have used no key. The batch starts again, and this attempt's messages are discarded.
+                    undeclared.insert(NO_KEY.to_vec());
+                    return Ok(Ok(()));
+                }
+                if let Some(request) = once.filter(|_| !locks.has_failed()) {
+                    let replies = reply.take();
+                    reply.append(&replies);
+                    transaction.store_reply(&keys, request, replies).await?;
+                }
+            }
+        }
+        if let Err(error) = transaction.commit().await {
+            undeclared.extend(locks.names().into_iter().filter(|name| !keys.contains(name)));
+            return Ok(Err(error));
+        }
+        deferred.publish(&server.pubsub).await;
+        Ok(Ok(()))
+    }
+}
+
+impl Step {
+    /// Returns the command's name and its script or digest, if the step runs a script.
+    fn script(&self) -> Option<(&[u8], &[u8])> {
+        let Self::Next(request) = self else { return None };
+        let [Bytes(name), Bytes(script), ..] = request.as_slice() else { return None };
+        registry::find(name)?.has(Flag::RunsScript).then_some((name, script))
+    }
+}
+
+/// Returns the result of a batch that has written `reply`, and counts its error.
+fn conclude(server: &Server, mut reply: Reply, committed: Committed) -> BatchResult {
+    let error = match (committed, reply.check()) {
+        (Ok(Ok(())), Ok(())) => return Ok(reply.take()),
+        (Ok(Ok(())), Err(overflow)) => overflow.into(),
+        (Ok(Err(error)), _) => error.into(),
+        (Err(BatchError::Failed(error)), _) => error,
+        (Err(split), _) => return Err(split),
+    };
+    Err(BatchError::counted(server, error))
+}
+
+/// Returns whether a transaction that has failed with `error` should run again.
+fn may_retry(error: &DbaError) -> bool {
+    error.outcome() == Outcome::NotApplied
+        && error.is_retryable()
+        && !matches!(error, DbaError::WritesBlocked { .. } | DbaError::Restoring { .. })
+}
+
+/// Returns whether `error` has changed nothing, and may be due to a change of the owner. A conflict is, because only a
+/// transaction that runs away from the owner has one.
+fn should_reroute(error: &DbaError) -> bool {
+    may_retry(error)
+        && matches!(
+            error,
+            DbaError::NotOwner { .. } | DbaError::Ring { .. } | DbaError::Changed { .. }
+        )
+}
+
+/// Executes the commands of a batch in `transaction`, and writes the array of their replies.
+async fn run_steps(
+    steps: &[Step],
+    server: &Arc<Server>,
+    transaction: &Executor,
+    locks: &LockSet,
+    deferred: &Deferred,
+    reply: &mut Reply,
+) -> Result<(), BatchError> {
+    let unsupported = || {
+        ErrorReply::new(
+            "ERR a forwarded transaction contains a command that this node does not support",
+        )
+    };
+    let (user, steps) = match steps {
+        [Step::User(user), steps @ ..] => (user.clone(), steps),
+        steps => (User::full(), steps),
+    };
+    reply.array(
+        steps.iter().filter(|step| !matches!(step, Step::Select(_) | Step::Pipelined)).count(),
+    );
+    let (mut database, mut transaction) = (Database::ZERO, transaction.clone());
+    let (mut is_pipelined, mut has_run, started) = (false, false, Instant::now());
+    for (index, step) in steps.iter().enumerate() {
+        let is_script = step.script().is_some();
+        if is_script && is_pipelined && has_run && started.elapsed() > SCRIPTS_START_WITHIN {
+            postpone(reply, steps.len() - index);
+            break;
+        }
+        match step {
+            Step::Pipelined => is_pipelined = true,
+            Step::Select(selected) => {
+                database = *selected;
+                transaction = transaction.database(database);
+            }
+            Step::Done(Bytes(result)) => reply.append(result),
+            Step::Next(request) => {
+                let request: Vec<_> =
+                    request.iter().map(|Bytes(argument)| argument.clone()).collect();
+                let command = request.first().and_then(|name| registry::find(name));
+                let (server, transaction) = (server.clone(), Some(transaction.clone()));
+                let mut call =
+                    Call::new(server, transaction, reply.protocol, database, user.clone());
+                call.deferred = Some(deferred.clone());
+                let split = |error| BatchError::Split {
+                    index: index.saturating_sub(PREAMBLE_STEPS),
+                    error,
+                };
+                let result = match command.map(|command| command.handler) {
+                    Some(Handler::Async(handler)) => handler(call, request).await,
+                    Some(Handler::Script) if is_pipelined => {
+                        let ran = script_host::run(call, request, locks, Instant::now());
+                        Box::pin(ran).await.map_err(|error| split(Some(error)))?
+                    }
+                    Some(Handler::Script) => {
+                        Box::pin(script_host::run(call, request, locks, started)).await?
+                    }
+                    _ => return Err(unsupported().into()),
+                };
+                has_run = true;
+                if is_pipelined && must_run_individually(&result, reply.len()) {
+                    return Err(split(None));
+                }
+                reply.append(&result);
+            }
+            Step::Once(_) | Step::User(_) => return Err(unsupported().into()),
+        }
+        check_replies(reply.len())?;
+        if let Err(overflow) = reply.check() {
+            return Err(ErrorReply::new(format!("UNAVAILABLE not applied: {overflow}")).into());
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a pipelined command with this `result` must leave a batch whose replies have `bytes` so far.
+fn must_run_individually(result: &[u8], bytes: usize) -> bool {
+    // Any other error may be due to the transaction, for example to its size limit.
+    let has_failed = ErrorCode::in_reply(result).is_some_and(|code| code != ErrorCode::WrongType);
+    has_failed || bytes + result.len() > PIPELINED_REPLIES_BYTES_MAX
+}
+
+/// Converts the error of a transaction that could not start.
+fn begin_error(error: DbaError) -> ErrorReply {
+    let failure = Failure::from(error);
+    if failure.is_unknown_command() {
+        return ErrorReply::new(
+            "UNAVAILABLE not applied: the node that owns the keys runs a release without transactions; upgrade all nodes first",
+        );
+    }
+    DbaError::from(failure).into()
+}

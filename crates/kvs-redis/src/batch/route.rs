@@ -1,0 +1,178 @@
+//! Takes a batch to the node that owns its keys.
+//!
+//! A client may be connected to any node. To avoid a round trip per command, the whole transaction is forwarded as one
+//! [`Batch`], through a sharding region that every Redis server in the cluster joins.
+//!
+//! A node embedded in an application owns keys but has no Redis server. A transaction on its keys runs on the node that
+//! the client is connected to, with one round trip per command.
+
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::BoxFuture;
+use kvs::cluster::sharding::{self, Call as Sent, Cause, Handled, SendError};
+use kvs::entities::{Bytes, Command, Entities as _};
+use kvs::env::uncancelled;
+use kvs::{CallOptions, Consistency, DbaError, Outcome, Raw};
+use kvs_frontend::locked;
+use tokio::time::Instant;
+
+use super::execute::NO_KEY;
+use super::result::{BatchError, BatchResult, decode, encode};
+use crate::call::{Batch, Call, Owners, ReplyFuture, Server, Step};
+use crate::wire::{ErrorReply, Request, error_text};
+
+/// The log target, which operators' filters may name.
+const TARGET: &str = "kvs::resp::exec";
+/// The name of the sharding region.
+const REGION: &str = "redis";
+/// How long to remember that a node has no Redis server. Finding that out takes a second.
+const NO_SERVER_TTL: Duration = Duration::from_secs(60);
+
+/// A handler that executes its request in a transaction of its own.
+pub(crate) fn single(call: Call, request: Request) -> ReplyFuture {
+    Box::pin(async move {
+        let batch = Batch::single(&call, request, None);
+        let result = run(batch, &call.server, &call.options()).await;
+        Batch::single_reply(result.map_err(BatchError::into_reply))
+    })
+}
+
+/// [`run`], as a server's [`run_batch`](Server::run_batch).
+pub(crate) fn run_for_handler<'a>(
+    batch: Batch,
+    server: &'a Arc<Server>,
+    options: &'a CallOptions,
+) -> BoxFuture<'a, Result<Vec<u8>, ErrorReply>> {
+    Box::pin(async move { run(batch, server, options).await.map_err(BatchError::into_reply) })
+}
+
+/// Executes a batch atomically, locally or on the owner of its keys.
+pub(crate) async fn run(
+    mut batch: Batch,
+    server: &Arc<Server>,
+    options: &CallOptions,
+) -> BatchResult {
+    // Scripts get an empty key in place of one that they won't use.
+    if batch.keys.iter().any(|key| key.0.is_empty()) && batch.has_script() {
+        batch.keys.retain(|key| !key.0.is_empty());
+    }
+    // An idempotency key needs an entity to store it. Without `WATCH`, a script may find its own.
+    if batch.keys.is_empty() && matches!(batch.steps.last(), Some(Step::Once(_))) {
+        let watched = batch.unchanged.iter().map(|(key, _)| key).min().cloned();
+        let fallback = (!batch.has_script()).then(|| Bytes(NO_KEY.to_vec()));
+        batch.keys.extend(watched.or(fallback));
+    }
+    // The first key that a script uses decides where it runs.
+    if batch.keys.is_empty()
+        && batch.unchanged.is_empty()
+        && let Some(result) = batch.execute_without_keys(server, options).await
+    {
+        return result;
+    }
+    let first = batch.keys.iter().min().or(batch.unchanged.first().map(|(key, _)| key));
+    let Some((owners, Bytes(first))) = server.owners.get().zip(first) else {
+        let result = batch.execute(server, options).await;
+        return result.unwrap_or_else(|error| Err(BatchError::counted(server, error.into())));
+    };
+    if owners.region.is_here(first)
+        && let Ok(result) = batch.execute(server, options).await
+    {
+        return result;
+    }
+    // The region finds the current owner, and retries until its deadline.
+    let first = first.clone();
+    forward(owners, &first, batch, server, options).await
+}
+
+/// Forwards a batch to the owner of the key `first`.
+async fn forward(
+    owners: &Owners,
+    first: &[u8],
+    batch: Batch,
+    server: &Arc<Server>,
+    options: &CallOptions,
+) -> BatchResult {
+    let (owner, retry_for) = (owners.region.other_owner(first), owners.region.deadline(options));
+    let has_no_server =
+        |node| locked(&owners.no_server).get(&node).is_some_and(|until| *until > Instant::now());
+    if owner.is_some_and(has_no_server) {
+        return batch.execute_on_remote_keys(server, options, retry_for).await;
+    }
+    let error = match owners.region.send(first, batch.clone()).await.map(|Raw(it)| decode(it)) {
+        Ok(None) => return batch.execute_on_remote_keys(server, options, retry_for).await,
+        Ok(Some(Err(error))) => return Err(error),
+        Ok(Some(Ok(replies))) => match advance_session(first, server, options).await {
+            Ok(()) => return Ok(replies),
+            Err(error) => ErrorReply::new(error_text(&error, Outcome::Unknown, true)),
+        },
+        Err(SendError { cause: Cause::UnknownRegion { .. }, .. }) => {
+            if let Some(owner) = owner {
+                locked(&owners.no_server).insert(owner, Instant::now() + NO_SERVER_TTL);
+            }
+            return batch.execute_on_remote_keys(server, options, retry_for).await;
+        }
+        Err(error) => DbaError::from(error).into(),
+    };
+    Err(BatchError::counted(server, error))
+}
+
+/// Advances the session past the reads and writes of a forwarded batch. All its keys are in one bucket, so one
+/// linearizable read is enough.
+async fn advance_session(
+    first: &[u8],
+    server: &Server,
+    options: &CallOptions,
+) -> Result<(), DbaError> {
+    if options.session.is_some() {
+        let options = options.clone().consistency(Consistency::Linearizable);
+        let seen = server.kvs.entities().run(&first.into(), Command::TypeOf, &options).await?;
+        let _: Option<String> = seen.take()?;
+    }
+    Ok(())
+}
+
+/// Joins the region, so that `server` can forward batches and receive them.
+pub(crate) fn serve_peers(server: &Arc<Server>) {
+    let Some(sharding) = server.kvs.sharding() else { return };
+    match sharding.start(REGION, Receiver(Arc::downgrade(server))) {
+        Ok(region) => drop(server.owners.set(Owners { region, no_server: Mutex::default() })),
+        // Another server on this node has already joined the region.
+        Err(error) => {
+            tracing::debug!(target: TARGET, %error, "this server will not receive forwarded transactions")
+        }
+    }
+}
+
+/// Executes the batches that other nodes forward.
+struct Receiver(Weak<Server>);
+
+#[async_trait]
+impl sharding::Handler for Receiver {
+    type Message = Batch;
+    type Reply = Raw;
+    type State = ();
+
+    async fn activate(&self, _key: &[u8]) {}
+
+    /// The locks order the batches, so the next one needn't wait for this one's commit.
+    async fn handle(&self, (): &mut (), batch: Batch, sent: &Sent) -> Handled<Raw> {
+        let Some(server) = self.0.upgrade() else {
+            let error = ErrorReply::new("UNAVAILABLE not applied: the node is stopping");
+            return Handled::Now(Raw(encode(Err(error.into()))));
+        };
+        let options = sent.options();
+        let execute = async move {
+            let result = batch.execute(&server, &options).await;
+            result
+                .map(|result| Raw(encode(result)))
+                .map_err(|error| sharding::Failure::NotApplied { reason: error.to_string() })
+        };
+        Handled::Later(Box::pin(uncancelled(execute)))
+    }
+
+    fn keep(&self) -> Duration {
+        Duration::ZERO
+    }
+}

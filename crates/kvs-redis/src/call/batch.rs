@@ -1,0 +1,177 @@
+//! A transaction as a message to the owner of its keys. The [`batch`](crate::batch) layer runs it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use kvs::cluster::sharding::Region;
+use kvs::entities::{Bytes, IdempotentRequest, Watched};
+use kvs::limits::VALUE_BYTES_MAX;
+use kvs::{Database, Raw};
+use kvs_frontend::access::users::User;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::context::Call;
+use super::server::Server;
+use crate::wire::{ErrorReply, Protocol, Request};
+
+/// Maximum total size of a transaction's replies.
+const REPLIES_BYTES_MAX: usize = VALUE_BYTES_MAX;
+/// The array header that precedes the reply to a batch of one command.
+const SINGLE_REPLY_HEADER: &[u8] = b"*1\r\n";
+
+/// The commands of one transaction.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Batch {
+    /// Whether to encode the replies in RESP3.
+    pub(crate) is_resp3: bool,
+    /// The [stored names](Database::qualify) of the keys, here and in `unchanged`.
+    pub(crate) keys: Vec<Bytes>,
+    pub(crate) unchanged: Vec<(Bytes, Watched)>,
+    pub(crate) steps: Vec<Step>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Step {
+    /// The encoded reply of a command that has already run on the client's node.
+    Done(Bytes),
+    /// A request to execute.
+    Next(Vec<Bytes>),
+    /// The transaction's idempotency key, as the last step. Needs feature level 2.
+    Once(IdempotentRequest),
+    /// Sets the database of the following steps, which is 0 at first. It has no reply. Needs feature level 2.
+    Select(Database),
+    /// Marks the following steps as pipelined commands. It has no reply. Needs feature level 2.
+    Pipelined,
+    /// The user whose rights apply to scripts and to undeclared keys, as the first step. Needs feature level 2.
+    User(#[serde(with = "shared")] Arc<User>),
+}
+
+/// Encodes an [`Arc`] as its contents.
+mod shared {
+    use std::sync::Arc;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::User;
+
+    pub(super) fn serialize<S: Serializer>(user: &Arc<User>, to: S) -> Result<S::Ok, S::Error> {
+        User::serialize(user, to)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<User>, D::Error> {
+        User::deserialize(from).map(Arc::new)
+    }
+}
+
+impl Step {
+    /// Returns the step that starts a batch of `user`. A batch without one may read everything. That includes the stored users,
+    /// which the read-only password must not read. They exist only at feature level 2, like this step.
+    pub(crate) fn user(server: &Server, user: &Arc<User>) -> Option<Self> {
+        let is_needed = user.is_stored() || (user.is_read_only_password() && server.is_upgraded());
+        is_needed.then(|| Self::User(user.clone()))
+    }
+
+    /// Returns the step that starts a batch in `database`. Database 0 needs none.
+    pub(crate) fn select(database: Database) -> Option<Self> {
+        (!database.is_zero()).then_some(Self::Select(database))
+    }
+
+    /// Returns the step that executes `request`.
+    pub(crate) fn next(request: Request) -> Self {
+        Self::Next(request.into_iter().map(Bytes).collect())
+    }
+}
+
+impl Batch {
+    /// Returns the batch that runs only `request`. If it is repeated with the same `once`, it returns its first reply.
+    pub(crate) fn single(call: &Call, request: Request, once: Option<IdempotentRequest>) -> Self {
+        let preamble =
+            Step::user(&call.server, &call.user).into_iter().chain(Step::select(call.database));
+        let keys = call.server.commands.keys(&request);
+        let keys = keys.map(|key| Bytes(call.database.qualify(key))).collect();
+        Self {
+            is_resp3: call.reply.protocol == Protocol::Resp3,
+            keys,
+            unchanged: Vec::new(),
+            steps: preamble.chain([Step::next(request)]).chain(once.map(Step::Once)).collect(),
+        }
+    }
+
+    /// Returns the encoded reply of the command in a [single](Self::single) batch, given that batch's `result`.
+    pub(crate) fn single_reply(result: Result<Vec<u8>, ErrorReply>) -> Vec<u8> {
+        let mut reply = result.unwrap_or_else(|error| error.encode());
+        if reply.starts_with(SINGLE_REPLY_HEADER) {
+            reply.drain(..SINGLE_REPLY_HEADER.len());
+        }
+        reply
+    }
+}
+
+impl Call {
+    /// Executes one command in its own transaction, and returns its encoded reply.
+    pub(crate) async fn run_in_transaction(&self, request: Request) -> Vec<u8> {
+        Batch::single_reply(self.run_batch(Batch::single(self, request, None)).await)
+    }
+
+    /// Like [`run_in_transaction`](Self::run_in_transaction), but decodes an error. A repeated call with the same `once`
+    /// returns the first reply instead of executing the command again.
+    pub(crate) async fn try_in_transaction(
+        &self,
+        request: Request,
+        once: Option<IdempotentRequest>,
+    ) -> Result<Vec<u8>, ErrorReply> {
+        let replies = self.run_batch(Batch::single(self, request, once)).await?;
+        let reply = Batch::single_reply(Ok(replies));
+        ErrorReply::decode(&reply).map_or(Ok(reply), Err)
+    }
+
+    async fn run_batch(&self, batch: Batch) -> Result<Vec<u8>, ErrorReply> {
+        (self.server.run_batch)(batch, &self.server, &self.options()).await
+    }
+}
+
+/// The way to the other nodes' servers.
+pub(crate) struct Owners {
+    /// Forwards each batch to the owner of its smallest key.
+    pub(crate) region: Region<Batch, Raw>,
+    /// The nodes without a Redis server, by id, with the time at which to try them again.
+    pub(crate) no_server: Mutex<BTreeMap<[u8; 16], Instant>>,
+}
+
+/// Fails if a transaction's replies so far, which have this many `bytes`, are too large.
+pub(crate) fn check_replies(bytes: usize) -> Result<(), ErrorReply> {
+    if bytes > REPLIES_BYTES_MAX {
+        return Err(ErrorReply::new(format!(
+            "ERR the transaction's replies exceed {REPLIES_BYTES_MAX} bytes; nothing was changed"
+        )));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs::Value;
+
+    use super::*;
+
+    #[test]
+    fn the_encoding_of_a_batch_is_stable() {
+        let select = Step::Select(Database::new(7).unwrap());
+        let steps = vec![select, Step::Pipelined, Step::next(vec![b"a".to_vec()])];
+        let batch =
+            Batch { is_resp3: true, keys: vec![Bytes(vec![9])], unchanged: Vec::new(), steps };
+        let bytes = batch.to_bytes().unwrap();
+        assert!(bytes.ends_with(&[1, 1, 1, 9, 0, 3, 3, 7, 4, 1, 1, 1, b'a']), "{bytes:?}");
+    }
+
+    #[tokio::test]
+    async fn a_stored_user_travels_with_its_batch() {
+        let server = crate::tests::server(None);
+        assert!(Step::user(&server, &User::full()).is_none());
+        let user = User::with_rules("app", "on ~app:* +get");
+        let bytes = Step::user(&server, &user).unwrap().to_bytes().unwrap();
+        assert!(bytes.starts_with(b"\x01\x01\x05\x03app"), "{bytes:?}");
+        assert!(matches!(Step::from_bytes(&bytes).unwrap(), Step::User(found) if found == user));
+    }
+}

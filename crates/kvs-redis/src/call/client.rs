@@ -1,0 +1,164 @@
+//! Per-connection state.
+
+use std::sync::{Arc, OnceLock};
+
+use kvs::{Database, Session};
+use kvs_frontend::access::users::User;
+
+use super::context::Call;
+use super::multi::{Queue, Watching};
+use super::server::Server;
+use crate::state::pubsub::{Mailbox, Subscriber};
+use crate::state::{Blocking, ClientInfo, Monitor};
+use crate::wire::{ErrorReply, Limits, Protocol, Reply};
+
+/// The state of one connection, as command handlers see it.
+pub(crate) struct Client {
+    pub(crate) server: Arc<Server>,
+    /// The details that `CLIENT LIST` shows to other connections.
+    pub(crate) info: Arc<ClientInfo>,
+    /// The reply buffer of synchronous handlers.
+    pub(crate) reply: Reply,
+    pub(crate) reply_mode: ReplyMode,
+    pub(crate) authenticated: bool,
+    /// The client's rights. Until it has authenticated, it has none.
+    pub(crate) user: Arc<User>,
+    /// The version of the users that `user` was last compared with.
+    pub(crate) users_version: Option<u64>,
+    /// The reply to the next request, if its password [could not be checked](Self::verify_password).
+    pub(crate) login_error: Option<ErrorReply>,
+    /// Whether to close the connection once the pending replies are sent.
+    pub(crate) closing: bool,
+    /// The commands queued since `MULTI`.
+    pub(crate) transaction: Option<Queue>,
+    /// The keys that must be unchanged at the next `EXEC`.
+    pub(crate) watching: Watching,
+    /// The selected database.
+    pub(crate) database: Database,
+    /// Whether the last `SELECT` named a database that doesn't exist. Some clients ignore that error, and their data
+    /// must not end up in another database.
+    pub(crate) selected_invalid_db: bool,
+    /// The session that keeps local reads monotonic after `READONLY`. `None` means that reads are linearizable.
+    pub(crate) session: Option<Session>,
+    /// Created by the connection's first blocking command, pop or slow command.
+    pub(crate) blocking: Option<Arc<Blocking>>,
+    /// Created by the connection's first subscription.
+    pub(crate) subscriber: Option<Subscriber>,
+    /// Created by `MONITOR`.
+    pub(crate) monitor: Option<Monitor>,
+}
+
+impl Client {
+    pub(crate) fn new(server: Arc<Server>, info: Arc<ClientInfo>) -> Self {
+        let mut client = Self {
+            server,
+            info,
+            reply: Reply::default(),
+            reply_mode: ReplyMode::On,
+            authenticated: false,
+            user: User::nobody(),
+            users_version: None,
+            login_error: None,
+            closing: false,
+            transaction: None,
+            watching: Watching::default(),
+            database: Database::ZERO,
+            selected_invalid_db: false,
+            session: None,
+            blocking: None,
+            subscriber: None,
+            monitor: None,
+        };
+        client.log_in_anonymously();
+        client
+    }
+
+    /// Returns the request size limits, which are lower before authentication.
+    pub(crate) fn limits(&self) -> &'static Limits {
+        if self.authenticated { &Limits::FULL } else { &Limits::BEFORE_AUTH }
+    }
+
+    /// Returns whether the client has logged in and gets replies, so that its leaving matters to its pops.
+    pub(crate) fn awaits_replies(&self) -> bool {
+        self.authenticated && self.reply_mode == ReplyMode::On
+    }
+
+    /// Restores the state of a new connection.
+    pub(crate) fn reset(&mut self) {
+        self.set_protocol(Protocol::Resp2);
+        self.reply_mode = ReplyMode::On;
+        self.log_in_anonymously();
+        self.info.activity().name.clear();
+        self.transaction = None;
+        self.watching = Watching::default();
+        self.select(self.user.home());
+        self.session = None;
+        self.blocking = None;
+        self.subscriber = None;
+        self.monitor = None;
+    }
+
+    /// Returns the context for an asynchronous handler.
+    pub(crate) fn call(&self) -> Call {
+        Call {
+            server: self.server.clone(),
+            user: self.user.clone(),
+            database: self.database,
+            session: self.session.clone(),
+            watching: self.watching.clone(),
+            blocking: self.blocking.clone(),
+            transaction: None,
+            idempotency_key: None,
+            is_from_script: false,
+            deferred: None,
+            blocking_request: None,
+            interruption: OnceLock::new(),
+            reply: Reply::new(self.reply.protocol),
+        }
+    }
+
+    /// Selects the database of later commands.
+    pub(crate) fn select(&mut self, database: Database) {
+        (self.database, self.selected_invalid_db) = (database, false);
+        self.info.activity().database = database;
+    }
+
+    /// Returns whether the connection accepts only the few commands that RESP2 allows to a subscriber.
+    pub(crate) fn is_in_subscriber_mode(&self) -> bool {
+        self.subscriber.as_ref().is_some_and(|subscriber| !subscriber.is_empty())
+            && self.reply.protocol == Protocol::Resp2
+    }
+
+    /// Returns the mailbox if messages may be sent now.
+    pub(crate) fn mailbox(&self) -> Option<Arc<Mailbox>> {
+        self.subscriber.as_ref()?.mailbox().filter(|_| !self.closing).cloned()
+    }
+
+    /// Sets the protocol version of later replies.
+    pub(crate) fn set_protocol(&mut self, protocol: Protocol) {
+        self.reply.protocol = protocol;
+        self.info.activity().protocol = protocol;
+    }
+}
+
+/// The setting of `CLIENT REPLY`. That command runs in an empty pipeline, so the next reply is its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReplyMode {
+    On,
+    Off,
+    /// Drops this many replies.
+    Skip(u8),
+}
+
+impl ReplyMode {
+    /// Returns whether to drop the next reply, and counts it.
+    pub(crate) fn skips_next(&mut self) -> bool {
+        let skips = *self != Self::On;
+        *self = match *self {
+            Self::Skip(..=1) => Self::On,
+            Self::Skip(count) => Self::Skip(count - 1),
+            mode => mode,
+        };
+        skips
+    }
+}

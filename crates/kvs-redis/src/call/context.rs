@@ -1,0 +1,99 @@
+//! The context of an asynchronous handler.
+
+use std::sync::{Arc, OnceLock};
+
+use kvs::entities::Executor;
+use kvs::{CallOptions, Database, IdempotencyKey, Kvs, Session};
+use kvs_frontend::access::users::User;
+
+use super::multi::Watching;
+use super::server::Server;
+use super::spec::Command;
+use crate::state::Blocking;
+use crate::state::pubsub::Deferred;
+use crate::wire::{CommandResult, ErrorReply, Protocol, Reply, Request};
+
+/// The context of an asynchronous handler: a copy of the connection's state when the command started, and its own reply
+/// buffer. The connection's other commands can run concurrently.
+pub(crate) struct Call {
+    pub(crate) server: Arc<Server>,
+    pub(crate) user: Arc<User>,
+    /// The selected database.
+    pub(crate) database: Database,
+    /// The connection's session, after `READONLY`.
+    pub(crate) session: Option<Session>,
+    /// The connection's watched keys.
+    pub(crate) watching: Watching,
+    /// The state that a blocking command shares with its connection. `None` inside a transaction.
+    pub(crate) blocking: Option<Arc<Blocking>>,
+    /// The executor of the enclosing transaction, if any, in the selected database.
+    pub(crate) transaction: Option<Executor>,
+    /// The request's `ID`, once the handler has parsed it.
+    pub(crate) idempotency_key: Option<IdempotencyKey>,
+    /// The buffer for messages that are published inside a transaction or script.
+    pub(crate) deferred: Option<Deferred>,
+    /// A blocking command's request, which is checked again if the user changes during the wait.
+    pub(crate) blocking_request: Option<Box<(&'static Command, Request)>>,
+    /// The error that has interrupted the command's wait.
+    pub(crate) interruption: OnceLock<ErrorReply>,
+    /// Whether a script has sent the command.
+    pub(crate) is_from_script: bool,
+    pub(crate) reply: Reply,
+}
+
+impl Call {
+    /// Creates a context without a connection, for a command that runs as part of `EXEC`.
+    pub(crate) fn new(
+        server: Arc<Server>,
+        transaction: Option<Executor>,
+        protocol: Protocol,
+        database: Database,
+        user: Arc<User>,
+    ) -> Self {
+        let (watching, reply) = (Watching::default(), Reply::new(protocol));
+        Self {
+            server,
+            user,
+            database,
+            session: None,
+            watching,
+            blocking: None,
+            transaction,
+            idempotency_key: None,
+            deferred: None,
+            blocking_request: None,
+            interruption: OnceLock::new(),
+            is_from_script: false,
+            reply,
+        }
+    }
+
+    /// Returns the transaction's executor, or the selected database's outside a transaction.
+    pub(crate) fn entities(&self) -> &Executor {
+        self.transaction.as_ref().unwrap_or_else(|| self.server.database(self.database))
+    }
+
+    /// Returns the store in the selected database, for files and search indexes. It is outside any transaction.
+    pub(crate) fn kvs(&self) -> Kvs {
+        self.server.kvs.database(self.database)
+    }
+
+    /// Returns the options for entity operations.
+    pub(crate) fn options(&self) -> CallOptions {
+        let mut options = CallOptions::default();
+        options.idempotency_key.clone_from(&self.idempotency_key);
+        match &self.session {
+            Some(session) => options.session(session.clone()),
+            None => options,
+        }
+    }
+}
+
+/// Returns the encoded reply of a finished handler, and counts errors.
+pub(crate) fn finish_reply(server: &Server, reply: &mut Reply, result: CommandResult) -> Vec<u8> {
+    if let Err(error) = result.and_then(|()| Ok(reply.check()?)) {
+        server.stats.count_error(error.text());
+        reply.error(error.text());
+    }
+    reply.take()
+}

@@ -1,0 +1,68 @@
+//! Shows commands to the clients of `MONITOR`, without their passwords.
+
+use std::fmt::Display;
+
+use kvs::Database;
+
+use super::client::Client;
+use super::server::Server;
+use super::spec::{Command, Flag};
+use crate::wire::is;
+
+const REDACTED: &[u8] = b"(redacted)";
+
+/// Queues a command from `source` for all monitors. As in Redis, they don't see administrative commands.
+pub(crate) fn show_to_monitors(
+    server: &Server,
+    database: Database,
+    source: &dyn Display,
+    command: &Command,
+    request: &[Vec<u8>],
+) {
+    if server.monitors.is_active() && !command.has(Flag::Admin) {
+        server.monitors.show(
+            server.env.clock.now_ms(),
+            database,
+            source,
+            redacted(command, request),
+        );
+    }
+}
+
+/// Iterates over the arguments of a request, replacing all from the first that might be a password, even in a malformed
+/// request.
+pub(crate) fn redacted<'a>(
+    command: &Command,
+    request: &'a [Vec<u8>],
+) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    let has = |index: usize, word| request.get(index).is_some_and(|argument| is(argument, word));
+    let shown = match command.name {
+        "AUTH" => 1,
+        "ACL" => 2,
+        // A restore writes the users with their password hashes.
+        "ENTITY.EXEC" | "ENTITY.LOAD" if request.get(1).is_some_and(|name| name == kvs::USERS) => 2,
+        "HELLO" => {
+            let options = if has(2, "SETNAME") { 4 } else { 2 };
+            options + usize::from(has(options, "AUTH"))
+        }
+        "CONFIG" => {
+            let is_secret = |index: &usize| has(*index, "requirepass") || has(*index, "masterauth");
+            (0..request.len()).find(is_secret).map_or(usize::MAX, |index| index + 1)
+        }
+        _ => usize::MAX,
+    };
+    let arguments = request.iter().enumerate();
+    arguments.map(move |(index, it)| if index < shown { it.as_slice() } else { REDACTED })
+}
+
+impl Client {
+    /// Removes the lines that wait for this monitor. Closes the connection instead if its user is no longer an admin.
+    pub(crate) fn take_monitor_lines(&mut self) -> Vec<u8> {
+        let Some(monitor) = &self.monitor else { return Vec::new() };
+        if !self.server.users.current(&self.user).is_some_and(|user| user.is_admin()) {
+            self.closing = true;
+            return Vec::new();
+        }
+        monitor.take_lines()
+    }
+}

@@ -1,0 +1,334 @@
+//! One row of a command table: everything that the server knows about a command.
+//!
+//! Permission checks, transactions, admission control and pipeline ordering read these rows, and keep no lists of
+//! commands of their own.
+
+use futures_util::future::BoxFuture;
+use kvs::Database;
+use kvs_frontend::access::users::{Categories, Denied, User};
+
+use super::client::Client;
+use super::context::Call;
+use super::key_spec::{KeyFlag, KeySpec};
+use crate::wire::{CommandResult, Request, is};
+
+/// The command table of one file.
+pub(crate) struct Group {
+    /// The group name in `COMMAND DOCS`. Several files can share one.
+    pub(crate) name: &'static str,
+    pub(crate) commands: &'static [Command],
+}
+
+/// A command's description and handler.
+#[derive(Clone, Copy)]
+pub(crate) struct Command {
+    /// The name in uppercase.
+    pub(crate) name: &'static str,
+    /// The number of arguments, counting the name. `-n` means at least `n`.
+    pub(crate) arity: i64,
+    /// The arguments, in the notation of [`syntax`](super::syntax).
+    pub(crate) syntax: &'static str,
+    pub(crate) summary: &'static str,
+    pub(crate) flags: &'static [Flag],
+    pub(crate) key_specs: &'static [KeySpec],
+    pub(crate) handler: Handler,
+    /// The name of its [`Group`], filled in by the registry.
+    pub(crate) group: &'static str,
+    read_only_if: Option<fn(&Request) -> bool>,
+    audit: Option<fn(&Request) -> Audit>,
+    /// The declared [`Needs`]. Without any, a command needs an admin unless it has keys.
+    pub(crate) needs: Option<Needs>,
+    /// The ACL categories that replace those of its group.
+    pub(crate) categories: Option<Categories>,
+}
+
+/// What a user needs for a command. Every command but a [`Login`](Self::Login) one must also be allowed by the user's rules.
+#[derive(Clone, Copy)]
+pub(crate) enum Needs {
+    /// The keys of its key specs. Every user has the command unless a rule denies it, because clients need it to work at all.
+    Login,
+    /// The keys of its key specs.
+    Keys,
+    /// The selected database. The handler checks or filters the keys that it finds there.
+    Database,
+    /// Whatever this function checks, in place of the key specs.
+    Custom(fn(&User, Database, &Request) -> Result<(), Denied>),
+    /// An admin.
+    Admin,
+    /// What each subcommand needs. One that isn't listed needs an admin.
+    Subcommands(&'static [(&'static str, Needs)]),
+}
+
+/// Whether a request is logged with its user and address. See [`Command::audit_of`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Audit {
+    /// For ordinary requests, and for those that monitoring polls.
+    Never,
+    /// With its arguments, except for passwords.
+    Always,
+    /// With this label in place of its arguments, which are encoded or hold data.
+    Step(&'static str),
+    /// Like [`Step`](Self::Step), but once a minute for each connection. A backup or restore sends many such requests.
+    Repeated(&'static str),
+}
+
+/// A property of a command. Those with a [name](Self::name) are Redis' command flags.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Flag {
+    /// May modify data.
+    Write,
+    /// Reads data and modifies none.
+    ReadOnly,
+    /// May increase the amount of stored data.
+    DenyOom,
+    /// Administers the node or the cluster.
+    Admin,
+    /// Belongs to publish/subscribe.
+    PubSub,
+    /// Changes no data itself, but has effects that a read-only client must not cause.
+    MayReplicate,
+    /// Is not allowed in scripts.
+    NoScript,
+    /// May wait for another client's write.
+    Blocking,
+    /// Redis allows it while it loads its data set.
+    Loading,
+    /// Redis allows it on a stale replica.
+    Stale,
+    /// Takes constant or logarithmic time.
+    Fast,
+    /// Is allowed before authentication.
+    NoAuth,
+    /// Has key specs, but a request without keys is valid.
+    NoMandatoryKeys,
+    /// Is rejected inside `MULTI`, which aborts the transaction. A transaction covers only the entities that its
+    /// commands name as keys, so this is set on commands that use records, files, indexes or the whole key space.
+    /// It is also set on commands that would block while the transaction holds its locks.
+    NoMulti,
+    /// Runs immediately inside `MULTI` instead of being queued.
+    NotQueued,
+    /// Needs totally ordered writes, and is therefore rejected with `redis_strings = ring`.
+    Ordered,
+    /// Runs a script, which may read and write any key.
+    RunsScript,
+    /// Is [audited](Command::audit_of) although it needs no admin.
+    Audited,
+    /// Also reads keys that the request doesn't name, so a pipeline orders it with all other commands.
+    ReadsOtherKeys,
+    /// May use a key of another database, and begins the transactions that it needs for that.
+    CrossDatabase,
+}
+
+impl Flag {
+    /// Returns the name in `COMMAND INFO`, or `None` for a flag that Redis doesn't have.
+    pub(crate) fn name(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Write => "write",
+            Self::ReadOnly => "readonly",
+            Self::DenyOom => "denyoom",
+            Self::Admin => "admin",
+            Self::PubSub => "pubsub",
+            // Redis hides this flag.
+            Self::MayReplicate => return None,
+            Self::NoScript => "noscript",
+            Self::Blocking => "blocking",
+            Self::Loading => "loading",
+            Self::Stale => "stale",
+            Self::Fast => "fast",
+            Self::NoAuth => "no_auth",
+            Self::NoMandatoryKeys => "no_mandatory_keys",
+            Self::NoMulti => "no_multi",
+            Self::NotQueued
+            | Self::Ordered
+            | Self::RunsScript
+            | Self::Audited
+            | Self::ReadsOtherKeys
+            | Self::CrossDatabase => return None,
+        })
+    }
+}
+
+/// The function that executes a command.
+#[derive(Clone, Copy)]
+pub(crate) enum Handler {
+    /// Replies immediately, without using the store.
+    Sync(fn(&mut Client, &[Vec<u8>]) -> CommandResult),
+    /// Uses the store. Built by [`run`] or [`run_atomic`].
+    Async(AsyncHandler),
+    /// Runs a script. It has no function, because the [batch](crate::batch) that holds its transaction runs it.
+    Script,
+    /// Uses the connection's state first, and then the store. Such a command must be [`Flag::NotQueued`].
+    AsyncWithClient(fn(&mut Client, Request) -> ReplyFuture),
+}
+
+/// A future that yields a command's encoded reply, which may be an error. The command starts on the first poll.
+pub(crate) type ReplyFuture = BoxFuture<'static, Vec<u8>>;
+
+/// The function of a [`Handler::Async`].
+pub(crate) type AsyncHandler = fn(Call, Request) -> ReplyFuture;
+
+/// Makes a [`Handler`] from an `async fn(&mut Call, Request) -> CommandResult`.
+macro_rules! run {
+    ($function:path) => {
+        $crate::call::Handler::Async(|mut call, request| {
+            Box::pin(async move {
+                let result =
+                    $function(&mut call, request).await.and_then(|()| call.check_uninterrupted());
+                $crate::call::finish_reply(&call.server, &mut call.reply, result)
+            })
+        })
+    };
+}
+
+/// Like [`run`], for a multi-key command that must be atomic. Outside `MULTI`, it gets a transaction of its own.
+macro_rules! run_atomic {
+    ($function:path) => {
+        $crate::call::Handler::Async(|mut call, request| {
+            Box::pin(async move {
+                // A request without keys is malformed. It gets no transaction, so this would recurse.
+                if call.transaction.is_none() && call.server.commands.keys(&request).next().is_some() {
+                    return call.run_in_transaction(request).await;
+                }
+                let result = $function(&mut call, request).await;
+                $crate::call::finish_reply(&call.server, &mut call.reply, result)
+            })
+        })
+    };
+}
+
+pub(crate) use {run, run_atomic};
+
+impl Command {
+    /// Creates a table row.
+    pub(crate) const fn new(
+        name: &'static str,
+        arity: i64,
+        syntax: &'static str,
+        summary: &'static str,
+        flags: &'static [Flag],
+        key_specs: &'static [KeySpec],
+        handler: Handler,
+    ) -> Self {
+        Self {
+            name,
+            arity,
+            syntax,
+            summary,
+            flags,
+            key_specs,
+            handler,
+            group: "",
+            read_only_if: None,
+            audit: None,
+            needs: None,
+            categories: None,
+        }
+    }
+
+    /// Lets read-only clients send exactly the requests that `predicate` accepts, whatever the command's flags.
+    pub(crate) const fn read_only_if(self, predicate: fn(&Request) -> bool) -> Self {
+        Self { read_only_if: Some(predicate), ..self }
+    }
+
+    /// Declares which requests are audited, in place of the [default](Self::audit_of).
+    pub(crate) const fn audit(self, audit: fn(&Request) -> Audit) -> Self {
+        Self { audit: Some(audit), ..self }
+    }
+
+    /// Returns whether `request` is logged. Unless the row declares otherwise, every request that needs an admin is.
+    pub(crate) fn audit_of(&self, request: &Request) -> Audit {
+        let subcommand = request.get(1).map(Vec::as_slice);
+        let audit = match (self.audit, self.needs_for(subcommand)) {
+            (Some(audit), _) => audit(request),
+            (None, Needs::Admin) => Audit::Always,
+            (None, _) if self.has(Flag::Audited) => Audit::Always,
+            (None, _) => Audit::Never,
+        };
+        // An unknown subcommand does nothing, and clients try some whenever they connect.
+        let is_unknown = |name| !self.subcommands().iter().any(|it| is(name, it));
+        if audit == Audit::Always && self.has_subcommands() && subcommand.is_none_or(is_unknown) {
+            return Audit::Never;
+        }
+        audit
+    }
+
+    /// Declares what a user needs for the command.
+    pub(crate) const fn needs(self, needs: Needs) -> Self {
+        Self { needs: Some(needs), ..self }
+    }
+
+    /// Replaces the ACL categories that follow from the command's group. Those that follow from its flags stay.
+    pub(crate) const fn categories(self, categories: Categories) -> Self {
+        Self { categories: Some(categories), ..self }
+    }
+
+    /// Returns whether the first argument is a subcommand.
+    pub(crate) fn has_subcommands(&self) -> bool {
+        let starts_with_keyword = self.syntax.starts_with(|first: char| first.is_ascii_uppercase());
+        (self.arity == -2 && starts_with_keyword) || self.name == "COMMAND"
+    }
+
+    /// Returns what a user needs for `subcommand`, or for a command that has none. It is never [`Needs::Subcommands`].
+    pub(crate) fn needs_for(&self, subcommand: Option<&[u8]>) -> Needs {
+        match (self.needs, subcommand) {
+            (Some(Needs::Subcommands(_)), None) => Needs::Keys,
+            (Some(Needs::Subcommands(_)), Some(name)) if is(name, "HELP") => Needs::Login,
+            (Some(Needs::Subcommands(listed)), Some(name)) => {
+                listed.iter().find(|(it, _)| is(name, it)).map_or(Needs::Admin, |(_, needs)| *needs)
+            }
+            (Some(needs), _) => needs,
+            (None, _) if self.has_keys() && !self.has(Flag::Admin) => Needs::Keys,
+            (None, _) => Needs::Admin,
+        }
+    }
+
+    /// Returns whether a key spec locates real keys.
+    pub(crate) fn has_keys(&self) -> bool {
+        self.key_specs.iter().any(KeySpec::is_key)
+    }
+
+    /// Returns this row as a member of `group`.
+    pub(crate) fn in_group(self, group: &Group) -> Self {
+        Self { group: group.name, ..self }
+    }
+
+    pub(crate) fn has(&self, flag: Flag) -> bool {
+        self.flags.contains(&flag)
+    }
+
+    /// Returns whether the command may wait for another client's write.
+    pub(crate) fn is_blocking(&self) -> bool {
+        self.has(Flag::Blocking)
+    }
+
+    /// Returns whether `request` removes data and returns it, so that losing its reply loses data.
+    pub(crate) fn pops(&self, request: &Request) -> bool {
+        let mut flags = self.key_specs.iter().map(|spec| spec.flags_for(request));
+        flags.any(|flags| flags.contains(&KeyFlag::Access) && flags.contains(&KeyFlag::Delete))
+    }
+
+    /// Returns whether the command reads or writes stored data.
+    pub(crate) fn accesses_data(&self) -> bool {
+        self.has(Flag::ReadOnly) || self.has(Flag::Write) || self.has(Flag::RunsScript)
+    }
+
+    /// Returns whether `request` is certain to change nothing, so that a read-only client may send it.
+    pub(crate) fn is_read_only(&self, request: &Request) -> bool {
+        let may_change =
+            self.has(Flag::Write) || self.has(Flag::Admin) || self.has(Flag::MayReplicate);
+        self.read_only_if.map_or(!may_change, |predicate| predicate(request))
+    }
+
+    /// Returns whether `count` arguments, including the name, satisfy the arity.
+    pub(crate) fn accepts_arity(&self, count: usize) -> bool {
+        let count = i64::try_from(count).unwrap_or(i64::MAX);
+        if self.arity < 0 { count >= -self.arity } else { count == self.arity }
+    }
+
+    /// Iterates over the keys of `request` without allocating. A key spec that doesn't fit the request yields no keys;
+    /// the handler rejects such a request.
+    pub(crate) fn keys<'a>(&self, request: &'a [Vec<u8>]) -> impl Iterator<Item = &'a Vec<u8>> {
+        let specs = self.key_specs.iter().filter(|spec| spec.is_key());
+        specs.filter_map(move |spec| spec.keys(request)).flatten()
+    }
+}

@@ -1,0 +1,105 @@
+//! `OBJECT`.
+//!
+//! Every value is stored as rows, whatever its size. `ENCODING` names the encoding that Redis 7.0 would choose for the
+//! current value with its default settings.
+
+use std::future::ready;
+
+use futures_util::{Stream, TryStreamExt};
+use kvs::{DbaError, Raw};
+
+use super::{find_type, type_name};
+use crate::call::Flag::*;
+use crate::call::KeyFlag::*;
+use crate::call::{Call, Command, Group, key, run};
+use crate::commands::string;
+use crate::wire::{CommandResult, ErrorReply, Request, decimal, is};
+
+/// Redis' limits for its compact encodings.
+const EMBSTR_BYTES_MAX: usize = 44;
+const LISTPACK_VALUE_BYTES_MAX: usize = 64;
+const HASH_LISTPACK_ENTRIES_MAX: u64 = 512;
+const ZSET_LISTPACK_ENTRIES_MAX: u64 = 128;
+const INTSET_ENTRIES_MAX: u64 = 512;
+
+const SUBCOMMANDS: [&str; 4] = ["ENCODING", "FREQ", "IDLETIME", "REFCOUNT"];
+
+/// `OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT key`
+async fn object(call: &mut Call, request: Request) -> CommandResult {
+    let (sub, key) = match request.as_slice() {
+        [_, sub, key] if SUBCOMMANDS.iter().any(|known| is(sub, known)) => (sub, key),
+        [_, sub] if is(sub, "HELP") => {
+            call.server.commands.help("OBJECT", &mut call.reply);
+            return Ok(());
+        }
+        _ => return Err(ErrorReply::misused("OBJECT", &SUBCOMMANDS, &request)),
+    };
+    match find_type(call, key.clone()).await? {
+        None => call.reply.null(),
+        Some(kind) if is(sub, "ENCODING") => {
+            let encoding = encoding(call, key.clone(), type_name(&kind)).await?;
+            call.reply.bulk(encoding);
+        }
+        Some(_) if is(sub, "REFCOUNT") => call.reply.count(1),
+        // Access times aren't recorded, so this read is the only known access.
+        Some(_) if is(sub, "IDLETIME") => call.reply.count(0),
+        Some(_) => {
+            return Err(ErrorReply::new(
+                "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when \
+                 switching between policies at runtime LRU and LFU data will take some time to adjust.",
+            ));
+        }
+    }
+    Ok(())
+}
+
+async fn encoding(call: &Call, key: Vec<u8>, kind: &str) -> Result<&'static str, DbaError> {
+    let (entities, options) = (call.entities(), call.options());
+    let is_short = |bytes: &[u8]| bytes.len() <= LISTPACK_VALUE_BYTES_MAX;
+    Ok(match kind {
+        "string" => match string::value(call, key).await?.unwrap_or_default() {
+            value if decimal(&value).is_some() => "int",
+            value if value.len() <= EMBSTR_BYTES_MAX => "embstr",
+            _ => "raw",
+        },
+        "hash" => {
+            let hash = entities.hash::<Raw>(key).with(options);
+            let is_compact = hash.len().await? <= HASH_LISTPACK_ENTRIES_MAX
+                && all(hash.all(), |(field, value)| is_short(&field) && is_short(&value.0)).await?;
+            if is_compact { "listpack" } else { "hashtable" }
+        }
+        "zset" => {
+            let zset = entities.zset::<Vec<u8>>(key).with(options);
+            let is_compact = zset.len().await? <= ZSET_LISTPACK_ENTRIES_MAX
+                && all(zset.all(), |(member, _)| is_short(&member)).await?;
+            if is_compact { "listpack" } else { "skiplist" }
+        }
+        "set" => {
+            let set = entities.set::<Vec<u8>>(key).with(options);
+            let is_compact = set.len().await? <= INTSET_ENTRIES_MAX
+                && all(set.all(), |member| decimal(&member).is_some()).await?;
+            if is_compact { "intset" } else { "hashtable" }
+        }
+        "list" => "quicklist",
+        "stream" => "stream",
+        // Redis says this for the types of modules.
+        _ => "raw",
+    })
+}
+
+async fn all<T>(
+    items: impl Stream<Item = Result<T, DbaError>>,
+    predicate: impl Fn(T) -> bool,
+) -> Result<bool, DbaError> {
+    items.try_all(|item| ready(predicate(item))).await
+}
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "generic",
+    commands: &[
+        Command::new("OBJECT", -2, "ENCODING key|FREQ key|IDLETIME key|REFCOUNT key",
+            "Returns details of a key, in Redis' terms.",
+            &[ReadOnly], &[key(2, &[RO])], run!(object)),
+    ],
+};

@@ -1,0 +1,255 @@
+//! Popping elements from lists, and moving them between lists.
+
+use std::slice;
+use std::time::Duration;
+
+use kvs::entities::{Entities as _, Executor};
+use kvs::{CallOptions, DbaError, End, List};
+
+use super::{GROUP, end_of, list};
+use crate::call::Flag::*;
+use crate::call::KeyFlag::*;
+use crate::call::{Call, Command, Group, KeySpec, key, run};
+use crate::commands::util::args::{Options, args, args_and_options};
+use crate::commands::util::pop::{self, Pop, Popped};
+use crate::wire::{CommandResult, ErrorCode, ErrorReply, Reply, Request, is};
+
+/// Parses `LEFT` or `RIGHT`.
+fn end(word: &[u8]) -> Result<End, ErrorReply> {
+    if is(word, "LEFT") || is(word, "RIGHT") { Ok(end_of(word)) } else { Err(ErrorReply::syntax()) }
+}
+
+/// Removes `count` elements at one end.
+struct ListPop {
+    end: End,
+    count: u64,
+}
+
+impl ListPop {
+    /// Parses `numkeys key [key …] LEFT|RIGHT [COUNT count]`.
+    fn parse(arguments: Options) -> Result<(Vec<Vec<u8>>, Self), ErrorReply> {
+        let (keys, end, count) = pop::keys_end_and_count(arguments, end)?;
+        Ok((keys, Self { end, count }))
+    }
+}
+
+impl Pop for ListPop {
+    const TYPE: &'static str = List::<Vec<u8>>::TYPE;
+    type Items = Vec<Vec<u8>>;
+
+    async fn is_empty(entities: &Executor, key: &[u8]) -> Result<bool, DbaError> {
+        entities.list::<Vec<u8>>(key).is_empty().await
+    }
+
+    async fn pop(
+        &self,
+        call: &Call,
+        key: &[u8],
+        options: CallOptions,
+    ) -> Result<Option<Self::Items>, DbaError> {
+        let list = call.entities().list(key).with(options);
+        let elements: Self::Items = list.pop(self.end, self.count).await?;
+        Ok((!elements.is_empty()).then_some(elements))
+    }
+}
+
+/// `LPOP` or `RPOP key [count]`
+async fn lpop(call: &mut Call, request: Request) -> CommandResult {
+    let (name, key, count) = match &*request {
+        [name, key] => (name, key, None),
+        [name, key, count] => (name, key, Some(pop::count(count)?)),
+        [name, ..] => return Err(ErrorReply::arity(&String::from_utf8_lossy(name))),
+        [] => return Err(ErrorReply::syntax()),
+    };
+    let elements = if count == Some(0) {
+        (!list(call, &**key).is_empty().await?).then(Vec::new)
+    } else {
+        pop::one(call, key, &ListPop { end: end_of(name), count: count.unwrap_or(1) }).await?
+    };
+    match (elements, count) {
+        (elements, None) => call.reply.bulk_or_null(elements.and_then(|mut it| it.pop())),
+        (Some(elements), Some(_)) => call.reply.strings(elements),
+        (None, Some(_)) => call.reply.null_array(),
+    }
+    Ok(())
+}
+
+/// `BLPOP` or `BRPOP key [key …] timeout`
+async fn blpop(call: &mut Call, request: Request) -> CommandResult {
+    let [name, keys @ .., timeout] = &*request else { return Err(ErrorReply::syntax()) };
+    let end = end_of(name.get(1..).unwrap_or_default());
+    match pop::blocking(call, keys, pop::timeout(timeout)?, &ListPop { end, count: 1 }).await? {
+        Some((key, mut elements)) => {
+            elements.insert(0, key);
+            call.reply.strings(elements);
+        }
+        None => call.reply.null_array(),
+    }
+    Ok(())
+}
+
+/// `LMPOP numkeys key [key …] LEFT|RIGHT [COUNT count]`
+async fn lmpop(call: &mut Call, request: Request) -> CommandResult {
+    let ([_], arguments) = args_and_options(request, "lmpop")?;
+    let (keys, list_pop) = ListPop::parse(arguments)?;
+    let popped = pop::first(call, &keys, &list_pop).await?;
+    write_key_and_elements(&mut call.reply, popped);
+    Ok(())
+}
+
+/// `BLMPOP timeout numkeys key [key …] LEFT|RIGHT [COUNT count]`
+async fn blmpop(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, timeout], arguments) = args_and_options(request, "blmpop")?;
+    let (keys, list_pop) = ListPop::parse(arguments)?;
+    let popped = pop::blocking(call, &keys, pop::timeout(&timeout)?, &list_pop).await?;
+    write_key_and_elements(&mut call.reply, popped);
+    Ok(())
+}
+
+fn write_key_and_elements(reply: &mut Reply, popped: Popped<ListPop>) {
+    let Some((key, elements)) = popped else { return reply.null_array() };
+    reply.array(2);
+    reply.bulk(key);
+    reply.strings(elements);
+}
+
+/// Moves an element from one end of a list to one end of `destination`.
+struct Move {
+    from: End,
+    destination: Vec<u8>,
+    to: End,
+}
+
+impl Move {
+    /// Moves an element of `source`, or waits up to `timeout` for one.
+    async fn run(
+        self,
+        call: &mut Call,
+        source: Vec<u8>,
+        timeout: Option<Duration>,
+    ) -> CommandResult {
+        if call.transaction.is_some() {
+            let element = self.in_transaction(call, source).await?;
+            call.reply.bulk_or_null(element);
+            return Ok(());
+        }
+        let mut reply = None;
+        if call.entities().ledger(&source) != call.entities().ledger(&self.destination) {
+            // Keys of different buckets get their error now, and not when an element arrives.
+            reply = self.pop(call, &source, call.options()).await?;
+        }
+        if reply.is_none() {
+            reply = match timeout {
+                None => pop::one(call, &source, &self).await?,
+                Some(timeout) => {
+                    let keys = slice::from_ref(&source);
+                    pop::blocking(call, keys, timeout, &self).await?.map(|(_, reply)| reply)
+                }
+            };
+        }
+        match (reply, timeout) {
+            (Some(reply), _) => call.reply.append(&reply),
+            (None, None) => call.reply.null(),
+            (None, Some(_)) => call.reply.null_array(),
+        }
+        Ok(())
+    }
+
+    /// Pushes before it pops, so that a destination of another type changes nothing, and a rotated list keeps its TTL.
+    async fn in_transaction(
+        &self,
+        call: &Call,
+        source: Vec<u8>,
+    ) -> Result<Option<Vec<u8>>, DbaError> {
+        let source = list(call, source);
+        let index = if self.from == End::Front { 0 } else { -1 };
+        let Some(element) = source.get(index).await? else { return Ok(None) };
+        list(call, &*self.destination).push(self.to, element).await?;
+        Ok(source.pop(self.from, 1).await?.pop())
+    }
+}
+
+impl Pop for Move {
+    const TYPE: &'static str = ListPop::TYPE;
+    /// The encoded reply, which is an error if the destination refuses the element.
+    type Items = Vec<u8>;
+
+    async fn is_empty(entities: &Executor, key: &[u8]) -> Result<bool, DbaError> {
+        ListPop::is_empty(entities, key).await
+    }
+
+    /// Runs `LMOVE` in a transaction at the owner of the keys.
+    async fn pop(
+        &self,
+        call: &Call,
+        source: &[u8],
+        options: CallOptions,
+    ) -> Result<Option<Vec<u8>>, DbaError> {
+        let word = |end| Vec::from(if end == End::Front { "LEFT" } else { "RIGHT" });
+        let destination = self.destination.clone();
+        let request =
+            vec!["LMOVE".into(), source.into(), destination, word(self.from), word(self.to)];
+        match pop::at_owner(call, request, options).await? {
+            Ok(reply) => Ok((!matches!(&*reply, b"$-1\r\n" | b"_\r\n")).then_some(reply)),
+            Err(error) => {
+                // A blocked client keeps waiting if it is the source that has, or just had, another type.
+                let keeps_waiting = error.code() == ErrorCode::WrongType
+                    && Self::is_empty(call.entities(), source).await?;
+                Ok((!keeps_waiting).then(|| error.encode()))
+            }
+        }
+    }
+}
+
+/// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`
+async fn lmove(call: &mut Call, request: Request) -> CommandResult {
+    let [_, source, destination, from, to] = args(request, "lmove")?;
+    Move { from: end(&from)?, destination, to: end(&to)? }.run(call, source, None).await
+}
+
+/// `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`
+async fn blmove(call: &mut Call, request: Request) -> CommandResult {
+    let [_, source, destination, from, to, timeout] = args(request, "blmove")?;
+    let movement = Move { from: end(&from)?, destination, to: end(&to)? };
+    movement.run(call, source, Some(pop::timeout(&timeout)?)).await
+}
+
+/// `RPOPLPUSH source destination`, `BRPOPLPUSH source destination timeout`
+async fn rpoplpush(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, source, destination], mut rest) = args_and_options(request, "rpoplpush")?;
+    let timeout = rest.value().ok().map(|timeout| pop::timeout(&timeout)).transpose()?;
+    Move { from: End::Back, destination, to: End::Front }.run(call, source, timeout).await
+}
+
+const SOURCE: KeySpec = key(1, &[RW, Access, Delete]);
+const DESTINATION: KeySpec = key(2, &[RW, Insert]);
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: GROUP,
+    commands: &[
+        Command::new("BLMOVE", 6, "source destination from-end to-end timeout",
+            "Moves an element to another list, or waits for one.",
+            &[Write, DenyOom, NoScript, Blocking, Ordered], &[SOURCE, DESTINATION], run!(blmove)),
+        Command::new("BLMPOP", -5, "timeout numkeys key… left-or-right [COUNT count]",
+            "Pops elements from the first non-empty list, or waits for one.",
+            &[Write, Blocking, Ordered], &[key(2, &[RW, Access, Delete]).counted()], run!(blmpop)),
+        Command::new("BLPOP", -3, "key… timeout", "Pops the first element of the first non-empty list, or waits for one.",
+            &[Write, NoScript, Blocking, Ordered], &[SOURCE.range(-2, 1)], run!(blpop)),
+        Command::new("BRPOP", -3, "key… timeout", "Pops the last element of the first non-empty list, or waits for one.",
+            &[Write, NoScript, Blocking, Ordered], &[SOURCE.range(-2, 1)], run!(blpop)),
+        Command::new("BRPOPLPUSH", 4, "source destination timeout",
+            "Moves the last element to the front of another list, or waits for one.",
+            &[Write, DenyOom, NoScript, Blocking, Ordered], &[SOURCE, DESTINATION], run!(rpoplpush)),
+        Command::new("LMOVE", 5, "source destination from-end to-end", "Moves an element to another list atomically.",
+            &[Write, DenyOom, Ordered], &[SOURCE, DESTINATION], run!(lmove)),
+        Command::new("LMPOP", -4, "numkeys key… left-or-right [COUNT count]", "Pops elements from the first non-empty list.",
+            &[Write, Ordered], &[SOURCE.counted()], run!(lmpop)),
+        Command::new("LPOP", -2, "key [count]", "Removes and returns the first elements.",
+            &[Write, Fast, Ordered], &[SOURCE], run!(lpop)),
+        Command::new("RPOP", -2, "key [count]", "Removes and returns the last elements.",
+            &[Write, Fast, Ordered], &[SOURCE], run!(lpop)),
+        Command::new("RPOPLPUSH", 3, "source destination", "Moves the last element to the front of another list atomically.",
+            &[Write, DenyOom, Ordered], &[SOURCE, DESTINATION], run!(rpoplpush)),
+    ],
+};

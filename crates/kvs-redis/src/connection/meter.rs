@@ -1,0 +1,134 @@
+//! Counts a connection's requests for `INFO`.
+//!
+//! A request is counted on the node that its client is connected to, once its reply is ready. That includes cache hits
+//! and misses, which are read off the reply, so that no handler has to count anything.
+
+use std::collections::VecDeque;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use crate::call::{Command, Flag};
+use crate::commands::registry;
+use crate::state::Stats;
+use crate::wire::{Request, decimal, elements, is_error};
+
+/// The lookup of each command, in the order of the table.
+static LOOKUPS: LazyLock<Vec<Lookup>> =
+    LazyLock::new(|| registry::all().iter().map(Lookup::of).collect());
+
+/// How a command's reply shows whether it has found anything.
+#[derive(Clone, Copy, Debug)]
+enum Lookup {
+    /// The command doesn't count as a lookup.
+    None,
+    /// A miss is null or empty.
+    Value,
+    /// A miss is 0.
+    Length,
+    /// Each element is the value of a key.
+    Values,
+    /// The reply is the number of keys that exist.
+    Count,
+}
+
+impl Lookup {
+    fn of(command: &Command) -> Self {
+        match command.name {
+            _ if !command.has(Flag::ReadOnly) || command.key_specs.is_empty() => Self::None,
+            "MGET" => Self::Values,
+            "EXISTS" | "TOUCH" => Self::Count,
+            name if name.ends_with("LEN") || name.ends_with("CARD") => Self::Length,
+            _ => Self::Value,
+        }
+    }
+
+    /// Returns the number of hits and of lookups.
+    fn hits(self, reply: &[u8], arguments: u64) -> (u64, u64) {
+        let is_hit = |reply: &[u8]| {
+            !matches!(
+                reply.strip_suffix(b"\r\n"),
+                Some(b"$-1" | b"*-1" | b"_" | b"*0" | b"%0" | b"~0" | b"+none" | b":-2")
+            )
+        };
+        match self {
+            Self::None => (0, 0),
+            Self::Value => (is_hit(reply).into(), 1),
+            Self::Length => ((reply != b":0\r\n").into(), 1),
+            Self::Values => (elements(reply).filter(|it| is_hit(it)).count() as u64, arguments),
+            Self::Count => {
+                let count = reply.strip_prefix(b":").and_then(|it| decimal(it.trim_ascii_end()));
+                (count.map_or(0, i64::unsigned_abs), arguments)
+            }
+        }
+    }
+}
+
+/// Pairs the requests of one connection with their replies, and counts them.
+#[derive(Default)]
+pub(super) struct Meter {
+    /// The requests in flight, in order. `None` stands for an unknown command.
+    started: VecDeque<Option<Started>>,
+    /// `MULTI` and the requests after it, whose outcomes are in the reply to `EXEC`.
+    queued: Vec<Started>,
+}
+
+struct Started {
+    command: &'static Command,
+    /// The command's index in the table.
+    index: usize,
+    /// Not counting the command's name.
+    arguments: u64,
+}
+
+impl Meter {
+    /// Records the start of a request.
+    pub(super) fn begin(&mut self, command: Option<&'static Command>, request: &Request) {
+        let arguments = request.len().saturating_sub(1) as u64;
+        let started = command.and_then(|command| {
+            Some(Started { command, index: registry::table().index_of(command)?, arguments })
+        });
+        self.started.push_back(started);
+    }
+
+    /// Records the reply to the oldest request in flight, and the command's own time.
+    pub(super) fn finish(&mut self, stats: &Stats, duration: Duration, reply: &[u8]) {
+        let Some(request) = self.started.pop_front().flatten() else { return };
+        let command = request.command;
+        let Some(totals) = stats.command(request.index) else { return };
+        totals.requests.add(1);
+        totals.nanoseconds.add(u64::try_from(duration.as_nanos()).unwrap_or(0));
+        if reply == b"+QUEUED\r\n" && self.is_queueing() {
+            return self.queued.push(request);
+        }
+        request.count_outcome(stats, reply);
+        match command.name {
+            "MULTI" if reply == b"+OK\r\n" => self.queued = vec![request],
+            "EXEC" | "DISCARD" | "RESET" => {
+                let queued = std::mem::take(&mut self.queued);
+                let outcomes = queued.iter().skip(1).zip(elements(reply));
+                outcomes.for_each(|(request, reply)| request.count_outcome(stats, reply));
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns whether a transaction is open. A script can reply `QUEUED` outside of one.
+    fn is_queueing(&self) -> bool {
+        !self.queued.is_empty()
+    }
+}
+
+impl Started {
+    /// Counts the error, hits or misses in the reply to this request.
+    fn count_outcome(&self, stats: &Stats, reply: &[u8]) {
+        let Some((totals, lookup)) = stats.command(self.index).zip(LOOKUPS.get(self.index)) else {
+            return;
+        };
+        if is_error(reply) {
+            return totals.errors.add(1);
+        }
+        let (hits, lookups) = lookup.hits(reply, self.arguments);
+        stats.hits.add(hits);
+        stats.misses.add(lookups.saturating_sub(hits));
+    }
+}

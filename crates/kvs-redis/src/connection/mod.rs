@@ -1,0 +1,24 @@
+//! Serves connections.
+//!
+//! - [`listener`] accepts connections, and [`mod@serve`] is the loop of one of them. [`inbox`] buffers its input.
+//! - [`dispatch`] checks each request and starts its handler, and [`pipeline`] runs the commands concurrently. [`admission`]
+//!   limits the commands in flight, and [`batcher`] combines those in databases 1 to 15.
+//! - [`audit`], [`trace`], [`meter`] and [`latency`] report each command to the logs, the statistics and the metrics.
+//! - [`outage`] sends clients to other nodes, and [`undelivered`] finds the pops whose client has left.
+
+mod admission;
+mod audit;
+mod batcher;
+mod dispatch;
+mod inbox;
+mod latency;
+pub(crate) mod listener;
+mod meter;
+mod outage;
+pub(crate) mod pipeline;
+pub(crate) mod serve;
+mod trace;
+pub(super) mod undelivered;
+
+pub use listener::listen;
+pub(crate) use serve::serve;

@@ -1,0 +1,83 @@
+//! The Redis protocol (RESP2 and RESP3) server.
+//!
+//! Its layers, lowest first, each use only those before them:
+//!
+//! - [`wire`] parses requests and encodes replies.
+//! - [`state`] has the parts of a server's state.
+//! - [`script`] runs Lua.
+//! - [`call`] defines a command, and the [`Server`], client and context that its handler gets.
+//! - [`commands`] has the handlers and their tables.
+//! - [`batch`] runs a transaction on the node that owns its keys.
+//! - [`connection`] accepts connections and dispatches their requests.
+//! - [`command_line`] runs the commands that are typed in the console.
+//!
+//! # Errors
+//! The prefix of an error reply tells the client whether to retry:
+//!
+//! | prefix | meaning |
+//! |---|---|
+//! | `ERR` | rejected, and a retry would be too; nothing changed |
+//! | `UNAVAILABLE` | a temporary failure; nothing changed, so a retry is safe |
+//! | `CLUSTERDOWN` | with `--redis-cluster`, the node is cut off or has left; nothing changed |
+//! | `PARTIAL` | a multi-key command changed some keys and was rejected for others |
+//! | `UNKNOWN` | a write may have been applied, or may be applied later; read the key to find out |
+//! | `WRONGTYPE` | as in Redis: the key holds another type |
+//! | `CROSSSLOT`, `EXECABORT` | as in Redis: the transaction was rejected |
+//! | `NOAUTH`, `WRONGPASS`, `NOPERM`, `NOPROTO` | as in Redis |
+//!
+//! # Differences from Redis
+//! By default, strings are entities: the commands on one key are linearizable, and need a majority of the key's
+//! replicas. With `redis_strings = ring`, strings are leaderless records, and commands that need a total order (such as
+//! `INCR` and `SET … NX`) are rejected. `RING.*` commands always use records. In database 0, `MSET` and `DEL` are not
+//! atomic across keys, and pipelined commands run in order only if they share a key. Databases 1 to 15 have neither limit.
+//!
+//! Strings and records are binary-safe. Feed entries, sorted set elements and leaderboard members are UTF-8, as in the
+//! CLI.
+
+mod batch;
+mod call;
+mod command_line;
+mod commands;
+mod connection;
+mod script;
+mod state;
+#[cfg(test)]
+mod tests;
+mod wire;
+
+use std::sync::Arc;
+
+use kvs::Kvs;
+use kvs::env::Env;
+use kvs_frontend::access::users::Users;
+use kvs_frontend::port::RedisStrings;
+use kvs_frontend::status::Node;
+
+use state::Records;
+
+pub use call::Server;
+pub use connection::listen;
+pub use state::{Endpoint, Topology};
+
+impl Server {
+    /// Creates a server for the `records` and entities of `node`.
+    pub fn new(
+        records: Arc<dyn Records>,
+        kvs: Kvs,
+        strings: RedisStrings,
+        node: Arc<dyn Node>,
+        users: impl Into<Users>,
+        env: Env,
+    ) -> Self {
+        let commands = commands::registry::table();
+        Self::with_commands(
+            (commands, batch::run_for_handler),
+            records,
+            kvs,
+            strings,
+            node,
+            users,
+            env,
+        )
+    }
+}

@@ -1,0 +1,60 @@
+//! The messages of a transaction or script, which are published only if it commits.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::sync::{Arc, Mutex};
+
+use kvs::entities::Bytes;
+use kvs_frontend::locked;
+
+use super::{Kind, Message, PubSub, Request};
+use crate::wire::ErrorReply;
+
+/// Maximum total size of a transaction's messages.
+const BYTES_MAX: usize = 32 << 20;
+
+/// The buffer of one attempt at a transaction. Clones share it, and dropping the last one discards the messages.
+#[derive(Clone, Default)]
+pub(crate) struct Deferred(Arc<Mutex<Buffer>>);
+
+#[derive(Default)]
+struct Buffer {
+    messages: Vec<Message>,
+    bytes: usize,
+    /// The number of receivers of each channel. The other nodes are asked once per channel.
+    receivers: BTreeMap<(Kind, Bytes), u64>,
+}
+
+impl Deferred {
+    /// Buffers a message, and returns the number of receivers that it would have now.
+    pub(crate) async fn add(&self, pubsub: &PubSub, message: Message) -> Result<u64, ErrorReply> {
+        let (kind, channel) = (message.kind, message.channel.clone());
+        let key = (kind, channel.clone());
+        {
+            let mut buffer = locked(&self.0);
+            if buffer.bytes + message.bytes() > BYTES_MAX {
+                return Err(ErrorReply::new(format!(
+                    "ERR a transaction or script can publish at most {BYTES_MAX} bytes; this message was not published"
+                )));
+            }
+            buffer.bytes += message.bytes();
+            buffer.messages.push(message);
+            if let Some(count) = buffer.receivers.get(&key) {
+                return Ok(*count);
+            }
+        }
+        let count = pubsub.broadcast(Request::Receivers { kind, channel }).response().await.count();
+        locked(&self.0).receivers.insert(key, count);
+        Ok(count)
+    }
+
+    /// Publishes the buffered messages in order, and waits for the other nodes to deliver them.
+    pub(crate) async fn publish(&self, pubsub: &PubSub) {
+        let messages = mem::take(&mut *locked(&self.0)).messages;
+        let sent: Vec<_> =
+            messages.into_iter().map(|it| pubsub.broadcast(Request::Publish(it))).collect();
+        for broadcast in sent {
+            broadcast.response().await;
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! The entities whose commits a typed client waits for.
+
+use kvs::DbaError;
+use kvs::entities::{Changed, Entities as _, Executor};
+use kvs::limits::check_partition;
+
+use super::memory::{Memory, Share};
+use crate::wire::{CommandResult, ErrorReply};
+
+/// The estimated memory of a subscribed name, in addition to its bytes.
+const NAME_OVERHEAD_BYTES: usize = 512;
+
+/// The names that a connection has added with `ENTITY.WAIT`.
+pub(crate) struct Subscription {
+    pub(crate) changed: Changed,
+    /// The estimated memory of the names, which `share` covers.
+    bytes: usize,
+    share: Share,
+}
+
+impl Subscription {
+    pub(crate) fn new(entities: &Executor, memory: &Memory) -> Result<Self, DbaError> {
+        let unsupported =
+            DbaError::Unsupported { operation: "ENTITY.WAIT", on: "before `kvs ring upgrade`" };
+        let changed = entities.changes().ok_or(unsupported)?.subscribe();
+        Ok(Self { changed, bytes: 0, share: Share::new(memory.subscriptions.clone()) })
+    }
+
+    pub(crate) fn add(&mut self, name: &[u8]) -> CommandResult {
+        check_partition(name).map_err(DbaError::from)?;
+        if self.changed.add(name) {
+            self.bytes += name.len() + NAME_OVERHEAD_BYTES;
+        }
+        match self.share.try_grow(self.bytes) {
+            true => Ok(()),
+            false => Err(ErrorReply::new(
+                "ERR too many subscribed names on this node; this connection's subscription was dropped",
+            )),
+        }
+    }
+
+    pub(crate) fn remove(&mut self, name: &[u8]) {
+        if self.changed.remove(name) {
+            self.bytes -= name.len() + NAME_OVERHEAD_BYTES;
+            self.share.shrink(self.bytes);
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Tests of the server over real sockets, and their helpers.
+
+mod acl;
+mod backpressure;
+mod bitmaps;
+mod blocking;
+mod boards;
+mod clients;
+mod cluster;
+mod comparison;
+mod databases;
+mod diagnostics;
+mod differential;
+mod dump;
+mod entities;
+mod feed_entries;
+mod files;
+#[cfg(feature = "search")]
+mod ft;
+#[cfg(feature = "search")]
+mod ft_grammar;
+mod idempotency;
+mod keyspace;
+mod lifecycle;
+mod limits;
+mod lists_and_sets;
+mod multi_key;
+mod nodes;
+mod permissions;
+mod pipelines;
+mod pubsub;
+mod remote;
+mod remote_transactions;
+mod scripts;
+#[cfg(feature = "search")]
+mod search;
+mod shapes;
+mod shutdown;
+mod stream;
+mod timelines;
+mod tools;
+mod transactions;
+mod wire;
+mod zset;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, FutureExt};
+use kvs::env::Env;
+use kvs::{ClusterConfig, Kvs};
+use kvs_frontend::parse::secret::Secret;
+use kvs_frontend::port::RedisStrings;
+use kvs_frontend::status::Node;
+use redis::aio::MultiplexedConnection;
+use redis::{AsyncConnectionConfig, RedisResult};
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::call::Server;
+use crate::connection::listener::{Listening, listen};
+use crate::state::Records;
+
+pub(super) use self::differential::Redis;
+
+/// A generous timeout for things that should happen immediately.
+const SOON: Duration = Duration::from_secs(60);
+
+/// Returns a server on an empty in-memory store.
+pub(super) fn server(password: Option<&str>) -> Server {
+    let password = password.map(Secret::from);
+    server_of(Kvs::memory(), RedisStrings::Entity, password)
+}
+
+fn server_of(kvs: Kvs, strings: RedisStrings, password: Option<Secret>) -> Server {
+    let records = Arc::new(kvs.records());
+    Server::new(records, kvs, strings, Arc::new(StubNode), password, Env::system())
+}
+
+/// Starts a single-node cluster.
+async fn node_in(directory: &Path) -> Kvs {
+    Kvs::cluster(node_config(directory)).await.unwrap()
+}
+
+/// Configures a node with few buckets, which keep scans and rebalances quick.
+fn node_config(directory: &Path) -> ClusterConfig {
+    let mut config = ClusterConfig::new(directory, "127.0.0.1:0".parse().unwrap());
+    config.node.hashing = Some(kvs::cluster::Hashing::new(32, 64).unwrap());
+    config
+}
+
+/// Returns a server whose strings are stored in `records`.
+fn server_on(records: impl Records) -> Server {
+    let kvs = Kvs::memory();
+    let strings = RedisStrings::Ring;
+    Server::new(Arc::new(records), kvs, strings, Arc::new(StubNode), None, Env::system())
+}
+
+/// A node that is always ready and healthy.
+struct StubNode;
+
+impl Node for StubNode {
+    fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
+        async { Ok(()) }.boxed()
+    }
+
+    fn ring(&self) -> BoxFuture<'_, Value> {
+        async { json!({ "state": "effective" }) }.boxed()
+    }
+}
+
+pub(super) async fn start(server: Server) -> Listening {
+    listen("127.0.0.1:0".parse().unwrap(), Arc::new(server)).await.unwrap()
+}
+
+/// Connects a client library, with timeouts that tolerate a busy machine.
+pub(super) async fn client(url: &str) -> RedisResult<MultiplexedConnection> {
+    let config = AsyncConnectionConfig::new()
+        .set_connection_timeout(Some(SOON))
+        .set_response_timeout(Some(SOON));
+    redis::Client::open(url)?.get_multiplexed_async_connection_with_config(&config).await
+}
+
+/// A raw TCP connection.
+struct Raw(TcpStream);
+
+impl Raw {
+    async fn connect(listening: &Listening) -> Self {
+        Self(TcpStream::connect(listening.address()).await.unwrap())
+    }
+
+    async fn send(&mut self, bytes: impl AsRef<[u8]>) {
+        timeout(SOON, self.0.write_all(bytes.as_ref())).await.unwrap().unwrap();
+    }
+
+    /// Asserts that these exact bytes arrive next.
+    async fn expect(&mut self, expected: impl AsRef<[u8]>) {
+        let mut found = vec![0; expected.as_ref().len()];
+        timeout(SOON, self.0.read_exact(&mut found)).await.unwrap().unwrap();
+        assert_eq!(found.escape_ascii().to_string(), expected.as_ref().escape_ascii().to_string());
+    }
+
+    /// Asserts that these exact bytes arrive, and that the server then closes the connection.
+    async fn expect_last(&mut self, expected: impl AsRef<[u8]>) {
+        self.expect(expected).await;
+        self.expect_end().await;
+    }
+
+    async fn expect_end(&mut self) {
+        let mut rest = Vec::new();
+        // A reset also counts as closed. It happens when the server closes with unread input.
+        let _ = timeout(SOON, self.0.read_to_end(&mut rest)).await.unwrap();
+        assert_eq!(rest.escape_ascii().to_string(), "");
+    }
+
+    /// Sends `bytes` and asserts that `expected` arrives.
+    async fn assert_reply(&mut self, bytes: impl AsRef<[u8]>, expected: impl AsRef<[u8]>) {
+        self.send(bytes).await;
+        self.expect(expected).await;
+    }
+
+    /// Sends requests and returns all their replies.
+    async fn replies_to(&mut self, requests: &str) -> String {
+        const END: &str = "$3\r\nend\r\n";
+        self.send(format!("{requests}ECHO end\r\n")).await;
+        let mut replies = Vec::new();
+        while !replies.ends_with(END.as_bytes()) {
+            timeout(SOON, self.0.read_buf(&mut replies)).await.unwrap().unwrap();
+        }
+        let replies = String::from_utf8(replies).unwrap();
+        replies.strip_suffix(END).unwrap().to_owned()
+    }
+}

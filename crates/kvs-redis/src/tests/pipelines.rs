@@ -1,0 +1,139 @@
+//! Clients that write many requests before they read the first reply.
+
+use tokio::sync::Semaphore;
+
+use super::shutdown::GatedStore;
+use super::*;
+use crate::connection::pipeline::COMMANDS_MAX;
+
+const GET: &str = "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
+
+fn set(key: &str, value: &str) -> String {
+    format!("*3\r\n$3\r\nSET\r\n$1\r\n{key}\r\n${}\r\n{value}\r\n", value.len())
+}
+
+#[tokio::test]
+async fn large_requests_are_read_while_a_large_reply_waits() {
+    let listening = start(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    let value = "v".repeat(8 << 20);
+    raw.assert_reply(set("k", &value), "+OK\r\n").await;
+    raw.send([GET, &set("a", &value), &set("b", &value), GET].concat()).await;
+    let reply = format!("${}\r\n{value}\r\n", value.len());
+    raw.expect([&reply, "+OK\r\n+OK\r\n", &reply].concat()).await;
+}
+
+#[tokio::test]
+async fn many_requests_are_read_while_many_replies_wait() {
+    let listening = start(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    let value = "v".repeat(100);
+    raw.assert_reply(set("k", &value), "+OK\r\n").await;
+    raw.send(GET.repeat(200_000)).await;
+    let replies = format!("$100\r\n{value}\r\n").repeat(1_000);
+    for _ in 0..200 {
+        raw.expect(&replies).await;
+    }
+    raw.assert_reply("PING\r\n", "+PONG\r\n").await;
+}
+
+#[tokio::test]
+async fn commands_run_concurrently_unless_they_share_a_key() {
+    let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
+    let store = GatedStore { started: started.clone(), allowed: allowed.clone() };
+    let listening = start(server_on(store)).await;
+    let mut raw = Raw::connect(&listening).await;
+    raw.send("GET a\r\nMGET b a\r\nGET c\r\nGET b\r\nPING\r\nGET d\r\n").await;
+    started.acquire_many(2).await.unwrap().forget();
+    raw.assert_no_more_reads(&started).await;
+    allowed.add_permits(2);
+    raw.expect("$1\r\na\r\n").await;
+    started.acquire_many(2).await.unwrap().forget();
+    raw.assert_no_more_reads(&started).await;
+    allowed.add_permits(2);
+    raw.expect("*2\r\n$1\r\nb\r\n$1\r\na\r\n$1\r\nc\r\n").await;
+    started.acquire().await.unwrap().forget();
+    raw.assert_no_more_reads(&started).await;
+    allowed.add_permits(2);
+    raw.expect("$1\r\nb\r\n+PONG\r\n$1\r\nd\r\n").await;
+}
+
+#[tokio::test]
+async fn the_commands_in_flight_are_limited() {
+    let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
+    let store = GatedStore { started: started.clone(), allowed: allowed.clone() };
+    let listening = start(server_on(store)).await;
+    let mut raw = Raw::connect(&listening).await;
+    let count = COMMANDS_MAX + 10;
+    let requests = (10..10 + count).map(|n| format!("GET {n}\r\n"));
+    raw.send(requests.collect::<String>()).await;
+    let limit = u32::try_from(COMMANDS_MAX).unwrap();
+    started.acquire_many(limit).await.unwrap().forget();
+    raw.assert_no_more_reads(&started).await;
+    allowed.add_permits(count);
+    let replies = (10..10 + count).map(|n| format!("$2\r\n{n}\r\n"));
+    raw.expect(replies.collect::<String>()).await;
+}
+
+impl Raw {
+    /// Asserts that no further read has reached the store.
+    async fn assert_no_more_reads(&mut self, started: &Semaphore) {
+        for _ in 0..100 {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(started.available_permits(), 0);
+    }
+}
+
+/// Builds a request on one of three keys with the prefix `run`.
+fn request(run: &str, (kind, key, other): (u8, u8, u8)) -> String {
+    let (key, other) = (format!("{run}/{}", key % 3), format!("{run}/{}", other % 3));
+    let request = match kind % 24 {
+        0..4 => format!("INCR {key}"),
+        4..6 => format!("SET {key} {kind}"),
+        6 => format!("SET {key} {kind} NX GET"),
+        7 => format!("SET {key} text"),
+        8..10 => format!("GET {key}"),
+        10 => format!("DEL {key} {other} {key}"),
+        11 => format!("DEL {key}"),
+        12 => format!("EXISTS {key} {other}"),
+        13..15 => format!("MGET {key} {other} {key}"),
+        15..17 => format!("FEED.ADD {key} {kind}"),
+        17 => format!("FEED.ALL {key}"),
+        18 => "NOPE".to_owned(),
+        19 => format!("GET {key} {other}"),
+        20 => format!("MULTI\r\nSET {key} {kind}\r\nEXEC"),
+        21 => {
+            let requests = ["READONLY", "READWRITE", "HELLO 2", "HELLO 3", "SELECT 1", "SELECT 0"];
+            requests[usize::from(kind / 24) % requests.len()].to_owned()
+        }
+        22 => "RESET".to_owned(),
+        _ => format!("LEADERBOARD.ADD {key} ann 1"),
+    };
+    request + "\r\n"
+}
+
+#[test]
+fn a_pipeline_is_answered_like_its_commands_one_by_one() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = runtime.block_on(node_in(directory.path()));
+    let server = server_of(kvs.clone(), RedisStrings::Entity, None);
+    let listening = runtime.block_on(start(server));
+    let mut raw = runtime.block_on(Raw::connect(&listening));
+    let mut runs = 0;
+    bolero::check!().with_type::<Vec<(u8, u8, u8)>>().with_iterations(30).for_each(|seeds| {
+        runs += 1;
+        let requests = |run: &str| seeds.iter().map(|seed| request(run, *seed)).collect::<Vec<_>>();
+        let (pipelined, sequential) = (format!("a{runs}"), format!("b{runs}"));
+        let found = runtime.block_on(raw.replies_to(&requests(&pipelined).concat()));
+        runtime.block_on(raw.replies_to("RESET\r\n"));
+        let mut expected = String::new();
+        for request in requests(&sequential) {
+            expected += &runtime.block_on(raw.replies_to(&request));
+        }
+        runtime.block_on(raw.replies_to("RESET\r\n"));
+        assert_eq!(found.replace(&pipelined, &sequential), expected, "{:?}", requests(&pipelined));
+    });
+    runtime.block_on(kvs.shutdown());
+}

@@ -1,0 +1,308 @@
+//! Reply encoding for RESP2 and RESP3.
+//!
+//! RESP2 lacks some RESP3 types, and uses the same substitutes as Redis:
+//!
+//! | reply | RESP3 | RESP2 |
+//! |---|---|---|
+//! | null | `_` | `$-1`, a null bulk string, or `*-1`, a null array |
+//! | map | `%2` | `*4`, an array of alternating keys and values |
+//! | set | `~2` | `*2`, an array |
+//! | push | `>3` | `*3`, an array |
+//! | double | `,1.5` | `$3` `1.5`, a bulk string |
+//! | verbatim string | `=7` `txt:abc` | `$3` `abc`, a bulk string |
+
+use kvs::memory::Pool;
+use kvs_frontend::port::reply_buffer::{Overflow, ReplyBuffer};
+use kvs_frontend::types::codec::to_text;
+use kvs_frontend::types::tree::Tree;
+
+use super::error::ErrorReply;
+use super::request::RESERVED_BYTES;
+
+/// The protocol version of a connection's replies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    /// The version of a new connection.
+    #[default]
+    Resp2,
+    /// Selected with `HELLO 3`.
+    Resp3,
+}
+
+impl Protocol {
+    /// Returns the version number that `HELLO` uses.
+    pub(crate) fn number(self) -> i64 {
+        match self {
+            Self::Resp2 => 2,
+            Self::Resp3 => 3,
+        }
+    }
+}
+
+/// The line break after each part of a reply.
+const END: &[u8] = b"\r\n";
+/// The maximum length of a header: a type, a number and a line break.
+const HEAD_BYTES: usize = 23;
+
+/// Returns the size of the largest reply that a connection can send.
+fn bytes_max() -> usize {
+    Pool::Replies.bytes() + RESERVED_BYTES
+}
+
+/// A buffer for the encoded reply to one command. If that gets [too large](ReplyBuffer), an error replaces it.
+#[derive(Debug)]
+pub(crate) struct Reply {
+    pub(crate) protocol: Protocol,
+    buffer: ReplyBuffer,
+}
+
+impl Default for Reply {
+    fn default() -> Self {
+        Self::new(Protocol::default())
+    }
+}
+
+impl ErrorReply {
+    /// Returns the encoded reply.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut reply = Reply::default();
+        reply.error(self.text());
+        reply.take()
+    }
+}
+
+impl Reply {
+    pub(crate) fn new(protocol: Protocol) -> Self {
+        Self { protocol, buffer: ReplyBuffer::new(bytes_max()) }
+    }
+
+    /// Creates a buffer that encodes requests, which have limits of their own.
+    pub(crate) fn for_requests() -> Self {
+        Self { protocol: Protocol::Resp2, buffer: ReplyBuffer::unlimited() }
+    }
+
+    /// Writes a simple string such as `OK`.
+    pub(crate) fn simple(&mut self, text: &str) {
+        self.line(b'+', text);
+    }
+
+    /// Replaces the buffer's contents with an error: an uppercase prefix and a message.
+    pub(crate) fn error(&mut self, text: &str) {
+        self.buffer.take();
+        self.line(b'-', text);
+    }
+
+    pub(crate) fn integer(&mut self, number: i64) {
+        self.head(b':', number);
+    }
+
+    /// Writes an unsigned integer. No count in the store exceeds `i64::MAX`.
+    pub(crate) fn count(&mut self, number: u64) {
+        self.head(b':', number);
+    }
+
+    pub(crate) fn double(&mut self, number: f64) {
+        self.double_text(&number.to_string());
+    }
+
+    /// Writes a double that is already formatted.
+    pub(crate) fn double_text(&mut self, number: &str) {
+        match self.protocol {
+            Protocol::Resp2 => self.bulk(number),
+            Protocol::Resp3 => self.line(b',', number),
+        }
+    }
+
+    /// Writes a bulk string.
+    pub(crate) fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
+        let bytes = bytes.as_ref();
+        if let Some(out) = self.buffer.reserve(HEAD_BYTES + bytes.len() + END.len()) {
+            write_head(out, b'$', bytes.len());
+            out.extend_from_slice(bytes);
+            out.extend_from_slice(END);
+        }
+    }
+
+    /// Writes the header of a bulk string, which `length` bytes and a line break must follow.
+    pub(crate) fn bulk_head(&mut self, length: usize) {
+        self.head(b'$', length);
+    }
+
+    pub(crate) fn null(&mut self) {
+        match self.protocol {
+            Protocol::Resp2 => self.head(b'$', -1),
+            Protocol::Resp3 => self.line(b'_', ""),
+        }
+    }
+
+    /// Writes a null in place of an array.
+    pub(crate) fn null_array(&mut self) {
+        match self.protocol {
+            Protocol::Resp2 => self.head(b'*', -1),
+            Protocol::Resp3 => self.null(),
+        }
+    }
+
+    /// Appends a reply that is already encoded.
+    pub(crate) fn append(&mut self, reply: &[u8]) {
+        if let Some(out) = self.buffer.reserve(reply.len()) {
+            out.extend_from_slice(reply);
+        }
+    }
+
+    pub(crate) fn bulk_or_null(&mut self, bytes: Option<impl AsRef<[u8]>>) {
+        match bytes {
+            Some(bytes) => self.bulk(bytes),
+            None => self.null(),
+        }
+    }
+
+    /// Writes an array header, which `length` elements must follow.
+    pub(crate) fn array(&mut self, length: usize) {
+        self.head(b'*', length);
+    }
+
+    /// Writes the header of a push message, which `length` elements must follow.
+    pub(crate) fn push(&mut self, length: usize) {
+        match self.protocol {
+            Protocol::Resp2 => self.head(b'*', length),
+            Protocol::Resp3 => self.head(b'>', length),
+        }
+    }
+
+    /// Writes an array of bulk strings.
+    pub(crate) fn strings(&mut self, strings: Vec<Vec<u8>>) {
+        self.array(strings.len());
+        strings.into_iter().for_each(|string| self.bulk(string));
+    }
+
+    /// Writes a map header, which `length` key-value pairs must follow.
+    pub(crate) fn map(&mut self, length: usize) {
+        match self.protocol {
+            Protocol::Resp2 => self.head(b'*', length * 2),
+            Protocol::Resp3 => self.head(b'%', length),
+        }
+    }
+
+    /// Writes a set header, which `length` elements must follow.
+    pub(crate) fn set(&mut self, length: usize) {
+        match self.protocol {
+            Protocol::Resp2 => self.head(b'*', length),
+            Protocol::Resp3 => self.head(b'~', length),
+        }
+    }
+
+    /// Writes human-readable text.
+    pub(crate) fn verbatim(&mut self, text: &str) {
+        match self.protocol {
+            Protocol::Resp2 => self.bulk(text),
+            Protocol::Resp3 => {
+                self.head(b'=', text.len() + 4);
+                [b"txt:", text.as_bytes(), END].into_iter().for_each(|part| self.append(part));
+            }
+        }
+    }
+
+    /// Writes a reply that the front ends share.
+    pub(crate) fn tree(&mut self, tree: Tree) {
+        match tree {
+            Tree::Null => self.null(),
+            Tree::Flag(flag) => self.count(flag.into()),
+            Tree::Count(count) => self.count(count),
+            Tree::Percent(percent) => self.bulk(percent.to_string()),
+            Tree::Number(number) => self.bulk(number.to_string()),
+            Tree::Bytes(bytes) => self.bulk(bytes),
+            Tree::Json(json) => self.bulk(to_text(json)),
+            Tree::List(items) => {
+                self.array(items.len());
+                items.into_iter().for_each(|item| self.tree(item));
+            }
+            Tree::Lazy(length, item) => {
+                self.array(length);
+                for index in 0..length {
+                    if self.check().is_ok() {
+                        self.tree(item(index));
+                    }
+                }
+            }
+            Tree::Map(fields) => {
+                self.map(fields.len());
+                for (name, value) in fields {
+                    self.bulk(name);
+                    self.tree(value);
+                }
+            }
+        }
+    }
+
+    /// Returns the number of bytes written.
+    pub(crate) fn len(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// Fails if the reply has become too large. A handler calls this only to stop early.
+    pub(crate) fn check(&self) -> Result<(), Overflow> {
+        self.buffer.check()
+    }
+
+    /// Returns the encoded bytes and empties the buffer.
+    pub(crate) fn take(&mut self) -> Vec<u8> {
+        if let Err(overflow) = self.check() {
+            self.error(ErrorReply::from(overflow).text());
+        }
+        self.buffer.take()
+    }
+
+    fn head(&mut self, kind: u8, number: impl itoa::Integer) {
+        if let Some(out) = self.buffer.reserve(HEAD_BYTES) {
+            write_head(out, kind, number);
+        }
+    }
+
+    /// Writes a single line. Line breaks in `text` would end the reply early, so they become spaces.
+    fn line(&mut self, kind: u8, text: &str) {
+        if let Some(out) = self.buffer.reserve(text.len() + HEAD_BYTES) {
+            let unbroken = |byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte };
+            out.push(kind);
+            out.extend(text.bytes().map(unbroken));
+            out.extend_from_slice(END);
+        }
+    }
+}
+
+fn write_head(out: &mut Vec<u8>, kind: u8, number: impl itoa::Integer) {
+    out.push(kind);
+    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+    out.extend_from_slice(END);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replies_are_encoded_for_each_protocol_version() {
+        type Write = fn(&mut Reply);
+        let cases: [(Write, &str, &str); 12] = [
+            (|r| r.simple("OK"), "+OK\r\n", "+OK\r\n"),
+            (|r| r.error("ERR a\r\nb"), "-ERR a  b\r\n", "-ERR a  b\r\n"),
+            (|r| r.integer(-7), ":-7\r\n", ":-7\r\n"),
+            (|r| r.double(-1.5), "$4\r\n-1.5\r\n", ",-1.5\r\n"),
+            (|r| r.bulk("a\r\nb"), "$4\r\na\r\nb\r\n", "$4\r\na\r\nb\r\n"),
+            (|r| r.bulk(""), "$0\r\n\r\n", "$0\r\n\r\n"),
+            (|r| r.null(), "$-1\r\n", "_\r\n"),
+            (|r| r.bulk_or_null(None::<&str>), "$-1\r\n", "_\r\n"),
+            (|r| r.array(2), "*2\r\n", "*2\r\n"),
+            (|r| r.map(2), "*4\r\n", "%2\r\n"),
+            (|r| r.set(2), "*2\r\n", "~2\r\n"),
+            (|r| r.verbatim("é"), "$2\r\né\r\n", "=6\r\ntxt:é\r\n"),
+        ];
+        for (write, resp2, resp3) in cases {
+            for (protocol, expected) in [(Protocol::Resp2, resp2), (Protocol::Resp3, resp3)] {
+                let mut reply = Reply::new(protocol);
+                write(&mut reply);
+                assert_eq!(String::from_utf8(reply.take()).unwrap(), expected);
+            }
+        }
+    }
+}

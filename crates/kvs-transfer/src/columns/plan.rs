@@ -1,0 +1,404 @@
+//! Decides on one type for each column of a file, and converts the file's records.
+//!
+//! A declared type comes first, then the type that the table remembers, then the narrowest type that fits all values.
+//! The notation (decimal mark, date order) comes from an option, else from the column's own values, else from the
+//! file's other columns, else from the table. If none of these decides, a note names the guess.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kvs::{Column, ColumnType, DateOrder, DecimalMark};
+use kvs_frontend::parse::date;
+use kvs_frontend::parse::date::ORDERS;
+use serde_json::{Map, Value};
+
+use super::evidence::{Evidence, example};
+use super::untyped::Untyped;
+use super::{convert, described, is_marker, number, visit};
+use crate::records::{Position, Record};
+
+/// The maximum number of columns whose types are inferred. Further ones keep their values as they are.
+const INFERRED_MAX: usize = 20_000;
+
+/// The user's choices on how to read a file.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadOptions {
+    /// Declared types.
+    pub types: BTreeMap<String, Column>,
+    pub date_order: Option<DateOrder>,
+    pub decimal_mark: Option<DecimalMark>,
+    /// Further markers for a missing value, in columns of any type.
+    pub nulls: Vec<String>,
+    /// The dotted path of the records within a JSON object.
+    pub records: Option<String>,
+}
+
+/// What the table or search index that receives a file knows about its columns.
+#[derive(Clone, Default)]
+pub struct Known {
+    pub types: BTreeMap<String, Column>,
+    pub key: Vec<String>,
+    /// The fields of all indexes.
+    pub indexed: BTreeSet<String>,
+    /// Whether columns without a known type are read cell by cell, instead of getting a type.
+    pub(crate) is_untyped: bool,
+    /// Whether stored records fix the format of date-times.
+    pub has_records: bool,
+}
+
+/// The first pass over a file.
+pub struct Survey {
+    plan: Plan,
+    known: Known,
+    options: ReadOptions,
+    /// The decimal mark of numbers that nothing else decides.
+    usual_mark: DecimalMark,
+    evidence: BTreeMap<String, Evidence>,
+}
+
+impl Survey {
+    /// Starts a survey. `delimiter` is `None` for JSON.
+    pub fn new(known: Known, options: ReadOptions, delimiter: Option<u8>) -> Self {
+        let names =
+            known.types.keys().chain(options.types.keys()).chain(&known.key).chain(&known.indexed);
+        let nested =
+            names.filter(|name| delimiter.is_none() && name.contains('.')).cloned().collect();
+        let plan = Plan {
+            types: BTreeMap::new(),
+            empty: BTreeSet::new(),
+            untyped: delimiter.filter(|_| known.is_untyped).map(Untyped::new),
+            nested,
+            nulls: options.nulls.clone(),
+            is_csv: delimiter.is_some(),
+        };
+        // Spreadsheets separate cells with semicolons where the comma is the decimal mark.
+        let usual_mark =
+            if delimiter == Some(b';') { DecimalMark::Comma } else { DecimalMark::Point };
+        Self { plan, known, options, usual_mark, evidence: BTreeMap::new() }
+    }
+
+    pub fn add(&mut self, Record { position, mut fields }: Record) {
+        let Self { plan: Plan { nested, nulls, untyped, .. }, known, options, evidence, .. } = self;
+        each_value(&mut fields, nested, |name, value| {
+            if value.as_str().is_some_and(|text| is_null(nulls, text)) {
+                *value = Value::Null;
+            }
+            if let Some(evidence) = evidence.get_mut(name) {
+                evidence.add(position, value);
+            } else if known.is_untyped
+                && !known.types.contains_key(name)
+                && !options.types.contains_key(name)
+            {
+                if let (Some(untyped), Some(text)) = (untyped.as_mut(), value.as_str()) {
+                    untyped.add(position, name, text);
+                }
+            } else if evidence.len() < INFERRED_MAX {
+                evidence.entry(name.to_owned()).or_default().add(position, value);
+            }
+        });
+    }
+
+    /// Decides on the types, and appends what the user should know to `notes`.
+    ///
+    /// # Errors
+    /// Fails if the order of dates in a key is ambiguous, because a second import couldn't replace the records.
+    pub fn finish(mut self, notes: &mut Vec<String>) -> Result<Plan, String> {
+        let all = || self.evidence.values();
+        let file = Notation {
+            mark: agreed(all().map(Evidence::marks)),
+            order: agreed(all().map(Evidence::orders)),
+        };
+        let (mut inferred, mut warnings) = (Vec::new(), Vec::new());
+        for (name, evidence) in &self.evidence {
+            let known = self.known.types.get(name).map(|column| column.kind);
+            match self.decide(name, evidence, &file, &mut warnings)? {
+                Some(column) => {
+                    inferred.extend(
+                        (known != Some(column.kind)).then(|| format!("{name}: {}", column.kind)),
+                    );
+                    self.plan.types.insert(name.clone(), column);
+                }
+                None if self.plan.is_csv && evidence.markers > 0 => {
+                    inferred.push(format!("{name}: no values"));
+                    self.plan.empty.insert(name.clone());
+                }
+                None => {}
+            }
+        }
+        for (name, column) in
+            self.options.types.iter().filter(|(name, _)| !self.evidence.contains_key(*name))
+        {
+            warnings.push(format!("--type names {name:?}, but the file has no such column"));
+            self.plan.types.insert(name.clone(), *column);
+        }
+        notes.extend(
+            (!inferred.is_empty()).then(|| format!("column types: {}", inferred.join(", "))),
+        );
+        notes.append(&mut warnings);
+        notes.extend(self.plan.untyped.iter().flat_map(Untyped::notes));
+        Ok(self.plan)
+    }
+
+    /// Returns a column's type and notation, or `None` if it has no values to type.
+    fn decide(
+        &self,
+        name: &str,
+        evidence: &Evidence,
+        file: &Notation,
+        notes: &mut Vec<String>,
+    ) -> Result<Option<Column>, String> {
+        let (declared, known) = (self.options.types.get(name), self.known.types.get(name));
+        let chosen = declared.and_then(|column| column.decimal_mark).or(self.options.decimal_mark);
+        let hints = hints(known, |column| column.decimal_mark, file.mark);
+        let mark = chosen.or(pick(&evidence.marks(), hints));
+        let read_mark = mark.unwrap_or(self.usual_mark);
+        let mut column = match declared.or(known) {
+            Some(column) if column.is_declared => *column,
+            Some(column) => Column::inferred(match column.kind {
+                ColumnType::Integer if evidence.has_fractions(read_mark) => ColumnType::Number,
+                ColumnType::Date if evidence.has_time => ColumnType::DateTime,
+                kind => kind,
+            }),
+            None => match self.infer(name, evidence, read_mark, notes) {
+                Some(kind) => Column::inferred(kind),
+                None => return Ok(None),
+            },
+        };
+        let stored = known.filter(|_| self.known.has_records);
+        if let Some(stored) =
+            stored.map(|stored| stored.kind).filter(|stored| *stored != column.kind)
+            && !(stored.is_numeric() && column.kind.is_numeric())
+        {
+            notes.push(format!(
+                "records that this file doesn't replace keep {name} as {}",
+                described(stored)
+            ));
+        }
+        if column.kind.is_numeric() {
+            column.decimal_mark = mark;
+            if let Some(text) = evidence.ambiguous_number.as_deref().filter(|_| mark.is_none()) {
+                column.decimal_mark = Some(read_mark);
+                let read = number::parse(text, read_mark).map(|number| number.to_string());
+                notes.push(format!(
+                    "{name} is ambiguous: {text:?} is read as {}; decide with --decimal point or --decimal comma",
+                    read.unwrap_or_default()
+                ));
+            }
+        }
+        if column.kind.is_temporal() {
+            column.date_order = self.date_order(name, evidence, file, notes)?;
+            if evidence.has_short_year {
+                notes.push(format!("{name} has two-digit years, which are read as 1969 to 2068"));
+            }
+            if evidence.has_months {
+                notes.push(format!("{name} has months, which are stored as their first day"));
+            }
+            (column.is_utc, column.fraction_digits) = match stored {
+                Some(stored) if stored.kind == column.kind => {
+                    (stored.is_utc, stored.fraction_digits)
+                }
+                _ => (evidence.has_offset, evidence.fraction_digits),
+            };
+        }
+        Ok(Some(column))
+    }
+
+    /// Returns the order of a column's dates, or `None` if it doesn't matter.
+    fn date_order(
+        &self,
+        name: &str,
+        evidence: &Evidence,
+        file: &Notation,
+        notes: &mut Vec<String>,
+    ) -> Result<Option<DateOrder>, String> {
+        let of =
+            |types: &BTreeMap<String, Column>| types.get(name).and_then(|column| column.date_order);
+        if let Some(chosen) = of(&self.options.types).or(self.options.date_order) {
+            return Ok(Some(chosen));
+        }
+        let (known, orders) = (of(&self.known.types), evidence.orders());
+        let order = pick(
+            &orders,
+            hints(self.known.types.get(name), |column| column.date_order, file.order),
+        );
+        if orders.len() < ORDERS.len() && known.zip(order).is_some_and(|(old, new)| old != new) {
+            notes.push(format!(
+                "{name} has another date order than before; queries now use that of this file"
+            ));
+        }
+        let Some(text) = evidence.ambiguous_date.as_deref().filter(|_| order.is_none()) else {
+            return Ok(order);
+        };
+        let advice = "decide with --date-order dmy (day first), mdy (month first) or ymd";
+        if self.is_key(name) {
+            return Err(format!("{name} is part of the key, but {text:?} is ambiguous; {advice}"));
+        }
+        let guess = orders.first().copied();
+        let read = date::parse(text, guess).map(|date| date.date()).unwrap_or_default();
+        notes.push(format!("{name} is ambiguous: {text:?} is read as {read}; {advice}"));
+        Ok(guess)
+    }
+
+    /// Infers the type of a column that the table doesn't know yet.
+    fn infer(
+        &self,
+        name: &str,
+        evidence: &Evidence,
+        mark: DecimalMark,
+        notes: &mut Vec<String>,
+    ) -> Option<ColumnType> {
+        let is_key = self.is_key(name);
+        // A key can't be missing, so its `NA` is a value.
+        if is_key && evidence.markers > 0 {
+            return Some(ColumnType::String);
+        }
+        if evidence.has_containers || evidence.values == 0 {
+            return None;
+        }
+        let (kind, count) = evidence.likeliest(mark);
+        // JSON has numbers and booleans, so a column with only strings means them as strings.
+        let is_quoted = !self.plan.is_csv && !evidence.has_literals && !kind.is_temporal();
+        if is_quoted || evidence.has_identifiers || count * 2 <= evidence.values {
+            return Some(ColumnType::String);
+        }
+        if let Some(text) = evidence.version(name, is_key).filter(|_| kind.is_numeric()) {
+            notes.push(format!(
+                "{name} holds strings, because {text:?} looks like a version; for numbers, pass --type {name:?}=number"
+            ));
+            return Some(ColumnType::String);
+        }
+        // Range queries matter more for an indexed column than a few odd values, which are reported when converted.
+        if count == evidence.values || !is_key && self.known.indexed.contains(name) {
+            return Some(kind);
+        }
+        notes.push(match &evidence.first_string {
+            Some((position, text)) => format!(
+                "{position}: {text:?} is not {}, so {name} holds strings; if it marks a missing value, pass \
+                 --null {text:?} --type {name:?}={kind}",
+                described(kind)
+            ),
+            None => format!("{name} holds strings, because its values mix several types or notations"),
+        });
+        Some(ColumnType::String)
+    }
+
+    fn is_key(&self, name: &str) -> bool {
+        self.known.key.iter().any(|key| key == name)
+    }
+}
+
+/// The notation that a file's unambiguous columns agree on.
+struct Notation {
+    mark: Option<DecimalMark>,
+    order: Option<DateOrder>,
+}
+
+/// Returns the candidate of all columns that have only one, if it is the same.
+fn agreed<T: Copy + PartialEq>(columns: impl Iterator<Item = Vec<T>>) -> Option<T> {
+    let mut proven = columns.filter_map(|candidates| pick(&candidates, [None, None]));
+    let first = proven.next()?;
+    proven.all(|other| other == first).then_some(first)
+}
+
+/// Orders the notation that the table remembers for a column and that of the file. A declared one comes first.
+fn hints<T>(
+    known: Option<&Column>,
+    notation: fn(&Column) -> Option<T>,
+    file: Option<T>,
+) -> [Option<T>; 2] {
+    match known {
+        Some(column) if column.is_declared => [notation(column), file],
+        _ => [file, known.and_then(notation)],
+    }
+}
+
+/// Returns the only candidate, or else the first hint that is a candidate.
+fn pick<T: Copy + PartialEq>(candidates: &[T], hints: [Option<T>; 2]) -> Option<T> {
+    match candidates {
+        [only] => Some(*only),
+        _ => hints.into_iter().flatten().find(|hint| candidates.contains(hint)),
+    }
+}
+
+/// How the values of a file are converted.
+pub struct Plan {
+    /// The types of the file's columns.
+    pub types: BTreeMap<String, Column>,
+    /// The CSV columns that have only markers for missing values.
+    empty: BTreeSet<String>,
+    untyped: Option<Untyped>,
+    /// The dotted names of the nested fields that get a type.
+    nested: BTreeSet<String>,
+    nulls: Vec<String>,
+    is_csv: bool,
+}
+
+/// A value that doesn't have the type of its column.
+pub struct Misfit {
+    pub column: String,
+    pub(crate) is_declared: bool,
+    /// A sentence that names the position, the value and the type.
+    pub problem: String,
+}
+
+impl Plan {
+    /// Converts a record in place, and returns the values that stay as they are because they don't fit. Missing values
+    /// are removed from CSV rows, and become `null` in JSON.
+    pub fn convert(&self, position: Position, fields: &mut Map<String, Value>) -> Vec<Misfit> {
+        let mut misfits = Vec::new();
+        each_value(fields, &self.nested, |name, value| {
+            if let Value::String(text) = value {
+                let is_empty = self.is_csv && text.trim().is_empty()
+                    || self.empty.contains(name) && is_marker(text);
+                if is_empty || is_null(&self.nulls, text) {
+                    *value = Value::Null;
+                    return;
+                }
+                if self.is_csv && text.trim().len() < text.len() {
+                    *text = text.trim().to_owned();
+                }
+            }
+            match (self.types.get(name), &self.untyped) {
+                (Some(column), _) if column.kind == ColumnType::String && value.is_string() => {}
+                (Some(column), _) => match convert(column, value) {
+                    Some(converted) => *value = converted,
+                    None => {
+                        let text = value.as_str().map_or_else(|| value.to_string(), example);
+                        let problem = format!(
+                            "{position}: {text:?} in {name} is not {}",
+                            described(column.kind)
+                        );
+                        misfits.push(Misfit {
+                            column: name.to_owned(),
+                            is_declared: column.is_declared,
+                            problem,
+                        });
+                    }
+                },
+                (None, Some(untyped)) => untyped.convert(name, value),
+                (None, None) => {}
+            }
+        });
+        if self.is_csv {
+            fields.retain(|_, value| !value.is_null());
+        }
+        misfits
+    }
+}
+
+fn is_null(nulls: &[String], text: &str) -> bool {
+    nulls.iter().any(|null| null == text.trim())
+}
+
+/// Visits the record's own members, and the values at the `nested` paths.
+fn each_value(
+    fields: &mut Map<String, Value>,
+    nested: &BTreeSet<String>,
+    mut each: impl FnMut(&str, &mut Value),
+) {
+    fields.iter_mut().for_each(|(name, value)| each(name, value));
+    for path in nested {
+        if !fields.contains_key(path) {
+            visit(fields, path, &mut |value| each(path, value));
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! Converts the keys, records and query values that clients send to the types of a table's columns.
+//!
+//! A *word* is a value as the client wrote it. In a column without a type, the front end's `plain` function reads it. A
+//! word in JSON's quotation marks is a string, or a date in a column of dates.
+
+use std::ops::Bound::{Included, Unbounded};
+
+use kvs::{Column, ColumnType, Columns, DecimalMark, JsonRecord, TableQuery};
+use kvs_frontend::parse::date::{self, ORDERS, Parsed, Spelled};
+use kvs_frontend::parse::is_digits;
+use serde_json::Value;
+
+use super::{boolean, convert, described, number};
+
+/// Reads a word for a column without a type.
+pub type Plain = fn(&str) -> Value;
+
+type Query = TableQuery<Value, JsonRecord>;
+
+/// The words of a query: values of an index's leading fields, and inclusive bounds of the next field.
+#[derive(Default)]
+pub struct Words {
+    pub equal: Vec<String>,
+    pub from: Option<String>,
+    pub to: Option<String>,
+}
+
+impl Words {
+    /// Adds these conditions to a query on the index with `fields`, or on the key if there are none.
+    ///
+    /// # Errors
+    /// Explains why a word can't be a value of its column.
+    pub fn apply(
+        &self,
+        mut query: Query,
+        columns: &Columns,
+        fields: &[String],
+        plain: Plain,
+    ) -> Result<Query, String> {
+        let fields =
+            if fields.is_empty() && columns.key.len() == 1 { &columns.key } else { fields };
+        let field = |at: usize| {
+            let name = fields.get(at)?;
+            Some(Field { name, column: *columns.types.get(name)? })
+        };
+        let untyped = |word: &str| match fields.is_empty() {
+            true => key(columns, word, plain),
+            false => quoted(word).map_or_else(|| plain(word), Value::String),
+        };
+        let (mut equal, mut bounds) =
+            (self.equal.as_slice(), [self.from.as_deref(), self.to.as_deref()]);
+        // A year, a month, or a date among date-times stands for all of that period.
+        if let (Some((last, others)), [None, None]) = (equal.split_last(), bounds)
+            && field(others.len()).is_some_and(|field| field.is_period(last))
+        {
+            (equal, bounds) = (others, [Some(last.as_str()); 2]);
+        }
+        for (at, word) in equal.iter().enumerate() {
+            query = query.equal(match field(at) {
+                Some(field) if field.is_whole_day(word) => {
+                    return Err(format!(
+                        "{} holds date-times, so {word:?} needs a time if conditions follow",
+                        field.name
+                    ));
+                }
+                Some(field) => field.value(word)?,
+                None => untyped(word),
+            });
+        }
+        let [from, to] = match field(equal.len()) {
+            Some(field) => field.bounds(bounds)?,
+            None => bounds.map(|word| word.map(untyped)),
+        };
+        Ok(query.range((from.map_or(Unbounded, Included), to.map_or(Unbounded, Included))))
+    }
+}
+
+/// Reads a whole key: a word, or a JSON array for a composite key.
+pub fn key(columns: &Columns, word: &str, plain: Plain) -> Value {
+    match (columns.key.as_slice(), plain(word)) {
+        (names @ [_, _, ..], Value::Array(parts)) if parts.len() == names.len() => {
+            let part = |(name, part): (&String, Value)| {
+                let converted = columns.types.get(name).and_then(|column| convert(column, &part));
+                converted.filter(|value| !value.is_null()).unwrap_or(part)
+            };
+            names.iter().zip(parts).map(part).collect()
+        }
+        ([name], value) if !value.is_array() => key_part(columns, name, word).unwrap_or(value),
+        (_, value) => value,
+    }
+}
+
+/// Reads the value of the key field `name`, or returns `None` if the field has no type that the word fits.
+pub fn key_part(columns: &Columns, name: &str, word: &str) -> Option<Value> {
+    Field { name, column: *columns.types.get(name)? }.value(word).ok()
+}
+
+/// Converts the values of a JSON record. The text stays as it is if all of them already have their column's type.
+///
+/// # Errors
+/// Names a value that doesn't fit a declared type.
+pub fn record(columns: &Columns, text: String) -> Result<String, String> {
+    let parsed = (!columns.types.is_empty()).then(|| kvs_frontend::parse::json::read(&text));
+    // The table rejects anything but an object.
+    let Some(Ok(Value::Object(mut fields))) = parsed else { return Ok(text) };
+    let (mut is_changed, mut problem) = (false, None);
+    for (name, column) in &columns.types {
+        super::visit(&mut fields, name, &mut |value| match convert(column, value) {
+            Some(converted) if converted != *value => (*value, is_changed) = (converted, true),
+            None if column.is_declared => {
+                problem = Some(format!("{name} must be {}", described(column.kind)))
+            }
+            _ => {}
+        });
+    }
+    problem
+        .map_or_else(|| Ok(if is_changed { Value::Object(fields).to_string() } else { text }), Err)
+}
+
+/// A column with a type.
+struct Field<'a> {
+    name: &'a str,
+    column: Column,
+}
+
+impl Field<'_> {
+    /// Reads a word to compare for equality. If it doesn't fit the type, it finds the values that didn't fit either.
+    fn value(&self, word: &str) -> Result<Value, String> {
+        let text = unquoted(word);
+        let value = match self.column.kind {
+            kind if kind.is_temporal() => match self.dates([Some(&text), None])? {
+                [Some(date), _] => Some(self.stored(date).into()),
+                _ => None,
+            },
+            _ if quoted(word).is_some() => None,
+            _ if number::is_identifier(word) && !self.column.is_declared => None,
+            _ => self.literal(word),
+        };
+        Ok(value.unwrap_or(Value::String(text)))
+    }
+
+    /// Reads the bounds of a range.
+    fn bounds(&self, words: [Option<&str>; 2]) -> Result<[Option<Value>; 2], String> {
+        let kind = self.column.kind;
+        let texts = words.map(|word| word.map(unquoted));
+        let [start, end] = match kind.is_temporal() {
+            true => self.dates(texts.each_ref().map(Option::as_deref))?,
+            false => [None, None],
+        };
+        let [start, end] = [
+            // Without a zone and trailing zeros, the bound precedes all stored spellings of its time.
+            start.map(|date| if date.is_midnight() { date.date() } else { date.with_digits(0) }),
+            end.map(|date| if date.has_time { date.date_time(&self.column) } else { date.end() }),
+        ];
+        let bound = |word: Option<&str>, date: Option<String>| match (word, date) {
+            (None, _) => Ok(None),
+            (_, Some(date)) => Ok(Some(Value::String(date))),
+            (Some(word), None) => {
+                let is_string = kind == ColumnType::String
+                    || quoted(word).is_some()
+                    || kind.is_temporal() && is_iso_like(word);
+                let value =
+                    if is_string { Some(unquoted(word).into()) } else { self.literal(word) };
+                value.map(Some).ok_or_else(|| self.misfit(word))
+            }
+        };
+        let [from, to] = words;
+        // A year or a month includes its last day. `~` sorts after every character of a date.
+        let period = to.filter(|word| kind.is_temporal() && is_iso_like(word));
+        let end = end.or_else(|| period.map(|word| format!("{word}~")));
+        Ok([bound(from, start)?, bound(to, end)?])
+    }
+
+    /// Reads a number or a boolean, if the column holds those.
+    fn literal(&self, word: &str) -> Option<Value> {
+        let [point, comma] =
+            [DecimalMark::Point, DecimalMark::Comma].map(|mark| number::parse(word, mark));
+        // Records are printed with decimal points, so `1.250` has one unless the column holds integers.
+        let prefers_comma = self.column.decimal_mark == Some(DecimalMark::Comma)
+            && (word.contains(',') || self.column.kind == ColumnType::Integer);
+        match self.column.kind {
+            ColumnType::Boolean => boolean(word).map(Value::Bool),
+            kind if !kind.is_numeric() => None,
+            _ if prefers_comma => comma.or(point).map(Value::Number),
+            _ => point.or(comma).map(Value::Number),
+        }
+    }
+
+    /// Reads the words that are spelled like dates. If the column has no date order, they must imply one together.
+    fn dates(&self, words: [Option<&str>; 2]) -> Result<[Option<Parsed>; 2], String> {
+        let is_date = |word: &&str| {
+            Spelled::of(word).is_some() && (!is_iso_like(word) || date::parse(word, None).is_some())
+        };
+        let words = words.map(|word| word.filter(is_date));
+        let Some(first) = words.into_iter().flatten().next() else { return Ok([None, None]) };
+        let read = |word: &str, at: usize| match self.column.date_order {
+            Some(order) => date::parse(word, Some(order)),
+            None => *Spelled::of(word)?.readings().get(at)?,
+        };
+        let readings = (0..ORDERS.len()).map(|at| words.map(|word| read(word?, at)));
+        let mut readings = readings
+            .filter(|dates| dates.map(|date| date.is_some()) == words.map(|word| word.is_some()));
+        match readings.next() {
+            Some(dates) if readings.all(|other| other == dates) => Ok(dates),
+            Some(_) => Err(format!(
+                "{first:?} is ambiguous for {}; write the date as YYYY-MM-DD",
+                self.name
+            )),
+            None => {
+                let words = words.into_iter().flatten().collect::<Vec<_>>().join("..");
+                Err(format!(
+                    "{words:?} doesn't fit the date order of {}; write dates as YYYY-MM-DD",
+                    self.name
+                ))
+            }
+        }
+    }
+
+    fn stored(&self, date: Parsed) -> String {
+        match self.column.kind {
+            ColumnType::Date if date.is_midnight() => date.date(),
+            _ => date.date_time(&self.column),
+        }
+    }
+
+    fn is_period(&self, word: &str) -> bool {
+        let is_month = || date::parse(&unquoted(word), None).is_some_and(|date| date.is_month);
+        let is_longer = || is_iso_like(word) && word.len() <= "2021-08".len() || is_month();
+        self.column.kind.is_temporal() && is_longer() || self.is_whole_day(word)
+    }
+
+    fn is_whole_day(&self, word: &str) -> bool {
+        self.column.kind == ColumnType::DateTime
+            && matches!(self.dates([Some(&unquoted(word)), None]), Ok([Some(date), _]) if !date.has_time)
+    }
+
+    fn misfit(&self, word: &str) -> String {
+        format!("{word:?} is not {}, the type of {}", described(self.column.kind), self.name)
+    }
+}
+
+/// Returns whether a word starts with a year, as `2021` and `2021-08` do. It can bound stored dates as a string.
+pub(super) fn is_iso_like(word: &str) -> bool {
+    word.split('-').next().is_some_and(|year| year.len() == 4 && is_digits(year))
+}
+
+fn quoted(word: &str) -> Option<String> {
+    serde_json::from_str(word).ok()
+}
+
+pub(super) fn unquoted(word: &str) -> String {
+    quoted(word).unwrap_or_else(|| word.to_owned())
+}

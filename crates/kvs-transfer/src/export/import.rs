@@ -1,0 +1,368 @@
+//! Imports a file: first validates all of it, then writes it in batches.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use kvs::board::Mode;
+use kvs::env::blocking;
+use kvs::{Kvs, Outcome};
+use kvs_frontend::error::{Failure, Result, one_line};
+use serde::de::DeserializeOwned;
+
+use super::future::Horizon;
+use super::input::Input;
+use super::key_rights::KeyRights;
+use super::reader::{self, Records};
+use super::row::Row;
+use super::types;
+use crate::columns::ReadOptions;
+use crate::counts::{Counts, OnRepeat, Repeats};
+use crate::progress::{Progress, Update};
+use crate::records::{Position, Source, Totals};
+
+/// The size from which a batch is written.
+const BATCH_BYTES: usize = 2 << 20;
+
+/// How to import a file.
+#[derive(Clone, Debug, Default)]
+pub struct ImportOptions {
+    /// The type to import into. The default is that of the export, or of the existing entity.
+    pub kind: Option<String>,
+    pub member: Option<String>,
+    pub score: Vec<String>,
+    pub key: Vec<String>,
+    pub value: Option<String>,
+    pub time: Option<String>,
+    /// Whether the entries of a feed's export get new numbers and times.
+    pub append: bool,
+    /// How a score combines with the member's earlier one. By default, it replaces it.
+    pub mode: Option<Mode>,
+    /// Whether times in the future are accepted.
+    pub allow_future: bool,
+    /// How to read the numbers and dates of a file that is not an export.
+    pub read: ReadOptions,
+    /// `None` if the store checks the rights itself.
+    pub rights: Option<Arc<dyn KeyRights>>,
+}
+
+impl ImportOptions {
+    /// Returns each option that names columns, with those columns.
+    pub(super) fn columns(&self) -> [(&'static str, &[String]); 5] {
+        [
+            ("member", self.member.as_slice()),
+            ("score", &self.score),
+            ("key", &self.key),
+            ("value", self.value.as_slice()),
+            ("time", self.time.as_slice()),
+        ]
+    }
+}
+
+/// The result of an import.
+#[derive(Debug)]
+pub struct Imported {
+    /// The type of the entity.
+    pub kind: &'static str,
+    pub counts: Counts,
+    /// Notes for the user on how the file was read.
+    pub notes: Vec<String>,
+}
+
+/// Returns whether `source` is an export.
+pub fn is_export(source: &Source) -> bool {
+    !matches!(reader::open(source), Ok(None))
+}
+
+/// Imports `source` into the entity `name`, creating it if necessary. `progress` counts the written records.
+///
+/// # Errors
+/// The message gives the position in the file, and says how many records were written.
+pub async fn import(
+    kvs: &Kvs,
+    name: &str,
+    source: Source,
+    options: ImportOptions,
+    progress: Progress,
+) -> Result<Imported> {
+    let mut input = blocking(move || Input::open(source)).await?;
+    let data_type = types::for_import(kvs, name, &input, &options).await?;
+    if input.description.is_some() && options.read != ReadOptions::default() {
+        let note = "the file is an export, so the options for types and notations were ignored";
+        input.notes.push(note.to_owned());
+    }
+    if input.description.is_none() && !data_type.reads_files_itself() {
+        let options = options.clone();
+        input = blocking(move || input.find_records(&options).map(|()| input)).await?;
+    }
+    let (kvs, name) = (kvs.clone(), name.to_owned());
+    let mut job = Job { kvs, name, options, input, progress };
+    let counts = data_type.import(&mut job).await?;
+    Ok(Imported { kind: data_type.name(), counts, notes: job.input.notes })
+}
+
+/// Writes the rows of a file to one entity.
+#[async_trait]
+pub(super) trait Importer: Clone + Send + Sync + 'static {
+    /// A parsed row.
+    type Item: Send + Sync + 'static;
+
+    /// What notes call the part of a row that identifies an item.
+    const KEY: &'static str = "key";
+    /// What a note on replaced items recommends.
+    const ADVICE: &'static str = "";
+
+    /// Returns the maximum number of items in one write.
+    fn batch_max(&self) -> usize {
+        1_000
+    }
+
+    /// Returns the [hash](crate::counts::hash) of what identifies an item, or `None` if items can't repeat.
+    fn key(item: &Self::Item) -> Option<u64>;
+
+    /// Returns what happens to an item whose key is taken.
+    fn on_repeat(&self) -> OnRepeat {
+        OnRepeat::Replace
+    }
+
+    /// Returns whether a column of a CSV file that is not an export needs its type inferred, as a score does. The others
+    /// keep their text.
+    fn is_typed(&self, _column: &str) -> bool {
+        false
+    }
+
+    /// Parses the next row. The validation pass uses a clone of the importer.
+    fn parse(&mut self, row: Row) -> Result<Self::Item, String>;
+
+    /// Creates the entity, after the whole file was found valid.
+    async fn begin(&mut self) -> Result {
+        Ok(())
+    }
+
+    /// Returns whether two adjacent items may be in the same write.
+    fn can_batch(_one: &Self::Item, _next: &Self::Item) -> bool {
+        true
+    }
+
+    /// Writes items, and returns how many of them are new. After a refusal, it must be safe to write them one by one.
+    async fn write(&mut self, items: &[Self::Item]) -> Result<u64>;
+
+    /// Runs after the last write, and returns notes for the user.
+    async fn finish(&mut self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// Returns whether importing the same file again adds nothing twice.
+    fn is_repeatable(&self) -> bool {
+        true
+    }
+}
+
+/// An import in progress.
+pub(super) struct Job {
+    pub(super) kvs: Kvs,
+    pub(super) name: String,
+    pub(super) options: ImportOptions,
+    pub(super) input: Input,
+    pub(super) progress: Progress,
+}
+
+impl Job {
+    /// Returns the declaration in the export, or the default for any other file.
+    pub(super) fn declaration<T: DeserializeOwned + Default>(&self) -> Result<T> {
+        let declaration = self.input.description.as_ref().map(|it| it.declaration());
+        declaration
+            .unwrap_or_else(|| Ok(T::default()))
+            .map_err(|problem| self.input.refused(problem))
+    }
+
+    /// Returns the latest time that the file may have.
+    pub(super) fn horizon(&self) -> Horizon {
+        Horizon::new(&self.kvs, self.options.allow_future)
+    }
+
+    /// Validates and writes all rows, and returns what became of them.
+    pub(super) async fn run<I: Importer>(&mut self, mut importer: I) -> Result<Counts> {
+        let (input, options, checker) =
+            (self.input.clone(), self.options.read.clone(), importer.clone());
+        let Validated { input, total, repeats, rows } =
+            blocking(move || validate(input, options, checker)).await?;
+        self.input = input;
+        self.progress.report(Update::Total(total));
+        importer.begin().await?;
+        let mut written = Written::default();
+        match write_all(&mut importer, rows, &mut written, &self.progress).await {
+            Ok(notes) => self.input.notes.extend(notes),
+            Err((position, failure)) => {
+                let is_repeatable = importer.is_repeatable();
+                return Err(self.stopped(position, failure, written.rows, total, is_repeatable));
+            }
+        }
+        let added = written.added.min(total - repeats.count());
+        self.note_repeats::<I>(importer.on_repeat(), &repeats, total, total - added);
+        Ok(Counts::new(total, added, importer.on_repeat()))
+    }
+
+    /// Adds notes on the rows that were replaced or skipped. `taken` rows had the key of an earlier row or of stored data.
+    fn note_repeats<I: Importer>(
+        &mut self,
+        on_repeat: OnRepeat,
+        repeats: &Repeats,
+        total: u64,
+        taken: u64,
+    ) {
+        let (key, advice) = (I::KEY, I::ADVICE);
+        let (repeated, existing) = match on_repeat {
+            OnRepeat::Replace => (
+                format!("records are replaced by a later one with the same {key}"),
+                format!("records replace the value of an existing {key}"),
+            ),
+            OnRepeat::Skip => (
+                format!("records are skipped, because an earlier one has the same {key}"),
+                format!("records are skipped, because their {key} exists"),
+            ),
+            OnRepeat::Merge => return,
+        };
+        self.input.notes.extend(repeats.note(total, &repeated).map(|note| note + advice));
+        // Replacing stored data is the purpose of restoring an export, and of an explicit mode.
+        let is_restore = self.input.description.is_some() && !self.options.append;
+        let count = taken.saturating_sub(repeats.count());
+        if count > 0 && !is_restore && self.options.mode.is_none() {
+            let more = if repeats.is_partial() { ", or one that the file repeats" } else { "" };
+            self.input.notes.push(format!("{count} of {total} {existing}{more}{advice}"));
+        }
+    }
+
+    /// Adds to `failure` where the import stopped, and what it changed.
+    fn stopped(
+        &self,
+        position: Option<Position>,
+        failure: Failure,
+        written: u64,
+        total: u64,
+        is_repeatable: bool,
+    ) -> Failure {
+        let position = position.map(|position| format!("{position}: ")).unwrap_or_default();
+        let problem = format!("{}: {position}{}", self.input.source.name(), one_line(&failure));
+        let is_unknown = failure.outcome() == Outcome::Unknown;
+        if written == 0 && !is_unknown && !failure.is_retryable() {
+            return Failure::Refused(format!("{problem}; no record was imported"));
+        }
+        let maybe = if is_unknown { ", and possibly some that follow" } else { "" };
+        let advice = match is_repeatable {
+            true => "it is safe to import the file again",
+            false => "importing the whole file again would add them twice",
+        };
+        let what = format!(
+            "{problem}; the first {written} of {total} records were imported{maybe}; {advice}"
+        );
+        let source = match failure {
+            Failure::Store(error) => Some(error),
+            Failure::Server(error) => Some(error.into()),
+            _ => None,
+        };
+        Failure::Incomplete { what, source: source.map(Box::new) }
+    }
+}
+
+/// A file whose rows are all valid.
+struct Validated {
+    input: Input,
+    /// The number of rows.
+    total: u64,
+    repeats: Repeats,
+    /// The rows from the start.
+    rows: Records,
+}
+
+/// Parses the whole file.
+fn validate<I: Importer>(
+    mut input: Input,
+    options: ReadOptions,
+    mut importer: I,
+) -> Result<Validated> {
+    let columns = importer.clone();
+    input.infer(options, Arc::new(move |column| columns.is_typed(column)))?;
+    let (mut total, mut repeats, mut totals) = (0, Repeats::default(), Totals::default());
+    for row in input.rows().map_err(|problem| input.refused(problem))? {
+        if let (Ok((position, row)), None) = (&row, &input.description) {
+            totals.add(*position, row.strings());
+        }
+        let (position, item) =
+            parse(&mut importer, row).map_err(|problem| input.refused(problem))?;
+        I::key(&item).into_iter().for_each(|key| repeats.add(position, key));
+        total += 1;
+    }
+    input.notes.extend(totals.note());
+    let rows = input.rows().map_err(|problem| input.refused(problem))?;
+    Ok(Validated { input, total, repeats, rows })
+}
+
+fn parse<I: Importer>(
+    importer: &mut I,
+    row: Result<(Position, Row), String>,
+) -> Result<(Position, I::Item), String> {
+    let (position, row) = row?;
+    let item = importer.parse(row).map_err(|problem| format!("{position}: {problem}"))?;
+    Ok((position, item))
+}
+
+/// The rows that were written, and the new items among them.
+#[derive(Default)]
+struct Written {
+    rows: u64,
+    added: u64,
+}
+
+/// Writes all rows, and counts them in `written`. An error comes with the position of the first row that may be missing.
+async fn write_all<I: Importer>(
+    importer: &mut I,
+    mut rows: Records,
+    Written { rows: written, added }: &mut Written,
+    progress: &Progress,
+) -> Result<Vec<String>, (Option<Position>, Failure)> {
+    loop {
+        let rows_max = importer.batch_max();
+        let batch;
+        (batch, rows) = blocking(move || (next_batch(&mut rows, rows_max), rows)).await;
+        if batch.is_empty() {
+            return importer.finish().await.map_err(|failure| (None, failure));
+        }
+        let parsed: Result<(Vec<_>, Vec<_>), _> =
+            batch.into_iter().map(|row| parse(importer, row)).collect();
+        let (positions, items) = parsed.map_err(|problem| (None, Failure::Refused(problem)))?;
+        let (runs, mut positions): (Vec<_>, _) =
+            (items.chunk_by(I::can_batch).collect(), positions.iter());
+        for run in runs {
+            let positions: Vec<_> = positions.by_ref().take(run.len()).copied().collect();
+            match importer.write(run).await {
+                Ok(new) => (*written, *added) = (*written + run.len() as u64, *added + new),
+                // Find the row that was refused. This also splits a batch that is too large.
+                Err(failure)
+                    if failure.outcome() == Outcome::NotApplied && !failure.is_retryable() =>
+                {
+                    for (position, item) in positions.into_iter().zip(run.chunks(1)) {
+                        *added += importer
+                            .write(item)
+                            .await
+                            .map_err(|failure| (Some(position), failure))?;
+                        *written += 1;
+                    }
+                }
+                Err(failure) => return Err((positions.first().copied(), failure)),
+            }
+        }
+        progress.report(Update::Position(*written));
+    }
+}
+
+fn next_batch(rows: &mut Records, rows_max: usize) -> Vec<Result<(Position, Row), String>> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while batch.len() < rows_max
+        && bytes < BATCH_BYTES
+        && let Some(row) = rows.next()
+    {
+        bytes += row.as_ref().map_or(BATCH_BYTES, |(_, row)| row.size());
+        batch.push(row);
+    }
+    batch
+}

@@ -1,0 +1,174 @@
+//! [`Input`]: the rows of an export, or of any other file of records.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use kvs_frontend::error::{Failure, Result};
+use serde_json::{Map, Value};
+
+use super::description::Description;
+use super::import::ImportOptions;
+use super::reader::{self, Records};
+use super::row::{BASE64, Row};
+use crate::columns::{Known, Plan, ReadOptions, Survey};
+use crate::records::{Keyed, Record, RecordFile, Source, is_same_name};
+
+/// A column that a type needs: its default name, and the option that names another.
+#[derive(Clone, Copy)]
+pub(super) struct Role(pub(super) &'static str, pub(super) &'static str);
+
+impl Role {
+    pub(super) const MEMBER: Self = Self("member", "member");
+    pub(super) const SCORE: Self = Self("score", "score");
+    pub(super) const VALUE: Self = Self("value", "value");
+}
+
+/// Selects the CSV columns whose types are inferred.
+type IsTyped = Arc<dyn Fn(&str) -> bool + Send + Sync>;
+
+/// A file to import. Its methods block.
+#[derive(Clone)]
+pub(super) struct Input {
+    pub(super) source: Source,
+    /// `None` unless the file is an export.
+    pub(super) description: Option<Description>,
+    /// `None` for an export, and before [`find_records`](Self::find_records).
+    file: Option<Arc<RecordFile>>,
+    /// The field names of the first record, if there is one.
+    names: Option<Vec<String>>,
+    types: Option<(Arc<Plan>, IsTyped)>,
+    pub(super) notes: Vec<String>,
+}
+
+impl Input {
+    /// Reads the description, if `source` is an export.
+    pub(super) fn open(source: Source) -> Result<Self> {
+        let mut this = Self {
+            source,
+            description: None,
+            file: None,
+            names: None,
+            types: None,
+            notes: Vec::new(),
+        };
+        let export = reader::open(&this.source).map_err(|problem| this.refused(problem))?;
+        if let Some((description, mut rows)) = export {
+            let first = rows.next().transpose().map_err(|problem| this.refused(problem))?;
+            this.names = first.map(|(_, row)| row.0.into_iter().map(|(name, _)| name).collect());
+            this.description = Some(description);
+            this.notes.extend(this.source.note());
+        }
+        Ok(this)
+    }
+
+    /// Finds the records in a file that is not an export.
+    pub(super) fn find_records(&mut self, options: &ImportOptions) -> Result {
+        let named = options.columns().into_iter().flat_map(|(_, columns)| columns);
+        let spec = Keyed::new(named).at(options.read.records.clone());
+        let file = spec.open(self.source.clone()).map_err(|problem| self.refused(problem))?;
+        let first = file.records().next().transpose().map_err(|problem| self.refused(problem))?;
+        self.names = first.map(|record| record.fields.into_iter().map(|(name, _)| name).collect());
+        self.notes.extend(file.notes.clone());
+        self.file = Some(Arc::new(file));
+        Ok(())
+    }
+
+    /// Infers the types of some columns of a file that is not an export. The others keep their text.
+    pub(super) fn infer(&mut self, options: ReadOptions, is_typed: IsTyped) -> Result {
+        let Some(file) = self.file.as_ref().filter(|file| file.delimiter().is_some()) else {
+            return Ok(());
+        };
+        let mut survey = Survey::new(Known::default(), options, file.delimiter());
+        for record in file.records() {
+            let mut record = record.map_err(|problem| self.refused(problem))?;
+            record.fields.retain(|name, _| is_typed(name));
+            survey.add(record);
+        }
+        let plan = survey.finish(&mut self.notes).map_err(|problem| self.refused(problem))?;
+        self.types = Some((Arc::new(plan), is_typed));
+        Ok(())
+    }
+
+    /// Reads the rows from the start.
+    pub(super) fn rows(&self) -> Result<Records, String> {
+        let Some(file) = &self.file else {
+            return Ok(reader::open(&self.source)?.ok_or("the file changed during the import")?.1);
+        };
+        let types = self.types.clone();
+        Ok(Box::new(file.records().map(move |record| {
+            let Record { position, mut fields } = record?;
+            if let Some((plan, is_typed)) = &types {
+                let (mut typed, text): (Map<_, _>, Map<_, _>) =
+                    fields.into_iter().partition(|(name, _)| is_typed(name));
+                if let Some(misfit) = plan.convert(position, &mut typed).pop() {
+                    return Err(misfit.problem);
+                }
+                fields = typed;
+                fields.extend(text.into_iter().filter(|(_, cell)| cell.as_str() != Some("")));
+            }
+            let row = |row: Row, (name, value): (String, Value)| row.with(name, value);
+            Ok((position, fields.into_iter().fold(Row::default(), row)))
+        })))
+    }
+
+    /// Returns the file's column for each role.
+    pub(super) fn columns<const N: usize>(
+        &self,
+        roles: [Role; N],
+        options: &ImportOptions,
+    ) -> Result<[String; N]> {
+        let mut columns = roles.map(|_| String::new());
+        for (column, Role(default, option)) in columns.iter_mut().zip(roles) {
+            let given = options.columns().into_iter().find(|(name, _)| *name == option);
+            *column = match given.map(|(_, columns)| columns) {
+                None | Some([]) => self.require(default, option)?,
+                Some([name]) => self.require(name, option)?,
+                Some(_) => {
+                    return Err(Failure::Usage(format!(
+                        "the option `{option}` takes one column here"
+                    )));
+                }
+            };
+        }
+        Ok(columns)
+    }
+
+    /// Returns the file's spelling of a column name. `option` is the one that would name another column.
+    pub(super) fn require(&self, name: &str, option: &str) -> Result<String> {
+        let Some(names) = &self.names else { return Ok(name.to_owned()) };
+        self.find(name).ok_or_else(|| {
+            let names = format!("{names:?}");
+            self.refused(format!(
+                "there is no column {name:?}; choose one of {names:.500} with the option `{option}`"
+            ))
+        })
+    }
+
+    /// Returns the file's spelling of a column name, if the first record has it in any case or as Base64.
+    pub(super) fn find(&self, name: &str) -> Option<String> {
+        let names = || {
+            self.names
+                .iter()
+                .flatten()
+                .map(|it| it.strip_suffix(BASE64).filter(|it| *it == name).unwrap_or(it))
+        };
+        let found =
+            names().find(|it| *it == name).or_else(|| names().find(|it| is_same_name(it, name)));
+        found.map(str::to_owned)
+    }
+
+    /// Returns the name of a column that only some records may have.
+    pub(super) fn optional(&self, name: &str) -> String {
+        self.find(name).filter(|_| self.description.is_none()).unwrap_or_else(|| name.to_owned())
+    }
+
+    /// Returns whether the first record has no other fields than `known`.
+    pub(super) fn has_only(&self, known: &[&str]) -> bool {
+        self.names.iter().flatten().all(|name| known.iter().any(|it| it.eq_ignore_ascii_case(name)))
+    }
+
+    /// Returns the error for a problem that was found before the first write.
+    pub(super) fn refused(&self, problem: impl Display) -> Failure {
+        Failure::Refused(format!("{}: {problem}; nothing was changed", self.source.name()))
+    }
+}

@@ -1,0 +1,294 @@
+//! Declared boards: `period`, `rank`, `member`, a field for each column, and `data`.
+//!
+//! An export is restored period by period, in the order of its ranks. The rows of any other file are submitted in file
+//! order to the open periods.
+
+use async_trait::async_trait;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use kvs::board::{self, Column, ColumnType, Mode, Number, Period, PeriodInfo, Rules, Submission};
+use kvs::{Board, Kvs, OrderedBytes};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::types::board::{Score, parse};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{DataType, Export, Selection, scores};
+use crate::counts::{Counts, OnRepeat, hash};
+use crate::export::description::MARKER;
+use crate::export::import::{Importer, Job};
+use crate::export::input::Role;
+use crate::export::row::{self, Row};
+use crate::export::values::Values;
+
+/// The fields that a column can't use as its name.
+const RESERVED: [&str; 7] =
+    ["period", "rank", "member", "member_base64", "data", "data_base64", MARKER];
+
+pub(super) struct Boards;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Declaration {
+    rules: Option<Rules>,
+    /// Newest first. Empty if a single period was selected, which then goes into the open periods.
+    periods: Vec<PeriodInfo>,
+}
+
+/// Returns the field for a column. No column has `:` in its name.
+fn field(column: &Column) -> String {
+    match RESERVED.contains(&column.name.as_str()) {
+        true => format!("score:{}", column.name),
+        false => column.name.clone(),
+    }
+}
+
+#[async_trait]
+impl DataType for Boards {
+    fn name(&self) -> &'static str {
+        board::TYPE
+    }
+
+    fn options(&self) -> &'static [&'static str] {
+        &["member", "score", "mode"]
+    }
+
+    async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {
+        let board: Board<OrderedBytes> = kvs.existing_board(&*selection.name);
+        let values = Values::of(kvs, &selection.name).await?;
+        let info = board.info().await?.ok_or_else(|| super::nothing_named(&selection.name))?;
+        let (ids, periods) = match selection.period {
+            Some(period) => (vec![board.period(period).top(0).await?.period.id], None),
+            None => (info.periods.iter().map(|period| period.id).collect(), Some(info.periods)),
+        };
+        let fields: Vec<_> = info.rules.columns.iter().map(field).collect();
+        let columns = ["rank", "member"].map(String::from).into_iter().chain(fields.clone());
+        let has_periods = ids.len() > 1;
+        let declaration = values.declaration(json!({ "rules": info.rules, "periods": periods }));
+        let entries = stream::iter(ids)
+            .flat_map(move |id| board.period(id).entries().map_ok(move |it| (id, it)));
+        Ok(Export::new(declaration, columns, entries, move |(id, entry)| {
+            let row = Row::default()
+                .with_some("period", has_periods.then_some(id))
+                .with("rank", entry.rank);
+            let mut row = values.with_member(row, "member", &entry.member);
+            for (field, number) in fields.iter().zip(entry.score) {
+                row = match number {
+                    Number::Int(integer) => row.with(field, integer),
+                    Number::Float(float) => row.with(field, float),
+                };
+            }
+            Ok(if entry.data.is_empty() { row } else { row.with_bytes("data", &entry.data) })
+        }))
+    }
+
+    async fn import(&self, job: &mut Job) -> Result<Counts> {
+        let values = Values::for_import(job).await?;
+        let entities = values.entities(job);
+        let board: Board<OrderedBytes> = entities.existing_board(&*job.name);
+        let Declaration { rules, periods } = job.declaration()?;
+        let (is_restore, mode) = (rules.is_some(), job.options.mode.unwrap_or(Mode::Set));
+        if is_restore && mode != Mode::Set {
+            return Err(Failure::Usage(format!(
+                "a board's export is restored as it is; for the mode {mode}, export one period with the option `bare`"
+            )));
+        }
+        for period in &periods {
+            let checked =
+                job.horizon().check(period.starts_ms, "the board would skip the periods before it");
+            checked.map_err(|problem| {
+                job.input.refused(format!("the start of {} at {problem}", period.id))
+            })?;
+        }
+        let rules = match rules {
+            Some(rules) => rules,
+            None => board.info().await?.map(|info| info.rules).ok_or_else(|| {
+                job.input
+                    .refused(format!("the board {:?} is not declared; declare it first", job.name))
+            })?,
+        };
+        let closings = board::closings_feed(job.name.as_bytes());
+        let is_denied = job.options.rights.as_ref().is_some_and(|it| !it.may_write(&closings));
+        if is_restore && rules.has_closings() && is_denied {
+            return Err(job.input.refused("no permissions to write the board's feed of closings"));
+        }
+        let fields = score_fields(job, &rules)?;
+        let [member] = job.input.columns([Role::MEMBER], &job.options)?;
+        let data = job.input.optional("data");
+        let (rank, open, dropped) = (0, Vec::new(), Vec::new());
+        job.run(Entries {
+            board,
+            values,
+            rules,
+            periods,
+            is_restore,
+            mode,
+            member,
+            fields,
+            data,
+            rank,
+            open,
+            dropped,
+            added: 0,
+            is_over_limit: false,
+        })
+        .await
+    }
+}
+
+/// Returns the file's field for each of the board's columns.
+fn score_fields(job: &Job, rules: &Rules) -> Result<Vec<String>> {
+    match (job.options.score.len(), rules.columns.len()) {
+        // A leaderboard's export, or a file like it.
+        (0, 1)
+            if rules.columns.iter().all(|it| job.input.find(&field(it)).is_none())
+                && job.input.find("score").is_some() =>
+        {
+            Ok(job.input.find("score").into_iter().collect())
+        }
+        (0, _) => rules.columns.iter().map(|it| job.input.require(&field(it), "score")).collect(),
+        (given, count) if given == count => {
+            job.options.score.iter().map(|name| job.input.require(name, "score")).collect()
+        }
+        (given, count) => Err(Failure::Usage(format!(
+            "the option `score` names {given} columns, but the board has {count}"
+        ))),
+    }
+}
+
+#[derive(Clone)]
+struct Entries {
+    board: Board<OrderedBytes>,
+    values: Values,
+    rules: Rules,
+    /// The periods in the export.
+    periods: Vec<PeriodInfo>,
+    is_restore: bool,
+    mode: Mode,
+    member: String,
+    fields: Vec<String>,
+    data: String,
+    /// The rank of the previous row.
+    rank: u64,
+    /// The periods for rows that name none.
+    open: Vec<PeriodInfo>,
+    /// The periods that are older than the board keeps.
+    dropped: Vec<Period>,
+    /// The number of new members so far, and whether the board's size limit has dropped any.
+    added: u64,
+    is_over_limit: bool,
+}
+
+struct Entry {
+    period: Option<PeriodInfo>,
+    rank: u64,
+    submission: Submission<OrderedBytes, Score>,
+}
+
+#[async_trait]
+impl Importer for Entries {
+    type Item = Entry;
+
+    const KEY: &'static str = "member";
+    const ADVICE: &'static str = scores::ADVICE;
+
+    /// A board has at most five open periods.
+    fn batch_max(&self) -> usize {
+        board::UPDATES_MAX / 5
+    }
+
+    fn key(entry: &Entry) -> Option<u64> {
+        Some(hash((entry.period.map(|period| period.id.to_string()), &entry.submission.member.0)))
+    }
+
+    fn on_repeat(&self) -> OnRepeat {
+        scores::on_repeat(self.mode)
+    }
+
+    fn is_typed(&self, column: &str) -> bool {
+        self.fields.iter().any(|field| field == column)
+    }
+
+    fn parse(&mut self, mut row: Row) -> Result<Entry, String> {
+        let columns = self.fields.iter().zip(&self.rules.columns);
+        let score = columns
+            .map(|(field, column)| number(&mut row, field, column))
+            .collect::<Result<_, _>>()?;
+        let member = self.values.member(&mut row, &self.member)?;
+        let submission = Submission { member, score, data: row.bytes(&self.data)? };
+        let mut period = None;
+        self.rank = self.rank.saturating_add(1);
+        if self.is_restore {
+            self.rank = row.parse("rank")?.unwrap_or(self.rank);
+            if let Some(id) = row.parse::<Period>("period")? {
+                let found = self.periods.iter().find(|period| period.id == id);
+                period = Some(*found.ok_or_else(|| format!("the export has no period {id}"))?);
+            }
+        }
+        Ok(Entry { period, rank: self.rank, submission })
+    }
+
+    async fn begin(&mut self) -> Result {
+        if !self.is_restore {
+            return Ok(());
+        }
+        self.board.declare(&self.rules).await?;
+        for period in self.periods.iter().rev() {
+            let none = Vec::<Submission<_, _>>::new();
+            if !self.board.restore(*period, 1, none).await? && period.members > 0 {
+                self.dropped.push(period.id);
+            }
+        }
+        self.open = match self.periods.is_empty() {
+            true => self.board.info().await?.map(|info| info.periods).unwrap_or_default(),
+            false => self.periods.clone(),
+        };
+        self.open.retain(|period| !period.is_closed);
+        Ok(())
+    }
+
+    fn can_batch(one: &Entry, next: &Entry) -> bool {
+        one.period == next.period && one.rank.checked_add(1) == Some(next.rank)
+    }
+
+    async fn write(&mut self, entries: &[Entry]) -> Result<u64> {
+        let submissions: Vec<_> = entries.iter().map(|entry| entry.submission.clone()).collect();
+        let Some(first) = entries.first().filter(|_| self.is_restore) else {
+            let results = self.board.submit_all(self.mode, submissions).await?;
+            let added = results.iter().filter(|result| result.rank_before.is_none()).count() as u64;
+            self.added += added;
+            self.is_over_limit |= results.iter().any(|result| result.rank.is_none())
+                || self.rules.limit.is_some_and(|limit| self.added > limit);
+            return Ok(added);
+        };
+        for period in first.period.as_ref().map_or(&*self.open, std::slice::from_ref) {
+            self.board.restore(*period, first.rank, submissions.clone()).await?;
+        }
+        // Counting the members would be a read, which could close a period that is only partly restored.
+        Ok(entries.len() as u64)
+    }
+
+    async fn finish(&mut self) -> Result<Vec<String>> {
+        let note = |period| {
+            format!("the entries of {period} were left out: the board no longer keeps that period")
+        };
+        let limit = self.rules.limit.filter(|_| self.is_over_limit).map(|limit| {
+            format!("the board keeps only its best {limit} members, so the others were left out")
+        });
+        Ok(self.dropped.iter().map(note).chain(limit).collect())
+    }
+
+    fn is_repeatable(&self) -> bool {
+        self.mode != Mode::Add
+    }
+}
+
+/// Takes the number for a column, and checks that it fits.
+fn number(row: &mut Row, field: &str, column: &Column) -> Result<Number, String> {
+    match parse::number(&row.required(field)?).map_err(|problem| row::invalid(field, problem))? {
+        Number::Float(float) if !float.is_finite() => Err(row::invalid(field, "it must be finite")),
+        Number::Float(float) if column.kind == ColumnType::Int && float.fract() != 0.0 => {
+            Err(row::invalid(field, format_args!("{float} is not an integer")))
+        }
+        number => Ok(number),
+    }
+}

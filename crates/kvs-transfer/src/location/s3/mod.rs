@@ -1,0 +1,337 @@
+//! Archives in S3-compatible object storage.
+//!
+//! Archives are transferred in parts, so memory use and the length of a request don't depend on their size.
+//!
+//! - [`transport`]: retries. [`backoff`]: the pauses between them. [`xml`]: errors and listings.
+
+mod backoff;
+#[cfg(test)]
+mod mock;
+#[cfg(test)]
+mod tests;
+mod transport;
+mod xml;
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::maybe_done;
+use futures_util::stream::{self, FuturesUnordered};
+use futures_util::{StreamExt, TryStreamExt};
+use kvs::env::blocking;
+use kvs_frontend::error::{Failure, Result, one_line};
+use object_store::ClientConfigKey::{NoSystemCertificates, ReadTimeout, Timeout};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Setting};
+use object_store::path::Path as Key;
+use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, RetryConfig};
+use tokio::time::sleep;
+
+use super::{Entry, S3Options, until};
+use backoff::Backoff;
+use transport::Connector;
+
+/// The size of a part, unless an upload would then have more than [`PARTS_MAX`].
+const PART_BYTES: u64 = 8 << 20;
+/// The most parts that S3 allows in an upload.
+const PARTS_MAX: u64 = 10_000;
+/// The number of parts that are in memory, and in transit, at a time.
+const CONCURRENT_PARTS: usize = 2;
+/// How long the server may take to start a response, or pause within one, unless `AWS_TIMEOUT` is set.
+const SILENCE_MAX: &str = "30s";
+/// How long a response that keeps arriving may take. S3 sends whitespace for minutes while it completes an upload.
+const REQUEST_MAX: &str = "1h";
+/// How long aborting an upload may take after a stop. It delays a shutdown by at most this long.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A client for one bucket.
+pub(super) struct Bucket {
+    client: AmazonS3,
+    backoff: Backoff,
+}
+
+impl Bucket {
+    /// Creates a client from the flags and the `AWS_*` environment variables. It sends no request.
+    pub(super) fn open(bucket: &str, args: &S3Options) -> Result<Self> {
+        let variables = std::env::vars_os().filter_map(|(name, value)| {
+            Some((name.into_string().ok()?, value.into_string().ok()?))
+        });
+        Self::with_variables(bucket, args, variables.collect(), Backoff::default())
+    }
+
+    fn with_variables(
+        bucket: &str,
+        args: &S3Options,
+        variables: Vec<(String, String)>,
+        backoff: Backoff,
+    ) -> Result<Self> {
+        let refused = |problem| Failure::Refused(format!("cannot use s3://{bucket}: {problem}"));
+        let builder = configure(args, variables).map_err(refused)?;
+        // The HTTP client needs a process-wide provider. This fails if one is already installed.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let builder = builder.with_http_connector(Connector(backoff.clone()));
+        let client = builder.with_bucket_name(bucket).build();
+        Ok(Self { client: client.map_err(|error| refused(one_line(&error)))?, backoff })
+    }
+
+    /// Uploads a file, and checks the size of the object. If that fails or `stop` completes, the upload is aborted.
+    pub(super) async fn upload(
+        self,
+        path: &Path,
+        key: &str,
+        stop: impl Future<Output = ()>,
+    ) -> io::Result<()> {
+        let (key, file) = (parse_key(key)?, Arc::new(File::open(path)?));
+        let size = file.metadata()?.len();
+        let mut unfinished: Option<Box<dyn MultipartUpload>> = None;
+        let uploaded = async {
+            if size <= PART_BYTES {
+                self.client.put(&key, read(&file, 0..size).await?.into()).await.map_err(explain)?;
+            } else {
+                let upload = self.client.put_multipart(&key).await.map_err(explain)?;
+                let upload = unfinished.insert(upload);
+                send_parts(upload, &file, size).await?;
+                self.complete(upload, &key, size).await?;
+                unfinished = None;
+            }
+            let stored = self.client.head(&key).await.map_err(explain)?.size;
+            if stored != size {
+                // Retention must not count this object as a backup.
+                let _ = self.client.delete(&key).await;
+                return Err(io::Error::other(format!(
+                    "the server stored {stored} of {size} bytes"
+                )));
+            }
+            Ok(())
+        };
+        let mut stop = pin!(maybe_done(stop));
+        let uploaded = until(stop.as_mut(), uploaded).await;
+        if let Some(mut upload) = unfinished {
+            let out_of_time = async {
+                stop.await;
+                sleep(ABORT_TIMEOUT).await;
+            };
+            if let Err(error) =
+                until(out_of_time, async { ok_if_missing(upload.abort().await) }).await
+            {
+                tracing::warn!(%key, %error, "cannot abort a multipart upload; its parts remain in the bucket");
+            }
+        }
+        uploaded
+    }
+
+    /// Completes an upload of `size` bytes.
+    ///
+    /// An error doesn't prove that it failed: if a response is lost, the retry finds no such upload. So the upload also
+    /// counts as complete if a new object of its size appears.
+    async fn complete(
+        &self,
+        upload: &mut Box<dyn MultipartUpload>,
+        key: &Key,
+        size: u64,
+    ) -> io::Result<()> {
+        let before = self.size_and_etag(key).await?;
+        let Err(error) = upload.complete().await.map_err(explain) else { return Ok(()) };
+        // The server may still be assembling the object for an earlier attempt.
+        let may_appear =
+            error.kind() == ErrorKind::NotFound || error.to_string().contains("NoSuchUpload");
+        let mut backoff = self.backoff.clone();
+        while let Ok(now) = self.size_and_etag(key).await {
+            if now != before && now.is_some_and(|(stored, _)| stored == size) {
+                return Ok(());
+            }
+            if !may_appear || !backoff.wait().await {
+                break;
+            }
+        }
+        Err(error)
+    }
+
+    /// Returns what identifies the content of an object, or `None` if there is no object.
+    async fn size_and_etag(&self, key: &Key) -> io::Result<Option<(u64, Option<String>)>> {
+        use object_store::Error::{NotFound, PermissionDenied};
+
+        match self.client.head(key).await {
+            Ok(object) => Ok(Some((object.size, object.e_tag))),
+            // S3 tells only those who may list the bucket that an object is missing.
+            Err(NotFound { .. } | PermissionDenied { .. }) => Ok(None),
+            Err(error) => Err(explain(error)),
+        }
+    }
+
+    /// Downloads an object into `file`.
+    pub(super) async fn download(self, key: &str, file: File) -> io::Result<()> {
+        let (key, file) = (parse_key(key)?, Arc::new(file));
+        let object = self.client.head(&key).await.map_err(explain)?;
+        let parts = stream::iter(parts(object.size, PART_BYTES)).map(|part| {
+            let (client, key, file) = (self.client.clone(), key.clone(), file.clone());
+            let etag = object.e_tag.clone();
+            async move {
+                let (offset, options) = (part.start, GetOptions::new().with_range(Some(part)));
+                let part = client.get_opts(&key, options).await.map_err(explain)?;
+                if part.meta.e_tag.as_ref().zip(etag).is_some_and(|(now, before)| *now != before) {
+                    return Err(io::Error::other("the object was replaced during the download"));
+                }
+                let bytes = part.bytes().await.map_err(explain)?;
+                blocking(move || file.write_all_at(&bytes, offset)).await
+            }
+        });
+        parts.buffer_unordered(CONCURRENT_PARTS).try_collect().await
+    }
+
+    /// Lists the objects directly under `prefix`, except those with [odd keys](xml::without_odd_keys).
+    pub(super) async fn list(self, prefix: &str) -> io::Result<Vec<Entry>> {
+        let prefix = parse_key(prefix)?;
+        let listing = self.client.list_with_delimiter(Some(&prefix)).await.map_err(explain)?;
+        let entries = listing.objects.into_iter().filter_map(|object| {
+            // Some tools represent a directory by an empty object with its name.
+            let name = object.location.filename().filter(|_| object.location != prefix)?;
+            let modified_ms = object.last_modified.timestamp_millis().try_into().unwrap_or(0);
+            Some(Entry { name: name.to_owned(), size: object.size, modified_ms })
+        });
+        Ok(entries.collect())
+    }
+
+    /// Deletes objects directly under `prefix`. One that can't be deleted doesn't spare the others.
+    pub(super) async fn delete(self, prefix: &str, names: Vec<String>) -> io::Result<()> {
+        let mut result = Ok(());
+        for name in names {
+            let key = parse_key(&format!("{}/{name}", prefix.trim_end_matches('/')))?;
+            result = result.and(ok_if_missing(self.client.delete(&key).await));
+        }
+        result
+    }
+}
+
+/// Applies the environment `variables` and then the flags. An error never quotes a value.
+fn configure(
+    args: &S3Options,
+    variables: Vec<(String, String)>,
+) -> Result<AmazonS3Builder, String> {
+    let mut builder = AmazonS3Builder::new()
+        .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
+        .with_config(Setting::Client(ReadTimeout), SILENCE_MAX)
+        .with_config(Setting::Client(Timeout), REQUEST_MAX)
+        // Not every server has bulk deletes.
+        .with_config(Setting::DisableBulkDelete, "true");
+    for (name, value) in variables {
+        if name.starts_with("AWS_")
+            && !value.is_empty()
+            && let Ok(setting) = name.to_ascii_lowercase().parse::<Setting>()
+        {
+            // The library panics on values that don't fit in a header or a host name.
+            let is_valid = |c: char| match setting {
+                Setting::Region | Setting::DefaultRegion => {
+                    c.is_ascii_alphanumeric() || "-_.".contains(c)
+                }
+                _ => !c.is_control(),
+            };
+            if !value.chars().all(is_valid) {
+                return Err(format!("{name} contains an invalid character, such as a line break"));
+            }
+            let setting = match setting {
+                Setting::Client(Timeout) => Setting::Client(ReadTimeout),
+                setting => setting,
+            };
+            builder = builder.with_config(setting, value);
+        }
+    }
+    let is_set = |setting| builder.get_config_value(&setting).is_some();
+    // Without one of these, the library would ask a metadata service.
+    let has_key = is_set(Setting::AccessKeyId) && is_set(Setting::SecretAccessKey);
+    let has_web_identity = is_set(Setting::WebIdentityTokenFile) && is_set(Setting::RoleArn);
+    if !has_key && !has_web_identity && !args.instance_credentials {
+        return Err(
+            "there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use \
+                    --s3-instance-credentials for the role of this machine"
+                .to_owned(),
+        );
+    }
+    let endpoint = args.endpoint.clone();
+    let endpoint = endpoint.or_else(|| builder.get_config_value(&Setting::S3Endpoint));
+    let Some(endpoint) = endpoint.or_else(|| builder.get_config_value(&Setting::Endpoint)) else {
+        return Ok(builder);
+    };
+    let url = reqwest::Url::parse(&endpoint).ok().filter(|url| {
+        matches!(url.scheme(), "http" | "https")
+            && !url.as_str().contains(['@', '?', '#'])
+            && url.as_str().parse::<http::Uri>().is_ok()
+    });
+    let url = url.ok_or(
+        "the endpoint (--s3-endpoint or AWS_ENDPOINT_URL) must have the form http://HOST:PORT or https://HOST:PORT",
+    )?;
+    let is_plain_http = url.scheme() == "http";
+    if is_plain_http && has_key {
+        // No request uses TLS then, so the machine needs no CA certificates.
+        builder = builder.with_config(Setting::Client(NoSystemCertificates), "true");
+    }
+    let builder = builder.with_allow_http(is_plain_http);
+    Ok(builder.with_config(Setting::S3Endpoint, url.as_str().trim_end_matches('/')))
+}
+
+/// Sends all parts of a file.
+async fn send_parts(
+    upload: &mut Box<dyn MultipartUpload>,
+    file: &Arc<File>,
+    size: u64,
+) -> io::Result<()> {
+    let mut in_transit = FuturesUnordered::new();
+    for part in parts(size, PART_BYTES.max(size.div_ceil(PARTS_MAX))) {
+        if in_transit.len() == CONCURRENT_PARTS {
+            in_transit.try_next().await.map_err(explain)?;
+        }
+        let bytes = read(file, part).await?;
+        in_transit.push(upload.put_part(bytes.into()));
+    }
+    while in_transit.try_next().await.map_err(explain)?.is_some() {}
+    Ok(())
+}
+
+/// Splits `size` bytes into ranges of `part_bytes`. The last one may be shorter.
+fn parts(size: u64, part_bytes: u64) -> impl Iterator<Item = Range<u64>> {
+    (0..size.div_ceil(part_bytes)).map(move |n| n * part_bytes..size.min((n + 1) * part_bytes))
+}
+
+async fn read(file: &Arc<File>, part: Range<u64>) -> io::Result<Vec<u8>> {
+    let file = file.clone();
+    blocking(move || {
+        let mut bytes = vec![0; usize::try_from(part.end - part.start).map_err(io::Error::other)?];
+        file.read_exact_at(&mut bytes, part.start)?;
+        Ok(bytes)
+    })
+    .await
+}
+
+fn parse_key(key: &str) -> io::Result<Key> {
+    Key::parse(key).map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))
+}
+
+/// Converts the result of a deletion, which has also succeeded if there was nothing to delete.
+fn ok_if_missing(deleted: object_store::Result<()>) -> io::Result<()> {
+    match deleted {
+        Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+        Err(error) => Err(explain(error)),
+    }
+}
+
+/// Converts an error of the library into a short one that says what to check.
+fn explain(error: object_store::Error) -> io::Error {
+    use object_store::Error::{NotFound, PermissionDenied, Unauthenticated};
+
+    let cause =
+        xml::summarize_error(&one_line(std::error::Error::source(&error).unwrap_or(&error)));
+    let denied = (ErrorKind::PermissionDenied, "access is denied; check the credentials");
+    let (kind, summary) = match error {
+        NotFound { .. } => (ErrorKind::NotFound, "the bucket or the object does not exist"),
+        PermissionDenied { .. } | Unauthenticated { .. } => denied,
+        // The library doesn't classify the errors of a listing.
+        _ if cause.contains("status code: 401") || cause.contains("status code: 403") => denied,
+        _ => (ErrorKind::Other, "the object store failed or is unreachable"),
+    };
+    io::Error::new(kind, format!("{summary}: {cause}"))
+}

@@ -1,0 +1,149 @@
+//! The HTTP layer below the library's S3 client. It retries requests, and reads each response to its end first.
+//!
+//! The library's own retries are off. They count attempts instead of time, and miss a response that breaks off, S3's
+//! `400 RequestTimeout`, and most errors inside a 200. Repeating a request loses no data: at worst it leaves an empty
+//! multipart upload behind.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use axum::http::{Method, StatusCode};
+use futures_util::TryStreamExt;
+use kvs_frontend::error::one_line;
+use kvs_frontend::locked;
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+    ReqwestConnector,
+};
+use tokio::time::Instant;
+
+use super::backoff::Backoff;
+use super::{PART_BYTES, xml};
+
+/// The size limit of a response. The largest regular one is a part of a download.
+const RESPONSE_BYTES_MAX: usize = 2 * PART_BYTES as usize;
+/// The shortest time between two warnings about retries. An upload may have thousands of requests.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// The error codes that ask for a retry, whichever status they come with.
+const TRANSIENT_CODES: &[&str] =
+    &["InternalError", "OperationAborted", "RequestTimeout", "ServiceUnavailable", "SlowDown"];
+
+/// Creates the library's HTTP clients, each with this backoff.
+#[derive(Debug)]
+pub(super) struct Connector(pub(super) Backoff);
+
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let client = ReqwestConnector::default().connect(options)?;
+        Ok(HttpClient::new(Transport {
+            client,
+            backoff: self.0.clone(),
+            last_warning: Mutex::default(),
+        }))
+    }
+}
+
+#[derive(Debug)]
+struct Transport {
+    client: HttpClient,
+    backoff: Backoff,
+    last_warning: Mutex<Option<Instant>>,
+}
+
+/// Why an attempt has no response for the library.
+enum Problem {
+    /// A retry may succeed.
+    Transient(String),
+    Permanent(String),
+}
+
+impl From<HttpError> for Problem {
+    fn from(error: HttpError) -> Self {
+        Self::Transient(one_line(std::error::Error::source(&error).unwrap_or(&error)))
+    }
+}
+
+#[async_trait]
+impl HttpService for Transport {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let (mut backoff, mut attempts) = (self.backoff.clone(), 0);
+        let problem = loop {
+            attempts += 1;
+            let error = match self.attempt(request.clone()).await {
+                Ok(response) => return Ok(response),
+                Err(Problem::Permanent(error)) => break error,
+                Err(Problem::Transient(error)) => error,
+            };
+            if attempts == 1 {
+                self.warn_of_retries(request.method(), &error);
+            }
+            if !backoff.wait().await {
+                break format!("gave up after attempt {attempts}: {error}");
+            }
+            tracing::info!(method = %request.method(), attempts, error, "retrying an S3 request");
+        };
+        Err(HttpError::new_boxed(HttpErrorKind::Unknown, problem.into()))
+    }
+}
+
+impl Transport {
+    /// Reports the first failure of a request, because a wrong endpoint would otherwise look like a hang.
+    fn warn_of_retries(&self, method: &Method, error: &str) {
+        let mut last_warning = locked(&self.last_warning);
+        if last_warning.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            *last_warning = Some(Instant::now());
+            let seconds = self.backoff.window().as_secs();
+            tracing::warn!(%method, %error, "an S3 request failed, and is retried for up to {seconds} s");
+        }
+    }
+
+    async fn attempt(&self, request: HttpRequest) -> Result<HttpResponse, Problem> {
+        let is_listing = request.uri().query().is_some_and(|query| query.contains("list-type="));
+        let expects_document = is_listing || request.method() == Method::POST;
+        let (head, chunks) = self.client.execute(request).await?.into_parts();
+        let (mut chunks, mut body) = (chunks.bytes_stream(), Vec::new());
+        while let Some(chunk) = chunks.try_next().await? {
+            if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
+                let problem = format!("the response exceeds {RESPONSE_BYTES_MAX} bytes");
+                return Err(Problem::Permanent(problem));
+            }
+            body.extend_from_slice(&chunk);
+        }
+        if expects_document || !head.status.is_success() {
+            let text = String::from_utf8_lossy(&body);
+            check(head.status, &text)?;
+            if is_listing {
+                body = xml::without_odd_keys(&text).into_bytes();
+            }
+        }
+        Ok(HttpResponse::from_parts(head, body.into()))
+    }
+}
+
+/// Finds the errors that are worth a retry, and those inside a 200. S3 sends that status before it completes an upload.
+/// All other errors are left to the library, which classifies them by status.
+fn check(status: StatusCode, body: &str) -> Result<(), Problem> {
+    let document = xml::root(body);
+    let is_error = document.starts_with("<Error");
+    let code = xml::element(document, "Code").filter(|_| is_error);
+    let summary = || xml::summarize_error(&format!("status {status}: {document}"));
+    if is_transient(status) || code.is_some_and(|code| TRANSIENT_CODES.contains(&code)) {
+        Err(Problem::Transient(summary()))
+    } else if status.is_success() && document.is_empty() {
+        Err(Problem::Transient(format!("status {status}, but the response has no result")))
+    } else if status.is_success() && is_error {
+        Err(Problem::Permanent(summary()))
+    } else {
+        Ok(())
+    }
+}
+
+fn is_transient(status: StatusCode) -> bool {
+    match status {
+        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => true,
+        StatusCode::NOT_IMPLEMENTED | StatusCode::INSUFFICIENT_STORAGE => false,
+        _ => status.is_server_error(),
+    }
+}

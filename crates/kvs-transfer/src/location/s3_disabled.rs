@@ -1,0 +1,30 @@
+//! Stands in for S3 storage in a build without the `server` feature.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+
+use kvs_frontend::error::{Failure, Result};
+
+use super::{Entry, S3Options};
+
+/// A bucket, which this build can't open.
+pub(super) enum Bucket {}
+
+impl Bucket {
+    pub(super) fn open(_: &str, _: &S3Options) -> Result<Self> {
+        Err(Failure::Refused("s3:// locations need a build with the `server` feature".to_owned()))
+    }
+
+    pub(super) async fn upload(self, _: &Path, _: &str, _: impl Future) -> io::Result<()> {
+        match self {}
+    }
+
+    pub(super) async fn download(self, _: &str, _: File) -> io::Result<()> {
+        match self {}
+    }
+
+    pub(super) async fn list(self, _: &str) -> io::Result<Vec<Entry>> {
+        match self {}
+    }
+}

@@ -1,0 +1,82 @@
+//! Decides where each key of a file goes. The check and the load share these decisions.
+
+use futures_util::TryStreamExt;
+use kvs::entities::{Command, Executor};
+use kvs::limits::PARTITION_BYTES_MAX;
+use kvs::{Database, DbaError};
+
+use super::loss::Loss;
+use super::record::{Key, Part};
+
+/// The entity type of a large key whose load was interrupted. It counts as absent.
+const LOADING: &str = "loading";
+
+/// What to do with a key that exists already.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Existing {
+    /// Import nothing at all.
+    Refuse,
+    Replace,
+    Keep,
+}
+
+/// The choices of an import.
+#[derive(Clone, Copy, Debug)]
+pub struct Plan {
+    /// The only database of the file to import, if any.
+    pub source: Option<u64>,
+    /// The database to import into. By default, each one keeps its number.
+    pub target: Option<Database>,
+    pub existing: Existing,
+    /// Keys that have expired by this time are dropped.
+    pub now_ms: u64,
+}
+
+/// The fate of a key.
+pub(super) enum Route {
+    OtherDatabase,
+    /// The key has expired, or all its fields have.
+    Expired,
+    Dropped(Loss),
+    Into(Database),
+}
+
+impl Plan {
+    /// Routes a key by one of its parts. Only the last part shows whether the value can be kept.
+    pub(super) fn route(&self, part: &Part) -> Route {
+        let Key { database, name, expires_at_ms } = &part.key;
+        if self.source.is_some_and(|source| source != *database) {
+            return Route::OtherDatabase;
+        }
+        if expires_at_ms.is_some_and(|at_ms| at_ms <= self.now_ms) {
+            return Route::Expired;
+        }
+        if let Some(loss) = part.losses.iter().find(|loss| loss.drops_key()) {
+            return Route::Dropped(loss.clone());
+        }
+        if part.elements.is_empty() {
+            return Route::Expired;
+        }
+        match self.target.or_else(|| Database::new(u8::try_from(*database).ok()?)) {
+            None => Route::Dropped(Loss::Database),
+            Some(target) if is_valid_name(target, name) => Route::Into(target),
+            Some(_) => Route::Dropped(Loss::KeyName),
+        }
+    }
+}
+
+fn is_valid_name(database: Database, name: &[u8]) -> bool {
+    let stored = database.qualify(name);
+    !name.is_empty() && stored.len() <= PARTITION_BYTES_MAX && Database::of(&stored) == database
+}
+
+/// Returns the entity type of each part's key, or `None` if the key doesn't exist.
+pub(super) async fn existing_types(
+    entities: &Executor,
+    parts: &[Part],
+) -> Result<Vec<Option<String>>, DbaError> {
+    let queries =
+        parts.iter().map(|part| (part.key.name.as_slice().into(), Command::TypeOf)).collect();
+    let kinds: Vec<Option<String>> = entities.run_all(queries).try_collect().await?;
+    Ok(kinds.into_iter().map(|kind| kind.filter(|kind| kind != LOADING)).collect())
+}
