@@ -19,6 +19,7 @@ pub mod ordered;
 mod record;
 mod round_trip;
 mod shape;
+mod structure;
 mod versioned;
 mod writer;
 

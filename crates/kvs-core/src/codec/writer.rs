@@ -1,13 +1,11 @@
 //! A postcard serializer that records a [`Trace`] of the value's structure.
 
 use postcard::ser_flavors::Flavor;
-use serde::ser::{
-    Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
-    SerializeTupleStruct, SerializeTupleVariant, Serializer,
-};
+use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
 
 use super::Error;
 use super::round_trip::{Trace, lost};
+use super::structure::{field_serializers, structure_methods};
 
 /// Appends the value's postcard encoding to `out`.
 pub(super) fn write<T: Serialize>(
@@ -66,15 +64,7 @@ macro_rules! as_postcard {
 }
 
 impl Serializer for &mut Writer<'_> {
-    type Ok = ();
-    type Error = Error;
-    type SerializeSeq = Self;
-    type SerializeTuple = Self;
-    type SerializeTupleStruct = Self;
-    type SerializeTupleVariant = Self;
-    type SerializeMap = Self;
-    type SerializeStruct = Self;
-    type SerializeStructVariant = Self;
+    structure_methods!();
 
     as_postcard!(
         serialize_bool(value: bool),
@@ -98,10 +88,6 @@ impl Serializer for &mut Writer<'_> {
         serialize_unit_struct(name: &'static str),
     );
 
-    fn is_human_readable(&self) -> bool {
-        false
-    }
-
     fn collect_str<T: std::fmt::Display + ?Sized>(self, value: &T) -> Result<(), Error> {
         Ok(self.postcard.collect_str(value)?)
     }
@@ -109,15 +95,6 @@ impl Serializer for &mut Writer<'_> {
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
         self.serialize_u8(1)?;
         self.part(value)
-    }
-
-    fn serialize_unit_variant(
-        self,
-        _: &'static str,
-        index: u32,
-        variant: &'static str,
-    ) -> Result<(), Error> {
-        self.variant(index, variant)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(
@@ -128,41 +105,9 @@ impl Serializer for &mut Writer<'_> {
         value.serialize(self)
     }
 
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(
-        self,
-        _: &'static str,
-        index: u32,
-        variant: &'static str,
-        value: &T,
-    ) -> Result<(), Error> {
-        self.variant(index, variant)?;
-        self.part(value)
-    }
-
     fn serialize_seq(self, len: Option<usize>) -> Result<Self, Error> {
         let len = len.ok_or_else(|| lost("a list or map has an unknown length"))?;
         self.postcard.serialize_seq(Some(len))?;
-        Ok(self)
-    }
-
-    fn serialize_tuple(self, _: usize) -> Result<Self, Error> {
-        Ok(self)
-    }
-
-    fn serialize_tuple_struct(self, name: &'static str, len: usize) -> Result<Self, Error> {
-        self.trace.fields(name, len);
-        Ok(self)
-    }
-
-    fn serialize_tuple_variant(
-        self,
-        _: &'static str,
-        index: u32,
-        variant: &'static str,
-        len: usize,
-    ) -> Result<Self, Error> {
-        self.variant(index, variant)?;
-        self.trace.fields(variant, len);
         Ok(self)
     }
 
@@ -170,19 +115,18 @@ impl Serializer for &mut Writer<'_> {
         self.serialize_seq(len)
     }
 
-    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Self, Error> {
-        Ok(self)
+}
+
+impl SerializeSeq for &mut Writer<'_> {
+    type Ok = ();
+    type Error = Error;
+
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.part(value)
     }
 
-    fn serialize_struct_variant(
-        self,
-        _: &'static str,
-        index: u32,
-        variant: &'static str,
-        _: usize,
-    ) -> Result<Self, Error> {
-        self.variant(index, variant)?;
-        Ok(self)
+    fn end(self) -> Result<(), Error> {
+        Ok(())
     }
 }
 
@@ -203,40 +147,4 @@ impl SerializeMap for &mut Writer<'_> {
     }
 }
 
-/// Implements the compound serializers. Fields of tuples and structs are always present, and other elements are
-/// optional parts.
-macro_rules! fields {
-    ($($trait:ident $method:ident($($name:ident)?) $write:ident),*) => {$(
-        impl $trait for &mut Writer<'_> {
-            type Ok = ();
-            type Error = Error;
-
-            fn $method<T: Serialize + ?Sized>(
-                &mut self,
-                $($name: &'static str,)?
-                value: &T,
-            ) -> Result<(), Error> {
-                fields!($write self value)
-            }
-
-            $(fn skip_field(&mut self, $name: &'static str) -> Result<(), Error> {
-                self.trace.skipped($name)
-            })?
-
-            fn end(self) -> Result<(), Error> {
-                Ok(())
-            }
-        }
-    )*};
-    (always $self:ident $value:ident) => { $value.serialize(&mut **$self) };
-    (maybe $self:ident $value:ident) => { $self.part($value) };
-}
-
-fields!(
-    SerializeSeq serialize_element() maybe,
-    SerializeTuple serialize_element() always,
-    SerializeTupleStruct serialize_field() always,
-    SerializeTupleVariant serialize_field() maybe,
-    SerializeStruct serialize_field(_name) always,
-    SerializeStructVariant serialize_field(_name) maybe
-);
+field_serializers!(Writer);

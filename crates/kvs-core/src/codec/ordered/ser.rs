@@ -1,11 +1,9 @@
 //! The serializer of the order-preserving encoding.
 
-use serde::ser::{
-    Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
-    SerializeTupleStruct, SerializeTupleVariant,
-};
+use serde::ser::{Serialize, SerializeMap, SerializeSeq};
 
 use super::{ABSENT, END, ESCAPE, ESCAPED_ZERO, Error, PRESENT, Trace, raw};
+use crate::codec::structure::{field_serializers, structure_methods};
 
 pub(super) struct Serializer<'a> {
     pub(super) out: &'a mut Vec<u8>,
@@ -75,23 +73,11 @@ macro_rules! float {
 }
 
 impl serde::Serializer for &mut Serializer<'_> {
-    type Ok = ();
-    type Error = Error;
-    type SerializeSeq = Self;
-    type SerializeTuple = Self;
-    type SerializeTupleStruct = Self;
-    type SerializeTupleVariant = Self;
-    type SerializeMap = Self;
-    type SerializeStruct = Self;
-    type SerializeStructVariant = Self;
+    structure_methods!();
 
     unsigned!(serialize_u8 u8, serialize_u16 u16, serialize_u32 u32, serialize_u64 u64, serialize_u128 u128);
     signed!(serialize_i8 i8, serialize_i16 i16, serialize_i32 i32, serialize_i64 i64, serialize_i128 i128);
     float!(serialize_f32 f32, 1 << 31; serialize_f64 f64, 1 << 63);
-
-    fn is_human_readable(&self) -> bool {
-        false
-    }
 
     fn serialize_bool(self, value: bool) -> Result<(), Error> {
         self.bytes(&[u8::from(value)])
@@ -125,15 +111,6 @@ impl serde::Serializer for &mut Serializer<'_> {
         Ok(())
     }
 
-    fn serialize_unit_variant(
-        self,
-        _: &'static str,
-        index: u32,
-        variant: &'static str,
-    ) -> Result<(), Error> {
-        self.variant(index, variant)
-    }
-
     fn serialize_newtype_struct<T: Serialize + ?Sized>(
         self,
         name: &'static str,
@@ -145,39 +122,7 @@ impl serde::Serializer for &mut Serializer<'_> {
         done
     }
 
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(
-        self,
-        _: &'static str,
-        index: u32,
-        variant: &'static str,
-        value: &T,
-    ) -> Result<(), Error> {
-        self.variant(index, variant)?;
-        self.part(value)
-    }
-
     fn serialize_seq(self, _: Option<usize>) -> Result<Self, Error> {
-        Ok(self)
-    }
-
-    fn serialize_tuple(self, _: usize) -> Result<Self, Error> {
-        Ok(self)
-    }
-
-    fn serialize_tuple_struct(self, name: &'static str, len: usize) -> Result<Self, Error> {
-        self.trace.fields(name, len);
-        Ok(self)
-    }
-
-    fn serialize_tuple_variant(
-        self,
-        _: &'static str,
-        index: u32,
-        variant: &'static str,
-        len: usize,
-    ) -> Result<Self, Error> {
-        self.variant(index, variant)?;
-        self.trace.fields(variant, len);
         Ok(self)
     }
 
@@ -185,20 +130,6 @@ impl serde::Serializer for &mut Serializer<'_> {
         Ok(self)
     }
 
-    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Self, Error> {
-        Ok(self)
-    }
-
-    fn serialize_struct_variant(
-        self,
-        _: &'static str,
-        index: u32,
-        variant: &'static str,
-        _: usize,
-    ) -> Result<Self, Error> {
-        self.variant(index, variant)?;
-        Ok(self)
-    }
 }
 
 impl SerializeSeq for &mut Serializer<'_> {
@@ -231,40 +162,4 @@ impl SerializeMap for &mut Serializer<'_> {
     }
 }
 
-/// Implements the serializers of tuples and structs, which concatenate their fields. A variant's fields are optional
-/// parts.
-macro_rules! fields {
-    ($($trait:ident $method:ident($($name:ident)?) $write:ident),*) => {$(
-        impl $trait for &mut Serializer<'_> {
-            type Ok = ();
-            type Error = Error;
-
-            fn $method<T: Serialize + ?Sized>(
-                &mut self,
-                $($name: &'static str,)?
-                value: &T,
-            ) -> Result<(), Error> {
-                $(self.trace.field($name);)?
-                fields!($write self value)
-            }
-
-            $(fn skip_field(&mut self, $name: &'static str) -> Result<(), Error> {
-                self.trace.skipped($name)
-            })?
-
-            fn end(self) -> Result<(), Error> {
-                Ok(())
-            }
-        }
-    )*};
-    (always $self:ident $value:ident) => { $value.serialize(&mut **$self) };
-    (maybe $self:ident $value:ident) => { $self.part($value) };
-}
-
-fields!(
-    SerializeTuple serialize_element() always,
-    SerializeTupleStruct serialize_field() always,
-    SerializeTupleVariant serialize_field() maybe,
-    SerializeStruct serialize_field(name) always,
-    SerializeStructVariant serialize_field(name) maybe
-);
+field_serializers!(Serializer);
