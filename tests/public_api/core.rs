@@ -235,11 +235,12 @@ mod env {
     use std::future::Ready as Done;
 
     use kvs_core::env::{
-        Background, Clock, Env, ManualClock, Pause, Place, Random, SeededRandom, SystemClock,
-        SystemRandom, WaitingRoom, after, blocking, boot_id, in_background, open_files_max, quick,
-        raise_open_files_max, spawn, uncancelled,
+        Background, Backoff, Clock, Env, ManualClock, Pause, Place, Random, SeededRandom,
+        SystemClock, SystemRandom, WaitingRoom, after, blocking, boot_id, in_background,
+        open_files_max, quick, raise_open_files_max, spawn, uncancelled,
     };
 
+    methods! { Backoff { delay, from_millis, new, next_delay, reset, wait } }
     methods! { Background { is_over, run(Done<()>) } }
     trait_items! { Clock { now_ms, monotonic, confirmed_ms, since_boot, is_confirmed, agreed_ms } }
     methods! { kvs_core::env::SteadyClock { floor, lead_ms, new, raise } }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use kvs_core::env::{Clock, Env};
+use kvs_core::env::{Backoff, Clock, Env};
 use kvs_core::{
     BoxStream, CallOptions, Database, DbaError, Key, Outcome, RecordPage, RecordPlace, stream,
 };
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::clock::ServerClock;
 use crate::link::REPLY_TIMEOUT;
@@ -23,10 +23,8 @@ pub const CONNECTIONS_MAX: usize = 16;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a server may take to compact its store.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
-/// The first delay between attempts.
-const BACKOFF_MIN: Duration = Duration::from_millis(20);
-/// The longest delay between attempts.
-const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// The delays between attempts.
+const BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 
 /// A pool of connections to the nodes of a cluster.
 ///
@@ -358,7 +356,7 @@ impl Servers {
     where
         F: Future<Output = Result<T, AttemptError>>,
     {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF;
         // Doubles after each timeout, so that a request can succeed on a slow network.
         let mut timeout_factor = 1_u32;
         let mut outcome = Outcome::NotApplied;
@@ -385,8 +383,7 @@ impl Servers {
             if !is_retryable || is_over || !may_repeat {
                 return Err(DbaError::Ring { operation: "request", reason, outcome, is_retryable });
             }
-            sleep(backoff).await;
-            backoff = (2 * backoff).min(BACKOFF_MAX);
+            backoff.wait().await;
             if sent_at.elapsed() >= REPLY_TIMEOUT {
                 timeout_factor = timeout_factor.saturating_mul(2);
             }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use kvs_core::env::Env;
+use kvs_core::env::{Backoff, Env};
 use kvs_core::{CallOptions, Database, DbaError, Result};
 use tokio::time::sleep;
 
@@ -17,9 +17,8 @@ use crate::transaction::{OpenTransaction, refused};
 
 /// The maximum number of attempts of [`Executor::transact`].
 const ATTEMPTS_MAX: u32 = 100;
-/// The range of the back-off between attempts, in milliseconds. It doubles after each conflict.
-const BACK_OFF_MS_MIN: u64 = 4;
-const BACK_OFF_MS_MAX: u64 = 500;
+/// The upper bounds of the random delays between attempts.
+const BACKOFF: Backoff = Backoff::from_millis(4, 500);
 
 /// Commands on several entities that are [committed](Self::commit) atomically.
 ///
@@ -144,7 +143,7 @@ impl Executor {
         F: Future<Output = Result<T, E>>,
     {
         let names: Vec<Vec<u8>> = names.into_iter().map(Into::into).collect();
-        let (mut attempts, mut back_off_ms) = (1, BACK_OFF_MS_MIN);
+        let (mut attempts, mut backoff) = (1, BACKOFF);
         loop {
             let step = Arc::new(self.transaction(names.clone(), options).await?);
             let (error, is_conflict) = match body(step.clone()).await {
@@ -162,8 +161,9 @@ impl Executor {
                 return Err(error);
             }
             drop(step);
-            sleep(Duration::from_millis(1 + env.random.next_u64() % back_off_ms)).await;
-            (attempts, back_off_ms) = (attempts + 1, (back_off_ms * 2).min(BACK_OFF_MS_MAX));
+            let max_ms = backoff.next_delay().as_millis() as u64;
+            sleep(Duration::from_millis(1 + env.random.next_u64() % max_ms)).await;
+            attempts += 1;
         }
     }
 }

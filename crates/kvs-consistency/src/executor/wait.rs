@@ -5,17 +5,16 @@ use std::time::Duration;
 
 use futures_util::stream::try_unfold;
 use kvs_core::entity::Changed;
+use kvs_core::env::Backoff;
 use kvs_core::{BoxStream, DbaError};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::Executor;
 use crate::routing::Entities;
 use crate::routing::database::{split_view, stored_name};
 
-/// The first delay between two polls or retries.
-const DELAY_MIN: Duration = Duration::from_millis(20);
-/// The longest such delay.
-const DELAY_MAX: Duration = Duration::from_millis(500);
+/// The delays between polls or retries.
+const BACKOFF: Backoff = Backoff::from_millis(20, 500);
 /// How often [`Waiter::states`] reads without a commit.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -26,7 +25,8 @@ pub struct Waiter {
     names: Vec<Arc<[u8]>>,
     /// `None` while the store doesn't report commits.
     subscription: Option<Changed>,
-    delay: Duration,
+    /// The delay before the next poll or retry. Callers reset it after a read has found something new.
+    pub(crate) backoff: Backoff,
 }
 
 impl Executor {
@@ -63,7 +63,7 @@ impl Waiter {
         let (database, entities) = split_view(&entities);
         // An invalid name never changes, and a server would refuse the subscription that it shares with other waiters.
         let names = names.iter().filter_map(|name| stored_name(database, name).ok()).collect();
-        let mut waiter = Self { entities, names, subscription: None, delay: DELAY_MIN };
+        let mut waiter = Self { entities, names, subscription: None, backoff: BACKOFF };
         waiter.subscribe();
         waiter
     }
@@ -84,7 +84,7 @@ impl Waiter {
         match &mut self.subscription {
             Some(subscription) => subscription.next().await,
             None => {
-                self.back_off().await;
+                self.backoff.wait().await;
                 // The ring may have been upgraded.
                 self.subscribe();
             }
@@ -153,27 +153,16 @@ impl Waiter {
                 is_current = match waiter.read(state).await {
                     Ok(state) if known.as_ref() == Some(&state) => true,
                     Ok(state) => {
-                        waiter.reset_backoff();
+                        waiter.backoff.reset();
                         return Ok(Some((state.clone(), (waiter, read, Some(state)))));
                     }
                     Err(error) if is_retryable(&error) => false,
                     Err(error) => return Err(error),
                 };
                 if !is_current {
-                    waiter.back_off().await;
+                    waiter.backoff.wait().await;
                 }
             }
         }))
-    }
-
-    /// Sleeps before a poll or a retry, twice as long as the last time.
-    pub(crate) async fn back_off(&mut self) {
-        sleep(self.delay).await;
-        self.delay = (2 * self.delay).min(DELAY_MAX);
-    }
-
-    /// Resets the delay after a read has found something new.
-    pub(crate) fn reset_backoff(&mut self) {
-        self.delay = DELAY_MIN;
     }
 }

@@ -7,8 +7,9 @@ use kvs_collections::{Integers, RegisterError};
 use kvs_core::codec::{Bytes, Encoded, Raw};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation;
-use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value, stream};
+use kvs_core::{BoxStream, DbaError, Result, Value, stream};
 
+use super::macros::handle;
 use super::register::EXPIRING;
 use crate::executor::{Entity, Executor, Paging};
 use crate::limits::checked_limit;
@@ -50,11 +51,7 @@ pub struct Hash<V> {
     values: PhantomData<fn() -> V>,
 }
 
-impl<V> Clone for Hash<V> {
-    fn clone(&self) -> Self {
-        Self { entity: self.entity.clone(), values: PhantomData }
-    }
-}
+handle!(Hash<V> { entity });
 
 impl<V: Value> Hash<V> {
     /// The type name that [`Executor::type_of`] returns for a hash.
@@ -62,12 +59,6 @@ impl<V: Value> Hash<V> {
 
     pub(crate) fn new(entity: Entity) -> Self {
         Self { entity, values: PhantomData }
-    }
-
-    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
     }
 
     /// Returns the value of a field, or `None` if the field doesn't exist.

@@ -7,11 +7,12 @@ use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
 use kvs_core::entity::typed::ValueUse;
-use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value, stream};
+use kvs_core::{BoxStream, DbaError, Result, Value, stream};
 use kvs_sort::{Cleaned, LeaderboardCommand, LeaderboardError, Standing, board};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::macros::handle;
 use crate::executor::{Entity, Executor, Paging};
 use crate::limits::checked_limit;
 use crate::registry::{Command, Failure};
@@ -56,11 +57,7 @@ pub struct Leaderboard<M, Q: ?Sized = M> {
     members: PhantomData<fn(&Q) -> M>,
 }
 
-impl<M, Q: ?Sized> Clone for Leaderboard<M, Q> {
-    fn clone(&self) -> Self {
-        Self { entity: self.entity.clone(), members: PhantomData }
-    }
-}
+handle!(Leaderboard<M, Q: ?Sized> { entity });
 
 type Entries = Vec<Standing<OrderedBytes>>;
 
@@ -77,12 +74,6 @@ where
 {
     pub(crate) fn new(entity: Entity) -> Self {
         Self { entity, members: PhantomData }
-    }
-
-    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
     }
 
     /// Returns a handle whose methods take a borrowed form of the member, such as `&str` instead of `&String`. The

@@ -5,8 +5,9 @@ use std::marker::PhantomData;
 
 use kvs_collections::list::{End, Inserted, ListCommand, Search};
 use kvs_core::entity::operation::Operation;
-use kvs_core::{BoxStream, CallOptions, Result, Value};
+use kvs_core::{BoxStream, Result, Value};
 
+use super::macros::handle;
 use super::members::{all_bytes, all_pages, bytes, convert_all, overwrite, put_back};
 use crate::executor::{Entity, Executor};
 use crate::registry::{Command, Failure};
@@ -48,21 +49,11 @@ pub struct List<M> {
     elements: PhantomData<fn() -> M>,
 }
 
-impl<M> Clone for List<M> {
-    fn clone(&self) -> Self {
-        Self { entity: self.entity.clone(), elements: PhantomData }
-    }
-}
+handle!(List<M> { entity });
 
 impl<M: TryFrom<Vec<u8>, Error: Display>> List<M> {
     /// The type name that [`Executor::type_of`] returns for a Redis list.
     pub const TYPE: &'static str = ListCommand::TYPE;
-
-    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
-    }
 
     /// Returns the number of elements.
     pub async fn len(&self) -> Result<u64> {

@@ -8,6 +8,7 @@ mod keys;
 mod leaderboard;
 mod list;
 pub mod live;
+mod macros;
 mod members;
 mod register;
 mod registers;

@@ -11,8 +11,9 @@ use kvs_core::codec::{Bytes, Raw};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::header;
 use kvs_core::entity::operation::Operation as _;
-use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
+use kvs_core::{DbaError, Outcome, Result, Value};
 
+use super::macros::handle;
 use crate::executor::{Entity, Executor};
 use crate::protocol::KeyCommand;
 use crate::registry::{Command, DataType, Failure};
@@ -53,11 +54,7 @@ pub struct Register<T> {
     value: PhantomData<fn() -> T>,
 }
 
-impl<T> Clone for Register<T> {
-    fn clone(&self) -> Self {
-        Self { entity: self.entity.clone(), value: PhantomData }
-    }
-}
+handle!(Register<T> { entity });
 
 /// A register that holds an integer; see [`Register::increment`].
 pub type Counter = Register<i64>;
@@ -65,12 +62,6 @@ pub type Counter = Register<i64>;
 impl<T: Value> Register<T> {
     pub(crate) fn new(entity: Entity) -> Self {
         Self { entity, value: PhantomData }
-    }
-
-    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
     }
 
     /// Returns the value, if there is one.

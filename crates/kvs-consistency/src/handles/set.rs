@@ -5,8 +5,9 @@ use std::marker::PhantomData;
 
 use kvs_collections::set::SetCommand;
 use kvs_core::entity::operation::Operation;
-use kvs_core::{BoxStream, CallOptions, Result, Value};
+use kvs_core::{BoxStream, Result, Value};
 
+use super::macros::handle;
 use super::members::{Page, all_bytes, all_pages, convert_all, overwrite, put_back};
 use crate::executor::{Entity, Executor};
 use crate::limits::checked_limit;
@@ -47,21 +48,11 @@ pub struct Set<M> {
     members: PhantomData<fn() -> M>,
 }
 
-impl<M> Clone for Set<M> {
-    fn clone(&self) -> Self {
-        Self { entity: self.entity.clone(), members: PhantomData }
-    }
-}
+handle!(Set<M> { entity });
 
 impl<M: TryFrom<Vec<u8>, Error: Display>> Set<M> {
     /// The type name that [`Executor::type_of`] returns for a Redis set.
     pub const TYPE: &'static str = SetCommand::TYPE;
-
-    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
-    }
 
     /// Returns the number of members.
     pub async fn len(&self) -> Result<u64> {

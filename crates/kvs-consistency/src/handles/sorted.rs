@@ -7,11 +7,12 @@ use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
 use kvs_core::entity::typed::ValueUse;
-use kvs_core::{BoxStream, CallOptions, Order, Result, Value, stream};
+use kvs_core::{BoxStream, Order, Result, Value, stream};
 use kvs_sort::{Cleaned, SortedCommand, SortedPage};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::macros::handle;
 use crate::executor::{Entity, Executor, Paging};
 use crate::limits::checked_limit;
 use crate::registry::Command;
@@ -54,11 +55,7 @@ pub struct SortedSet<T, Q: ?Sized = T> {
     elements: PhantomData<fn(&Q) -> T>,
 }
 
-impl<T, Q: ?Sized> Clone for SortedSet<T, Q> {
-    fn clone(&self) -> Self {
-        Self { entity: self.entity.clone(), elements: PhantomData }
-    }
-}
+handle!(SortedSet<T, Q: ?Sized> { entity });
 
 impl<T, Q> SortedSet<T, Q>
 where
@@ -67,12 +64,6 @@ where
 {
     pub(crate) fn new(entity: Entity) -> Self {
         Self { entity, elements: PhantomData }
-    }
-
-    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
     }
 
     /// Returns a handle whose methods take a borrowed form of the element, such as `&str` instead of `&String`. The

@@ -7,8 +7,9 @@ use kvs_collections::zset::{
     AddCondition, Added, RemovedRange, ScoredMember, ZRange, ZSetCommand, ZSetPage,
 };
 use kvs_core::entity::operation::Operation;
-use kvs_core::{BoxStream, CallOptions, DbaError, Order, Outcome, Result, Value, stream};
+use kvs_core::{BoxStream, DbaError, Order, Outcome, Result, Value, stream};
 
+use super::macros::handle;
 use super::members::{bytes, convert, overwrite, put_back};
 use crate::executor::{Entity, Executor, Paging};
 use crate::limits::checked_limit;
@@ -54,21 +55,11 @@ pub struct ZSet<M> {
     members: PhantomData<fn() -> M>,
 }
 
-impl<M> Clone for ZSet<M> {
-    fn clone(&self) -> Self {
-        Self { entity: self.entity.clone(), members: PhantomData }
-    }
-}
+handle!(ZSet<M> { entity });
 
 impl<M: TryFrom<Vec<u8>, Error: Display>> ZSet<M> {
     /// The type name that [`Executor::type_of`] returns for a Redis sorted set.
     pub const TYPE: &'static str = ZSetCommand::TYPE;
-
-    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
-    }
 
     /// Returns the number of members.
     pub async fn len(&self) -> Result<u64> {

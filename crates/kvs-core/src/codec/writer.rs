@@ -114,7 +114,6 @@ impl Serializer for &mut Writer<'_> {
     fn serialize_map(self, len: Option<usize>) -> Result<Self, Error> {
         self.serialize_seq(len)
     }
-
 }
 
 impl SerializeSeq for &mut Writer<'_> {

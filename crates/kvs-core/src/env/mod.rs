@@ -2,6 +2,7 @@
 //! which limits unauthenticated connections, and [`private`] files.
 
 mod admission;
+mod backoff;
 mod blocking;
 mod boot;
 mod clock;
@@ -18,6 +19,7 @@ mod timer;
 use std::sync::Arc;
 
 pub use admission::{Place, WaitingRoom};
+pub use backoff::Backoff;
 pub use blocking::{blocking, in_background, quick, uncancelled};
 pub use boot::boot_id;
 pub use clock::{Clock, ManualClock, SystemClock};

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use kvs_core::env::Background;
+use kvs_core::env::{Background, Backoff};
 use thiserror::Error;
 use tokio::time::{Instant, sleep};
 
@@ -38,8 +38,7 @@ const BUCKETS_AT_ONCE: usize = 4;
 /// The interval between checks for buckets to recover.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay after a round with failures. It doubles up to the maximum, and resets after progress.
-const PAUSE_MIN: Duration = Duration::from_millis(200);
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff::from_millis(200, 10_000);
 /// How often the progress is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -106,7 +105,7 @@ impl Coordinator {
                  power loss, or on a lost disk, may be permanently lost"
             );
         }
-        let mut pause = PAUSE_MIN;
+        let mut backoff = BACKOFF;
         let mut progress = Instant::now();
         while !left.is_empty() {
             let mut failure = None;
@@ -131,13 +130,12 @@ impl Coordinator {
             }
             let Some((bucket, error)) = failure else { continue };
             if left.len() < before {
-                pause = PAUSE_MIN;
+                backoff.reset();
             }
             tracing::warn!(
                 %node, left = left.len(), %bucket, %error, "some buckets can't be repaired yet"
             );
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            backoff.wait().await;
         }
         match self.replica().recovered_all().await {
             Ok(()) => tracing::info!(%node, "this node is repaired"),

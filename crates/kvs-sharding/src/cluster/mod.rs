@@ -3,9 +3,9 @@
 //! `route` is the sending side, `host` the owner's side, `wire` the format between them, and `limits` their flow
 //! control.
 
-mod back_off;
 mod host;
 mod limits;
+mod retries;
 mod route;
 mod wire;
 
@@ -28,7 +28,7 @@ use route::Router;
 /// The bytes reserved for the header of a forwarded message or reply.
 const HEAD_BYTES_MAX: usize = 4 << 10;
 
-pub use back_off::{PATIENCE, TRIES_MAX};
+pub use retries::{PATIENCE, TRIES_MAX};
 
 /// Sharding on a cluster.
 pub struct Sharding {

@@ -10,8 +10,8 @@ use kvs_rng::identity::NodeId;
 use kvs_rng::log::{Owner, OwnerCallError, Owners};
 use tokio::time::Instant;
 
-use super::back_off::{BackOff, PATIENCE};
 use super::limits::OutboundLimits;
+use super::retries::{PATIENCE, Retries};
 use super::wire::{Header, Refused, Request, Response};
 use crate::config::Config;
 use crate::dispatcher::{Dispatcher, decode_message, encode_message, encode_reply};
@@ -87,7 +87,7 @@ impl<H: Handler> Router<H> {
         bytes: &[u8],
     ) -> Result<H::Reply, Cause> {
         let started = Instant::now();
-        let mut back_off = BackOff::new(self.random.clone(), call.deadline);
+        let mut retries = Retries::new(self.random.clone(), call.deadline);
         let (mut message, mut redirect) = (Some(message), None);
         // Once an attempt may have been applied, the outcome stays unknown even if later attempts are refused.
         let mut is_unknown = false;
@@ -102,9 +102,9 @@ impl<H: Handler> Router<H> {
                         (
                             cause,
                             if is_redirected {
-                                back_off.redirect().await
+                                retries.redirect().await
                             } else {
-                                back_off.pause().await
+                                retries.pause().await
                             },
                         )
                     }
@@ -112,10 +112,10 @@ impl<H: Handler> Router<H> {
                         let is_safe = cause.outcome() == Outcome::NotApplied
                             || call.command.is_some()
                             || self.dispatcher.is_idempotent(bytes);
-                        (cause, is_safe && back_off.pause().await)
+                        (cause, is_safe && retries.pause().await)
                     }
                     Attempt::RetryBriefly(cause) => {
-                        (cause, started.elapsed() < PATIENCE && back_off.pause().await)
+                        (cause, started.elapsed() < PATIENCE && retries.pause().await)
                     }
                     Attempt::Failed(cause) => (cause, false),
                 };

@@ -7,10 +7,10 @@ mod submit;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use kvs_core::Value;
 use kvs_core::codec::Json;
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
-use kvs_core::{CallOptions, Value};
 use kvs_sort::board::{
     BoardCommand, BoardError, BoardInfo, BoardRefusal, Closing, Column, Number, Period, PeriodInfo,
     RankStyle, Rules, Score, TYPE, closings_feed,
@@ -19,6 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Feed;
+use super::macros::handle;
 use crate::executor::{Entity, Executor};
 use crate::outbox;
 use crate::registry::{Command, DataType, Failure};
@@ -81,23 +82,13 @@ pub struct Board<M = String, S = Vec<Number>> {
     types: PhantomData<fn() -> (M, S)>,
 }
 
-impl<M, S> Clone for Board<M, S> {
-    fn clone(&self) -> Self {
-        Self { executor: self.executor.clone(), entity: self.entity.clone(), ..*self }
-    }
-}
+handle!(Board<M, S> { executor, entity });
 
 impl<M, S> Board<M, S>
 where
     M: Serialize + DeserializeOwned + Send + Sync + 'static,
     S: Score,
 {
-    /// Returns the handle with options for its calls; see [`Feed::with`].
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
-    }
-
     /// Returns a handle that reads this period. Its writes still update all open periods, but are refused unless this
     /// period is among them.
     #[must_use]

@@ -122,7 +122,7 @@ impl Follower {
             let page = read(self.entity.clone(), FeedStart::After(position), PAGE);
             match self.waiter.read(page).await {
                 Ok(page) => {
-                    self.waiter.reset_backoff();
+                    self.waiter.backoff.reset();
                     self.previous = Progress::of(&page);
                     if page.position != position || !page.changes.is_empty() {
                         return Ok(page);
@@ -130,7 +130,7 @@ impl Follower {
                 }
                 Err(failure) if failure.is_retryable() => {
                     self.previous.more = true;
-                    self.waiter.back_off().await;
+                    self.waiter.backoff.wait().await;
                 }
                 Err(failure) => return Err(failure.into()),
             }

@@ -11,10 +11,11 @@ use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::limits::at_most;
-use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
+use kvs_core::{BoxStream, Result, Value, stream};
 use kvs_feed::{Cleaned, Eid, Entry, FeedCommand, FeedEntry, FeedPage};
 
 use self::watch::watch;
+use super::macros::handle;
 use crate::executor::{Entity, Executor, Paging};
 use crate::limits::checked_limit;
 use crate::registry::Command;
@@ -52,23 +53,11 @@ pub struct Feed<T> {
     entries: PhantomData<fn() -> T>,
 }
 
-impl<T> Clone for Feed<T> {
-    fn clone(&self) -> Self {
-        Self { entity: self.entity.clone(), entries: PhantomData }
-    }
-}
+handle!(Feed<T> { entity });
 
 impl<T: Value> Feed<T> {
     pub(crate) fn new(entity: Entity) -> Self {
         Self { entity, entries: PhantomData }
-    }
-
-    /// Returns the handle with options for its calls: a deadline, a session or a command id.
-    ///
-    /// A command with an id is applied once, however often it is retried. Use such a handle for that one command only.
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
     }
 
     /// Adds an entry and returns its id: 1, 2, 3, …

@@ -19,13 +19,13 @@ pub(super) fn watch<T: Value>(entity: Entity, after: Eid) -> BoxStream<'static, 
                 let entries = match waiter.read(newer(entity.clone(), after)).await {
                     Ok(entries) => entries,
                     Err(failure) if failure.is_retryable() => {
-                        waiter.back_off().await;
+                        waiter.backoff.wait().await;
                         continue;
                     }
                     Err(failure) => return Err(failure.into()),
                 };
                 if let Some(last) = entries.last() {
-                    waiter.reset_backoff();
+                    waiter.backoff.reset();
                     let next = (last.eid, waiter);
                     return Ok((entries.into_iter().map(FeedEntry::decode), Some(next)));
                 }

@@ -12,8 +12,9 @@ use kvs_collections::stream::{
 };
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::Operation;
-use kvs_core::{BoxStream, CallOptions, DbaError, Order, Outcome, Result, Value, stream};
+use kvs_core::{BoxStream, DbaError, Order, Outcome, Result, Value, stream};
 
+use super::macros::handle;
 use crate::executor::{Entity, Executor, Paging};
 use crate::registry::{Command, Failure};
 pub use group::ConsumerGroup;
@@ -56,21 +57,11 @@ pub struct XStream<V> {
     values: PhantomData<fn() -> V>,
 }
 
-impl<V> Clone for XStream<V> {
-    fn clone(&self) -> Self {
-        Self { entity: self.entity.clone(), values: PhantomData }
-    }
-}
+handle!(XStream<V> { entity });
 
 impl<V: TryFrom<Vec<u8>, Error: Display>> XStream<V> {
     /// The type name that [`Executor::type_of`] returns for a stream.
     pub const TYPE: &'static str = StreamCommand::TYPE;
-
-    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
-    }
 
     /// Returns the stream's counters, or `None` if it doesn't exist.
     pub async fn info(&self) -> Result<Option<StreamInfo>> {

@@ -10,7 +10,7 @@ use kvs_core::codec::ordered::KeyOf;
 use kvs_core::codec::{Bytes, JsonRecord, Record};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
-use kvs_core::{CallOptions, Result, Value};
+use kvs_core::{Result, Value};
 use kvs_sort::Cleaned;
 use kvs_sort::table::{
     Built, Checked, Column, Columns, Find, Indexes, TableCommand, TableError, TableInfo, TableKey,
@@ -18,6 +18,7 @@ use kvs_sort::table::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::macros::handle;
 use crate::executor::{Entity, Executor};
 use crate::registry::{Command, Failure};
 pub use query::{TableQuery, TableRow};
@@ -85,11 +86,7 @@ pub struct Table<K, V> {
     types: PhantomData<fn(&K) -> V>,
 }
 
-impl<K, V> Clone for Table<K, V> {
-    fn clone(&self) -> Self {
-        Self { entity: self.entity.clone(), types: PhantomData }
-    }
-}
+handle!(Table < K, V > { entity });
 
 impl<K, V> Table<K, V>
 where
@@ -127,12 +124,6 @@ where
                 }
             }
         }
-    }
-
-    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
     }
 
     /// Inserts or replaces a record, and returns whether the key is new.

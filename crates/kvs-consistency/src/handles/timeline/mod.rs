@@ -7,9 +7,10 @@ use std::marker::PhantomData;
 
 use futures_util::future::try_join;
 use kvs_core::codec::Bytes;
-use kvs_core::{BoxStream, CallOptions, Consistency, Result, Value, stream};
+use kvs_core::{BoxStream, Consistency, Result, Value, stream};
 use kvs_feed::timeline::{TimelineCommand, TimelineCursor};
 
+use super::macros::handle;
 use crate::executor::{Entity, Executor, Waiter};
 use crate::registry::Command;
 pub use merge::{Merge, TimelineEntry, TimelinePage, UNREAD_MAX};
@@ -53,19 +54,9 @@ pub struct Timeline<T> {
     entries: PhantomData<fn() -> T>,
 }
 
-impl<T> Clone for Timeline<T> {
-    fn clone(&self) -> Self {
-        Self { executor: self.executor.clone(), entity: self.entity.clone(), entries: PhantomData }
-    }
-}
+handle!(Timeline<T> { executor, entity });
 
 impl<T: Value> Timeline<T> {
-    /// Returns the handle with options for its calls: a deadline, a session or a command id.
-    #[must_use]
-    pub fn with(self, options: CallOptions) -> Self {
-        Self { entity: self.entity.with(options), ..self }
-    }
-
     /// Follows feeds atomically, and returns how many are new. The feeds don't have to exist.
     ///
     /// # Errors
@@ -157,10 +148,10 @@ impl<T: Value> Timeline<T> {
             match waiter.read(async move { this.following().await }).await {
                 Ok(feeds) if known.as_ref() == Some(&feeds) => waiter.changed().await,
                 Ok(feeds) => {
-                    waiter.reset_backoff();
+                    waiter.backoff.reset();
                     return Ok(feeds);
                 }
-                Err(error) if error.is_retryable() => waiter.back_off().await,
+                Err(error) if error.is_retryable() => waiter.backoff.wait().await,
                 Err(error) => return Err(error),
             }
         }

@@ -129,7 +129,6 @@ impl serde::Serializer for &mut Serializer<'_> {
     fn serialize_map(self, _: Option<usize>) -> Result<Self, Error> {
         Ok(self)
     }
-
 }
 
 impl SerializeSeq for &mut Serializer<'_> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::env::Random;
+use kvs_core::env::{Backoff, Random};
 use tokio::time::{Instant, sleep_until};
 
 /// The maximum number of attempts per message. With backoff, they take longer than the default deadline.
@@ -12,22 +12,21 @@ pub const TRIES_MAX: usize = 32;
 /// How long a message is retried while its entity has no quorum, or the owner hasn't started the region.
 pub const PATIENCE: Duration = Duration::from_secs(1);
 
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(320);
+const BACKOFF: Backoff = Backoff::from_millis(5, 320);
 
 /// Exponential backoff with jitter, so that callers don't all retry at once.
-pub(super) struct BackOff {
+pub(super) struct Retries {
     random: Arc<dyn Random>,
-    pause: Duration,
+    backoff: Backoff,
     tries: usize,
     deadline: Instant,
     /// Whether the last attempt followed a redirect without a delay.
     was_redirected: bool,
 }
 
-impl BackOff {
+impl Retries {
     pub(super) fn new(random: Arc<dyn Random>, deadline: Instant) -> Self {
-        Self { random, pause: PAUSE_MIN, tries: 1, deadline, was_redirected: false }
+        Self { random, backoff: BACKOFF, tries: 1, deadline, was_redirected: false }
     }
 
     /// Follows a redirect immediately, unless the last attempt was also a redirect: two nodes may name each other.
@@ -51,10 +50,9 @@ impl BackOff {
             return false;
         }
         self.was_redirected = false;
-        let half = self.pause / 2;
+        let half = self.backoff.next_delay() / 2;
         let half_us = u64::try_from(half.as_micros()).unwrap_or(u64::MAX).max(1);
         let pause = half + Duration::from_micros(self.random.next_u64() % half_us);
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
         sleep_until((Instant::now() + pause).min(self.deadline)).await;
         self.again()
     }
