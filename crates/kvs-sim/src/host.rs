@@ -100,9 +100,10 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     if world.scenario.without == Some(Rule::SlowTransfers) {
         node.logs().ignore_transfers();
     }
-    let entities = entities::start(&node, node.env(), world.scenario.without)?;
-    let probes = probes::run(world, index, &node, &entities);
-    let context = Context::new(world, index, start, &entities, &env);
+    let kvs = entities::start(node, world.scenario.without);
+    let (node, entities) = (kvs.node().ok_or("the store has no node")?, kvs.entities().clone());
+    let probes = probes::run(world, index, node, &entities);
+    let context = Context::new(world, index, start, &kvs, &env);
     let boards = |name: &str| {
         BoardClient::new(world, &entities, index, &format!("{name} of node {index} start {start}"))
     };
@@ -113,13 +114,13 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     let backups = backup::Operator {
         world: world.clone(),
         machine: machine.clone(),
-        node: &node,
+        node,
         client: Client::new(world, node.ring().clone(), index, start, usize::MAX - 1),
         entities: entities("operator"),
     };
-    let operators = join3(backups.work(), admin_requests::carry_out(world, &node, index), probes);
+    let operators = join3(backups.work(), admin_requests::carry_out(world, node, index), probes);
     match select(
-        pin!(serve(world, index, start, &node, &context, entities, boards)),
+        pin!(serve(world, index, start, node, &context, entities, boards)),
         pin!(operators),
     )
     .await

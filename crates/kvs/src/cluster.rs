@@ -98,7 +98,7 @@ use kvs_consistency::{EntityHandler, Executor, NodeEntities, REGION};
 use kvs_core::env::Env;
 use kvs_core::memory::Pool;
 use kvs_core::store::Folder;
-use kvs_core::{CallOptions, DbaError, Key, Store, Value};
+use kvs_core::{CallOptions, DbaError, EntityStore, Key, Store, Value};
 use kvs_sharding::{Config, Sharding};
 
 use crate::error::{Error, Result};
@@ -172,12 +172,21 @@ impl Kvs {
         }
         let store = kvs_core::env::blocking(move || open_store(&storage, &dir)).await?;
         let node = Node::start(&store, node).await?;
-        let env = node.env().clone();
+        let (owners, entities) = (node.owners(), node.entities());
+        Ok(Self::on_node(node, owners, entities))
+    }
+
+    /// Creates the store of a running `node`, given its owner directory and entity store, or wrappers of them.
+    ///
+    /// Unstable: this exists for the simulation.
+    #[doc(hidden)]
+    pub fn on_node(node: Node, owners: Arc<dyn Owners>, entities: Arc<dyn EntityStore>) -> Self {
+        let (env, copies) = (node.env().clone(), node.store().copies());
         let mut limits = Config::default();
         limits.held_bytes_max = Pool::Replication.bytes().max(limits.message_bytes_max);
-        let sharding = Sharding::new(node.owners(), env.clone(), limits);
-        let entities = entities(&node, &sharding, &env);
-        Ok(Self::from_node(node, sharding, entities, store.copies(), env))
+        let sharding = Sharding::new(owners, env.clone(), limits);
+        let entities = start_entities(entities, &sharding, &env);
+        Self::from_node(node, sharding, entities, copies, env)
     }
 
     /// Returns all concurrent values of the record `key`, and a token for replacing them. Works only on a cluster node,
@@ -250,12 +259,12 @@ pub async fn stopped_node(dir: impl Into<PathBuf>, storage: &Options) -> Result<
 }
 
 /// Starts this node's region of entities, and returns an executor that routes commands to their owners.
-fn entities(node: &Node, sharding: &Sharding, env: &Env) -> Executor {
-    let started = sharding.start(REGION, EntityHandler::new(node.entities(), env.clone()));
+fn start_entities(store: Arc<dyn EntityStore>, sharding: &Sharding, env: &Env) -> Executor {
+    let started = sharding.start(REGION, EntityHandler::new(store.clone(), env.clone()));
     #[expect(
         clippy::expect_used,
         reason = "the node's first region, with the default configuration"
     )]
     let region = started.expect("the entity region is started only once");
-    Executor::remote(Arc::new(NodeEntities::new(region, node.entities(), env.clone())))
+    Executor::remote(Arc::new(NodeEntities::new(region, store, env.clone())))
 }

@@ -140,6 +140,8 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-sort",
             "kvs-sharding",
             "kvs-consistency",
+            "kvs-store",
+            "kvs-redis",
             "kvs-check",
         ],
         behind: &[],

@@ -11,11 +11,10 @@ mod copies;
 mod reader;
 mod run;
 
-use kvs_consistency::{EntityHandler, Executor, NodeEntities, REGION};
-use kvs_core::env::Env;
-use kvs_rng::node::Node;
-use kvs_sharding::{Config, Sharding, StartError};
 use std::sync::Arc;
+
+use kvs::Kvs;
+use kvs_rng::node::Node;
 
 use crate::rules::{Rule, WithoutCommandIds, WithoutOwners};
 
@@ -43,15 +42,13 @@ pub const ENTITIES: [(&str, Kind); 5] = [
     ("register/referee", Kind::Register),
 ];
 
-/// Starts entity execution on `node`, `without` a rule if one is given, and returns the executor.
-pub(crate) fn start(node: &Node, env: &Env, without: Option<Rule>) -> Result<Executor, StartError> {
+/// Starts entity execution on `node`, `without` a rule if one is given, and returns the node's store.
+pub(crate) fn start(node: Node, without: Option<Rule>) -> Kvs {
     let (mut owners, mut entities) = (node.owners(), node.entities());
     match without {
         Some(Rule::CommandIds) => entities = Arc::new(WithoutCommandIds(entities)),
         Some(Rule::NamedOwners) => owners = Arc::new(WithoutOwners(owners)),
         _ => {}
     }
-    let sharding = Sharding::new(owners, env.clone(), Config::default());
-    let region = sharding.start(REGION, EntityHandler::new(entities.clone(), env.clone()))?;
-    Ok(Executor::remote(Arc::new(NodeEntities::new(region, entities, env.clone()))))
+    Kvs::on_node(node, owners, entities)
 }

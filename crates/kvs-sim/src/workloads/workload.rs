@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use kvs::Kvs;
 use kvs_consistency::Executor;
 use kvs_core::CallOptions;
 use kvs_core::env::Env;
@@ -43,6 +44,8 @@ pub(crate) struct Context {
     pub(crate) world: World,
     /// The node's index.
     pub(crate) node: usize,
+    /// The node's store.
+    pub(crate) kvs: Kvs,
     pub(crate) entities: Executor,
     /// The node's clock and randomness.
     pub(crate) env: Env,
@@ -52,19 +55,14 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    pub(crate) fn new(
-        world: &World,
-        node: usize,
-        start: u64,
-        entities: &Executor,
-        env: &Env,
-    ) -> Self {
+    pub(crate) fn new(world: &World, node: usize, start: u64, kvs: &Kvs, env: &Env) -> Self {
         let name = format!("workloads of node {node} start {start}");
         let draw = Draw::new(world.scenario.seed, &name);
         Self {
             world: world.clone(),
             node,
-            entities: entities.clone(),
+            kvs: kvs.clone(),
+            entities: kvs.entities().clone(),
             env: env.clone(),
             draw,
             name,
