@@ -49,6 +49,9 @@ pub mod scan;
 pub mod session;
 pub mod store;
 pub mod stream;
+#[cfg(any(test, feature = "conformance"))]
+#[doc(hidden)]
+pub mod testing;
 
 mod batch;
 mod command_id;

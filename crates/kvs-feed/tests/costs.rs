@@ -2,31 +2,28 @@
 
 #![cfg(test)]
 
-#[path = "../../kvs-sort/tests/sort/observed.rs"]
-mod observed;
-
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::{Context, Operation};
 use kvs_core::env::Env;
+use kvs_core::testing::Probe;
 use kvs_core::{CallOptions, RowKind, Store, stream};
 use kvs_feed::{Eid, Feed, FeedCommand, FeedRange, ItemPage};
-use observed::Observed;
 
 /// More than fit into one page.
 const ENTRIES: u64 = 20_000;
 /// The maximum read-ahead, in rows.
 const AHEAD_MAX: u64 = 1_024;
 
-async fn feed() -> (Arc<Observed>, Feed<u64>) {
+async fn feed() -> (Arc<Probe>, Feed<u64>) {
     let rows = Arc::new(Store::memory().rows(RowKind::Entity));
     let feed = Feed::new(rows.clone(), "f");
     for n in 1..=ENTRIES {
         feed.add(&n).await.unwrap();
     }
-    let observed = Observed::new(rows);
+    let observed = Probe::yielding(rows);
     (observed.clone(), Feed::new(observed, "f"))
 }
 
@@ -88,7 +85,7 @@ async fn a_trim_reads_only_what_it_removes() {
 
 #[tokio::test]
 async fn a_time_is_found_by_a_search_and_an_add_still_writes_two_rows() {
-    let observed = Observed::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    let observed = Probe::yielding(Arc::new(Store::memory().rows(RowKind::Entity)));
     let ((env, clock), options) = (Env::manual(0, 7), CallOptions::default());
     let feed = Feed::<u64>::new(observed.clone(), "f").with_env(env.clone());
     for _ in 0..ENTRIES / 100 {

@@ -43,6 +43,8 @@ pub mod membership;
 pub mod node;
 pub mod peers;
 pub mod replica;
+#[cfg(test)]
+mod tests;
 mod throttle;
 pub mod transport;
 pub mod version;

@@ -338,6 +338,11 @@ pub(super) const CORE: &[Layer] = &[
         ],
     ),
     module(
+        "testing",
+        "test doubles for other crates",
+        &["batch", "error", "key", "scan", "page", "env", "options", "lock", "dba"],
+    ),
+    module(
         "file",
         "chunked files",
         &[

@@ -65,9 +65,14 @@ impl Fixture {
 
     /// Returns the ids at which the scans since the last call started.
     fn take_scans(&self) -> Vec<StreamId> {
-        let id =
-            |key: Vec<u8>| StreamId::from_bits(u128::from_be_bytes(*key.last_chunk().unwrap()));
-        self.0.rows.scan_starts.lock().unwrap().drain(..).map(id).collect()
+        use std::ops::Bound::{Excluded, Included};
+        let ids = self.0.rows.take_ranges().into_iter().filter_map(|range| match range {
+            (Included(key) | Excluded(key), Included(_) | Excluded(_)) => {
+                Some(StreamId::from_bits(u128::from_be_bytes(*key.last_chunk().unwrap())))
+            }
+            _ => None,
+        });
+        ids.collect()
     }
 }
 

@@ -1,8 +1,7 @@
 //! Sorted sets, compared with a sorted list, and the work that their commands do.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound::{Included, Unbounded};
-use std::sync::atomic::Ordering::Relaxed;
+use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -99,14 +98,14 @@ async fn ranks_counts_and_offsets_do_not_scan() {
         let from_middle = || ZRange::Lex(Included(member(LEN / 2)), Unbounded);
         // The first round loads the counts.
         for rows_max in [usize::MAX, warm_max as usize] {
-            f.rows.rows_read.store(0, Relaxed);
+            f.take_cost();
             let rank = ZSetCommand::Rank { member: member(last), is_reversed: false };
             assert_eq!(f.run::<Option<u64>>(rank).await, Some(last));
             for (range, count) in [(from_middle(), LEN / 2), (ZRange::scores(0.0..=0.0), LEN)] {
                 assert_eq!(f.run::<u64>(ZSetCommand::Count { range }).await, count);
             }
             assert_eq!(f.page(ZRange::scores(0.0..), last, 5).await, [(member(last), 0.0)]);
-            let rows_read = f.rows.rows_read.load(Relaxed);
+            let rows_read = f.take_cost()[0];
             assert!(rows_read < rows_max, "read {rows_read} rows, expected under {rows_max}");
         }
     }
@@ -117,7 +116,7 @@ async fn a_long_member_among_ties_costs_a_few_reads() {
     const LEN: u64 = 3_000;
     let (f, condition) = (Fixture::new(), AddCondition::default());
     let job = |n: u64| long(xxh3_64(&n.to_be_bytes()));
-    let rows_read = || f.rows.rows_read.swap(0, Relaxed) as u64;
+    let rows_read = || f.take_cost()[0] as u64;
     f.add((0..LEN).map(|n| (job(n), 1.0))).await;
     f.add((LEN..LEN + 50).map(|n| (job(n), 0.0))).await;
 
@@ -165,7 +164,15 @@ async fn a_queue_that_keeps_emptying_leaves_no_rows_and_never_scans_its_past() {
         assert_eq!(f.run::<Vec<ScoredMember>>(pop).await.len() as u64, 1 + n % 3);
         assert_eq!(f.stored().await, []);
     }
-    assert_eq!(f.rows.wide_scans.load(Relaxed), 0);
+    for range in f.rows.take_ranges() {
+        let (Included(start) | Excluded(start), Included(end) | Excluded(end)) = &range else {
+            panic!("an unbounded scan: {range:?}");
+        };
+        assert!(
+            start.len() > 9 && start.get(..9) == end.get(..9),
+            "several generations: {range:?}"
+        );
+    }
 }
 
 #[tokio::test]

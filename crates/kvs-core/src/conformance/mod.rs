@@ -50,6 +50,37 @@ pub use round_robin::InTurn;
 /// The number of random histories that [`dba`] runs.
 const HISTORIES: u32 = 24;
 
+/// The cases that [`dba`] runs.
+const CASES: &[Named<dyn Dba>] = cases![
+    semantics::puts_gets_and_deletes,
+    semantics::overwrites,
+    semantics::expiring_records,
+    semantics::values_of_any_bytes,
+    semantics::keys_of_any_bytes,
+    semantics::partitions_do_not_mix,
+    batches::apply_in_order,
+    batches::empty_one_changes_nothing,
+    batches::affect_one_partition,
+    batches::refused_one_changes_nothing,
+    scans::every_range,
+    scans::prefixes,
+    scans::page_sizes,
+    scans::end_by_bytes,
+    scans::streams,
+    tokens::can_be_stored,
+    tokens::outlive_their_row,
+    tokens::see_what_was_written_since,
+    tokens::of_another_scan_are_refused,
+    limits::at_the_limit,
+    limits::above_the_limit,
+    concurrency::writers_of_many_partitions,
+    concurrency::writers_of_one_partition,
+    concurrency::writers_of_one_row,
+    concurrency::readers_see_whole_batches,
+    interrupted::deadlines,
+    interrupted::dropped_writes,
+];
+
 /// Checks that an empty store satisfies the [`Dba`] contract.
 ///
 /// Takes about a second on the memory engine. Writes about 80 MiB, including batches of 10,000 rows.
@@ -57,36 +88,7 @@ const HISTORIES: u32 = 24;
 /// # Panics
 /// Panics with the case's name if the contract is violated.
 pub async fn dba(store: Arc<dyn Dba>) {
-    let cases: &[Named<dyn Dba>] = cases![
-        semantics::puts_gets_and_deletes,
-        semantics::overwrites,
-        semantics::expiring_records,
-        semantics::values_of_any_bytes,
-        semantics::keys_of_any_bytes,
-        semantics::partitions_do_not_mix,
-        batches::apply_in_order,
-        batches::empty_one_changes_nothing,
-        batches::affect_one_partition,
-        batches::refused_one_changes_nothing,
-        scans::every_range,
-        scans::prefixes,
-        scans::page_sizes,
-        scans::end_by_bytes,
-        scans::streams,
-        tokens::can_be_stored,
-        tokens::outlive_their_row,
-        tokens::see_what_was_written_since,
-        tokens::of_another_scan_are_refused,
-        limits::at_the_limit,
-        limits::above_the_limit,
-        concurrency::writers_of_many_partitions,
-        concurrency::writers_of_one_partition,
-        concurrency::writers_of_one_row,
-        concurrency::readers_see_whole_batches,
-        interrupted::deadlines,
-        interrupted::dropped_writes,
-    ];
-    case::run(&store, cases).await;
+    case::run(&store, CASES).await;
     model(store, HISTORIES, Env::system().random.next_u64()).await;
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures_util::FutureExt;
 
-use super::{dba, iterate, model};
+use super::{CASES, case, dba, iterate, model};
 use crate::batch::{Batch, Op};
 use crate::dba::Dba;
 use crate::error::{DbaError, Result};
@@ -154,9 +154,11 @@ async fn each_fault_is_found() {
         (Fault::TakesAnySize, "batches::refused_one_changes_nothing"),
         (Fault::IsAlwaysLate, "interrupted::deadlines"),
     ];
-    for (fault, case) in faults {
-        let message = panic_of(dba(Arc::new(Faulty(rows(), fault)))).await;
-        assert!(message.starts_with(&format!("conformance case `{case}`")), "{fault:?}: {message}");
+    for (fault, name) in faults {
+        let store: Arc<dyn Dba> = Arc::new(Faulty(rows(), fault));
+        let at = CASES.iter().position(|case| case.0 == name).unwrap();
+        let message = panic_of(case::run(&store, &CASES[at..=at])).await;
+        assert!(message.starts_with(&format!("conformance case `{name}`")), "{fault:?}: {message}");
     }
 }
 

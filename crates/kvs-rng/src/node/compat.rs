@@ -72,14 +72,11 @@ pub(super) async fn check_supports_transactions(
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use async_trait::async_trait;
-
     use super::*;
     use crate::hash::Hashing;
     use crate::identity::ClusterId;
     use crate::layout::{Member, Quorum};
+    use crate::tests::peer::FakePeer;
 
     const NODE: NodeId = NodeId::from_bytes([1; 16]);
 
@@ -90,31 +87,13 @@ mod tests {
         layout.unwrap().with_level(level)
     }
 
-    /// A replica with the protocol version of its last handshake, and the version that it runs now if it is up.
-    struct Replica(Option<u16>, Option<u16>);
-
-    #[async_trait]
-    impl Peers for Replica {
-        async fn call(
-            &self,
-            _: NodeId,
-            _: u16,
-            _: Vec<u8>,
-            _: Duration,
-        ) -> Result<Vec<u8>, PeerError> {
-            match self.1 {
-                Some(SECOND_RELEASE..) => Ok(Vec::new()),
-                _ => Err(PeerError { sent: false, reason: "no reply".to_owned() }),
-            }
-        }
-
-        fn is_up(&self, _: NodeId) -> bool {
-            self.1.is_some()
-        }
-
-        fn protocol(&self, _: NodeId) -> Option<u16> {
-            self.0
-        }
+    /// Returns a replica with the protocol version of its last handshake, and the version that it runs now if it is up.
+    fn replica(protocol: Option<u16>, running: Option<u16>) -> FakePeer {
+        let reply = match running {
+            Some(SECOND_RELEASE..) => Ok(Vec::new()),
+            _ => Err(PeerError { sent: false, reason: "no reply".to_owned() }),
+        };
+        FakePeer { reply: Some(reply), is_down: running.is_none(), protocol }
     }
 
     #[test]
@@ -139,7 +118,7 @@ mod tests {
             (Some(5), None, true),
             (None, None, true),
         ] {
-            let replica = Replica(last_seen, running);
+            let replica = replica(last_seen, running);
             let checked = check_supports_transactions(&replica, &base, NODE).await;
             assert_eq!(checked.is_ok(), is_allowed, "{last_seen:?} {running:?}");
             assert!(check_supports_transactions(&replica, &upgraded, NODE).await.is_ok());

@@ -104,7 +104,7 @@ mod scan;
 mod stale_directory;
 mod start;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 mod write;
 
 pub use digest_diff::{Found, Part};

@@ -1,10 +1,10 @@
 //! A node whose clock is wrong.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_core::env::{Clock, SystemClock};
+use kvs_core::testing::SkewedClock;
 use kvs_core::{Dba, Key};
 use kvs_rng::layout::Level;
 use kvs_rng::version::AHEAD_MAX;
@@ -12,24 +12,7 @@ use kvs_rng::version::AHEAD_MAX;
 use crate::entities::add;
 use crate::support::{Machine, cluster, cluster_with, config, kill_all, until};
 
-const YEAR_MS: u64 = 365 * 24 * 3600 * 1000;
-
-/// The system clock plus an offset in milliseconds.
-#[derive(Default)]
-pub(crate) struct Ahead {
-    system: SystemClock,
-    pub(crate) ms: AtomicU64,
-}
-
-impl Clock for Ahead {
-    fn now_ms(&self) -> u64 {
-        self.system.now_ms() + self.ms.load(Ordering::SeqCst)
-    }
-
-    fn monotonic(&self) -> Duration {
-        self.system.monotonic()
-    }
-}
+const YEAR_MS: i64 = 365 * 24 * 3600 * 1000;
 
 /// Runs on one thread, so that the log can be captured.
 #[tokio::test]
@@ -38,7 +21,8 @@ async fn a_clock_that_is_a_year_ahead_causes_no_damage() {
     let writer = Arc::new(log.reopen().unwrap());
     let writing = tracing_subscriber::fmt().with_ansi(false).with_writer(writer).finish();
     let _writing = tracing::subscriber::set_default(writing);
-    let clock = Arc::new(Ahead { ms: YEAR_MS.into(), ..Ahead::default() });
+    let clock = Arc::<SkewedClock>::default();
+    clock.skew(YEAR_MS);
     let set = |node, config: &mut kvs_rng::node::NodeConfig| {
         if node == 2 {
             config.env.clock = clock.clone();
@@ -66,7 +50,7 @@ async fn a_clock_that_is_a_year_ahead_causes_no_damage() {
     })
     .await;
 
-    clock.ms.store(0, Ordering::SeqCst);
+    clock.skew(0);
     writes_follow_each_other(&machines, "right").await;
     machines[2].kill().await;
     machines[2].restart().await;

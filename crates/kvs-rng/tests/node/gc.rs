@@ -2,14 +2,13 @@
 
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use kvs_core::testing::SkewedClock;
 use kvs_core::{CallOptions, Dba, Key, Order, RowKind};
 use kvs_rng::node::{CollectionPace, NodeConfig};
 
-use crate::clocks::Ahead;
 use crate::support::{Machine, all_up, cluster_with, config, until};
 
 const KEYS: usize = 200;
@@ -152,7 +151,7 @@ async fn a_node_joins_while_records_are_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn expired_records_leave_all_replicas() {
-    let clock = Arc::new(Ahead::default());
+    let clock = Arc::<SkewedClock>::default();
     let machines = cluster_with(3, (3, 2, 2), |_, config| {
         eager(config);
         config.env.clock = clock.clone();
@@ -168,7 +167,7 @@ async fn expired_records_leave_all_replicas() {
         machines[n % 3].node().ring().put_with(&key, b"fleeting".into(), &minute).await.unwrap();
     }
     have(&machines, KEYS + 1).await;
-    clock.ms.store(200_000, Ordering::SeqCst);
+    clock.skew(200_000);
     have(&machines, 1).await;
     none_is_read(&machines).await;
 }

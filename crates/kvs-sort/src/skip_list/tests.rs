@@ -1,8 +1,8 @@
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use async_trait::async_trait;
-use kvs_core::{CallOptions, Dba, Key, Order, Page, RowKind, Scan, Store, Value};
+use kvs_core::testing::Probe;
+use kvs_core::{Dba, Order, RowKind, Scan, Store, Value};
 use proptest::prelude::*;
 
 use super::keys::Keys;
@@ -280,44 +280,13 @@ fn a_scan_gives_each_key_once() {
         let mut writer = list(&rows, shape);
         assert!(writer.insert(&between).await.unwrap());
         let split = writer.finish().unwrap().0;
-        let interrupted = Interrupted { dba: memory, after_scan: Mutex::new(Some(split)) };
-        let rows = Rows::new(Arc::new(interrupted), NAME);
+        let interrupted = Probe::new(memory);
+        interrupted.write_after_next_scan(split);
+        let rows = Rows::new(interrupted, NAME);
         let found = list(&rows, shape).beyond(&[], Order::Ascending, wanted).await.unwrap();
         assert_eq!(found.unwrap(), model.iter().take(wanted).cloned().collect::<Vec<_>>());
         assert!(rows.get(list(&rows, shape).row(0, &between)).await.unwrap().is_some());
     });
-}
-
-/// A store that applies a batch after the first scan.
-struct Interrupted {
-    dba: Arc<dyn Dba>,
-    after_scan: Mutex<Option<Batch>>,
-}
-
-#[async_trait]
-impl Dba for Interrupted {
-    async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
-        self.dba.get_with(key, options).await
-    }
-
-    async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
-        self.dba.put_with(key, value, options).await
-    }
-
-    async fn delete_with(&self, key: &Key, options: &CallOptions) -> Result<()> {
-        self.dba.delete_with(key, options).await
-    }
-
-    async fn write_with(&self, name: &[u8], batch: Batch, options: &CallOptions) -> Result<()> {
-        self.dba.write_with(name, batch, options).await
-    }
-
-    async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {
-        let page = self.dba.scan_with(name, scan, options).await?;
-        let batch = self.after_scan.lock().unwrap().take();
-        self.dba.write_with(name, batch.unwrap_or_default(), options).await?;
-        Ok(page)
-    }
 }
 
 #[test]

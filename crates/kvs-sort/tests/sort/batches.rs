@@ -1,17 +1,17 @@
 //! Batch inserts.
 
+use kvs_core::testing::Probe;
 use kvs_core::{DbaError, Outcome};
 use kvs_sort::{
     ELEMENTS_AT_ONCE_MAX, Leaderboard, LeaderboardError, MEMBERS_AT_ONCE_MAX, SortedSet,
 };
 
-use crate::observed::Observed;
 use crate::{all, block_on, rows};
 
 #[test]
 fn a_set_takes_many_elements_in_one_batch() {
     block_on(async {
-        let observed = Observed::new(rows());
+        let observed = Probe::yielding(rows());
         let set = SortedSet::<u32>::new(observed.clone(), "name");
         assert_eq!(set.insert_all(&[]).await.unwrap(), 0);
         assert_eq!(set.insert_all(&[5, 1, 5, 3]).await.unwrap(), 3);
@@ -36,7 +36,7 @@ fn a_table_is_the_same_however_it_was_loaded() {
     block_on(async {
         let scores: Vec<(u32, f64)> =
             (0..3_000).map(|n: u32| (n % 1_700, f64::from(n.wrapping_mul(0x9E37_79B9)))).collect();
-        let observed = Observed::new(rows());
+        let observed = Probe::yielding(rows());
         let at_once = Leaderboard::<u32>::new(observed.clone(), "name");
         let one_by_one = Leaderboard::<u32>::new(rows(), "name");
         let mut added = 0;

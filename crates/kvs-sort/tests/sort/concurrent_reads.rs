@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use kvs_core::env::{Random, SeededRandom};
+use kvs_core::testing::Probe;
 use kvs_sort::Leaderboard;
 
-use crate::observed::Observed;
 use crate::{all, block_on, rows};
 
 /// Members 0 to 399 change their scores, and the others keep theirs.
@@ -17,14 +17,14 @@ const ME: u32 = MEMBERS;
 
 struct Match {
     board: Leaderboard<u32>,
-    observed: Arc<Observed>,
+    observed: Arc<Probe>,
     random: Arc<SeededRandom>,
     over: AtomicBool,
 }
 
 impl Match {
     async fn begin() -> Self {
-        let (observed, random) = (Observed::new(rows()), Arc::new(SeededRandom::new(11)));
+        let (observed, random) = (Probe::yielding(rows()), Arc::new(SeededRandom::new(11)));
         let board = Leaderboard::<u32>::new(observed.clone(), "name").with_random(random.clone());
         let this = Self { board, observed, random, over: AtomicBool::new(false) };
         this.board.set(&ME, 0.0).await.unwrap();

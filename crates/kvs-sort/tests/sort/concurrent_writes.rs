@@ -1,10 +1,10 @@
 //! Concurrent writers of one leaderboard, each with its own handle.
 
 use futures_util::future::join_all;
+use kvs_core::testing::Probe;
 use kvs_core::{RowKind, Store};
 use kvs_sort::{Leaderboard, SortedSet};
 
-use crate::observed::Observed;
 use crate::{all, block_on};
 
 const TASKS: u32 = 4;
@@ -15,7 +15,7 @@ fn changes_wait_for_each_other() {
     block_on(async {
         let store = Store::memory();
         let tasks = (0..TASKS).map(|task| {
-            let rows = Observed::new(std::sync::Arc::new(store.rows(RowKind::Entity)));
+            let rows = Probe::yielding(std::sync::Arc::new(store.rows(RowKind::Entity)));
             let board = Leaderboard::<u32>::new(rows.clone(), "board");
             let set = SortedSet::<u32>::new(rows, "set");
             async move {

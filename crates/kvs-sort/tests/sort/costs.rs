@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use kvs_core::env::SeededRandom;
 use kvs_core::stream;
+use kvs_core::testing::Probe;
 use kvs_sort::{Leaderboard, SortedSet};
 
-use crate::observed::Observed;
 use crate::{block_on, rows};
 
 #[test]
 fn a_sorted_set_never_scans_to_change() {
     block_on(async {
-        let observed = Observed::new(rows());
+        let observed = Probe::yielding(rows());
         let set = SortedSet::<u32>::new(observed.clone(), "name");
         for element in 0..1_000 {
             set.insert(&element).await.unwrap();
@@ -35,14 +35,14 @@ fn a_sorted_set_never_scans_to_change() {
 }
 
 /// Returns a leaderboard with members 0 to `size`, scored in random order.
-async fn board(size: u32) -> (Arc<Observed>, Leaderboard<u32>) {
+async fn board(size: u32) -> (Arc<Probe>, Leaderboard<u32>) {
     let rows = rows();
     let random = Arc::new(SeededRandom::new(1));
     let board = Leaderboard::<u32>::new(rows.clone(), "name").with_random(random);
     for member in 0..size {
         board.set(&member, f64::from(member.wrapping_mul(0x9E37_79B9))).await.unwrap();
     }
-    let observed = Observed::new(rows);
+    let observed = Probe::yielding(rows);
     (observed.clone(), Leaderboard::new(observed, "name"))
 }
 

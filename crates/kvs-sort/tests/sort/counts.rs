@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use kvs_core::entity::{self, LocalEntities, header};
 use kvs_core::env::{Random, SeededRandom};
+use kvs_core::testing::Probe;
 use kvs_core::{Batch, CallOptions, Dba, EntityStore, Key, Scan};
 use kvs_sort::{CLEANUP_ROWS_MAX, Leaderboard, LeaderboardError};
 
-use crate::observed::Observed;
 use crate::{all, block_on, counted, rows};
 
 const MEMBERS: u32 = 20_000;
@@ -40,7 +40,7 @@ fn sample(model: &Model) -> Vec<(u64, u32)> {
 /// Checks the first ranks after a restart, with and without in-memory counts. Returns the largest number of rows
 /// scanned.
 async fn first_answers(rows: &Arc<dyn Dba>, model: &Model) -> u64 {
-    let (observed, mut most) = (Observed::new(rows.clone()), 0);
+    let (observed, mut most) = (Probe::yielding(rows.clone()), 0);
     for (rank, member) in sample(model) {
         for open in [counted, |rows| rows] {
             assert_eq!(board(open(observed.clone())).rank(&member).await.unwrap(), Some(rank));
@@ -148,7 +148,7 @@ fn reads_after_writes_in_a_transaction_use_the_counts() {
     block_on(async {
         let rows = rows();
         load(&rows, MEMBERS, |n| n).await;
-        let observed = Observed::new(rows);
+        let observed = Probe::yielding(rows);
         let (store, options) = (LocalEntities::new(observed.clone()), CallOptions::default());
         board(store.rows()).top(10).await.unwrap();
         observed.take();

@@ -13,7 +13,6 @@ mod format;
 mod leaderboard;
 mod limits;
 mod migration;
-mod observed;
 mod sorted_set;
 mod table;
 mod table_columns;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use kvs_core::entity::header;
+use kvs_core::testing::Probe;
 use kvs_core::{Dba, Key, Scan};
 use kvs_sort::{CLEANUP_ROWS_MAX, Leaderboard};
 
-use crate::observed::Observed;
 use crate::{all, block_on, counted, rows};
 
 const MEMBERS: u32 = 3_000;
@@ -128,7 +128,7 @@ const TAG: usize = 18;
 #[test]
 fn no_step_of_a_migration_scans_the_leaderboard() {
     block_on(async {
-        let observed = Observed::new(skip_list(20_000).await);
+        let observed = Probe::yielding(skip_list(20_000).await);
         for step in 0..=40 {
             let board = Leaderboard::<u32>::new(counted(observed.clone()), "name");
             board.set(&step, f64::from(step) + 0.5).await.unwrap();

@@ -1,13 +1,13 @@
 //! Keys with a TTL, boards and feeds while clocks are wrong.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use kvs::board::{Cycle, Rules};
 use kvs::cluster::Quorum;
 use kvs::env::{Clock, SystemClock};
 use kvs::{ClusterConfig, Condition, Expiry, ExpiryCondition, Kvs};
+use kvs_core::testing::SkewedClock;
 use kvs_testkit::eventually as until;
 use tempfile::{TempDir, tempdir};
 
@@ -17,27 +17,10 @@ const HOUR: Expiry = Expiry::After(Duration::from_secs(3_600));
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// The system clock plus an offset.
-#[derive(Default)]
-struct Skewed {
-    system: SystemClock,
-    offset_ms: AtomicI64,
-}
-
-impl Clock for Skewed {
-    fn now_ms(&self) -> u64 {
-        self.system.now_ms().saturating_add_signed(self.offset_ms.load(Ordering::SeqCst))
-    }
-
-    fn monotonic(&self) -> Duration {
-        self.system.monotonic()
-    }
-}
-
 /// A node that can be restarted, and its system clock.
 struct Machine {
     config: ClusterConfig,
-    clock: Arc<Skewed>,
+    clock: Arc<SkewedClock>,
     kvs: Option<Kvs>,
 }
 
@@ -47,7 +30,7 @@ impl Machine {
     }
 
     fn set_clock(&self, offset_ms: i64) {
-        self.clock.offset_ms.store(offset_ms, Ordering::SeqCst);
+        self.clock.skew(offset_ms);
     }
 
     /// Returns how far the node's time is ahead of the true time, to the nearest hour.
@@ -79,7 +62,7 @@ fn true_ms() -> u64 {
 async fn ring(nodes: u8) -> (Vec<Machine>, TempDir) {
     let (dir, mut machines) = (tempdir().unwrap(), Vec::<Machine>::new());
     for node in 0..nodes {
-        let (listen, clock) = ("127.0.0.1:0".parse().unwrap(), Arc::<Skewed>::default());
+        let (listen, clock) = ("127.0.0.1:0".parse().unwrap(), Arc::<SkewedClock>::default());
         let mut config = ClusterConfig::new(dir.path().join(node.to_string()), listen);
         let majority = nodes / 2 + 1;
         match machines.first() {
@@ -110,16 +93,16 @@ async fn a_wrong_clock_at_one_node_destroys_no_key() {
         until(async || hash(key).expire(HOUR, ExpiryCondition::Always).await.is_ok()).await;
     }
     // By this clock the hashes have expired, and a write would start them from scratch.
-    clock.offset_ms.store(DAY_MS, Ordering::SeqCst);
+    clock.skew(DAY_MS);
     for key in 0..KEYS {
         until(async || hash(key).put("new", &2).await.is_ok()).await;
     }
     // By this clock, a new key would expire yesterday.
-    clock.offset_ms.store(-DAY_MS, Ordering::SeqCst);
+    clock.skew(-DAY_MS);
     for key in 0..KEYS {
         until(async || register(key).set_until(&3, Condition::Always, HOUR).await.is_ok()).await;
     }
-    clock.offset_ms.store(0, Ordering::SeqCst);
+    clock.skew(0);
     for key in 0..KEYS {
         let read = async || Some((hash(key).len().await.ok()?, register(key).get().await.ok()?));
         until(async || {

@@ -1,11 +1,10 @@
 //! Removed items free their disk space without a manual cleanup or compaction.
 
 use std::path::Path;
-use std::time::Duration;
 
 use kvs::env::{Random, SeededRandom};
 use kvs::{Backend, Eid, Kvs, Options, Raw};
-use tokio::time::{sleep, timeout};
+use kvs_testkit::until;
 
 const ENTRIES: u64 = 200;
 const ENTRY_BYTES: usize = 100_000;
@@ -36,12 +35,7 @@ async fn a_trimmed_feed_shrinks_after_a_restart(backend: Backend) {
 
     let (kvs, full) = (open().await, disk_bytes(directory.path()));
     assert!(full > ENTRIES * ENTRY_BYTES as u64, "{full}");
-    let shrunk = async {
-        while disk_bytes(directory.path()) > full / 4 {
-            sleep(Duration::from_millis(100)).await;
-        }
-    };
-    timeout(Duration::from_secs(120), shrunk).await.unwrap();
+    until("the directory shrinks", async || disk_bytes(directory.path()) <= full / 4).await;
     assert_eq!(kvs.feed::<Raw>("events").head().await.unwrap().unwrap().eid, Eid(ENTRIES));
 }
 

@@ -1,8 +1,8 @@
 //! Fails each write in turn, and checks that nothing is partly applied or leaked.
 
-use super::probe::{Failure, Power};
 use super::steps::{Model, Step};
 use super::*;
+use crate::testing::Failure;
 
 fn script() -> Vec<Step> {
     let name = str::to_owned;

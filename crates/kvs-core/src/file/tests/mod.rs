@@ -4,7 +4,6 @@ mod basics;
 mod conditional;
 mod crash;
 mod model;
-mod probe;
 mod put_if;
 mod readers;
 mod steps;
@@ -20,7 +19,7 @@ use crate::env::{ManualClock, SystemRandom};
 use crate::format::stored_key::RowKind;
 use crate::store::Store;
 use crate::stream;
-use probe::Probe;
+use crate::testing::{Power, Probe};
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -36,14 +35,14 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        Self::over(Store::memory(), probe::Power::unlimited())
+        Self::over(Store::memory(), Power::unlimited())
     }
 
     /// Opens the files in `store`, with failures injected by `power`.
-    fn over(store: Store, power: probe::Power) -> Self {
+    fn over(store: Store, power: Power) -> Self {
         let clock = Arc::new(ManualClock::new(1_000_000_000));
         let env = Env { clock: clock.clone(), random: Arc::new(SystemRandom) };
-        let probe = |kind| Arc::new(Probe::new(store.rows(kind), power.clone()));
+        let probe = |kind| Probe::powered(Arc::new(store.rows(kind)), power.clone());
         let (rows, chunks) = (probe(RowKind::Entity), probe(RowKind::Chunk));
         let entities = Arc::new(LocalEntities::new(rows));
         let files =

@@ -1,8 +1,8 @@
 //! Tests of replacing a file only if it has the expected id.
 
-use super::probe::{Failure, Power};
 use super::steps::kind;
 use super::*;
+use crate::testing::Failure;
 
 /// Replaces the file `list` with `content` if its id is `expected`.
 async fn put_list(

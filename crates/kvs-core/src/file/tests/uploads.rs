@@ -93,7 +93,7 @@ async fn an_upload_holds_less_than_a_chunk() {
     let fixture = Fixture::new();
     let chunks = &fixture.chunks;
     let source = stream::pages(0, move |n: u64| {
-        let kept = n * 700 - chunks.puts.load(Ordering::SeqCst) * 1_024;
+        let kept = n * 700 - chunks.batches.load(Ordering::SeqCst) * 1_024;
         assert!(kept < 1_024, "{kept} bytes are kept");
         Box::pin(std::future::ready(Ok((vec![data(1, 700)], (n < 200).then_some(n + 1)))))
     });

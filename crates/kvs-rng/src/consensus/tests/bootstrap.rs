@@ -45,7 +45,7 @@ async fn members_come_and_go_and_votes_follow() {
         assert!(left.member(id(n)).is_none());
         cluster.settled(1..n).await;
         // The node learns of its removal before it is dropped from the log.
-        until("the news of leaving", || cluster.layout(n).member(id(n)).is_none()).await;
+        until("the news of leaving", async || cluster.layout(n).member(id(n)).is_none()).await;
         cluster.stop(n).await;
     }
     assert_eq!(cluster.layout(1).version(), 11);

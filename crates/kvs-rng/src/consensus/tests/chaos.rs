@@ -106,7 +106,7 @@ async fn chaos(seed: u64) -> Outcomes {
     chaos.start_all().await;
     let change = Change::SetQuorum(Quorum { n: 3, w: 2, r: 2 });
     let last = chaos.cluster.node(1).propose(&change, LONG).await.unwrap();
-    until("one layout", || (1..=NODES).all(|n| chaos.cluster.layout(n) == last)).await;
+    until("one layout", async || (1..=NODES).all(|n| chaos.cluster.layout(n) == last)).await;
 
     for n in chaos.applied.keys() {
         assert!(last.member(id(*n)).is_some(), "seed {seed}: {n} was acknowledged and is lost");

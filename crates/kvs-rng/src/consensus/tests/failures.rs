@@ -19,7 +19,7 @@ async fn a_lost_leader_is_replaced() {
     }
     let new = cluster.new_leader(rest.clone()).await;
     assert_ne!(new, leader);
-    until("both to have it", || rest.iter().all(|n| cluster.layout(*n).version() == 5)).await;
+    until("both to have it", async || rest.iter().all(|n| cluster.layout(*n).version() == 5)).await;
     assert_eq!(cluster.layout(new).quorum(), Quorum { n: 3, w: 3, r: 1 });
 }
 
@@ -45,7 +45,7 @@ async fn a_minority_changes_nothing_and_serves_on() {
     assert!(minority.iter().all(|n| cluster.layout(*n) == before));
 
     cluster.heal();
-    until("all to have it", || (1..=5).all(|n| cluster.layout(n) == after)).await;
+    until("all to have it", async || (1..=5).all(|n| cluster.layout(n) == after)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -59,7 +59,8 @@ async fn changes_at_once_are_ordered_and_none_is_lost() {
     let made = futures_util::future::join_all(joins).await;
     let versions: BTreeSet<_> = made.into_iter().map(|made| made.unwrap().version()).collect();
     assert_eq!(versions, (before + 1..=before + 21).collect());
-    until("all to have them", || (1..=3).all(|n| cluster.layout(n).version() == before + 21)).await;
+    until("all to have them", async || (1..=3).all(|n| cluster.layout(n).version() == before + 21))
+        .await;
     for n in 0..21 {
         assert!(cluster.layout(1).member(id(100 + n)).is_some());
     }
@@ -131,15 +132,14 @@ async fn a_node_that_lags_further_than_the_log_gets_a_snapshot() {
     }
     // The log is purged even though a node may still need it.
     let log = LogStore::new(&Disk::new(&cluster.stores[&1]));
-    let start = Instant::now();
-    while log.state().await.unwrap().last_purged_log_id.is_none_or(|purged| purged.index < 20) {
-        assert!(start.elapsed() < LONG, "the log is not cut");
-        sleep(Duration::from_millis(100)).await;
-    }
+    until("the log to be cut", async || {
+        log.state().await.unwrap().last_purged_log_id.is_some_and(|purged| purged.index >= 20)
+    })
+    .await;
     let newest = cluster.layout(1);
 
     cluster.start(3).await;
-    until("the old one to catch up", || cluster.layout(3) == newest).await;
+    until("the old one to catch up", async || cluster.layout(3) == newest).await;
     cluster.start(4).await;
     cluster.node(4).join(&member(4), &[address(3)], LONG).await.unwrap();
     cluster.settled(1..=4).await;
@@ -156,7 +156,8 @@ async fn a_voter_that_stays_silent_loses_its_vote_to_one_that_is_up() {
     cluster.stop(silent).await;
     sleep(cluster.config.voter_grace / 2).await;
     assert_eq!(cluster.status(leader).voters, voters);
-    until("the vote to pass on", || cluster.status(leader).voters.contains(&id(learner))).await;
+    until("the vote to pass on", async || cluster.status(leader).voters.contains(&id(learner)))
+        .await;
     assert!(!cluster.status(leader).voters.contains(&id(silent)));
     assert!(cluster.layout(leader).member(id(silent)).is_some());
 }

@@ -17,6 +17,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use kvs_core::Store;
 use kvs_core::env::Env;
+use kvs_testkit::until;
 use tokio::time::{Instant, sleep};
 
 use super::config::Peer;
@@ -169,14 +170,14 @@ impl Cluster {
             let nodes: Vec<_> = nodes.clone().into_iter().collect();
             self.leader(nodes.clone()).filter(|leader| nodes.contains(leader))
         };
-        until("a leader", || here().is_some()).await;
+        until("a leader", async || here().is_some()).await;
         here().unwrap()
     }
 
     /// Waits until `nodes`, which are all members, have the same layout and the right number of voters.
     async fn settled(&self, nodes: impl IntoIterator<Item = u8> + Clone) {
         let all: BTreeSet<u8> = nodes.into_iter().collect();
-        until("the cluster to settle", || {
+        until("the cluster to settle", async || {
             all.iter().all(|n| {
                 let Some(layout) = self.node(*n).layout().borrow().clone() else { return false };
                 let status = self.status(*n);
@@ -187,7 +188,7 @@ impl Cluster {
             })
         })
         .await;
-        until("one layout", || {
+        until("one layout", async || {
             let versions: BTreeSet<_> = all.iter().map(|n| self.layout(*n).version()).collect();
             versions.len() == 1
         })
@@ -204,13 +205,5 @@ impl Cluster {
 
     fn heal(&self) {
         self.net.cut.lock().unwrap().clear();
-    }
-}
-
-async fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < Duration::from_secs(300), "waited in vain for {what}");
-        sleep(Duration::from_millis(20)).await;
     }
 }

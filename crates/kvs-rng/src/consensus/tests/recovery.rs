@@ -31,7 +31,7 @@ async fn a_survivor_becomes_the_only_voter() {
 
     // A removed voter that returns after all finds no majority.
     cluster.start(1).await;
-    until("elections without effect", || cluster.status(1).term > term + 3).await;
+    until("elections without effect", async || cluster.status(1).term > term + 3).await;
     assert_eq!(cluster.layout(1), before);
     assert!(cluster.status(5).voters.is_subset(&ids(4..=5)));
 }
@@ -47,8 +47,10 @@ async fn the_survivors_get_their_votes_back() {
         cluster.start(n).await;
     }
     let change = Change::SetQuorum(Quorum { n: 3, w: 2, r: 2 });
-    until("the forced term everywhere", || (1..=3).all(|n| cluster.status(n).term >= 1 << 32))
-        .await;
+    until("the forced term everywhere", async || {
+        (1..=3).all(|n| cluster.status(n).term >= 1 << 32)
+    })
+    .await;
     cluster.node(3).propose(&change, LONG).await.unwrap();
     cluster.settled(1..=3).await;
 }

@@ -6,8 +6,8 @@ use kvs_testkit::eventually;
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::replica::tests::disk::Disk;
 use crate::replica::{Condition, Write};
+use crate::tests::disk::Disk;
 use crate::version::VersionVector;
 
 async fn durable() -> (Cluster, Vec<Disk>) {

@@ -7,6 +7,7 @@ use super::*;
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::replica::{Item, Write};
+use crate::tests::peer::FakePeer;
 
 const METHODS: [u16; 10] = [WRITE, STORE, READ, SCAN, PAGE, DIGESTS, PROBE, SUMS, ROWS_BUT, KEYS];
 
@@ -139,20 +140,6 @@ fn the_format_is_stable() {
     assert_eq!(encode(&Response::<()>::Layout { mine: 5 }).unwrap(), [1, 1, 5]);
 }
 
-/// A peer that responds with arbitrary bytes.
-struct GarbagePeer(Vec<u8>);
-
-#[async_trait]
-impl Peers for GarbagePeer {
-    async fn call(&self, _: NodeId, _: u16, _: Vec<u8>, _: Duration) -> Result<Vec<u8>, PeerError> {
-        Ok(self.0.clone())
-    }
-
-    fn is_up(&self, _: NodeId) -> bool {
-        true
-    }
-}
-
 async fn among_babblers(answer: Vec<u8>) {
     let cluster = Cluster::new(3, "3,2,2").await;
     let store = Store::memory();
@@ -160,7 +147,8 @@ async fn among_babblers(answer: Vec<u8>) {
     let replica = Replica::open(&store, id, cluster.stamps.clone(), None, true).await.unwrap();
     let layouts = Arc::new(Router { me: id, world: cluster.world.clone() });
     let hints = Hints::open(&store).await.unwrap();
-    let (peers, env) = (Arc::new(GarbagePeer(answer)), cluster.env.clone());
+    let peers = Arc::new(FakePeer { reply: Some(Ok(answer)), ..FakePeer::default() });
+    let env = cluster.env.clone();
     let node = Coordinator::new(id, replica, peers, layouts, hints, env, GATHER_TIMEOUT);
     let ring = Ring::new(node.clone(), Arc::new(LastWriteWins));
     let _ = ring.get(&Key::from("a")).await;

@@ -19,6 +19,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use kvs_core::env::{Env, ManualClock};
 use kvs_core::{CallOptions, Dba, Key, Store};
+use kvs_testkit::until;
 use tokio::time::{Instant, sleep};
 
 use super::*;

@@ -7,7 +7,7 @@ use crate::hash::Bucket;
 use crate::layout::Stage;
 use crate::layout::tests::third_joins;
 use crate::replica::Write;
-use crate::replica::tests::disk::{Disk, Writes};
+use crate::tests::disk::{Disk, Writes};
 
 #[tokio::test(start_paused = true)]
 async fn a_joint_bucket_waits_for_none_that_is_copied() {
@@ -31,11 +31,7 @@ async fn a_joint_bucket_waits_for_none_that_is_copied() {
     // Make copying take forever.
     joiner.limit_transfers(1);
     let _receiving = joiner.receiving();
-    let until = Instant::now() + PATIENCE;
-    while joiner.received(&layout).is_empty() {
-        assert!(Instant::now() < until, "it waits for those that are copied");
-        sleep(Duration::from_millis(100)).await;
-    }
+    until("a bucket is received", async || !joiner.received(&layout).is_empty()).await;
     assert_eq!(joiner.received(&layout), [Bucket(0)]);
 }
 
@@ -57,11 +53,7 @@ async fn a_copied_bucket_is_loaded_at_once() {
     other.replica().store(bucket, items).await.unwrap();
     joiner.replica().set_joining([bucket].into());
     let _receiving = joiner.receiving();
-    let until = Instant::now() + PATIENCE;
-    while joiner.received(&layout).binary_search(&bucket).is_err() {
-        assert!(Instant::now() < until, "the bucket doesn't come");
-        sleep(Duration::from_millis(1)).await;
-    }
+    until("the bucket is received", async || joiner.received(&layout).contains(&bucket)).await;
     assert_eq!(disk.gauge.loads.load(Ordering::SeqCst), 1);
     let digests = one.replica().digests(bucket).await.unwrap();
     assert_eq!(joiner.replica().digests(bucket).await.unwrap(), digests);

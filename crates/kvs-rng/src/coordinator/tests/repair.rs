@@ -43,11 +43,10 @@ async fn hints_replay_missed_writes() {
     }
     // One key is missed twice, and the replay sends its current state.
     put(&cluster.rings[0], &key(0), "new").await.unwrap();
-    let until = Instant::now() + PATIENCE;
-    while minter.hints().counts().await != BTreeMap::from([(cluster.ids[2], 250)]) {
-        assert!(Instant::now() < until, "{:?}", minter.hints().counts().await);
-        sleep(Duration::from_millis(10)).await;
-    }
+    until("all hints are stored", async || {
+        minter.hints().counts().await == BTreeMap::from([(cluster.ids[2], 250)])
+    })
+    .await;
     assert!(cluster.coordinator(2).replica().is_empty().await.unwrap());
     assert!(minter.replay_to(cluster.ids[2]).await.is_err());
     assert_eq!(minter.hints().counts().await[&cluster.ids[2]], 250);
@@ -60,10 +59,7 @@ async fn hints_replay_missed_writes() {
     }
     let versions = cluster.held(2, &Key::from("key 0")).await;
     assert_eq!(versions.siblings()[0].value.as_deref(), Some(&b"new"[..]));
-    while !minter.hints().counts().await.is_empty() {
-        assert!(Instant::now() < until);
-        sleep(Duration::from_millis(10)).await;
-    }
+    until("all hints are replayed", async || minter.hints().counts().await.is_empty()).await;
     for bucket in (0..16).map(crate::hash::Bucket) {
         let mine = minter.replica().digests(bucket).await.unwrap();
         assert_eq!(minter.digests_at(cluster.ids[2], bucket).await.unwrap(), mine);

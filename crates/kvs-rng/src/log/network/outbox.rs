@@ -226,47 +226,16 @@ fn take(waiting: &mut VecDeque<Item>) -> Vec<Item> {
 
 #[cfg(test)]
 mod tests {
-    use async_trait::async_trait;
-
     use super::*;
     use crate::identity::Incarnation;
-    use crate::layout::Layout;
     use crate::log::core::Message;
     use crate::log::entry::Epoch;
-    use crate::peers::{Layouts, PeerError, Peers};
-
-    /// A peer that echoes each request.
-    struct Echo;
-
-    #[async_trait]
-    impl Peers for Echo {
-        async fn call(
-            &self,
-            _: NodeId,
-            _: u16,
-            body: Vec<u8>,
-            _: Duration,
-        ) -> Result<Vec<u8>, PeerError> {
-            Ok(body)
-        }
-
-        fn is_up(&self, _: NodeId) -> bool {
-            true
-        }
-    }
-
-    #[async_trait]
-    impl Layouts for Echo {
-        fn current(&self) -> Option<Arc<Layout>> {
-            None
-        }
-
-        async fn fetch_newer(&self, _: NodeId) {}
-    }
+    use crate::tests::peer::FakePeer;
 
     fn outbox() -> (Outbox, NodeId, Epoch) {
         let [me, other] = [1, 2].map(|byte| NodeId::from_bytes([byte; 16]));
-        let peers = PeerHealth::new(me, Arc::new(Echo), Arc::new(Echo), false);
+        let echo = Arc::new(FakePeer::default());
+        let peers = PeerHealth::new(me, echo.clone(), echo, false);
         let epoch = Epoch { counter: 1, node: me, incarnation: Incarnation(1) };
         (Outbox::new(Arc::new(peers)), other, epoch)
     }

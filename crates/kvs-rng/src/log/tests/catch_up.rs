@@ -22,11 +22,7 @@ async fn left_behind() -> (Arc<Cluster>, Vec<usize>, Logs) {
 }
 
 async fn caught_up(logs: &Logs) {
-    let until = Instant::now() + PATIENCE;
-    while logs.buckets_catching_up() > 0 {
-        assert!(Instant::now() < until, "{} logs are behind", logs.buckets_catching_up());
-        sleep(Duration::from_millis(10)).await;
-    }
+    until("no log is behind", async || logs.buckets_catching_up() == 0).await;
 }
 
 /// The only majority includes a replica whose snapshot takes 5 s. The survivor either is the owner or has to take over.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::replica::tests::disk::{Disk, Writes};
+use crate::tests::disk::{Disk, Writes};
 
 /// Gossip reports a node with a full disk as up, so only its errors tell the others.
 #[tokio::test(start_paused = true)]

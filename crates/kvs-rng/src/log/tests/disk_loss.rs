@@ -65,11 +65,7 @@ async fn idle_buckets_recover_after_a_disk_loss() {
         let logs = cluster.logs(n).unwrap();
         assert_eq!(logs.buckets_in_doubt(), BUCKETS as usize);
         let catching_up = logs.catch_up();
-        let until = Instant::now() + PATIENCE;
-        while logs.buckets_in_doubt() > 0 {
-            assert!(Instant::now() < until, "{} are in doubt", logs.buckets_in_doubt());
-            sleep(Duration::from_millis(100)).await;
-        }
+        until("no bucket is in doubt", async || logs.buckets_in_doubt() == 0).await;
         // The node records that the doubt is resolved.
         sleep(Duration::from_secs(2)).await;
         drop(catching_up);
@@ -102,11 +98,7 @@ async fn a_doubt_stays_until_all_have_answered() {
     sleep(Duration::from_secs(60)).await;
     assert_eq!(logs.buckets_in_doubt(), BUCKETS as usize);
     cluster.heal();
-    let until = Instant::now() + PATIENCE;
-    while logs.buckets_in_doubt() > 0 {
-        assert!(Instant::now() < until, "{} are in doubt", logs.buckets_in_doubt());
-        sleep(Duration::from_millis(100)).await;
-    }
+    until("no bucket is in doubt", async || logs.buckets_in_doubt() == 0).await;
     assert_eq!(cluster.add(0, "a").await, 1);
 }
 
@@ -125,11 +117,7 @@ async fn idle_buckets_recover_after_a_power_loss() {
         let logs = cluster.logs(n).unwrap();
         assert_eq!(logs.buckets_in_doubt(), used.len());
         let _catching_up = logs.catch_up();
-        let until = Instant::now() + PATIENCE;
-        while logs.buckets_in_doubt() > 0 {
-            assert!(Instant::now() < until, "{} are in doubt", logs.buckets_in_doubt());
-            sleep(Duration::from_millis(100)).await;
-        }
+        until("no bucket is in doubt", async || logs.buckets_in_doubt() == 0).await;
     }
     for name in &used {
         assert_eq!(cluster.add(1, name).await, 1);
@@ -152,11 +140,7 @@ async fn an_empty_log_recovers() {
     let logs = cluster.logs(replicas[0]).unwrap();
     assert_eq!(logs.buckets_in_doubt(), 1);
     let _catching_up = logs.catch_up();
-    let until = Instant::now() + PATIENCE;
-    while logs.buckets_in_doubt() > 0 {
-        assert!(Instant::now() < until, "{} are in doubt", logs.buckets_in_doubt());
-        sleep(Duration::from_millis(100)).await;
-    }
+    until("no bucket is in doubt", async || logs.buckets_in_doubt() == 0).await;
 }
 
 /// An entry from an earlier epoch may be far from the end of the log.

@@ -7,7 +7,7 @@ use kvs_core::limits::BATCH_BYTES_MAX;
 
 use super::*;
 use crate::layout::Level;
-use crate::replica::tests::disk::Disk;
+use crate::tests::disk::Disk;
 
 /// Long enough for every node to check its disk and tell the others.
 const NOTICED: Duration = Duration::from_secs(2);

@@ -6,7 +6,7 @@ use super::*;
 use crate::log::core::Message;
 use crate::log::disk::format;
 use crate::log::network::{Item, MESSAGES};
-use crate::replica::tests::disk::Disk;
+use crate::tests::disk::Disk;
 
 const ROW_BYTES: usize = 1 << 20;
 

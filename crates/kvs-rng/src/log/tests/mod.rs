@@ -36,6 +36,7 @@ use async_trait::async_trait;
 use kvs_core::entity::{self, View, header};
 use kvs_core::env::{Clock, Env, SeededRandom};
 use kvs_core::{CallOptions, CommandId, Dba, DbaError, Key, Outcome, Session, Store};
+use kvs_testkit::until;
 use tokio::time::{Instant, sleep};
 
 use super::disk::format;

@@ -5,7 +5,7 @@ use kvs_core::{Batch, Order, Scan};
 
 use super::*;
 use crate::layout::Level;
-use crate::replica::tests::disk::{Disk, Writes};
+use crate::tests::disk::{Disk, Writes};
 
 const NAME: &str = "board";
 const PREFIX: u8 = 0x20;
@@ -85,11 +85,7 @@ fn rank_bytes(cluster: &Cluster, n: usize) -> usize {
 }
 
 async fn counts_are_dropped(cluster: &Cluster, n: usize) {
-    let until = Instant::now() + PATIENCE;
-    while rank_bytes(cluster, n) > 0 {
-        assert!(Instant::now() < until, "node {n} keeps its counts");
-        sleep(Duration::from_millis(50)).await;
-    }
+    until("the counts are dropped", async || rank_bytes(cluster, n) == 0).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use super::disk::{Disk, Writes};
 use super::*;
+use crate::tests::disk::{Disk, Writes};
 
 /// Returns a disk that supports bulk loads, a replica on it with an incoming bucket, and a peer's rows for that bucket.
 async fn joining(behind_load: Writes) -> (Disk, Replica, Vec<Item>) {

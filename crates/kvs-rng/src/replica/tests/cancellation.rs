@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 
 use futures_util::FutureExt;
 
-use super::disk::Disk;
 use super::*;
+use crate::tests::disk::Disk;
 
 /// Every engine call runs on a thread, so a write can be cancelled at any point. A started write completes with its
 /// leaf.

@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 
 use futures_util::future::join_all;
 
-use super::disk::Disk;
 use super::*;
+use crate::tests::disk::Disk;
 
 const TASKS: u64 = 32;
 const WRITES: u64 = 50;

@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
-use super::disk::Disk;
 use super::*;
+use crate::tests::disk::Disk;
 
 #[tokio::test]
 async fn an_empty_peer_causes_no_extra_row_reads() {

@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use kvs_core::Outcome;
 use proptest::prelude::*;
 
-use super::disk::{Disk, Writes};
 use super::*;
+use crate::tests::disk::{Disk, Writes};
 
 #[tokio::test]
 async fn a_small_write_costs_one_read_and_one_write() {

@@ -4,8 +4,8 @@ use kvs_core::Outcome;
 use kvs_testkit::eventually;
 use tokio::task::JoinHandle;
 
-use super::disk::Disk;
 use super::*;
+use crate::tests::disk::Disk;
 
 /// A timeout that no test should reach.
 const PATIENCE: Duration = Duration::from_secs(120);

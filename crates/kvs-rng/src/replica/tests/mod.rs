@@ -4,7 +4,6 @@ mod bulk_load;
 mod cancellation;
 mod concurrent;
 mod digest_diff;
-pub(crate) mod disk;
 mod failures;
 mod formats;
 mod fsync;

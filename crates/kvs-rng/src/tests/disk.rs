@@ -2,13 +2,12 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Condvar, Mutex};
+use std::sync::{Arc, Condvar, Mutex};
 
 use kvs_core::engine::memory::Memory;
 use kvs_core::engine::{Engine, EngineError, EngineResult, Visit, Wait, WriteSet};
-use kvs_core::{Durability, Order, Outcome, Range};
-
-use super::*;
+use kvs_core::env::Env;
+use kvs_core::{Durability, Order, Outcome, Range, Store};
 
 /// The behaviour of subsequent writes.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -30,6 +29,10 @@ pub(crate) struct Gauge {
     pub(crate) visited: AtomicU64,
     pub(crate) writes: AtomicU64,
     pub(crate) synced: AtomicU64,
+    /// Writes that a power loss would lose.
+    pub(crate) unsynced: AtomicU64,
+    /// Runs syncs on the caller's thread, as tests on paused time need.
+    pub(crate) syncs_inline: AtomicBool,
     /// Runs every call on its own thread.
     pub(crate) is_slow: AtomicBool,
     /// Rejects writes that only delete rows.
@@ -137,6 +140,7 @@ impl Engine for Disk {
         }
         self.gauge.writes.fetch_add(1, Ordering::SeqCst);
         self.gauge.synced.fetch_add(u64::from(sync), Ordering::SeqCst);
+        self.gauge.unsynced.fetch_add(u64::from(!sync), Ordering::SeqCst);
         self.memory.write(writes, sync, wait)?;
         match next {
             Writes::ApplySilently => Err(EngineError::write("the disk is silent")),
@@ -173,13 +177,14 @@ impl Engine for Disk {
     }
 
     fn sync(&self, wait: Wait) -> EngineResult<()> {
-        if wait == Wait::Never {
+        if wait == Wait::Never && !self.gauge.syncs_inline.load(Ordering::SeqCst) {
             return Err(EngineError::WouldBlock);
         }
         let mut syncs = self.gauge.syncs.lock().unwrap();
         syncs.begun += 1;
         syncs = self.gauge.changed.wait_while(syncs, |syncs| syncs.are_held).unwrap();
         syncs.ended += 1;
+        self.gauge.unsynced.store(0, Ordering::SeqCst);
         if syncs.fail { Err(EngineError::write("the disk is silent")) } else { Ok(()) }
     }
 
