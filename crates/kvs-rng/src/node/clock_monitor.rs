@@ -219,6 +219,13 @@ impl Node {
     pub fn trust_own_clock(&self) {
         self.clocks.clock.trust_own();
     }
+
+    /// Continues from the time that an earlier run has reached. The simulation uses it in place of the file `CLOCK`.
+    #[cfg(feature = "model")]
+    pub fn resume_time(&self, time_ms: u64) {
+        let clock = &self.clocks.clock.steady;
+        clock.raise(TimeFloor { time_ms, ..clock.floor() });
+    }
 }
 
 #[cfg(test)]
