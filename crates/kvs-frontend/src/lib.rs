@@ -22,11 +22,3 @@ pub mod port;
 pub mod status;
 #[doc(hidden)]
 pub mod types;
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-/// Locks `mutex`, even if a thread has panicked while it held the lock.
-#[doc(hidden)]
-pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

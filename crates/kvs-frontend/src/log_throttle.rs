@@ -1,8 +1,8 @@
 //! A rate limit for log lines that clients can cause.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 const WINDOW: Duration = Duration::from_secs(60);
@@ -26,7 +26,7 @@ impl Throttle {
 
     /// If a line may be logged now, returns how many were suppressed since the last one.
     pub fn admit(&self) -> Option<u64> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if state.window_start.is_none_or(|start| start.elapsed() >= WINDOW) {
             (state.window_start, state.lines) = (Some(Instant::now()), 0);
         }

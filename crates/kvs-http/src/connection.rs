@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use kvs_frontend::port::shutdown::stopped;
 use metrics::counter;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Sleep, sleep, timeout};
@@ -68,9 +69,7 @@ struct State {
 impl State {
     fn start_streaming(&self, streaming: Streaming) {
         self.streaming.get_or_init(|| streaming);
-        if let Ok(mut slot) = self.slot.lock() {
-            *slot = None;
-        }
+        *self.slot.lock() = None;
     }
 }
 

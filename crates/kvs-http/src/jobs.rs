@@ -1,12 +1,13 @@
 //! Background jobs. One runs at a time, and it continues after the client that started it disconnects.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use axum::http::StatusCode;
 use futures_util::future::BoxFuture;
 use kvs::archive::{Progress, RestoredUsers};
 use kvs::env::{Background, Env};
+use parking_lot::Mutex;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -82,17 +83,13 @@ impl Jobs {
         Self { list: Arc::default(), env: Env::system() }
     }
 
-    fn list(&self) -> MutexGuard<'_, List> {
-        self.list.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the job history, newest first.
     pub(super) fn all(&self) -> Vec<Job> {
-        self.list().jobs.iter().cloned().collect()
+        self.list.lock().jobs.iter().cloned().collect()
     }
 
     pub(super) fn get(&self, id: u64) -> Option<Job> {
-        self.list().jobs.iter().find(|job| job.id == id).cloned()
+        self.list.lock().jobs.iter().find(|job| job.id == id).cloned()
     }
 
     /// Starts a job, or fails with 409 if another job is running.
@@ -102,7 +99,7 @@ impl Jobs {
         archive: Option<String>,
         run: impl FnOnce(ProgressReporter) -> BoxFuture<'static, Result<(), String>>,
     ) -> Result<Job, ApiError> {
-        let mut list = self.list();
+        let mut list = self.list.lock();
         if let Some(job) = list.jobs.front().filter(|job| job.state == State::Running) {
             let busy = format!("job {} is still running; no new job was started", job.id);
             return Err(ApiError::new(StatusCode::CONFLICT, busy));
@@ -153,7 +150,7 @@ impl Jobs {
     /// Records the final state of a job that is still running, and drops its task.
     fn finish(&self, id: u64, state: State, error: Option<String>) {
         let now_ms = self.env.clock.now_ms();
-        let mut list = self.list();
+        let mut list = self.list.lock();
         let job = list.jobs.iter_mut().find(|job| job.id == id && job.state == State::Running);
         let Some(job) = job else { return };
         match &error {
@@ -182,13 +179,13 @@ pub(super) struct ProgressReporter {
 
 impl ProgressReporter {
     pub(super) fn progress(&self, Progress { rows, total }: Progress) {
-        if let Some(job) = self.jobs.list().jobs.iter_mut().find(|job| job.id == self.id) {
+        if let Some(job) = self.jobs.list.lock().jobs.iter_mut().find(|job| job.id == self.id) {
             (job.rows, job.total) = (rows, total);
         }
     }
 
     pub(super) fn users(&self, users: Option<RestoredUsers>) {
-        if let Some(job) = self.jobs.list().jobs.iter_mut().find(|job| job.id == self.id) {
+        if let Some(job) = self.jobs.list.lock().jobs.iter_mut().find(|job| job.id == self.id) {
             job.users = users;
         }
     }

@@ -2,9 +2,10 @@
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use parking_lot::RwLock;
 use rustls::ServerConfig;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
@@ -34,7 +35,7 @@ impl Tls {
     pub fn reload(&self, chain: &[u8], key: &[u8]) -> Result<(), String> {
         let new = acceptor(chain, key)?;
         if let Some(current) = &self.0 {
-            *current.write().unwrap_or_else(PoisonError::into_inner) = new;
+            *current.write() = new;
         }
         Ok(())
     }
@@ -42,7 +43,7 @@ impl Tls {
     /// Wraps an accepted connection.
     pub fn accept(&self, stream: TcpStream) -> Stream {
         let Some(acceptor) = &self.0 else { return Stream::Plain(stream) };
-        let acceptor = acceptor.read().unwrap_or_else(PoisonError::into_inner);
+        let acceptor = acceptor.read();
         Stream::Handshaking(Box::new(acceptor.accept(stream)))
     }
 }

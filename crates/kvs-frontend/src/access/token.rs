@@ -1,7 +1,7 @@
 //! Read tokens: JSON Web Tokens, signed with HS256, that allow reads of some names until they expire.
 
 use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
@@ -9,6 +9,7 @@ use jsonwebtoken::errors::{Error as JwtError, ErrorKind};
 use jsonwebtoken::signature::{self, Signer, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
 use kvs::Database;
+use parking_lot::RwLock;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
@@ -82,12 +83,12 @@ impl TokenKeys {
     /// Takes over the keys of `other`. Returns whether they differ from the previous ones.
     pub fn replace(&self, other: &Self) -> bool {
         let keys = other.current();
-        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.0.write();
         std::mem::replace(&mut *current, keys.clone()) != keys
     }
 
     fn current(&self) -> Arc<[String]> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().clone()
     }
 
     /// Returns whether there is no key.

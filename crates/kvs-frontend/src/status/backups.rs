@@ -4,19 +4,19 @@
 //! spare it, and archives leave it out. An archive that an older release wrote may still contain it, so each node
 //! remembers the newest version that it has seen, and writes that back.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvs::cluster::Level;
 use kvs::{BACKUP_STATE, DbaError, Kvs, Raw, Register};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 use utoipa::ToSchema;
 
 use super::Node;
 use crate::cluster::may_exist;
-use crate::locked;
 
 /// Why no scheduled backup runs below feature level 2.
 pub const NEEDS_UPGRADE: &str = "scheduled backups start only after `kvs ring upgrade`";
@@ -253,7 +253,7 @@ impl Backups {
 
     /// Keeps `seen` unless this node has seen a newer state, and returns the newest.
     fn remember(&self, seen: Option<BackupState>) -> BackupState {
-        let mut newest = locked(&self.newest);
+        let mut newest = self.newest.lock();
         if let Some(seen) = seen.filter(|seen| seen.version >= newest.version) {
             *newest = seen;
         }

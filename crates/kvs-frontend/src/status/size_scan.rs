@@ -1,16 +1,15 @@
 //! A scan that measures every key of a store, and keeps the biggest.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 use kvs::{CallOptions, Database, DbaError, EntityName, Files, Kvs, RecordPlace};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::top::{BigKey, BigKeys, KEYS_MAX};
-use crate::locked;
 
 /// The number of rows of an entity that are read. Its size is estimated beyond that.
 const EXACT_ROWS: u32 = 200;
@@ -58,14 +57,14 @@ impl SizeScan {
         let mut throttle = Throttle { resumed: is_throttled.then(|| Instant::now() + BURST) };
         let entities = self.entities(kvs, &mut throttle).await;
         let records = self.records(&kvs.database(Database::ZERO), &mut throttle).await;
-        let mut found = self.found();
+        let mut found = self.found.lock();
         found.error = entities.and(records).err().map(|error| error.to_string());
         found.is_finished = true;
     }
 
     /// Returns the `limit` biggest keys so far for which `is_visible` returns true.
     pub fn report(&self, limit: usize, is_visible: impl Fn(Database, &[u8]) -> bool) -> BigKeys {
-        let found = self.found();
+        let found = self.found.lock();
         let visible = found.biggest.iter().rev().filter(|it| is_visible(it.database, &it.key));
         let keys = visible.map(|it| BigKey::new(it.database, &it.key, it.kind.clone(), it.bytes));
         BigKeys {
@@ -153,16 +152,12 @@ impl SizeScan {
     }
 
     fn add(&self, key: Measured) {
-        let mut found = self.found();
+        let mut found = self.found.lock();
         found.keys += 1;
         found.biggest.insert(key);
         if found.biggest.len() > KEYS_MAX {
             found.biggest.pop_first();
         }
-    }
-
-    fn found(&self) -> MutexGuard<'_, Found> {
-        locked(&self.found)
     }
 }
 

@@ -1,13 +1,13 @@
 //! Remembers the types of the feeds that have readers, so that a busy feed doesn't need a request for each event.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs::entities::Executor;
 use kvs::{CallOptions, DbaError, FeedChange, FeedEvent, Raw};
 use kvs_frontend::types::feed::FeedHandle;
 use kvs_frontend::types::feed::reply::Renderer;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// How long a feed's type is remembered. A feed that is emptied may take another one.
@@ -64,8 +64,7 @@ impl Renderers {
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
-        let (mut cache, now) =
-            (self.cache.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let (mut cache, now) = (self.cache.lock(), Instant::now());
         if cache.until <= now {
             *cache = Cache { until: now + TTL, by_feed: HashMap::new() };
         }

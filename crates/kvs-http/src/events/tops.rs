@@ -1,7 +1,7 @@
 //! The best entries of leaderboards. One task reads and encodes them for all readers of the same query.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -13,6 +13,7 @@ use kvs_frontend::types::board::query;
 use kvs_frontend::types::codec::Codec;
 use kvs_frontend::types::leaderboard::Leaderboard;
 use kvs_frontend::types::tree::{self, Tree};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::sleep;
@@ -132,12 +133,8 @@ impl Tops {
         Ok(stream::iter([Message::new(first, ID)]).chain(rest))
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<TopQuery, watch::Sender<Latest>>> {
-        self.queries.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn subscribe(&self, kvs: Kvs, query: TopQuery) -> Result<watch::Receiver<Latest>, ApiError> {
-        let mut queries = self.lock();
+        let mut queries = self.queries.lock();
         if let Some(sender) = queries.get(&query) {
             return Ok(sender.subscribe());
         }
@@ -164,7 +161,7 @@ impl Tops {
             tokio::select! {
                 biased;
                 () = sender.closed() => {
-                    let mut queries = self.lock();
+                    let mut queries = self.queries.lock();
                     // A reader may have arrived in the meantime.
                     if sender.is_closed() {
                         queries.remove(&query);
@@ -179,7 +176,7 @@ impl Tops {
             }
             sleep(PAUSE).await;
         };
-        self.lock().remove(&query);
+        self.queries.lock().remove(&query);
         sender.send_replace(Some(Err(failure)));
     }
 }

@@ -1,10 +1,10 @@
 //! Idempotency keys in the memory of one node, for requests whose keys the ring can't store.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
@@ -56,7 +56,7 @@ impl MemoryKeys {
 impl Slot {
     /// Returns whether a request with this key may have been applied.
     pub(super) fn is_used(&self) -> bool {
-        let mut table = locked(&self.keys.0);
+        let mut table = self.keys.0.lock();
         table.evict();
         table.entries.get(&self.id).is_some_and(|it| it.state != State::Ended(End::NotApplied))
     }
@@ -70,7 +70,7 @@ impl Slot {
         may_replace: impl FnOnce(&State) -> bool,
         new: State,
     ) -> ApiResult<Option<State>> {
-        let mut table = locked(&self.keys.0);
+        let mut table = self.keys.0.lock();
         table.evict();
         if let Some(found) = table.entries.get(&self.id) {
             if found.digest != self.digest {

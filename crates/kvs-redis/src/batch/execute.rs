@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::entities::{Bytes, Executor, Failure, LockSet, Unchanged};
+use kvs::env::Backoff;
 use kvs::{CallOptions, Database, DbaError, Outcome};
 use kvs_frontend::access::users::User;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::result::{BatchError, BatchResult, postpone};
 use super::script_host;
@@ -23,10 +24,8 @@ use crate::wire::{ErrorCode, ErrorReply, Protocol, Reply};
 pub(super) const NO_KEY: &[u8] = b"/exec";
 /// How long a batch may keep restarting because of undeclared keys.
 const RESTARTS_MAX: Duration = Duration::from_secs(3);
-/// The initial backoff before a transaction is retried.
-const BACKOFF_MIN: Duration = Duration::from_millis(1);
-/// The maximum backoff.
-const BACKOFF_MAX: Duration = Duration::from_millis(100);
+/// The delays between the attempts of a transaction.
+const BACKOFF: Backoff = Backoff::from_millis(1, 100);
 /// A pipelined batch that has run for this long is committed before its next script, which has a time limit of its own.
 const SCRIPTS_START_WITHIN: Duration = Duration::from_millis(100);
 /// The maximum total size of a pipelined batch's replies.
@@ -62,7 +61,7 @@ impl Batch {
         options: &CallOptions,
         retry_for: Duration,
     ) -> BatchResult {
-        let (deadline, mut backoff) = (Instant::now() + retry_for, BACKOFF_MIN);
+        let (deadline, mut backoff) = (Instant::now() + retry_for, BACKOFF);
         loop {
             let mut reply = self.reply();
             let committed = self.write(server, options, &mut reply).await;
@@ -71,8 +70,7 @@ impl Batch {
                 && Instant::now() < deadline
             {
                 // Back off, because the owner may be refusing all writes.
-                sleep(backoff).await;
-                backoff = (backoff * 2).min(BACKOFF_MAX);
+                backoff.wait().await;
                 continue;
             }
             return conclude(server, reply, committed);

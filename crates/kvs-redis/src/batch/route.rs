@@ -6,7 +6,7 @@
 //! A node embedded in an application owns keys but has no Redis server. A transaction on its keys runs on the node that
 //! the client is connected to, with one round trip per command.
 
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -15,7 +15,7 @@ use kvs::cluster::sharding::{self, Call as Sent, Cause, Handled, SendError};
 use kvs::entities::{Bytes, Command, Entities as _};
 use kvs::env::uncancelled;
 use kvs::{CallOptions, Consistency, DbaError, Outcome, Raw};
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::execute::NO_KEY;
@@ -96,7 +96,7 @@ async fn forward(
 ) -> BatchResult {
     let (owner, retry_for) = (owners.region.other_owner(first), owners.region.deadline(options));
     let has_no_server =
-        |node| locked(&owners.no_server).get(&node).is_some_and(|until| *until > Instant::now());
+        |node| owners.no_server.lock().get(&node).is_some_and(|until| *until > Instant::now());
     if owner.is_some_and(has_no_server) {
         return batch.execute_on_remote_keys(server, options, retry_for).await;
     }
@@ -109,7 +109,7 @@ async fn forward(
         },
         Err(SendError { cause: Cause::UnknownRegion { .. }, .. }) => {
             if let Some(owner) = owner {
-                locked(&owners.no_server).insert(owner, Instant::now() + NO_SERVER_TTL);
+                owners.no_server.lock().insert(owner, Instant::now() + NO_SERVER_TTL);
             }
             return batch.execute_on_remote_keys(server, options, retry_for).await;
         }

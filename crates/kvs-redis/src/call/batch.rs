@@ -1,13 +1,14 @@
 //! A transaction as a message to the owner of its keys. The [`batch`](crate::batch) layer runs it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use kvs::cluster::sharding::Region;
 use kvs::entities::{Bytes, IdempotentRequest, Watched};
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs::{Database, Raw};
 use kvs_frontend::access::users::User;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 

@@ -1,10 +1,11 @@
 //! The state of a connection's transaction before `EXEC`.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use kvs::Database;
 use kvs::entities::Unchanged;
+use parking_lot::Mutex;
 
 use super::spec::Command;
 use crate::state::Share;

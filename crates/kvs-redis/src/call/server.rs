@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -16,6 +16,7 @@ use kvs_frontend::parse::id_window::IdWindow;
 use kvs_frontend::port::RedisStrings;
 use kvs_frontend::status::Node;
 use kvs_frontend::status::diagnostics::Diagnostics;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::batch::{Batch, Owners};
@@ -248,7 +249,7 @@ impl Server {
 
     /// Locks the list of connected clients, which is keyed by id.
     pub(crate) fn clients(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<ClientInfo>>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clients.lock()
     }
 }
 

@@ -10,7 +10,6 @@ use std::mem;
 use kvs::entities::{Bytes, IdempotentRequest};
 use kvs::{Database, DbaError, IdempotencyKey};
 use kvs_frontend::access::users::{Denied, User};
-use kvs_frontend::locked;
 use kvs_frontend::port::RedisStrings;
 
 use super::put_back::PopRequest;
@@ -164,7 +163,7 @@ async fn watch_keys(call: &mut Call, request: Request) -> CommandResult {
     for key in request.into_iter().skip(1) {
         let watched = call.entities().watch(key.as_slice(), &call.options()).await?;
         let key = call.database.qualify(&key);
-        let mut watching = locked(&call.watching);
+        let mut watching = call.watching.lock();
         // Watching a key again keeps its first version.
         if watching.iter().all(|(other, _)| **other != *key) {
             watching.push((key.into(), watched));
@@ -187,7 +186,7 @@ fn exec(client: &mut Client, request: Request) -> ReplyFuture {
         }
         // `SELECT` takes effect before the watched keys are checked, and a retry would start in the wrong database.
         (Some(queue), Ok(_))
-            if queue.database != client.database && !locked(&watching).is_empty() =>
+            if queue.database != client.database && !watching.lock().is_empty() =>
         {
             ErrorReply::new("a transaction with WATCH must end in the database that it starts in")
                 .discarding_transaction()
@@ -263,7 +262,7 @@ fn execute(
         {
             return finish_reply(&server, &mut Reply::default(), Err(error.into()));
         }
-        let watched = mem::take(&mut *locked(&watching));
+        let watched = mem::take(&mut *watching.lock());
         let unchanged = watched.into_iter().map(|(key, watched)| (Bytes(key.to_vec()), watched));
         let batch = Batch { is_resp3, keys, unchanged: unchanged.collect(), steps };
         let reply = (server.run_batch)(batch, &server, &options).await;

@@ -8,12 +8,12 @@
 //! A script that was stopped doesn't run again: the owner sends its error along.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::CallOptions;
 use kvs::entities::Bytes;
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::admission::Cost;
@@ -95,16 +95,16 @@ impl Batcher {
             runs_individually: false,
             error: None,
         };
-        locked(&queue).waiting.push_back(waiting);
+        queue.lock().waiting.push_back(waiting);
         Box::pin(async move {
             loop {
-                let work = locked(&queue).next();
+                let work = queue.lock().next();
                 match work {
                     Work::Done(reply) => return reply,
                     Work::Single(running) => return running.await,
                     Work::Batch(run) => {
                         let (count, outcome) = (run.count, Box::pin(run.execute()).await);
-                        locked(&queue).finish(count, outcome);
+                        queue.lock().finish(count, outcome);
                     }
                 }
             }

@@ -9,13 +9,14 @@ use std::future::pending;
 use std::io::ErrorKind;
 use std::mem;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{FutureExt, OptionFuture};
 use kvs::env::Place;
 use kvs_frontend::access::users::Credentials;
 use kvs_frontend::port::shutdown::stopped;
+use parking_lot::Mutex;
 use tokio::io::{self, AsyncRead, AsyncWrite, AsyncWriteExt, WriteHalf};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};

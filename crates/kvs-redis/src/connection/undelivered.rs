@@ -11,11 +11,11 @@
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::mem;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_frontend::access::tls::Stream;
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 use rustix::net::{Shutdown, shutdown};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
@@ -107,7 +107,7 @@ impl RunningPops {
         let Some(blocking) = client.blocking.as_ref().filter(|it| it.is_closed()) else {
             return reply;
         };
-        let mut undelivered = locked(&self.undelivered);
+        let mut undelivered = self.undelivered.lock();
         undelivered.has_given_up |= blocking.has_given_up(duration);
         if undelivered.has_given_up && PopRequest::has_items(&reply) {
             undelivered.add(Finished { pop, reply, is_withheld: true });
@@ -120,7 +120,7 @@ impl RunningPops {
 
     /// Records a pop whose reply won't be sent.
     pub(super) fn withhold(&self, pop: PopRequest, reply: Vec<u8>) {
-        locked(&self.undelivered).add(Finished { pop, reply, is_withheld: true });
+        self.undelivered.lock().add(Finished { pop, reply, is_withheld: true });
     }
 }
 
@@ -174,7 +174,7 @@ pub(super) async fn close(
     result: io::Result<()>,
     undelivered: &Mutex<Undelivered>,
 ) {
-    let mut pops = mem::take(&mut locked(undelivered).pops);
+    let mut pops = mem::take(&mut undelivered.lock().pops);
     if pops.iter().any(|it| !it.is_withheld) {
         let is_reset = match (result.map_err(|error| error.kind()), stream.socket()) {
             (Err(ErrorKind::BrokenPipe | ErrorKind::ConnectionReset), _) | (_, None) => true,

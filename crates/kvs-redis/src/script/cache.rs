@@ -6,11 +6,12 @@
 
 use std::collections::HashMap;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::memory::Pool;
 use kvs::{Batch, CallOptions, DbaError, Key, Kvs, SCRIPTS_PARTITION, Scan};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::source::{DIGEST_BYTES, Script};
@@ -59,13 +60,9 @@ struct State {
 }
 
 impl Cache {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns this node's copy of a script, even if its lease has expired.
     pub(super) fn cached(&self, digest: &[u8]) -> Option<Arc<Script>> {
-        self.state().copies.get(digest).map(|(script, _)| script.clone())
+        self.0.lock().copies.get(digest).map(|(script, _)| script.clone())
     }
 
     /// Returns a script. If the ring can't be read, this node's copy is used.
@@ -78,7 +75,7 @@ impl Cache {
             return Ok(None);
         }
         let (digest, now) = (digest.to_ascii_lowercase(), Instant::now());
-        let copy = self.state().copies.get(&digest).cloned();
+        let copy = self.0.lock().copies.get(&digest).cloned();
         let (copy, options) = match copy {
             Some((script, since)) if now < since + LEASE => return Ok(Some(script)),
             Some((script, _)) => (Some(script), CallOptions::default().deadline(LEASE)),
@@ -92,7 +89,7 @@ impl Cache {
             (Err(_), Some(copy)) => Some((copy, Instant::now())),
             (Err(error), None) => return Err(error),
         };
-        let mut state = self.state();
+        let mut state = self.0.lock();
         match &found {
             Some((script, since)) => state.insert(script, *since),
             None => state.remove(&digest),
@@ -108,7 +105,7 @@ impl Cache {
         origin: Origin,
     ) -> Result<(), DbaError> {
         let is_eviction_due = {
-            let mut state = self.state();
+            let mut state = self.0.lock();
             state.insert(script, Instant::now());
             let bytes = script.source.len().max(BYTES_MAX / SCRIPTS_MAX);
             let left = state.bytes_until_eviction.checked_sub(bytes);
@@ -126,7 +123,7 @@ impl Cache {
     pub(crate) async fn flush(&self, kvs: &Kvs) -> Result<(), DbaError> {
         let records = list(kvs).await?;
         delete(kvs, &records).await?;
-        self.state().clear();
+        self.0.lock().clear();
         let layout = kvs.node().and_then(|node| node.layout());
         if !records.is_empty() && layout.is_some_and(|layout| layout.members().len() > 1) {
             sleep(LEASE).await;

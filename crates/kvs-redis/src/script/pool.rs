@@ -4,12 +4,13 @@
 //! each keeps its Lua state. The one that was used last is used next, because its state has the most compiled scripts.
 
 use std::fmt::Display;
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use kvs::memory;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
@@ -59,7 +60,7 @@ impl Pool {
         let Ok(Ok(permit)) = timeout(WAIT_MAX, self.permits.clone().acquire_owned()).await else {
             return Err(unavailable(format!("all {} script threads are busy", threads())));
         };
-        let queue = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let queue = self.idle.lock().pop();
         let queue = queue.map_or_else(spawn, Ok)?;
         let (done, result) = oneshot::channel();
         let (idle, own_queue) = (self.idle.clone(), queue.clone());
@@ -70,7 +71,7 @@ impl Pool {
             };
             let output = vm.begin(stop).map(|()| work(&vm));
             *state = vm.finish(idle_bytes_max());
-            idle.lock().unwrap_or_else(PoisonError::into_inner).push(own_queue);
+            idle.lock().push(own_queue);
             drop(permit);
             drop(output.map(|output| done.send(output).is_ok()));
         };

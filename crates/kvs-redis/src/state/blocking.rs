@@ -6,7 +6,6 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvs_frontend::locked;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
@@ -36,7 +35,7 @@ pub(crate) enum Input {
 #[derive(Default)]
 pub(crate) struct Blocking {
     input: watch::Sender<Input>,
-    waits: std::sync::Mutex<Waits>,
+    waits: parking_lot::Mutex<Waits>,
     /// Ends the waits of the blocked commands, with their error if they must fail.
     unblock: watch::Sender<Option<&'static str>>,
     /// The names that the client has added with `ENTITY.WAIT`.
@@ -75,7 +74,7 @@ impl Blocking {
 
     /// Counts the client among the `blocked_clients` until the guard is dropped.
     pub(crate) fn begin_wait<'a>(&'a self, blocked_clients: &'a AtomicU64) -> Blocked<'a> {
-        let mut waits = locked(&self.waits);
+        let mut waits = self.waits.lock();
         waits.count += 1;
         if waits.count == 1 {
             waits.since = Some(Instant::now());
@@ -92,12 +91,12 @@ impl Blocking {
 
     /// Returns whether a command of the client is blocked.
     pub(crate) fn is_blocked(&self) -> bool {
-        locked(&self.waits).count > 0
+        self.waits.lock().count > 0
     }
 
     /// Returns the total time in which a command of the client was blocked.
     pub(crate) fn blocked_time(&self) -> Duration {
-        locked(&self.waits).total()
+        self.waits.lock().total()
     }
 
     /// Ends the waits of the client's commands, like a timeout or with an error. Returns whether there were any.
@@ -139,7 +138,7 @@ pub(crate) struct Blocked<'a>(&'a AtomicU64, &'a Blocking);
 impl Drop for Blocked<'_> {
     fn drop(&mut self) {
         let Self(blocked_clients, client) = self;
-        let mut waits = locked(&client.waits);
+        let mut waits = client.waits.lock();
         waits.count -= 1;
         if waits.count == 0 {
             (waits.earlier, waits.since) = (waits.total(), None);

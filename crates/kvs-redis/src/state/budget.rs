@@ -1,10 +1,10 @@
 //! The budgets for in-flight bytes, which adapt to the ring's latency.
 
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use kvs::memory::Pool;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
@@ -102,7 +102,7 @@ impl Budget {
         if wanted == halvings {
             return;
         }
-        let mut resized = self.resized.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut resized = self.resized.lock();
         if resized.elapsed() >= pause {
             *resized = Instant::now();
             self.halvings.store(wanted, Ordering::Relaxed);

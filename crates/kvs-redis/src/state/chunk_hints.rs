@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 use std::mem;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -15,7 +15,7 @@ use kvs::entities::Bytes;
 use kvs::file::{FileId, RunRef};
 use kvs::{DbaError, Kvs, Value as _};
 use kvs_frontend::cluster::has_level_3;
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 
 /// The region that replies with the hint for a run. Needs feature level 3.
 const REGION: &str = "redis/chunks";
@@ -50,7 +50,7 @@ pub(crate) struct Hints(Mutex<[HashMap<FileId, Hint>; 2]>);
 impl Hints {
     /// Notes that `directory` refers to `runs`.
     pub(crate) fn add(&self, directory: &[u8], runs: impl IntoIterator<Item = RunRef>) {
-        let (directory, mut generations) = (Arc::<[u8]>::from(directory), locked(&self.0));
+        let (directory, mut generations) = (Arc::<[u8]>::from(directory), self.0.lock());
         let [current, previous] = &mut *generations;
         for run in runs {
             if current.len() == GENERATION_HINTS {
@@ -61,7 +61,7 @@ impl Hints {
     }
 
     pub(crate) fn get(&self, run: FileId) -> Option<Hint> {
-        locked(&self.0).iter().find_map(|hints| hints.get(&run)).cloned()
+        self.0.lock().iter().find_map(|hints| hints.get(&run)).cloned()
     }
 }
 

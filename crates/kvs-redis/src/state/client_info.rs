@@ -1,11 +1,12 @@
 //! What other connections can see of a client, and how they close it.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kvs::Database;
 use kvs_frontend::access::users::{DEFAULT, User};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::blocking::Blocking;
@@ -86,7 +87,7 @@ impl ClientInfo {
     }
 
     pub(crate) fn activity(&self) -> MutexGuard<'_, Activity> {
-        self.activity.lock().unwrap_or_else(PoisonError::into_inner)
+        self.activity.lock()
     }
 
     /// Formats the connection's line in `CLIENT LIST`. `now` is the server's monotonic time.

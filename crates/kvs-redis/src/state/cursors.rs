@@ -1,12 +1,11 @@
 //! The positions of the key listings that this node is serving.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 use kvs::Database;
 use kvs::entities::Place;
 use kvs::env::Env;
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 
 /// The number of bits in a token.
 pub(crate) const TOKEN_BITS: u32 = 36;
@@ -35,7 +34,7 @@ impl Cursors {
 
     /// Stores a scan's position, and returns its token.
     pub(crate) fn remember(&self, database: Database, place: Place) -> u64 {
-        let Scans { positions, last_token } = &mut *locked(&self.scans);
+        let Scans { positions, last_token } = &mut *self.scans.lock();
         if positions.len() >= POSITIONS_MAX {
             positions.pop_first();
         }
@@ -46,7 +45,7 @@ impl Cursors {
 
     /// Removes and returns the position with this token, if it is one in `bucket` of `database`.
     pub(crate) fn take(&self, token: u64, database: Database, bucket: u32) -> Option<Place> {
-        let (found, place) = locked(&self.scans).positions.remove(&token)?;
+        let (found, place) = self.scans.lock().positions.remove(&token)?;
         (found == database && place.part == bucket).then_some(place)
     }
 }

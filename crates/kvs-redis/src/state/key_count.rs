@@ -3,14 +3,14 @@
 //! Counting reads every key, so it runs in the background with pauses, and callers get the last result.
 
 use std::future::ready;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use kvs::entities::Executor;
 use kvs::env::{Background, Env};
 use kvs::{Database, DbaError, Kvs};
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 
 /// The pause between counts, as a multiple of the last count's duration.
 const PAUSE: u32 = 50;
@@ -56,12 +56,12 @@ impl KeyCounter {
     /// Returns the last count of database 0 and of each other one that has keys. Starts a new count in the background if
     /// it is due.
     pub(crate) fn counts(&self, kvs: &Kvs, env: &Env) -> Vec<(Database, Count)> {
-        let (begin, mut last) = (env.clock.monotonic(), locked(&self.last));
+        let (begin, mut last) = (env.clock.monotonic(), self.last.lock());
         if begin >= last.next {
             last.next = Duration::MAX;
             let (entities, clock, last) =
                 (kvs.entities().clone(), env.clock.clone(), self.last.clone());
-            *locked(&self.counting) = Some(Background::run(async move {
+            *self.counting.lock() = Some(Background::run(async move {
                 let mut counts = Vec::new();
                 for database in Database::all() {
                     let count = Count::of(&entities.database(database)).await.ok();
@@ -73,7 +73,7 @@ impl KeyCounter {
                 }
                 let end = clock.monotonic();
                 let pause = end.saturating_sub(begin).saturating_mul(PAUSE);
-                *locked(&last) = Last { counts, next: end.saturating_add(pause) };
+                *last.lock() = Last { counts, next: end.saturating_add(pause) };
             }));
         }
         last.counts.clone()

@@ -5,12 +5,12 @@
 
 use std::fmt::Display;
 use std::mem;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 use kvs::Database;
 use kvs::memory::Pool;
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::client_info::ClientInfo;
@@ -43,7 +43,7 @@ pub(crate) struct Backlog {
 
 impl Backlog {
     fn push(&self, line: &[u8], bytes_max: usize) {
-        let mut slot = locked(&self.lines);
+        let mut slot = self.lines.lock();
         let Some(lines) = slot.as_mut() else { return };
         if lines.len() + line.len() > bytes_max {
             *slot = None;
@@ -73,7 +73,7 @@ impl Monitor {
         monitors: &Arc<Monitors>,
         client: &Arc<ClientInfo>,
     ) -> Result<Self, ErrorReply> {
-        let mut backlogs = locked(&monitors.backlogs);
+        let mut backlogs = monitors.backlogs.lock();
         if backlogs.len() >= MONITORS_MAX {
             return Err(ErrorReply::new(format!(
                 "ERR a node is limited to {MONITORS_MAX} monitors; close one, or use CLIENT KILL"
@@ -89,7 +89,7 @@ impl Monitor {
 
     /// Removes the lines that wait for this monitor.
     pub(crate) fn take_lines(&self) -> Vec<u8> {
-        locked(&self.backlog.lines).as_mut().map(mem::take).unwrap_or_default()
+        self.backlog.lines.lock().as_mut().map(mem::take).unwrap_or_default()
     }
 }
 
@@ -97,7 +97,7 @@ impl Drop for Monitor {
     fn drop(&mut self) {
         self.backlog.client.activity().is_monitor = false;
         let monitors = &self.monitors;
-        let mut backlogs = locked(&monitors.backlogs);
+        let mut backlogs = monitors.backlogs.lock();
         backlogs.retain(|other| !Arc::ptr_eq(other, &self.backlog));
         monitors.is_active.store(!backlogs.is_empty(), Ordering::Relaxed);
     }
@@ -120,7 +120,7 @@ impl Monitors {
         let mut line = format!("+{seconds}.{micros:06} [{database} {source}]").into_bytes();
         write_arguments(&mut line, arguments);
         line.extend_from_slice(b"\r\n");
-        let backlogs = locked(&self.backlogs);
+        let backlogs = self.backlogs.lock();
         // As much again may be on its way to the socket.
         let bytes_max = BACKLOG_BYTES_MAX.min(Pool::Messages.bytes() / 2 / backlogs.len().max(1));
         backlogs.iter().for_each(|backlog| backlog.push(&line, bytes_max));

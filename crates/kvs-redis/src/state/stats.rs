@@ -1,10 +1,9 @@
 //! The counters that `INFO` reports.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 
 /// Maximum number of error prefixes that are counted separately. Scripts can make up any number.
 const ERROR_PREFIXES_MAX: usize = 128;
@@ -96,7 +95,7 @@ impl Stats {
                 && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
         };
         let prefix = text.split(' ').next().filter(is_prefix).unwrap_or("ERR");
-        let mut counts = locked(&self.errors_by_prefix);
+        let mut counts = self.errors_by_prefix.lock();
         if counts.len() < ERROR_PREFIXES_MAX || counts.contains_key(prefix) {
             *counts.entry(prefix.to_owned()).or_default() += 1;
         }
@@ -126,7 +125,7 @@ impl Stats {
         let by_command =
             by_command.flat_map(|it| [&it.requests, &it.nanoseconds, &it.errors, &it.rejected]);
         totals.into_iter().chain(by_command).for_each(|counter| counter.set(0));
-        locked(&self.errors_by_prefix).clear();
+        self.errors_by_prefix.lock().clear();
     }
 
     /// Returns the fields of `INFO commandstats`.
@@ -149,7 +148,7 @@ impl Stats {
     /// Returns the fields of `INFO errorstats`.
     pub(crate) fn error_lines(&self) -> Vec<(String, String)> {
         let line = |(prefix, count)| (format!("errorstat_{prefix}"), format!("count={count}"));
-        locked(&self.errors_by_prefix).iter().map(line).collect()
+        self.errors_by_prefix.lock().iter().map(line).collect()
     }
 
     /// Returns the totals of the command with this index in the table.

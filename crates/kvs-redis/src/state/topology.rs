@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -16,6 +16,7 @@ use futures_util::future::join_all;
 use kvs::Kvs;
 use kvs::cluster::{Node, NodeId, OwnerCallError, RegionHandler};
 use kvs::env::Background;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -79,10 +80,6 @@ impl Topology {
         Self { advertised, servers: Mutex::default() }
     }
 
-    fn servers(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Endpoint, u8)>> {
-        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Asks the other members for their endpoints.
     async fn poll(&self, node: &Node) {
         let Some(layout) = node.layout() else { return };
@@ -91,7 +88,7 @@ impl Topology {
             layout.members().keys().copied().filter(|id| *id != node.id()).collect();
         let calls = others.iter().map(|id| owners.call(*id, REGION, Vec::new(), TIMEOUT));
         let replies = join_all(calls).await;
-        let mut servers = self.servers();
+        let mut servers = self.servers.lock();
         servers.retain(|id, _| *id == node.id() || others.contains(id));
         for (id, reply) in others.into_iter().zip(replies) {
             let has_no_server = matches!(reply, Err(OwnerCallError::NoRegion { .. }));
@@ -131,7 +128,7 @@ impl Topology {
         let peer_ip = node.layout().and_then(|it| Some(it.member(node.id())?.address.ip()));
         let endpoint = self.advertised.clone();
         let endpoint = endpoint.unwrap_or_else(|| Endpoint::of_listener(bound, peer_ip));
-        self.servers().insert(node.id(), (endpoint.clone(), 0));
+        self.servers.lock().insert(node.id(), (endpoint.clone(), 0));
         node.owners().on_call(REGION, Arc::new(Announcer(stop, endpoint)));
         self.poll(node).await;
         Some(Background::run(async move {
@@ -145,7 +142,7 @@ impl Topology {
 
     /// Returns the servers for a client that has connected to `local_ip`, the primary first.
     pub(crate) fn nodes(&self, me: NodeId, outage: &Outage, local_ip: IpAddr) -> Vec<ClusterNode> {
-        let servers = self.servers();
+        let servers = self.servers.lock();
         let (is_down, has_left) = (outage.is_down(), outage.has_left());
         let is_online = |id: &NodeId, misses: u8| match is_down {
             false => misses < MISSES_MAX,
@@ -165,7 +162,7 @@ impl Topology {
 
     /// Returns whether cluster clients see the server `me` as a replica.
     pub(crate) fn is_replica(&self, me: NodeId) -> bool {
-        self.servers().range(..me).any(|(_, (_, misses))| *misses < MISSES_MAX)
+        self.servers.lock().range(..me).any(|(_, (_, misses))| *misses < MISSES_MAX)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::future::ready;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use futures_util::future::{BoxFuture, FutureExt, join3};
 use kvs::Kvs;
@@ -15,6 +15,7 @@ use kvs_frontend::status::ring_status::{
     RingStatus,
 };
 use kvs_http::telemetry::process;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 /// A node during startup. It delegates to a [`Member`] once it has opened its store and joined the cluster.
@@ -34,7 +35,7 @@ impl Startup {
 
     /// Records why startup is blocked. Returns whether it was not blocked before.
     pub(super) fn set_obstacle(&self, obstacle: String) -> bool {
-        let mut known = self.obstacle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.obstacle.lock();
         known.replace(obstacle).is_none()
     }
 }
@@ -42,7 +43,7 @@ impl Startup {
 impl Node for Startup {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
         let Some(member) = self.member.get() else {
-            let obstacle = self.obstacle.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let obstacle = self.obstacle.lock().clone();
             let starting = "the node is starting, or waiting to join its cluster; see the log";
             return ready(Err(obstacle.unwrap_or_else(|| starting.to_owned()))).boxed();
         };

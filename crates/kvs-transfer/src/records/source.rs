@@ -2,10 +2,11 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::encoding::{Encoding, UTF_8_BOM};
+use parking_lot::Mutex;
 use tempfile::SpooledTempFile;
 
 use crate::progress::{Progress, Update};
@@ -114,7 +115,7 @@ pub struct Cursor(Source);
 impl Read for Cursor {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let Source { data, start, end, progress, .. } = &mut self.0;
-        let mut data = data.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut data = data.lock();
         data.seek(SeekFrom::Start(*start))?;
         let length = Read::take(&mut *data, *end - *start).read(buffer)?;
         *start += length as u64;

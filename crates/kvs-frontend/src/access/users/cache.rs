@@ -1,9 +1,10 @@
 //! A node's copy of the users, which authenticates clients without a request to the ring.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
+use parking_lot::RwLock;
 use tokio::sync::{Mutex, watch};
 
 use super::guesses::Guesses;
@@ -58,12 +59,8 @@ impl Users {
         }))
     }
 
-    fn state(&self) -> RwLockReadGuard<'_, State> {
-        self.0.state.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn update(&self, change: impl FnOnce(&mut State)) {
-        change(&mut self.0.state.write().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.0.state.write());
         self.0.version.fetch_add(1, Ordering::Release);
         self.0.changes.send_replace(());
     }
@@ -81,7 +78,7 @@ impl Users {
     }
 
     pub(super) fn known_list(&self) -> Option<Arc<UserList>> {
-        self.state().list.clone()
+        self.0.state.read().list.clone()
     }
 
     /// Returns the stored users.
@@ -105,12 +102,12 @@ impl Users {
     }
 
     pub fn has_password_file(&self) -> bool {
-        self.state().passwords.are_required()
+        self.0.state.read().passwords.are_required()
     }
 
     /// Returns the user of a client that hasn't authenticated, or `None` if it must.
     pub fn anonymous(&self) -> Option<Arc<User>> {
-        let state = self.state();
+        let state = self.0.state.read();
         let is_enabled = state.list.as_ref().is_some_and(|list| !list.is_default_disabled);
         (is_enabled && !state.passwords.are_required()).then(|| self.0.anonymous.clone())
     }
@@ -127,7 +124,7 @@ impl Users {
         if !self.has_password_file() {
             return self.anonymous();
         }
-        let access = self.state().passwords.access(password)?;
+        let access = self.0.state.read().passwords.access(password)?;
         Some(if access == Access::Full { &self.0.full } else { &self.0.read_only }.clone())
     }
 

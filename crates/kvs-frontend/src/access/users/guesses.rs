@@ -11,12 +11,10 @@
 
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
-
-use crate::locked;
 
 /// The time between the replies to one address, which is also the least delay of each.
 const ADDRESS_INTERVAL_MS: u64 = 500;
@@ -92,7 +90,7 @@ impl Guesses {
 
     /// Returns whether the password may be checked.
     pub(super) fn admits(&self, attempt: &Attempt) -> bool {
-        let tables = locked(&self.tables);
+        let tables = self.tables.lock();
         tables.accepted.get(attempt.credentials) == attempt.credentials
             || tables.refilled_ms.get(attempt.account) + REFILL_MS
                 <= attempt.began_ms + BUDGET * REFILL_MS
@@ -100,17 +98,17 @@ impl Guesses {
 
     /// Returns whether the address was still waiting for the reply to a wrong password.
     pub(super) fn is_suspect(&self, attempt: &Attempt) -> bool {
-        locked(&self.tables).reply_ms.get(attempt.address) > attempt.began_ms
+        self.tables.lock().reply_ms.get(attempt.address) > attempt.began_ms
     }
 
     /// Records that the password was right. It refunds nothing, because a guesser may know another password.
     pub(super) fn accept(&self, attempt: &Attempt) {
-        locked(&self.tables).accepted.set(attempt.credentials, attempt.credentials);
+        self.tables.lock().accepted.set(attempt.credentials, attempt.credentials);
     }
 
     /// Takes a token for a wrong password.
     pub(super) fn charge(&self, attempt: &Attempt) {
-        let refilled_ms = &mut locked(&self.tables).refilled_ms;
+        let refilled_ms = &mut self.tables.lock().refilled_ms;
         let start_ms = refilled_ms.get(attempt.account).max(attempt.began_ms);
         refilled_ms.set(attempt.account, start_ms + REFILL_MS);
     }
@@ -118,7 +116,7 @@ impl Guesses {
     /// Returns the time at which a failed attempt gets its reply. It counts from the attempt's start, so that it doesn't
     /// reveal whether a slow hash was computed.
     pub(super) fn schedule_reply(&self, attempt: &Attempt) -> Instant {
-        let (mut tables, began_ms) = (locked(&self.tables), attempt.began_ms);
+        let (mut tables, began_ms) = (self.tables.lock(), attempt.began_ms);
         let after = |last_ms: u64, interval_ms: u64| {
             (last_ms.max(began_ms) + interval_ms).min(last_ms.max(began_ms + DELAY_MAX_MS))
         };

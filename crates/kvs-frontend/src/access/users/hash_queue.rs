@@ -5,12 +5,11 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread::available_parallelism;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
-
-use crate::locked;
 
 /// Whether a login is trusted, and its number. The greatest runs next.
 type Priority = (bool, u64);
@@ -47,7 +46,7 @@ impl HashQueue {
     pub(super) async fn acquire(&self, is_suspect: bool) -> Permit {
         let (wake, woken) = oneshot::channel();
         let permit = {
-            let mut state = locked(&self.0);
+            let mut state = self.0.lock();
             state.logins += 1;
             let permit = Permit { queue: self.0.clone(), priority: (!is_suspect, state.logins) };
             if state.free_slots > 0 {
@@ -64,7 +63,7 @@ impl HashQueue {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let mut state = locked(&self.queue);
+        let mut state = self.queue.lock();
         let had_slot = state.waiting.remove(&self.priority).is_none();
         if had_slot && state.waiting.pop_last().is_none() {
             state.free_slots += 1;
@@ -91,6 +90,6 @@ mod tests {
             assert!(waiting.iter_mut().flatten().all(|login| login.now_or_never().is_none()));
         }
         drop(running);
-        assert_eq!(locked(&queue.0).free_slots, 1);
+        assert_eq!(queue.0.lock().free_slots, 1);
     }
 }

@@ -2,14 +2,13 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::login::LoginError;
 use super::user::Denied;
-use crate::locked;
 use crate::log_throttle::Throttle;
 
 /// The number of entries that are kept.
@@ -175,7 +174,7 @@ impl Refusals {
                 && (it.object == refusal.object || it.user == NO_USER)
                 && at.elapsed() <= GROUPED_WITHIN
         };
-        let mut entries = locked(&self.entries);
+        let mut entries = self.entries.lock();
         let earlier = entries.iter().position(is_repeated).and_then(|index| entries.remove(index));
         let count = earlier.map_or(0, |entry| entry.count) + 1;
         entries.push_front(Entry { refusal, count, at: Instant::now() });
@@ -184,10 +183,10 @@ impl Refusals {
 
     /// Returns up to `count` entries, newest first.
     pub fn newest(&self, count: usize) -> Vec<Entry> {
-        locked(&self.entries).iter().take(count).cloned().collect()
+        self.entries.lock().iter().take(count).cloned().collect()
     }
 
     pub fn clear(&self) {
-        locked(&self.entries).clear();
+        self.entries.lock().clear();
     }
 }

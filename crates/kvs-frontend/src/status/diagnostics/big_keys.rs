@@ -1,14 +1,14 @@
 //! Runs size scans on demand, one at a time, and caches the latest.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::Kvs;
 use kvs::env::Background;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::locked;
 use crate::status::size_scan::SizeScan;
 
 /// How long a result is reused at least.
@@ -35,7 +35,7 @@ impl ScanCache {
     /// Returns the latest finished scan, or else the first one while it runs. Starts a scan if one is due.
     pub(super) async fn latest(&self, kvs: &Kvs) -> Arc<SizeScan> {
         let (scan, previous, started, mut due) = {
-            let mut run = locked(&self.0);
+            let mut run = self.0.lock();
             let outdated =
                 run.take_if(|it| it.due.borrow().is_some_and(|due| due <= Instant::now()));
             let run = run.get_or_insert_with(|| Run::start(kvs, outdated.map(|it| it.scan)));

@@ -7,14 +7,13 @@
 
 use std::cell::Cell;
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs::Database;
 use kvs::limits::PARTITION_BYTES_MAX;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::locked;
 use crate::status::top::KEYS_MAX;
 
 /// The number of samples per second above which fewer requests are sampled.
@@ -75,7 +74,7 @@ impl Sampler {
     }
 
     fn add(&self, stored: Vec<u8>, requests: u64) {
-        let mut sketch = locked(&self.sketch);
+        let mut sketch = self.sketch.lock();
         *sketch.counts.entry(stored).or_default() += requests as f64;
         if sketch.counts.len() >= 2 * KEYS_MAX {
             sketch.counts = hottest(sketch.counts.drain().collect()).into_iter().collect();
@@ -90,7 +89,7 @@ impl Sampler {
 
     /// Decays the counts, and adapts the sampling to the load. Call it once a second.
     pub(super) fn tick(&self) {
-        let mut sketch = locked(&self.sketch);
+        let mut sketch = self.sketch.lock();
         let seconds = sketch.ticked.elapsed().as_secs_f64();
         let decay = (-seconds / DECAY_SECONDS).exp();
         sketch.counts.retain(|_, count| {
@@ -105,7 +104,7 @@ impl Sampler {
 
     /// Returns the hottest keys, in no particular order.
     pub(super) fn rates(&self) -> KeyRates {
-        let sketch = locked(&self.sketch);
+        let sketch = self.sketch.lock();
         let seconds = (sketch.window + sketch.ticked.elapsed().as_secs_f64()).max(1.0);
         hottest(sketch.counts.iter().map(|(key, count)| (key.clone(), count / seconds)).collect())
     }
@@ -148,7 +147,7 @@ mod tests {
                 sampler.count(Database::ZERO, || [key()]);
             }
             let (samples, keys) = {
-                let sketch = locked(&sampler.sketch);
+                let sketch = sampler.sketch.lock();
                 (sketch.samples, sketch.counts.len())
             };
             assert!(samples < 6 * SAMPLES_PER_SECOND && keys < 2 * KEYS_MAX, "{samples}, {keys}");

@@ -1,14 +1,13 @@
 //! The resource usage and request rate of this node.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::available_parallelism;
 
 use kvs::Kvs;
 use kvs::memory::MemoryBudget;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::locked;
 use crate::status::top::NodeStats;
 use crate::status::usage::{Usage, data_bytes};
 
@@ -47,7 +46,7 @@ impl Load {
     pub(super) fn tick(&self, commands_per_second: u64, connections: usize) {
         let usage = Usage::now().map(|usage| (Instant::now(), usage));
         let ops_per_second = commands_per_second + self.http_requests.swap(0, Ordering::Relaxed);
-        let mut latest = locked(&self.latest);
+        let mut latest = self.latest.lock();
         let cpu_percent = latest.usage.zip(usage).map(|((then, before), (now, after))| {
             let cpu_seconds = |it: Usage| it.user_seconds + it.system_seconds;
             // Ticks follow each other immediately after a stall.
@@ -58,7 +57,7 @@ impl Load {
     }
 
     pub(super) fn stats(&self, kvs: &Kvs) -> NodeStats {
-        let Sample { usage, cpu_percent, ops_per_second, connections } = *locked(&self.latest);
+        let Sample { usage, cpu_percent, ops_per_second, connections } = *self.latest.lock();
         let disk = kvs.node().and_then(|node| node.store().disk_room());
         NodeStats {
             uptime_seconds: self.started.elapsed().as_secs(),

@@ -2,14 +2,13 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::locked;
 use crate::status::printable::printable;
 
 /// Redis' default for `slowlog-log-slower-than`.
@@ -109,11 +108,11 @@ impl SlowLog {
 
     pub fn set_length_max(&self, length_max: u64) {
         self.length_max.store(length_max, Ordering::Relaxed);
-        locked(&self.state).trim(length_max);
+        self.state.lock().trim(length_max);
     }
 
     pub fn add(&self, entry: Entry) {
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         let id = state.next_id;
         state.next_id += 1;
         state.bytes += entry.bytes();
@@ -122,16 +121,16 @@ impl SlowLog {
     }
 
     pub fn len(&self) -> usize {
-        locked(&self.state).entries.len()
+        self.state.lock().entries.len()
     }
 
     pub fn clear(&self) {
-        locked(&self.state).trim(0);
+        self.state.lock().trim(0);
     }
 
     /// Returns the `count` newest entries with their ids, newest first.
     pub fn newest(&self, count: usize) -> Vec<(u64, Entry)> {
-        locked(&self.state).entries.iter().take(count).cloned().collect()
+        self.state.lock().entries.iter().take(count).cloned().collect()
     }
 
     /// Like [`newest`](Self::newest), as a report of `node`.

@@ -7,7 +7,6 @@ use kvs::EntityName;
 use kvs::entities::Place;
 use kvs_frontend::access;
 use kvs_frontend::access::users::Categories;
-use kvs_frontend::locked;
 use kvs_frontend::port::RedisStrings;
 
 use super::cursor::{self, Cursor};
@@ -114,7 +113,7 @@ async fn randomkey(call: &mut Call, _: Request) -> CommandResult {
     let buckets = layout.map_or(1, |layout| u64::from(layout.hashing().buckets()));
     let random = &call.server.env.random;
     let part = u32::try_from(random.next_u64() % buckets).unwrap_or_default();
-    let after = locked(random_after).get(&database).cloned().unwrap_or_default();
+    let after = random_after.lock().get(&database).cloned().unwrap_or_default();
     let mut position = Place { part, after };
     let mut is_first_round = true;
     let found = loop {
@@ -122,7 +121,7 @@ async fn randomkey(call: &mut Call, _: Request) -> CommandResult {
             access::names_from(call.entities(), &call.user, b"", position, RANDOM_SAMPLE).await?;
         if !page.names.is_empty() {
             let after = page.next.map(|next| next.after).unwrap_or_default();
-            locked(random_after).insert(database, after);
+            random_after.lock().insert(database, after);
             let chosen = random.next_u64() as usize % page.names.len();
             break page.names.into_iter().nth(chosen).map(|found| found.name);
         }

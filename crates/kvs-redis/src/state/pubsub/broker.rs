@@ -2,13 +2,14 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use kvs::entities::Bytes;
 use kvs::memory::Pool;
 use kvs_frontend::access::glob;
+use parking_lot::{RwLock, RwLockWriteGuard};
 use tokio::time::Instant;
 
 use super::mailbox::{Delivery, Mailbox, Shared};
@@ -125,7 +126,7 @@ impl Subscriptions {
 
 impl Broker {
     pub(super) fn handle(&self, request: &Request) -> Response {
-        let state = self.read();
+        let state = self.state.read();
         match request {
             Request::Publish(message) => Response::Count(self.deliver(&state, message)),
             Request::Receivers { kind, channel } => {
@@ -161,7 +162,7 @@ impl Broker {
 
     /// Disconnects the clients that were already subscribed when a message was lost, `age` ago.
     pub(super) fn disconnect_older_than(&self, age: Duration) {
-        for (mailbox, since) in self.read().clients.values() {
+        for (mailbox, since) in self.state.read().clients.values() {
             if since.elapsed() >= age {
                 mailbox.disconnect("missed");
             }
@@ -170,12 +171,12 @@ impl Broker {
 
     /// Returns the number of names of this kind that have subscribers.
     pub(crate) fn names(&self, kind: Kind) -> usize {
-        self.read().names[kind].len()
+        self.state.read().names[kind].len()
     }
 
     /// Returns the number of clients with a subscription.
     pub(crate) fn subscribers(&self) -> usize {
-        self.read().clients.len()
+        self.state.read().clients.len()
     }
 
     /// Returns the total size of the undelivered messages.
@@ -183,11 +184,7 @@ impl Broker {
         self.backlog.load(Ordering::Relaxed)
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, Subscriptions> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn write(&self) -> RwLockWriteGuard<'_, Subscriptions> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
+        self.state.write()
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use kvs::entities::Bytes;
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 
 use super::{Kind, Message, PubSub, Request};
 use crate::wire::ErrorReply;
@@ -31,7 +31,7 @@ impl Deferred {
         let (kind, channel) = (message.kind, message.channel.clone());
         let key = (kind, channel.clone());
         {
-            let mut buffer = locked(&self.0);
+            let mut buffer = self.0.lock();
             if buffer.bytes + message.bytes() > BYTES_MAX {
                 return Err(ErrorReply::new(format!(
                     "ERR a transaction or script can publish at most {BYTES_MAX} bytes; this message was not published"
@@ -44,13 +44,13 @@ impl Deferred {
             }
         }
         let count = pubsub.broadcast(Request::Receivers { kind, channel }).response().await.count();
-        locked(&self.0).receivers.insert(key, count);
+        self.0.lock().receivers.insert(key, count);
         Ok(count)
     }
 
     /// Publishes the buffered messages in order, and waits for the other nodes to deliver them.
     pub(crate) async fn publish(&self, pubsub: &PubSub) {
-        let messages = mem::take(&mut *locked(&self.0)).messages;
+        let messages = mem::take(&mut *self.0.lock()).messages;
         let sent: Vec<_> =
             messages.into_iter().map(|it| pubsub.broadcast(Request::Publish(it))).collect();
         for broadcast in sent {

@@ -7,14 +7,14 @@
 //! A member without a Redis port, or of an earlier release, has no handler for these calls and no subscribers.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs::cluster::{NodeId, OwnerCallError, Owners, RegionHandler};
 use kvs::env::Background;
 use kvs::memory::Pool;
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -76,7 +76,7 @@ impl Link {
     pub(super) fn send(&self, request: &Arc<Request>) -> Option<Receipt> {
         let (respond, response) = oneshot::channel();
         let entry = Entry { request: request.clone(), respond };
-        let mut state = locked(&self.queue.state);
+        let mut state = self.queue.state.lock();
         if state.is_stalled && !entry.is_message() {
             return None;
         }
@@ -102,7 +102,7 @@ impl Receipt {
     pub(super) async fn wait(self, deadline: Instant) -> Option<Response> {
         let response = timeout_at(deadline, self.response).await;
         if response.is_err() {
-            locked(&self.queue.state).is_stalled = true;
+            self.queue.state.lock().is_stalled = true;
             self.queue.filled.notify_one();
         }
         response.ok()?.ok()
@@ -114,7 +114,7 @@ impl Queue {
     async fn ready(&self) {
         loop {
             let needs_probe = {
-                let state = locked(&self.state);
+                let state = self.state.lock();
                 if !state.entries.is_empty() {
                     return;
                 }
@@ -130,7 +130,7 @@ impl Queue {
 
     /// Removes the next batch, and the loss that it must report.
     fn take_batch(&self) -> (Vec<Entry>, Option<Instant>) {
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         let (mut entries, mut bytes) = (Vec::new(), 0);
         while let Some(entry) = state.entries.pop_front() {
             bytes += entry.request.bytes();
@@ -160,11 +160,11 @@ async fn send_batches(queue: Arc<Queue>, owners: Arc<dyn Owners>, peer: NodeId, 
         };
         let Some(responses) = responses else {
             let lost_now = entries.iter().any(Entry::is_message).then(Instant::now);
-            let mut state = locked(&queue.state);
+            let mut state = queue.state.lock();
             state.lost_at = state.lost_at.max(lost_at).max(lost_now);
             continue;
         };
-        locked(&queue.state).is_stalled = false;
+        queue.state.lock().is_stalled = false;
         for (entry, response) in entries.into_iter().zip(responses) {
             // The client may have stopped waiting.
             drop(entry.respond.send(response));
@@ -186,7 +186,7 @@ impl Inbound {
 
     fn handle(&self, from: NodeId, batch: &Batch<Request>) -> Vec<Response> {
         {
-            let mut latest = locked(&self.latest);
+            let mut latest = self.latest.lock();
             let (link, number) = latest.entry(from).or_default();
             // A call that its sender has given up can arrive after the next one, which has reported it as lost.
             if *link == batch.link && *number > batch.number {

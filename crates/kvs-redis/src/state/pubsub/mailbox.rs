@@ -1,10 +1,10 @@
 //! The messages that wait to be sent to one subscriber.
 
 use std::mem;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::wire::Message;
@@ -100,7 +100,7 @@ impl Mailbox {
             return;
         }
         self.backlog.fetch_add(bytes, Ordering::Relaxed);
-        let mut queue = locked(&self.queue);
+        let mut queue = self.queue.lock();
         queue.push(delivery);
         if queue.len() == 1 {
             self.filled.notify_one();
@@ -123,14 +123,14 @@ impl Mailbox {
 
     /// Waits until a message is queued. Cancel-safe.
     pub(crate) async fn filled(&self) {
-        while locked(&self.queue).is_empty() {
+        while self.queue.lock().is_empty() {
             self.filled.notified().await;
         }
     }
 
     /// Removes all queued messages. Each stays in the backlog until it is [sent](Self::sent).
     pub(crate) fn take(&self) -> Vec<Delivery> {
-        mem::take(&mut *locked(&self.queue))
+        mem::take(&mut *self.queue.lock())
     }
 
     pub(crate) fn sent(&self, delivery: &Delivery) {

@@ -19,13 +19,13 @@ mod wire;
 
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::Kvs;
 use kvs::cluster::NodeId;
 use kvs::env::Env;
-use kvs_frontend::locked;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -147,7 +147,7 @@ impl PubSub {
         let Some(node) = self.kvs.node() else { return Vec::new() };
         let Some(layout) = node.layout() else { return Vec::new() };
         let (members, request) = (layout.members(), Arc::new(request));
-        let mut links = locked(&self.links);
+        let mut links = self.links.lock();
         links.retain(|peer, _| members.contains_key(peer));
         let receipts = members.keys().filter(|peer| **peer != node.id()).filter_map(|peer| {
             let start = || Link::start(node.owners(), *peer, self.env.random.next_u64());

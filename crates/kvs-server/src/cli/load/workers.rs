@@ -10,7 +10,8 @@ use futures_util::future::join_all;
 use indicatif::ProgressBar;
 use kvs::Key;
 use kvs::client::{Address, ClientError, Connection, Link};
-use tokio::time::{Instant, sleep};
+use kvs::env::Backoff;
+use tokio::time::Instant;
 
 use super::ack_log::AckLog;
 use super::records::Record;
@@ -19,10 +20,8 @@ use crate::cli::progress::{self, Unit};
 
 /// The number of records that a connection pipelines.
 const BATCH: usize = 8;
-/// The initial retry delay.
-const BACKOFF_MIN: Duration = Duration::from_millis(20);
-/// The maximum retry delay.
-const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// The delays between retries.
+const BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 
 /// The records to process and the servers to use.
 pub(super) struct Workload<'a> {
@@ -112,15 +111,14 @@ impl Workers<'_> {
         let start = Instant::now();
         // `None` if the deadline overflows, which means no deadline.
         let deadline = start.checked_add(self.workload.patience);
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF;
         while let Err(error) = self.attempt(link, &mut waiting).await {
             let is_over = deadline.is_some_and(|deadline| Instant::now() >= deadline);
             if is_over || self.stopping.get() || !error.is_retryable() {
                 return Err(error);
             }
             link.move_on();
-            sleep(backoff).await;
-            backoff = (2 * backoff).min(BACKOFF_MAX);
+            backoff.wait().await;
             self.stats.borrow_mut().retried += waiting.len();
         }
         let mut stats = self.stats.borrow_mut();

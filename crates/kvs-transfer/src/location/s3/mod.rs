@@ -4,9 +4,9 @@
 //!
 //! - [`transport`]: retries. [`backoff`]: the pauses between them. [`xml`]: errors and listings.
 
-mod backoff;
 #[cfg(test)]
 mod mock;
+mod retries;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -33,7 +33,7 @@ use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, Ret
 use tokio::time::sleep;
 
 use super::{Entry, S3Options, until};
-use backoff::Backoff;
+use retries::Retries;
 use transport::Connector;
 
 /// The size of a part, unless an upload would then have more than [`PARTS_MAX`].
@@ -52,7 +52,7 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A client for one bucket.
 pub(super) struct Bucket {
     client: AmazonS3,
-    backoff: Backoff,
+    retries: Retries,
 }
 
 impl Bucket {
@@ -61,22 +61,22 @@ impl Bucket {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        Self::with_variables(bucket, args, variables.collect(), Backoff::default())
+        Self::with_variables(bucket, args, variables.collect(), Retries::default())
     }
 
     fn with_variables(
         bucket: &str,
         args: &S3Options,
         variables: Vec<(String, String)>,
-        backoff: Backoff,
+        retries: Retries,
     ) -> Result<Self> {
         let refused = |problem| Failure::Refused(format!("cannot use s3://{bucket}: {problem}"));
         let builder = configure(args, variables).map_err(refused)?;
         // The HTTP client needs a process-wide provider. This fails if one is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let builder = builder.with_http_connector(Connector(backoff.clone()));
+        let builder = builder.with_http_connector(Connector(retries.clone()));
         let client = builder.with_bucket_name(bucket).build();
-        Ok(Self { client: client.map_err(|error| refused(one_line(&error)))?, backoff })
+        Ok(Self { client: client.map_err(|error| refused(one_line(&error)))?, retries })
     }
 
     /// Uploads a file, and checks the size of the object. If that fails or `stop` completes, the upload is aborted.
@@ -140,12 +140,12 @@ impl Bucket {
         // The server may still be assembling the object for an earlier attempt.
         let may_appear =
             error.kind() == ErrorKind::NotFound || error.to_string().contains("NoSuchUpload");
-        let mut backoff = self.backoff.clone();
+        let mut retries = self.retries.clone();
         while let Ok(now) = self.size_and_etag(key).await {
             if now != before && now.is_some_and(|(stored, _)| stored == size) {
                 return Ok(());
             }
-            if !may_appear || !backoff.wait().await {
+            if !may_appear || !retries.wait().await {
                 break;
             }
         }

@@ -26,8 +26,8 @@ const TRANSIENT: [Fault; 6] = [
 fn client(server: SocketAddr, timeout: &str, window: Duration) -> Bucket {
     let args = S3Options { endpoint: Some(format!("http://{server}")), ..S3Options::default() };
     let variables = owned(&[KEYS[0], KEYS[1], ("AWS_TIMEOUT", timeout)]);
-    let backoff = Backoff::new(Duration::from_micros(100), window);
-    Bucket::with_variables("bucket", &args, variables, backoff).unwrap()
+    let retries = Retries::new(Duration::from_micros(100), window);
+    Bucket::with_variables("bucket", &args, variables, retries).unwrap()
 }
 
 fn patient(server: &Mock) -> Bucket {

@@ -4,22 +4,21 @@
 //! `400 RequestTimeout`, and most errors inside a 200. Repeating a request loses no data: at worst it leaves an empty
 //! multipart upload behind.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use axum::http::{Method, StatusCode};
 use futures_util::TryStreamExt;
 use kvs_frontend::error::one_line;
-use kvs_frontend::locked;
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
     ReqwestConnector,
 };
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::backoff::Backoff;
+use super::retries::Retries;
 use super::{PART_BYTES, xml};
 
 /// The size limit of a response. The largest regular one is a part of a download.
@@ -32,14 +31,14 @@ const TRANSIENT_CODES: &[&str] =
 
 /// Creates the library's HTTP clients, each with this backoff.
 #[derive(Debug)]
-pub(super) struct Connector(pub(super) Backoff);
+pub(super) struct Connector(pub(super) Retries);
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let client = ReqwestConnector::default().connect(options)?;
         Ok(HttpClient::new(Transport {
             client,
-            backoff: self.0.clone(),
+            retries: self.0.clone(),
             last_warning: Mutex::default(),
         }))
     }
@@ -48,7 +47,7 @@ impl HttpConnector for Connector {
 #[derive(Debug)]
 struct Transport {
     client: HttpClient,
-    backoff: Backoff,
+    retries: Retries,
     last_warning: Mutex<Option<Instant>>,
 }
 
@@ -68,7 +67,7 @@ impl From<HttpError> for Problem {
 #[async_trait]
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let (mut backoff, mut attempts) = (self.backoff.clone(), 0);
+        let (mut retries, mut attempts) = (self.retries.clone(), 0);
         let problem = loop {
             attempts += 1;
             let error = match self.attempt(request.clone()).await {
@@ -79,7 +78,7 @@ impl HttpService for Transport {
             if attempts == 1 {
                 self.warn_of_retries(request.method(), &error);
             }
-            if !backoff.wait().await {
+            if !retries.wait().await {
                 break format!("gave up after attempt {attempts}: {error}");
             }
             tracing::info!(method = %request.method(), attempts, error, "retrying an S3 request");
@@ -91,10 +90,10 @@ impl HttpService for Transport {
 impl Transport {
     /// Reports the first failure of a request, because a wrong endpoint would otherwise look like a hang.
     fn warn_of_retries(&self, method: &Method, error: &str) {
-        let mut last_warning = locked(&self.last_warning);
+        let mut last_warning = self.last_warning.lock();
         if last_warning.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *last_warning = Some(Instant::now());
-            let seconds = self.backoff.window().as_secs();
+            let seconds = self.retries.window().as_secs();
             tracing::warn!(%method, %error, "an S3 request failed, and is retried for up to {seconds} s");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvs::env::Env;
+use kvs::env::{Backoff, Env};
 use tokio::time::{Instant, sleep};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
@@ -12,21 +12,21 @@ const RETRY_WINDOW: Duration = Duration::from_secs(45);
 
 /// The state of one request's retries. Each request starts from a copy of its client's.
 #[derive(Clone, Debug)]
-pub(super) struct Backoff {
-    pause: Duration,
+pub(super) struct Retries {
+    backoff: Backoff,
     window: Duration,
     first_failure: Option<Instant>,
 }
 
-impl Default for Backoff {
+impl Default for Retries {
     fn default() -> Self {
         Self::new(FIRST_PAUSE, RETRY_WINDOW)
     }
 }
 
-impl Backoff {
+impl Retries {
     pub(super) fn new(first_pause: Duration, window: Duration) -> Self {
-        Self { pause: first_pause, window, first_failure: None }
+        Self { backoff: Backoff::new(first_pause, PAUSE_MAX), window, first_failure: None }
     }
 
     /// Returns how long a request is retried.
@@ -40,8 +40,7 @@ impl Backoff {
             return false;
         }
         let percent = 50 + (Env::system().random.next_u64() % 51) as u32;
-        sleep(self.pause * percent / 100).await;
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        sleep(self.backoff.next_delay() * percent / 100).await;
         true
     }
 }
@@ -52,7 +51,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn retries_span_the_window_from_the_first_failure() {
-        let (mut backoff, mut retries) = (Backoff::default(), 0);
+        let (mut backoff, mut retries) = (Retries::default(), 0);
         sleep(RETRY_WINDOW * 2).await;
         let first_failure = Instant::now();
         while backoff.wait().await {
