@@ -14,6 +14,7 @@ pub type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 /// The reason that a command failed.
 #[derive(Debug)]
+#[non_exhaustive]
 pub enum Failure {
     /// The requested item does not exist. Nothing changed.
     NotFound(String),

@@ -124,7 +124,7 @@ pub(super) async fn serve(
             biased;
             result = connection.as_mut() => {
                 if let Err(error) = result {
-                    tracing::debug!(%from, %error, "an HTTP connection failed");
+                    tracing::debug!(target: "kvs::http::connection", %from, %error, "an HTTP connection failed");
                 }
                 break;
             }

@@ -13,6 +13,8 @@ use utoipa::ToSchema;
 
 use super::response::ApiError;
 
+const TARGET: &str = "kvs::http::jobs";
+
 /// The number of jobs kept in the history.
 const JOBS_MAX: usize = 100;
 
@@ -120,7 +122,7 @@ impl Jobs {
         };
         list.jobs.push_front(job.clone());
         list.jobs.truncate(JOBS_MAX);
-        tracing::info!(id, job = ?kind, "job started");
+        tracing::info!(target: TARGET, id, job = ?kind, "job started");
         let (this, future) = (self.clone(), run(ProgressReporter { jobs: self.clone(), id }));
         list.running = Some(Background::run(async move {
             match future.await {
@@ -154,9 +156,9 @@ impl Jobs {
         let job = list.jobs.iter_mut().find(|job| job.id == id && job.state == State::Running);
         let Some(job) = job else { return };
         match &error {
-            Some(error) => tracing::warn!(id, ?state, %error, "job finished"),
+            Some(error) => tracing::warn!(target: TARGET, id, ?state, %error, "job finished"),
             None => tracing::info!(
-                id,
+                target: TARGET, id,
                 ?state,
                 users = job.users.map(tracing::field::debug),
                 "job finished"

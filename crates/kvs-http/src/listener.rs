@@ -82,7 +82,7 @@ impl Pool {
         }
         if self.warnings.admit().is_some() {
             tracing::warn!(
-                "HTTP clients are waiting for a free connection; see --http-max-connections"
+                target: "kvs::http::listener", "HTTP clients are waiting for a free connection; see --http-max-connections"
             );
         }
         self.is_exhausted.store(true, Ordering::Relaxed);

@@ -1,6 +1,14 @@
-//! Files in and out of a kvs store: Redis' RDB files, CSV and JSON records, exports, and archives in object storage.
+//! Moves data in and out of a kvs store: embedded, a node of a cluster, or a client.
 //!
-//! The hidden modules serve the other front ends, and may change in any release.
+//! - [`rdb`] imports the files of Redis and Valkey.
+//! - [`export`] exports any data type as CSV or JSON Lines, and imports such files.
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `search` | the export and import of search indexes |
+//! | `s3` | archives in S3, for the server's backups |
+//!
+//! Hidden items serve the other crates of kvs, and may change in any release.
 
 #[doc(hidden)]
 pub mod columns;
@@ -10,15 +18,16 @@ pub mod counts;
 pub mod coverage;
 #[doc(hidden)]
 pub mod documents;
-#[doc(hidden)]
 pub mod export;
 #[doc(hidden)]
 pub mod location;
 #[doc(hidden)]
 pub mod progress;
-#[doc(hidden)]
 pub mod rdb;
 #[doc(hidden)]
 pub mod records;
 #[doc(hidden)]
 pub mod table;
+
+#[doc(inline)]
+pub use kvs_frontend::error::Failure as Error;

@@ -21,15 +21,18 @@ pub enum Update {
 pub struct Progress(Arc<dyn Fn(Update) + Send + Sync>);
 
 impl Progress {
+    /// Wraps `callback`.
     pub fn new(callback: impl Fn(Update) + Send + Sync + 'static) -> Self {
         Self(Arc::new(callback))
     }
 
+    #[doc(hidden)]
     pub fn report(&self, update: Update) {
         (self.0)(update);
     }
 
     /// Returns a reader that reports how many bytes have been read from `inner`.
+    #[doc(hidden)]
     pub fn reader<R: Read>(self, inner: R) -> Reader<R> {
         Reader { inner, position: 0, progress: self }
     }

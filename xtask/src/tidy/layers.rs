@@ -113,10 +113,34 @@ pub(super) const LAYERS: &[Layer] = &[
         behind: &[],
     },
     Layer {
-        name: "kvs-server",
-        holds: "the `kvs` binary: server and CLI",
+        name: "kvs-frontend",
+        holds: "what the front ends share: parsers, replies, users, TLS and status reports",
         may_use: &["kvs-store"],
         behind: &[],
+    },
+    Layer {
+        name: "kvs-transfer",
+        holds: "import and export: RDB, CSV and JSON files, and archives in S3",
+        may_use: &["kvs-store", "kvs-frontend"],
+        behind: &[],
+    },
+    Layer {
+        name: "kvs-redis",
+        holds: "the Redis port",
+        may_use: &["kvs-store", "kvs-frontend", "kvs-transfer"],
+        behind: &[],
+    },
+    Layer {
+        name: "kvs-http",
+        holds: "the HTTP port: `/v1`, health checks, the console, metrics",
+        may_use: &["kvs-store", "kvs-frontend", "kvs-transfer"],
+        behind: &[],
+    },
+    Layer {
+        name: "kvs-server",
+        holds: "a builder that starts both ports, users and scheduled backups; the `kvs` binary",
+        may_use: &["kvs-store", "kvs-frontend", "kvs-transfer"],
+        behind: &[("kvs-redis", "server"), ("kvs-http", "server")],
     },
     Layer {
         name: "kvs-testkit",

@@ -4,12 +4,12 @@ use super::layers::Layer;
 use super::workspace::{File, Workspace};
 use super::{Violation, imports};
 
-/// The checked source directories, each with its table of modules. A file obeys the table of every directory that it is in.
+/// The checked source directories, each with its table of modules.
 const CRATES: &[(&str, &[Layer])] = &[
     ("crates/kvs-rng/src/", MODULES),
     ("crates/kvs-consistency/src/", COMMANDS),
     ("crates/kvs-server/src/", SERVER),
-    ("crates/kvs-server/src/resp/", REDIS),
+    ("crates/kvs-redis/src/", REDIS),
     ("crates/kvs-core/src/", CORE),
 ];
 /// The path of this file, for messages.
@@ -381,8 +381,6 @@ fn module_of<'a>(root: &str, path: &'a str) -> Option<&'a str> {
 
 fn check_file(root: &str, modules: &[Layer], file: &File) -> Vec<Violation> {
     let Some(name) = module_of(root, &file.path) else { return Vec::new() };
-    let parents = root.split_once("/src/").map_or("", |(_, parents)| parents);
-    let parents = Vec::from_iter(parents.split_terminator('/'));
     let Some(index) = modules.iter().position(|module| module.name == name) else {
         let what = format!("`{name}` is not in the table of modules ({PATH})");
         return vec![Violation::new(&file.path, 1, what)];
@@ -391,10 +389,7 @@ fn check_file(root: &str, modules: &[Layer], file: &File) -> Vec<Violation> {
     let may_use = own.first().map_or(&[][..], |module| module.may_use);
     let mut found = Vec::new();
     for import in imports::read(file) {
-        let Some(&used) = import.path.strip_prefix(parents.as_slice()).and_then(<[_]>::first)
-        else {
-            continue;
-        };
+        let Some(&used) = import.path.first() else { continue };
         let is_allowed = match import.is_test {
             true => used == "tests" || above.iter().any(|module| module.name == used),
             false => may_use.contains(&used),
@@ -477,15 +472,8 @@ mod tests {
         let (path, text) = ("crates/kvs-consistency/src/command/a.rs", "use crate::routing::A;");
         let violations = check(&Workspace::new(serde_json::json!([]), &[(path, text)]));
         assert_eq!(violations[0].what, "the module `command` may not use `routing`");
-        let (path, text) = ("crates/kvs-server/src/http/a.rs", "use crate::resp::Server;");
+        let (path, text) = ("crates/kvs-redis/src/call/a.rs", "use crate::batch::B;");
         let violations = check(&Workspace::new(serde_json::json!([]), &[(path, text)]));
-        assert_eq!(violations[0].what, "the module `http` may not use `resp`");
-        let path = "crates/kvs-server/src/resp/call/a.rs";
-        let text = "use crate::resp::wire::A;\nuse crate::resp::batch::B;\nuse crate::http::C;";
-        let violations = check(&Workspace::new(serde_json::json!([]), &[(path, text)]));
-        assert_eq!(
-            Vec::from_iter(violations.iter().map(|violation| violation.what.as_str())),
-            ["the module `resp` may not use `http`", "the module `call` may not use `batch`"]
-        );
+        assert_eq!(violations[0].what, "the module `call` may not use `batch`");
     }
 }

@@ -6,7 +6,7 @@ use kvs::{Files, env};
 pub fn collect_garbage(files: Files) {
     env::spawn(async move {
         if let Err(error) = files.cleanup().await {
-            tracing::debug!(%error, "file garbage collection failed; the next run will retry");
+            tracing::debug!(target: "kvs::frontend::file_gc", %error, "file garbage collection failed; the next run will retry");
         }
     });
 }

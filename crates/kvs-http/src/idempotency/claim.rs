@@ -115,7 +115,7 @@ impl Claim {
     pub(crate) async fn end(&self, end: End) {
         if let Err(error) = self.store_if(Self::is_own, State::Ended(end)).await {
             let error = error.message();
-            tracing::warn!(error, "cannot store the response to a request with an idempotency key");
+            tracing::warn!(target: "kvs::http::idempotency::claim", error, "cannot store the response to a request with an idempotency key");
         }
     }
 

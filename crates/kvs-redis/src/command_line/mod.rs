@@ -128,7 +128,7 @@ fn audit(user: &User, from: SocketAddr, command: &Command, request: &Request) {
     // The connection logs administrative commands.
     if may_change && command.audit_of(request) == Audit::Never {
         let key = command.keys(request).next().map(|key| shown(key));
-        tracing::info!(user = user.name(), %from, command = command.name, key, "audited request");
+        tracing::info!(target: "kvs::resp::command_line", user = user.name(), %from, command = command.name, key, "audited request");
     }
 }
 

@@ -146,7 +146,7 @@ pub(crate) async fn put_back(server: &Server, pops: impl Iterator<Item = (PopReq
         if let Err(error) = result {
             let key = pop.command.keys(&pop.request).next().map(|key| shown(key));
             let (command, database) = (pop.command.name, pop.database);
-            tracing::error!(command, %database, key, %error, "failed to put back the items of a pop whose client has left");
+            tracing::error!(target: "kvs::resp::commands::put_back", command, %database, key, %error, "failed to put back the items of a pop whose client has left");
         }
     }
 }

@@ -104,7 +104,7 @@ impl Scripts {
             && let Ok(script) = self.compile(script).await
             && let Err(error) = cache.store(kvs, &script, Origin::Eval).await
         {
-            tracing::debug!(%error, "a script was not stored in the ring");
+            tracing::debug!(target: "kvs::resp::script", %error, "a script was not stored in the ring");
         }
     }
 

@@ -67,7 +67,9 @@ impl Pool {
         let job = move |state: &mut Option<Vm>| {
             let vm = match state.take().map_or_else(Vm::new, Ok) {
                 Ok(vm) => vm,
-                Err(error) => return tracing::error!(%error, "could not create a Lua state"),
+                Err(error) => {
+                    return tracing::error!(target: "kvs::resp::script::pool", %error, "could not create a Lua state");
+                }
             };
             let output = vm.begin(stop).map(|()| work(&vm));
             *state = vm.finish(idle_bytes_max());

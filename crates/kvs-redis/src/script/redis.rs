@@ -9,6 +9,8 @@ use super::source::digest;
 use super::stop;
 use crate::wire::{Limits, Protocol, REDIS_VERSION};
 
+const TARGET: &str = "kvs::resp::script::redis";
+
 const CONSTANTS: [(&str, u8); 9] = [
     ("LOG_DEBUG", 0),
     ("LOG_VERBOSE", 1),
@@ -141,9 +143,9 @@ fn log(arguments: &Arguments<'_>) -> Result<()> {
     }
     let text = String::from_utf8_lossy(bytes.trim_ascii_end());
     match level {
-        3 => tracing::warn!(?text, "script log"),
-        2 => tracing::info!(?text, "script log"),
-        _ => tracing::debug!(?text, "script log"),
+        3 => tracing::warn!(target: TARGET, ?text, "script log"),
+        2 => tracing::info!(target: TARGET, ?text, "script log"),
+        _ => tracing::debug!(target: TARGET, ?text, "script log"),
     }
     Ok(())
 }

@@ -24,7 +24,9 @@ const INFERRED_MAX: usize = 20_000;
 pub struct ReadOptions {
     /// Declared types.
     pub types: BTreeMap<String, Column>,
+    /// The order of day, month and year, for dates that allow several.
     pub date_order: Option<DateOrder>,
+    /// Whether numbers have a decimal point or a decimal comma.
     pub decimal_mark: Option<DecimalMark>,
     /// Further markers for a missing value, in columns of any type.
     pub nulls: Vec<String>,

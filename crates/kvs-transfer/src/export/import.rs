@@ -28,10 +28,15 @@ const BATCH_BYTES: usize = 2 << 20;
 pub struct ImportOptions {
     /// The type to import into. The default is that of the export, or of the existing entity.
     pub kind: Option<String>,
+    /// The column of a member's name.
     pub member: Option<String>,
+    /// The columns of a score.
     pub score: Vec<String>,
+    /// The columns of a record's key.
     pub key: Vec<String>,
+    /// The column of a value.
     pub value: Option<String>,
+    /// The column of a feed entry's time, or of a score's.
     pub time: Option<String>,
     /// Whether the entries of a feed's export get new numbers and times.
     pub append: bool,
@@ -42,6 +47,7 @@ pub struct ImportOptions {
     /// How to read the numbers and dates of a file that is not an export.
     pub read: ReadOptions,
     /// `None` if the store checks the rights itself.
+    #[doc(hidden)]
     pub rights: Option<Arc<dyn KeyRights>>,
 }
 
@@ -63,6 +69,7 @@ impl ImportOptions {
 pub struct Imported {
     /// The type of the entity.
     pub kind: &'static str,
+    /// What became of the records.
     pub counts: Counts,
     /// Notes for the user on how the file was read.
     pub notes: Vec<String>,

@@ -18,7 +18,9 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// The file format of an export.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Format {
+    /// Comma-separated values, with a header.
     Csv,
+    /// One JSON object per line.
     #[default]
     JsonLines,
 }
@@ -37,6 +39,7 @@ impl FromStr for Format {
 
 /// Whole lines of an export.
 pub struct Chunk {
+    /// The lines, each with its line break.
     pub text: String,
     /// The number of records in `text`.
     pub records: u64,

@@ -23,7 +23,7 @@ use s3::Bucket;
 
 /// The target of the log lines of this module and its submodules.
 #[cfg(feature = "s3")]
-pub const LOG_TARGET: &str = module_path!();
+pub const LOG_TARGET: &str = "kvs::common::location";
 
 /// The location of an archive, or of a directory of archives.
 #[derive(Clone, Debug, PartialEq, Eq)]

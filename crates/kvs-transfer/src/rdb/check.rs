@@ -1,6 +1,7 @@
 //! The first pass of an import, which reads the whole file and changes nothing.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use kvs::Database;
 use kvs::entities::Executor;
@@ -22,6 +23,7 @@ const KINDS_MAX: usize = 1_000;
 
 /// The number of some keys, and the first few names.
 #[derive(Debug, Default)]
+#[doc(hidden)]
 pub struct Examples {
     pub count: u64,
     pub examples: Vec<String>,
@@ -39,8 +41,28 @@ impl Examples {
     }
 }
 
+/// Formats the keys as `"a", "b", "c" and 7 more`.
+impl fmt::Display for Examples {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = Vec::from_iter(self.examples.iter().map(|name| format!("{name:?}"))).join(", ");
+        match self.count - self.examples.len() as u64 {
+            0 => f.write_str(&names),
+            more => write!(f, "{names} and {} more", grouped(more)),
+        }
+    }
+}
+
+/// Formats a number with thousands separators.
+pub(super) fn grouped(number: u64) -> String {
+    match number / 1_000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", grouped(thousands), number % 1_000),
+    }
+}
+
 /// What an import would do.
 #[derive(Debug, Default)]
+#[doc(hidden)]
 pub struct Report {
     /// The number of keys in each database of the file, whether selected or not.
     pub sources: BTreeMap<u64, u64>,
@@ -57,7 +79,7 @@ pub struct Report {
 }
 
 /// Validates the file. `store` is `None` if it doesn't exist yet.
-pub async fn check(
+pub(super) async fn check(
     source: &Source,
     plan: &Plan,
     store: Option<&Executor>,

@@ -29,16 +29,16 @@ const BATCHES_MAX: usize = 4;
 /// The size of the temporary store's cache, and of its write buffer.
 const SCRATCH_MEMORY_BYTES: usize = 16 << 20;
 
-/// Writes the keys of a file that has been [checked](super::check()), and returns their number.
+/// Writes the keys of a file that has been [checked](super::check::check), and returns their number.
 ///
 /// # Errors
 /// [`Failure::Incomplete`], also if `stop` completes first. Each key is then either complete or not readable at all.
-pub async fn load(
+pub(super) async fn load(
     source: &Source,
     plan: &Plan,
     store: &Executor,
     progress: &Progress,
-    stop: impl Future<Output = Failure>,
+    stop: impl Future<Output = Failure> + Send,
 ) -> Result<u64> {
     let stop = pin!(stop);
     let mut loader =
@@ -52,9 +52,10 @@ pub async fn load(
     }
     loaded.map(|()| loader.written).map_err(|failure| {
         // Resuming would keep the old keys that haven't been replaced yet.
-        let flag = if plan.existing == Existing::Replace { "--replace" } else { "--keep-existing" };
+        let option =
+            if plan.existing == Existing::Replace { plan.names.replace } else { plan.names.keep };
         let what =
-            format!("the import stopped after {} keys; run it again with {flag}", loader.written);
+            format!("the import stopped after {} keys; run it again with {option}", loader.written);
         match failure {
             Failure::Store(error) => Failure::Incomplete { what, source: Some(Box::new(error)) },
             failure => Failure::Incomplete {
@@ -65,7 +66,7 @@ pub async fn load(
     })
 }
 
-type Stop<'a> = Pin<&'a mut (dyn Future<Output = Failure> + 'a)>;
+type Stop<'a> = Pin<&'a mut (dyn Future<Output = Failure> + Send + 'a)>;
 
 fn check(stop: &mut Stop<'_>) -> Result {
     stop.now_or_never().map_or(Ok(()), Err)

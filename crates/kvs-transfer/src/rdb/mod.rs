@@ -1,21 +1,34 @@
-//! Redis' RDB format, for `kvs import dump.rdb`, `RESTORE` and `DUMP`.
+//! Imports the RDB files of Redis and Valkey.
 //!
-//! | layer | modules |
-//! |---|---|
-//! | bytes | [`format`](mod@format) has the codes, [`input`] reads numbers and strings, and [`packed`] the compact containers |
-//! | values | [`value`] and [`stream`] decode every encoding into the [`record`]s, in parts of about 1 MiB |
-//! | framing | [`file`](mod@file) reads a file, `payload` the argument of `RESTORE`, and `encode` writes the reply of `DUMP` |
-//! | store | [`write`](mod@write) stores a part. An import runs [`check()`] and then [`load()`], each over one [`source`] |
-//!
-//! The input is untrusted. No buffer is sized by an announced length, and the reader's memory doesn't grow with a value,
-//! except for the hashes in [`duplicates`] and the pending entries of one consumer group.
+//! ```
+//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let directory = tempfile::tempdir()?;
+//! # let path = directory.path().join("dump.rdb");
+//! # std::fs::write(&path, b"REDIS0003\x00\x04club\x07Arsenal\xff")?;
+//! let kvs = kvs::Kvs::memory();
+//! let imported = kvs_transfer::rdb::import(&kvs, path, Default::default()).await?;
+//! assert_eq!(imported.keys, 1);
+//! # Ok(()) }
+//! ```
+
+// | layer | modules |
+// |---|---|
+// | bytes | `format` has the codes, `input` reads numbers and strings, and `packed` the compact containers |
+// | values | `value` and `stream` decode every encoding into the `record`s, in parts of about 1 MiB |
+// | framing | `file` reads a file, `payload` the argument of `RESTORE`, and `encode` writes the reply of `DUMP` |
+// | store | `write` stores a part. An `import` runs `check` and then `load`, each over one `source` |
+//
+// The input is untrusted. No buffer is sized by an announced length, and the reader's memory doesn't grow with a value,
+// except for the hashes in `duplicates` and the pending entries of one consumer group.
 
 mod check;
 mod duplicates;
+#[doc(hidden)]
 pub mod encode;
 mod error;
 mod file;
 mod format;
+mod import;
 mod input;
 mod load;
 mod loss;
@@ -30,9 +43,13 @@ mod tests;
 mod value;
 mod write;
 
-pub use check::{Examples, Report, check};
-pub use load::load;
+#[doc(hidden)]
+pub use check::{Examples, Report};
+pub use import::{Checked, Imported, Options, count, import};
+#[doc(hidden)]
 pub use payload::{Payload, PayloadError};
-pub use plan::{Existing, Plan};
+pub use plan::{Existing, OptionNames};
+#[doc(hidden)]
 pub use source::{Source, is_rdb_file};
+#[doc(hidden)]
 pub use write::is_redis_type;

@@ -12,24 +12,50 @@ use super::record::{Key, Part};
 const LOADING: &str = "loading";
 
 /// What to do with a key that exists already.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Existing {
     /// Import nothing at all.
+    #[default]
     Refuse,
+    /// Overwrite it with the key in the file.
     Replace,
+    /// Skip the key in the file.
     Keep,
+}
+
+/// What messages call the options of an import.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct OptionNames {
+    pub source: &'static str,
+    pub target: &'static str,
+    pub replace: &'static str,
+    pub keep: &'static str,
+    pub skip: &'static str,
+}
+
+impl OptionNames {
+    pub(super) const FIELDS: Self = Self {
+        source: "`source_database`",
+        target: "`database`",
+        replace: "`Existing::Replace`",
+        keep: "`Existing::Keep`",
+        skip: "`skip_unsupported`",
+    };
 }
 
 /// The choices of an import.
 #[derive(Clone, Copy, Debug)]
-pub struct Plan {
+pub(super) struct Plan {
     /// The only database of the file to import, if any.
-    pub source: Option<u64>,
+    pub(super) source: Option<u64>,
     /// The database to import into. By default, each one keeps its number.
-    pub target: Option<Database>,
-    pub existing: Existing,
+    pub(super) target: Option<Database>,
+    pub(super) existing: Existing,
+    pub(super) skip_unsupported: bool,
     /// Keys that have expired by this time are dropped.
-    pub now_ms: u64,
+    pub(super) now_ms: u64,
+    pub(super) names: &'static OptionNames,
 }
 
 /// The fate of a key.

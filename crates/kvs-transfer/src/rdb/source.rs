@@ -25,6 +25,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 const SAVE_INSTEAD: &str = "start Redis on it, run SAVE, and import dump.rdb";
 
 /// An RDB file that can be read several times. It stays open, so Redis may replace it with a newer one at any time.
+#[doc(hidden)]
 pub struct Source {
     pub name: String,
     pub bytes: u64,

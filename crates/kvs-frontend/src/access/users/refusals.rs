@@ -11,6 +11,8 @@ use super::login::LoginError;
 use super::user::Denied;
 use crate::log_throttle::Throttle;
 
+const TARGET: &str = "kvs::frontend::users::refusals";
+
 /// The number of entries that are kept.
 pub const ACL_LOG_ENTRIES_MAX: usize = 128;
 /// A refusal that is repeated within this time counts in the same entry.
@@ -143,7 +145,7 @@ impl Refusals {
         let lines = if refusal.user == NO_USER { &self.no_user_lines } else { &self.other_lines };
         let Some(suppressed) = lines.admit() else { return };
         tracing::warn!(
-            port = refusal.context.port(),
+            target: TARGET, port = refusal.context.port(),
             from = refusal.from.map(tracing::field::display),
             user = refusal.user.as_str(),
             reason = refusal.reason.name(),
@@ -158,7 +160,7 @@ impl Refusals {
         metrics::counter!("kvs_authentication_failures_total").increment(1);
         if let Some(suppressed) = self.login_lines.admit() {
             tracing::warn!(
-                port = refusal.context.port(),
+                target: TARGET, port = refusal.context.port(),
                 from = refusal.from.map(tracing::field::display),
                 user = refusal.user.as_str(),
                 suppressed = (suppressed > 0).then_some(suppressed),

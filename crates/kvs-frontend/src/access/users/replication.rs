@@ -29,6 +29,8 @@ use crate::cluster::has_level_3;
 use crate::cluster::may_exist;
 use crate::log_throttle::Throttle;
 
+const TARGET: &str = "kvs::frontend::users::replication";
+
 /// The name of the copy in the data directory.
 const FILE: &str = "users";
 /// The name under which nodes register their handler.
@@ -66,7 +68,7 @@ impl LocalCopy {
         if let Err(error) = &saved
             && WARNINGS.admit().is_some()
         {
-            tracing::warn!(%error, "cannot save the users in the data directory; retrying");
+            tracing::warn!(target: TARGET, %error, "cannot save the users in the data directory; retrying");
         }
         self.is_saved = saved.is_ok();
     }
@@ -103,7 +105,7 @@ impl Users {
             }
             _ => return users,
         };
-        tracing::warn!(problem, "cannot read the users in the data directory; asking the ring");
+        tracing::warn!(target: TARGET, problem, "cannot read the users in the data directory; asking the ring");
         users.set_list(None);
         users
     }
@@ -117,7 +119,7 @@ impl Users {
             let refreshed = timeout(CALL_TIMEOUT, self.refresh(kvs)).await;
             if !matches!(refreshed, Ok(Ok(()))) {
                 tracing::warn!(
-                    "the users are unknown until the ring responds; only the password files work"
+                    target: TARGET, "the users are unknown until the ring responds; only the password files work"
                 );
                 self.set_list(None);
             }
@@ -259,7 +261,7 @@ impl Follower {
             let refreshed = self.users.refresh(&self.kvs).await;
             let size = self.users.0.copy.lock().await.bytes.as_ref().map(Vec::len);
             if let Err(error) = refreshed {
-                tracing::debug!(%error, "cannot read the users");
+                tracing::debug!(target: TARGET, %error, "cannot read the users");
                 if size.is_none() {
                     self.fetch().await;
                 }

@@ -85,8 +85,10 @@ pub struct Selection {
     pub text: Option<String>,
     /// The field that sorts the results of a search.
     pub sort: Option<String>,
+    /// Whether `sort` puts the largest value first.
     pub is_descending: bool,
     /// `None` if the store checks the rights itself.
+    #[doc(hidden)]
     pub rights: Option<Arc<dyn KeyRights>>,
 }
 

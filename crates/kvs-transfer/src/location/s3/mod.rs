@@ -119,7 +119,7 @@ impl Bucket {
             if let Err(error) =
                 until(out_of_time, async { ok_if_missing(upload.abort().await) }).await
             {
-                tracing::warn!(%key, %error, "cannot abort a multipart upload; its parts remain in the bucket");
+                tracing::warn!(target: "kvs::common::location::s3", %key, %error, "cannot abort a multipart upload; its parts remain in the bucket");
             }
         }
         uploaded

@@ -21,6 +21,8 @@ use tokio::time::Instant;
 use super::retries::Retries;
 use super::{PART_BYTES, xml};
 
+const TARGET: &str = "kvs::common::location::s3::transport";
+
 /// The size limit of a response. The largest regular one is a part of a download.
 const RESPONSE_BYTES_MAX: usize = 2 * PART_BYTES as usize;
 /// The shortest time between two warnings about retries. An upload may have thousands of requests.
@@ -81,7 +83,7 @@ impl HttpService for Transport {
             if !retries.wait().await {
                 break format!("gave up after attempt {attempts}: {error}");
             }
-            tracing::info!(method = %request.method(), attempts, error, "retrying an S3 request");
+            tracing::info!(target: TARGET, method = %request.method(), attempts, error, "retrying an S3 request");
         };
         Err(HttpError::new_boxed(HttpErrorKind::Unknown, problem.into()))
     }
@@ -94,7 +96,7 @@ impl Transport {
         if last_warning.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *last_warning = Some(Instant::now());
             let seconds = self.retries.window().as_secs();
-            tracing::warn!(%method, %error, "an S3 request failed, and is retried for up to {seconds} s");
+            tracing::warn!(target: TARGET, %method, %error, "an S3 request failed, and is retried for up to {seconds} s");
         }
     }
 
