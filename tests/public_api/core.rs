@@ -161,14 +161,24 @@ mod engine_rocksdb {
     methods! { Tuning { options } }
 }
 
+mod entity_capability {
+    use kvs_core::entity::capability::{Catalog, ChangeLogs, Cluster, Snapshots, Transactions};
+
+    trait_items! { Catalog { names, count, survey, block_restores } }
+    trait_items! { ChangeLogs { log_of, logs, wait_for_locks } }
+    trait_items! { Cluster { is_upgraded, supports, part_of, part, flush, resume, neighbour } }
+    trait_items! { Snapshots { view, header, pin, pinned } }
+    trait_items! { Transactions { begin_all, try_extend, submit_all, rows_at, watch, is_unchanged } }
+}
+
 mod entity {
     use kvs_core::entity::{
-        Begun, By, Changed, Changes, Collection, CollectionState, CommandId, EntityName,
-        EntityStore, Gone, HeaderCache, Held, KeyCount, Loading, LocalEntities, Locks, Names, Part,
-        Place, RESULTS_KEPT, Ranks, RemoteSubscription, Rows, Scanned, Scope, Started, Submitted,
-        SubscriptionUpdate, Survey, Turn, View, Watches, alone, changes, lay_over, lock, ranks,
-        run, start, start_beside, start_with_header, start_with_header_or, try_start_with_header,
-        with_counts, within,
+        Begun, By, CapabilityRef, Changed, Changes, Collection, CollectionState, CommandId,
+        EntityName, EntityStore, Gone, HeaderCache, Held, KeyCount, Loading, LocalEntities, Locks,
+        Names, Part, Place, RESULTS_KEPT, Ranks, RemoteSubscription, Rows, Scanned, Scope, Started,
+        Submitted, SubscriptionUpdate, Survey, Turn, View, Watches, alone, changes, lay_over, lock,
+        ranks, run, start, start_beside, start_with_header, start_with_header_or,
+        try_start_with_header, with_counts, within,
     };
 
     variants! { Begun { Turn, Done } }
@@ -180,8 +190,10 @@ mod entity {
         begin, submit, rows, try_begin, begin_all, submit_all, resume, neighbour, is_upgraded,
         watch, is_unchanged, check_writable, confirms_reads, view, header, try_header, hold, held,
         names, count, part, part_of, gone, survey, flush, unloaded, ledger, ledgers, settled, rows_of,
-        header_of, try_extend, rows_at,
+        header_of, try_extend, rows_at, supports, changes, as_transactions, as_snapshots, as_catalog,
+        as_change_logs, as_cluster,
     } }
+    methods! { dyn EntityStore { transactions, snapshots, catalog, change_logs, cluster } }
     methods! { HeaderCache { forget, forget_all, get, keep, new } }
     fields! { KeyCount { keys, expiring, next, .. } }
     methods! { KeyCount { of } }

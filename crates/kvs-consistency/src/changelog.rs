@@ -147,7 +147,7 @@ pub(crate) async fn writes_for(
 ) -> Result<Vec<(Arc<[u8]>, Batch)>> {
     let mut writes = BTreeMap::<_, Batch>::new();
     for name in names {
-        let Some(log) = store.ledger(name) else { continue };
+        let Some(log) = store.change_logs().log_of(name) else { continue };
         for follower in followers(&*store.rows(), &log).await? {
             if follower.follows(name) {
                 put_entry(writes.entry(log.clone()).or_default(), follower.number, name, env);
@@ -172,7 +172,9 @@ async fn acknowledge(
     if names.is_empty() {
         return Ok(());
     }
-    let Begun::Turn(turn) = store.begin_all(names, options).await? else { return Ok(()) };
+    let Begun::Turn(turn) = store.transactions().begin_all(names, options).await? else {
+        return Ok(());
+    };
     let (rows, mut batch) = (store.rows(), Batch::new());
     for mark in marks {
         let row = entry_key(number, &mark.name.0);
@@ -181,7 +183,7 @@ async fn acknowledge(
             batch = batch.delete(row);
         }
     }
-    store.submit_all(turn, vec![(log, batch.making_room())], Vec::new()).await
+    store.transactions().submit_all(turn, vec![(log, batch.making_room())], Vec::new()).await
 }
 
 /// Subscribes an index to one bucket, and marks a page of existing keys as dirty, starting at `place`. Returns the
@@ -197,9 +199,10 @@ async fn follow(
     let log = |scope| Changelog::new(scope, name.clone());
     entity::run(store, name.clone(), options, |scope| log(scope).follow(&follower)).await?;
     // Commands in flight may not have seen the subscription.
-    store.settled().await;
+    store.change_logs().wait_for_locks().await;
     let Some(place) = place else { return Ok(None) };
-    let page = store.names(follower.common_prefix(), &place, ENTRIES_MAX, options).await?;
+    let page =
+        store.catalog().names(follower.common_prefix(), &place, ENTRIES_MAX, options).await?;
     let mut batch = Batch::new();
     for found in page.names {
         if DataType::named(&found.kind).is_some_and(|data_type| data_type.has_changelog)
@@ -227,7 +230,7 @@ async fn unfollow(
     let more = unfollowing.await?;
     if more {
         // Commands in flight may still add entries.
-        store.settled().await;
+        store.change_logs().wait_for_locks().await;
     }
     Ok(more)
 }

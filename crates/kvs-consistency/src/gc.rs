@@ -51,7 +51,7 @@ pub(crate) async fn run<P>(
     while pause(delay).await.is_ok() {
         let Some(store) = store.upgrade() else { return };
         for (name, data_type) in courier.due(env.clock.now_ms()) {
-            let _no_restore = store.unloaded().await;
+            let _no_restore = store.catalog().block_restores().await;
             courier.visit(&*store, &name, data_type, &env).await.ok();
         }
         let started = env.clock.monotonic();
@@ -109,13 +109,17 @@ pub(crate) async fn step(
     cursor: &Place,
     env: &Env,
 ) -> (bool, Option<Place>) {
-    let _no_restore = store.unloaded().await;
-    let Survey { gone, live, next, .. } = match store.survey(cursor, STEP_ENTITIES).await {
+    let _no_restore = store.catalog().block_restores().await;
+    let Survey { gone, live, next, .. } = match store.catalog().survey(cursor, STEP_ENTITIES).await
+    {
         Ok(survey) => survey,
         // One unreadable bucket must not keep the walk from the others.
         Err(_) => {
             let next = cursor.part.saturating_add(1);
-            return (false, ((next as usize) < store.ledgers().len()).then(|| Place::part(next)));
+            return (
+                false,
+                ((next as usize) < store.change_logs().logs().len()).then(|| Place::part(next)),
+            );
         }
     };
     let gone = gone.into_iter().map(|name| (name, None));

@@ -140,7 +140,7 @@ pub trait Dba: Send + Sync + 'static {
     }
 
     /// Returns up to `limit` head rows, in order, of the partitions that start with `prefix` and sort after `after`.
-    /// Costs one seek per partition. Call `EntityStore::names` instead.
+    /// Costs one seek per partition. Call `Catalog::names` instead.
     #[doc(hidden)]
     async fn heads(&self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Heads> {
         match self.wrapped() {

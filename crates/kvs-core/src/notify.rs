@@ -343,7 +343,7 @@ impl RemoteSubscription {
 const WATCHED_MAX: usize = 65_536;
 
 /// The entities that were [watched](Self::watch) and have not [changed](Self::changed) since, each with a unique token. Stores
-/// use it to implement [`EntityStore::watch`](crate::EntityStore::watch).
+/// use it to implement [`Transactions::watch`](crate::entity::capability::Transactions::watch).
 ///
 /// The table is kept in memory only. An entity that is missing from the table counts as changed.
 #[derive(Debug, Default)]

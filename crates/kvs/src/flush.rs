@@ -56,7 +56,7 @@ impl Kvs {
     }
 
     async fn flush(&self, extent: Extent, options: &CallOptions) -> Result<bool> {
-        let Some(node) = self.node().filter(|node| node.entities().is_upgraded()) else {
+        let Some(node) = self.node().filter(|node| node.entities().cluster().is_upgraded()) else {
             return Ok(false);
         };
         let has_begun = AtomicBool::new(false);
@@ -97,10 +97,12 @@ impl Kvs {
             if !chunks.is_empty() {
                 return Ok(());
             }
-            shared.extend(Database::all().skip(1).map(|it| store.part_of(&it.qualify(b""))));
+            shared.extend(
+                Database::all().skip(1).map(|it| store.cluster().part_of(&it.qualify(b""))),
+            );
         }
         let used = stream::try_unfold(0, move |from| async move {
-            let next = store.part(from).await?;
+            let next = store.cluster().part(from).await?;
             Ok::<_, Error>(next.map(|(bucket, name)| ((bucket, name), bucket.saturating_add(1))))
         });
         let flushed = used.try_for_each_concurrent(AT_ONCE, |(bucket, name)| {
@@ -111,7 +113,9 @@ impl Kvs {
                 }
                 has_begun.store(true, Ordering::Relaxed);
                 for spared in SPARED {
-                    if store.part_of(spared) == Some(bucket) && self.has_entity(spared).await? {
+                    if store.cluster().part_of(spared) == Some(bucket)
+                        && self.has_entity(spared).await?
+                    {
                         return self.remove_all_but_spared(bucket, options).await;
                     }
                 }

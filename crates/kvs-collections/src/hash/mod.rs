@@ -39,7 +39,7 @@ const CURSOR_BYTES: usize = 6;
 const KEY_PREFIX_BYTES: usize = 1 + size_of::<u32>() + CURSOR_BYTES;
 /// The maximum length of a field in bytes.
 const FIELD_BYTES_MAX: usize = CLUSTERING_BYTES_MAX - KEY_PREFIX_BYTES;
-/// The maximum number of fields that one command writes. They fit into one batch, and a script can't pass more.
+/// The maximum number of fields that one command writes. They fit into one batch.
 const FIELDS_AT_ONCE_MAX: usize = 9_000;
 /// The number of rows of older generations that each write deletes.
 const SWEPT_AT_ONCE: usize = 100;

@@ -153,11 +153,11 @@ impl Command {
 
     /// Fails if the command needs a feature level that the cluster hasn't reached.
     pub(crate) fn check_level(&self, store: &dyn EntityStore, name: &[u8]) -> Result<()> {
-        if Database::is_reserved(name) && !store.supports(name, Since::Level2) {
+        if Database::is_reserved(name) && !store.cluster().supports(name, Since::Level2) {
             let operation = "a database other than 0";
             return Err(DbaError::Unsupported { operation, on: BEFORE_UPGRADE });
         }
-        let is_refused = |since| since >= Since::Level2 && !store.supports(name, since);
+        let is_refused = |since| since >= Since::Level2 && !store.cluster().supports(name, since);
         // A transaction may hold a command of any level.
         let newest = if matches!(self, Self::Together(_)) { Since::Level3 } else { self.since() };
         if !is_refused(newest) {

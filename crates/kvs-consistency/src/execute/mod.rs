@@ -124,7 +124,7 @@ pub(crate) async fn try_start(
 
 /// Returns the command that replaces `command` on a cluster below feature level 2, boxed to keep futures small.
 fn before_upgrade(store: &dyn EntityStore, name: &[u8], command: &Command) -> Option<Box<Command>> {
-    command.before_upgrade(|| store.supports(name, Since::Level2)).map(Box::new)
+    command.before_upgrade(|| store.cluster().supports(name, Since::Level2)).map(Box::new)
 }
 
 /// Waits for the commit and returns the reply.
@@ -201,8 +201,12 @@ async fn with_rows(
 ) -> Result<Started<Answer>, Failure> {
     let rows = CallOptions::default();
     match command {
-        Command::Hold => return Ok((Answer::value(store.hold(name, options).await?), None)),
-        Command::Flush => return Ok((Answer::value(store.flush(&name, options).await?), None)),
+        Command::Hold => {
+            return Ok((Answer::value(store.snapshots().pin(name, options).await?), None));
+        }
+        Command::Flush => {
+            return Ok((Answer::value(store.cluster().flush(&name, options).await?), None));
+        }
         Command::Watch => {
             let watched = Box::pin(transaction::watch(store, name, options)).await?;
             return Ok((Answer::value(watched), None));
@@ -215,7 +219,8 @@ async fn with_rows(
             if !query.is_query() {
                 return Err(Failure::invalid_command("only a query can run against a snapshot"));
             }
-            let answer = Box::pin(query.apply(store.held(moment), &name, &rows, env)).await?;
+            let snapshot = store.snapshots().pinned(moment);
+            let answer = Box::pin(query.apply(snapshot, &name, &rows, env)).await?;
             return Ok((answer, None));
         }
         Command::Several(batch) => {
@@ -223,13 +228,16 @@ async fn with_rows(
             return Ok((Answer::value(answers), None));
         }
         Command::Names { prefix, place, limit } => {
-            let names = store.names(&prefix.0, &place, page_items(limit), options);
-            return Ok((Answer::value(names.await?), None));
+            let names =
+                store.catalog().names(&prefix.0, &place, page_items(limit), options).await?;
+            return Ok((Answer::value(names), None));
         }
         Command::Count { place } => {
-            let count =
-                store.count(Database::of(&name), &place, page_items(PAGE_ITEMS_MAX), options);
-            return Ok((Answer::value(count.await?), None));
+            let count = store
+                .catalog()
+                .count(Database::of(&name), &place, page_items(PAGE_ITEMS_MAX), options)
+                .await?;
+            return Ok((Answer::value(count), None));
         }
         Command::Ledger(command) if !command.is_query() => {
             let answer = Box::pin(command.run(store, name, options, env)).await?;

@@ -64,7 +64,7 @@ impl Command {
     /// Drops the claim if `store` can't store shapes yet.
     pub(crate) fn for_store(self, store: &dyn EntityStore, name: &[u8]) -> Self {
         match self {
-            Self::Typed(typed) if !store.supports(name, Since::Level2) => typed.command,
+            Self::Typed(typed) if !store.cluster().supports(name, Since::Level2) => typed.command,
             command => command,
         }
     }

@@ -86,7 +86,7 @@ impl Entities for Local {
     }
 
     fn checks_types(&self, name: &[u8]) -> bool {
-        self.store.supports(name, Since::Level2)
+        self.store.cluster().supports(name, Since::Level2)
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {
@@ -94,11 +94,11 @@ impl Entities for Local {
     }
 
     fn ledgers(&self) -> Vec<Arc<[u8]>> {
-        self.store.ledgers()
+        self.store.change_logs().logs()
     }
 
     fn ledger(&self, name: &[u8]) -> Option<Arc<[u8]>> {
-        self.store.ledger(name)
+        self.store.change_logs().log_of(name)
     }
 
     fn rows(&self) -> Option<Arc<dyn Dba>> {

@@ -88,7 +88,7 @@ impl NodeEntities {
         }
         if query.is_header_only() {
             let header = match self.store.try_header(name, options) {
-                None => self.store.header(name, options).await?,
+                None => self.store.snapshots().header(name, options).await?,
                 kept => kept,
             };
             if let Some(header) = header {
@@ -108,7 +108,9 @@ impl NodeEntities {
         options: &CallOptions,
     ) -> Result<Option<Answer>> {
         for _ in 0..VIEWS_MAX {
-            let Some(view) = self.store.view(name, options).await? else { return Ok(None) };
+            let Some(view) = self.store.snapshots().view(name, options).await? else {
+                return Ok(None);
+            };
             let (rows, defaults) = (view.rows(), CallOptions::default());
             let applied = Box::pin(query.clone().apply(rows, name, &defaults, &self.env)).await;
             if !view.end() {
@@ -200,7 +202,7 @@ impl NodeEntities {
         options: &CallOptions,
     ) -> Result<Answer> {
         if let Command::Names { place, .. } | Command::Count { place } = &mut command {
-            place.part = self.store.part_of(name).unwrap_or_default();
+            place.part = self.store.cluster().part_of(name).unwrap_or_default();
         }
         self.forward(name, command, options).await
     }
@@ -213,7 +215,7 @@ impl NodeEntities {
         limit: u32,
         options: &CallOptions,
     ) -> Result<Answer> {
-        let Some((part, name)) = self.store.part(place.part).await? else {
+        let Some((part, name)) = self.store.cluster().part(place.part).await? else {
             return Ok(Answer::value(Names::default()));
         };
         let place = if part == place.part { place } else { Place::part(part) };
@@ -230,7 +232,7 @@ impl NodeEntities {
 
     /// Like [`names`](Self::names), but counts them.
     async fn count(&self, place: Place, options: &CallOptions) -> Result<Answer> {
-        let Some((part, name)) = self.store.part(place.part).await? else {
+        let Some((part, name)) = self.store.cluster().part(place.part).await? else {
             return Ok(Answer::value(KeyCount::default()));
         };
         let place = if part == place.part { place } else { Place::part(part) };
@@ -270,7 +272,7 @@ impl NodeEntities {
         // Checked after the call, because the owner's protocol version is known only once it is connected.
         let is_unknown = since > Since::FirstRelease
             && answer.is_decode_failure()
-            && !self.store.supports(name, since);
+            && !self.store.cluster().supports(name, since);
         Ok(if is_unknown { Failure::unknown_command().into() } else { answer })
     }
 }
@@ -286,7 +288,7 @@ impl Entities for NodeEntities {
         // Below feature level 2, `run` checks each command against what the other nodes know.
         if Command::is_listing(&command)
             || Command::is_lease(&command)
-            || !self.store.supports(name, Since::Level2)
+            || !self.store.cluster().supports(name, Since::Level2)
         {
             return self.run(name, Command::from_bytes(&command)?, options).await;
         }
@@ -406,7 +408,7 @@ impl Entities for NodeEntities {
     }
 
     fn checks_types(&self, name: &[u8]) -> bool {
-        self.store.supports(name, Since::Level2)
+        self.store.cluster().supports(name, Since::Level2)
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {
@@ -414,11 +416,11 @@ impl Entities for NodeEntities {
     }
 
     fn ledgers(&self) -> Vec<Arc<[u8]>> {
-        self.store.ledgers()
+        self.store.change_logs().logs()
     }
 
     fn ledger(&self, name: &[u8]) -> Option<Arc<[u8]>> {
-        self.store.ledger(name)
+        self.store.change_logs().log_of(name)
     }
 }
 

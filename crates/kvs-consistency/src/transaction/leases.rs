@@ -60,7 +60,7 @@ impl Leases {
         let digest = digest(encoded);
         match command {
             LeaseCommand::Acquire(step) => {
-                let address = store.neighbour(name).map(Bytes);
+                let address = store.cluster().neighbour(name).map(Bytes);
                 let address = address
                     .ok_or(DbaError::Unsupported { operation: "a lease", on: "in this store" })?;
                 let names = step.names.clone();

@@ -100,7 +100,7 @@ impl OpenTransaction for Local {
         self.frozen.get_or_init(|| {
             let is_confirmed = self.env.clock.is_confirmed();
             let (now_ms, running) = (self.env.clock.now_ms(), self.env.clock.clone());
-            open.read_from(self.store.rows_at(now_ms));
+            open.read_from(self.store.transactions().rows_at(now_ms));
             Env {
                 clock: Arc::new(FrozenClock { now_ms, is_confirmed, running }),
                 ..self.env.clone()

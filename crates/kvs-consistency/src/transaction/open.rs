@@ -53,7 +53,7 @@ impl Open {
         unchanged: &Unchanged,
         options: &CallOptions,
     ) -> Result<Opened> {
-        let begun = store.begin_all(names.clone(), options).await?;
+        let begun = store.transactions().begin_all(names.clone(), options).await?;
         Self::of(store, begun, names, unchanged).await
     }
 
@@ -68,14 +68,15 @@ impl Open {
             Begun::Turn(turn) => turn,
             Begun::Done(result) => return Ok(Opened::Done(result)),
         };
-        let (rows, is_upgraded) = (store.rows(), store.supports(turn.name(), Since::Level2));
+        let (rows, is_upgraded) =
+            (store.rows(), store.cluster().supports(turn.name(), Since::Level2));
         let scope = |name: Arc<[u8]>| (name.clone(), Arc::new(Scope::new(name, rows.clone())));
         let scopes = names.into_iter().map(scope).collect();
         let (logged, growth) = (Names::new(), Growth::default());
         let open = Self { turn, rows, scopes, logged, ops: 0, bytes: 0, growth, is_upgraded };
         for (name, watched) in unchanged {
             let scope = open.scope(name)?.clone();
-            if !store.is_unchanged(name, watched.number)
+            if !store.transactions().is_unchanged(name, watched.number)
                 || exists(&scope, name).await? != watched.exists
             {
                 return Err(DbaError::Changed { name: name.escape_ascii().to_string() });
@@ -91,7 +92,7 @@ impl Open {
         name: &Arc<[u8]>,
     ) -> Result<bool> {
         if !self.scopes.contains_key(name) {
-            if !store.try_extend(&mut self.turn, name).await? {
+            if !store.transactions().try_extend(&mut self.turn, name).await? {
                 return Ok(false);
             }
             self.scopes.insert(name.clone(), Arc::new(Scope::new(name.clone(), self.rows.clone())));
@@ -120,7 +121,7 @@ impl Open {
     pub(crate) async fn watch(&mut self, store: &dyn EntityStore) -> Result<Unchanged> {
         let mut watched = Unchanged::new();
         for (name, scope) in &self.scopes {
-            let number = store.watch(name).ok_or(DbaError::Unsupported {
+            let number = store.transactions().watch(name).ok_or(DbaError::Unsupported {
                 operation: "watching an entity",
                 on: "in this store, or after its owner has changed",
             })?;
@@ -262,7 +263,7 @@ impl Open {
         let writes = writes.filter(|(_, batch)| !batch.is_empty());
         let writes: Vec<_> = writes.chain(marks).collect();
         let is_needed = has_id || !writes.is_empty() || store.confirms_reads();
-        is_needed.then(|| store.submit_all(self.turn, writes, result))
+        is_needed.then(|| store.transactions().submit_all(self.turn, writes, result))
     }
 }
 

@@ -60,8 +60,8 @@ pub(super) async fn run_step(
     let first = names.first().cloned().unwrap_or_default();
     let unchanged = unchanged.iter().map(|(entity, watched)| (name(entity), *watched)).collect();
     let begun = match turn {
-        Some(turn) => store.resume(turn, options).await?,
-        None => store.begin_all(names.clone(), options).await?,
+        Some(turn) => store.cluster().resume(turn, options).await?,
+        None => store.transactions().begin_all(names.clone(), options).await?,
     };
     let mut open = match Open::of(store, begun, names, &unchanged).await? {
         Opened::Open(open) => open,

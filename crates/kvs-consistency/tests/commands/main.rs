@@ -11,6 +11,7 @@ mod idempotency;
 mod older_nodes;
 mod pages;
 mod refused;
+mod released_store;
 mod schema_upgrade;
 mod table;
 mod timeline;

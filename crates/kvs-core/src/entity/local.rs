@@ -10,7 +10,9 @@ use futures_core::future::BoxFuture;
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
 use super::cached_rows::CachedRows;
-use super::{Begun, EntityStore, Gone, KeyCount, Names, Place, Survey, Turn, changelog, history};
+use super::{
+    Begun, EntityStore, KeyCount, Names, Place, Survey, Turn, capability, changelog, history,
+};
 use crate::batch::Batch;
 use crate::database::Database;
 use crate::dba::Dba;
@@ -99,13 +101,6 @@ impl EntityStore for LocalEntities {
         self.begun(name, options, held).await
     }
 
-    fn try_begin(&self, name: &Arc<[u8]>, options: &CallOptions) -> Option<Turn> {
-        if options.command.is_some() || limits::check_partition(name).is_err() {
-            return None;
-        }
-        Some(Turn::new(name.clone(), None, self.locks.try_lock(name)?))
-    }
-
     fn submit(
         &self,
         turn: Turn,
@@ -135,6 +130,36 @@ impl EntityStore for LocalEntities {
         }))
     }
 
+    fn rows(&self) -> Arc<dyn Dba> {
+        self.rows.clone()
+    }
+
+    fn try_begin(&self, name: &Arc<[u8]>, options: &CallOptions) -> Option<Turn> {
+        if options.command.is_some() || limits::check_partition(name).is_err() {
+            return None;
+        }
+        Some(Turn::new(name.clone(), None, self.locks.try_lock(name)?))
+    }
+
+    fn header_of(&self, turn: &Turn) -> Option<Option<Vec<u8>>> {
+        self.rows.cached_header(turn.name()).map(Some)
+    }
+
+    fn as_transactions(&self) -> Option<&dyn capability::Transactions> {
+        Some(self)
+    }
+
+    fn as_catalog(&self) -> Option<&dyn capability::Catalog> {
+        Some(self)
+    }
+
+    fn as_change_logs(&self) -> Option<&dyn capability::ChangeLogs> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl capability::Transactions for LocalEntities {
     async fn begin_all(&self, names: BTreeSet<Arc<[u8]>>, options: &CallOptions) -> Result<Begun> {
         names.iter().try_for_each(|name| limits::check_partition(name))?;
         let first = names.first().cloned().ok_or_else(no_entities)?;
@@ -146,10 +171,6 @@ impl EntityStore for LocalEntities {
         limits::check_partition(name)?;
         let held = turn.hold_mut().downcast_mut::<Vec<super::Held>>();
         Ok(held.zip(self.locks.try_lock(name)).map(|(held, lock)| held.push(lock)).is_some())
-    }
-
-    fn rows_at(&self, now_ms: u64) -> Arc<dyn Dba> {
-        Arc::new(self.rows.at(now_ms))
     }
 
     fn submit_all(
@@ -171,6 +192,10 @@ impl EntityStore for LocalEntities {
         }))
     }
 
+    fn rows_at(&self, now_ms: u64) -> Arc<dyn Dba> {
+        Arc::new(self.rows.at(now_ms))
+    }
+
     fn watch(&self, name: &Arc<[u8]>) -> Option<u64> {
         Some(self.watches.watch(name))
     }
@@ -178,7 +203,10 @@ impl EntityStore for LocalEntities {
     fn is_unchanged(&self, name: &[u8], number: u64) -> bool {
         self.watches.is_unchanged(name, number)
     }
+}
 
+#[async_trait]
+impl capability::Catalog for LocalEntities {
     async fn names(
         &self,
         prefix: &[u8],
@@ -207,37 +235,28 @@ impl EntityStore for LocalEntities {
         KeyCount::of(&heads, database, 0, 0, self.clock.now_ms())
     }
 
-    async fn gone(&self, place: &Place, limit: usize) -> Result<Gone> {
-        self.survey(place, limit).await.map(|survey| (survey.gone, survey.next))
-    }
-
     async fn survey(&self, place: &Place, limit: usize) -> Result<Survey> {
         let heads = self.rows.heads(&[], &place.after, limit).await?;
         Survey::of(&heads, 0, 0, self.clock.confirmed_ms())
     }
 
-    async fn unloaded(&self) -> Box<dyn Any + Send> {
+    async fn block_restores(&self) -> Box<dyn Any + Send> {
         Box::new(self.loads.clone().read_owned().await)
     }
+}
 
-    fn ledger(&self, _name: &[u8]) -> Option<Arc<[u8]>> {
+#[async_trait]
+impl capability::ChangeLogs for LocalEntities {
+    fn log_of(&self, _name: &[u8]) -> Option<Arc<[u8]>> {
         Some(changelog::name(0))
     }
 
-    fn ledgers(&self) -> Vec<Arc<[u8]>> {
+    fn logs(&self) -> Vec<Arc<[u8]>> {
         vec![changelog::name(0)]
     }
 
-    async fn settled(&self) {
+    async fn wait_for_locks(&self) {
         self.locks.settled().await;
-    }
-
-    fn rows(&self) -> Arc<dyn Dba> {
-        self.rows.clone()
-    }
-
-    fn header_of(&self, turn: &Turn) -> Option<Option<Vec<u8>>> {
-        self.rows.cached_header(turn.name()).map(Some)
     }
 }
 

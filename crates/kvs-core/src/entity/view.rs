@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::dba::Dba;
 
-/// An optimistic snapshot of one entity for one query. See [`EntityStore::view`](super::EntityStore::view).
+/// An optimistic snapshot of one entity for one query. See [`Snapshots::view`](super::capability::Snapshots::view).
 ///
 /// Writers are not blocked. [`end`](Self::end) validates that the rows didn't change.
 pub struct View {

@@ -19,7 +19,7 @@ use crate::identity::NodeId;
 pub struct Saver {
     /// Unique for each backup.
     pub id: u64,
-    /// A display name.
+    /// A description for messages. Don't parse it: use [`is_restore`](Self::is_restore) and the related methods.
     pub name: String,
     /// The members that were down when writes were blocked. They can't own a bucket until writes resume.
     pub absent: BTreeSet<NodeId>,

@@ -2,9 +2,28 @@
 
 use std::sync::{Arc, OnceLock};
 
+use async_trait::async_trait;
+use kvs_core::entity::capability::ChangeLogs;
 use kvs_core::entity::ledger;
 
+use super::Entities;
 use crate::hash::Hashing;
+
+#[async_trait]
+impl ChangeLogs for Entities {
+    fn log_of(&self, name: &[u8]) -> Option<Arc<[u8]>> {
+        self.change_logs.for_entity(name, self.driver.layouts.current()?.hashing())
+    }
+
+    fn logs(&self) -> Vec<Arc<[u8]>> {
+        let layout = self.driver.layouts.current();
+        layout.map(|layout| self.change_logs.all(layout.hashing()).to_vec()).unwrap_or_default()
+    }
+
+    async fn wait_for_locks(&self) {
+        self.locks.settled().await;
+    }
+}
 
 /// The change log name of each bucket, computed on first use. The hashing never changes.
 #[derive(Default)]

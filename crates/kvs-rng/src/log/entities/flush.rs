@@ -9,7 +9,8 @@
 use std::sync::Arc;
 
 use kvs_core::entity::Place;
-use kvs_core::{CallOptions, DbaError, EntityStore, Order, Outcome, Result};
+use kvs_core::entity::capability::Cluster;
+use kvs_core::{CallOptions, DbaError, Order, Outcome, Result};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Entities, await_outcome, until, view};
@@ -34,7 +35,7 @@ impl BucketLog {
 }
 
 impl Entities {
-    /// See [`EntityStore::flush`].
+    /// See [`Cluster::flush`].
     pub(super) async fn flush_bucket(&self, name: &[u8], options: &CallOptions) -> Result<()> {
         if !self.is_upgraded() {
             let on = "before `kvs ring upgrade`";

@@ -21,12 +21,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use kvs_core::entity::operation::Since;
-use kvs_core::entity::{
-    Begun, Changes, Gone, Held, KeyCount, Locks, Names, Place, Survey, Turn, View, Watches, history,
-};
+use kvs_core::entity::{Begun, Changes, Held, Locks, Turn, View, Watches, capability, history};
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
-    Batch, CallOptions, CommandId, Database, Dba, DbaError, EntityStore, Outcome, Result, Session,
+    Batch, CallOptions, CommandId, Dba, DbaError, EntityStore, Outcome, Result, Session,
 };
 use tokio::sync::oneshot;
 use tokio::task::coop::{consume_budget, unconstrained};
@@ -233,7 +231,7 @@ impl Entities {
             [] => None,
             [(name, batch)] => Some(Writes::new(name, batch)?),
             writes => {
-                if !self.is_upgraded() {
+                if !self.driver.layouts.has_level(Level::V2) {
                     let replicas = guard.bucket.lock().voters.replicas();
                     for node in replicas.into_iter().filter(|node| *node != self.driver.id) {
                         self.driver.peers.check_supports_transactions(node).await?;
@@ -431,6 +429,20 @@ impl EntityStore for Entities {
         }
     }
 
+    fn submit(&self, turn: Turn, writes: Batch, result: Vec<u8>) -> BoxFuture<'static, Result<()>> {
+        match unpack(turn) {
+            Ok((name, None, guard)) => self.dispatch(name, guard, writes),
+            Ok((name, Some(id), guard)) => {
+                Box::pin(self.clone().submit_with_id(name, id, guard, writes, result))
+            }
+            Err(error) => Box::pin(ready(Err(error))),
+        }
+    }
+
+    fn rows(&self) -> Arc<dyn Dba> {
+        Arc::new(self.tail())
+    }
+
     fn try_begin(&self, name: &Arc<[u8]>, options: &CallOptions) -> Option<Turn> {
         let is_checked = self.driver.participation.clock.is_open();
         if options.command.is_some() || !is_checked || check_partition(name).is_err() {
@@ -444,6 +456,59 @@ impl EntityStore for Entities {
         Some(Turn::new(name.clone(), None, guard))
     }
 
+    fn try_header(&self, name: &[u8], options: &CallOptions) -> Option<Option<Vec<u8>>> {
+        view::try_header(&self.driver, name, options).inspect(|_| self.driver.counters.viewed())
+    }
+
+    fn header_of(&self, turn: &Turn) -> Option<Option<Vec<u8>>> {
+        let guard = turn.hold().downcast_ref::<CommandGuard>()?;
+        tail::header(&self.driver, &guard.bucket, turn.name())
+    }
+
+    fn rows_of(&self, turn: &Turn) -> Arc<dyn Dba> {
+        let guard = turn
+            .hold()
+            .downcast_ref::<CommandGuard>()
+            .filter(|guard| guard.participants.is_empty());
+        let bucket = guard.map(|guard| guard.bucket.clone());
+        Arc::new(TailRows { bucket, ..self.tail() })
+    }
+
+    fn confirms_reads(&self) -> bool {
+        true
+    }
+
+    fn check_writable(&self) -> Result<()> {
+        self.driver.check_writes()
+    }
+
+    fn changes(&self) -> Option<Arc<Changes>> {
+        self.driver.notifier.changes()
+    }
+
+    fn as_transactions(&self) -> Option<&dyn capability::Transactions> {
+        Some(self)
+    }
+
+    fn as_snapshots(&self) -> Option<&dyn capability::Snapshots> {
+        Some(self)
+    }
+
+    fn as_catalog(&self) -> Option<&dyn capability::Catalog> {
+        Some(self)
+    }
+
+    fn as_change_logs(&self) -> Option<&dyn capability::ChangeLogs> {
+        Some(self)
+    }
+
+    fn as_cluster(&self) -> Option<&dyn capability::Cluster> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl capability::Transactions for Entities {
     async fn begin_all(&self, names: BTreeSet<Arc<[u8]>>, options: &CallOptions) -> Result<Begun> {
         let until = until(options)?;
         let Some(name) = names.first().cloned() else {
@@ -484,37 +549,8 @@ impl EntityStore for Entities {
         Box::pin(self.clone().submit_transaction(turn, writes, result))
     }
 
-    async fn resume(&self, turn: Turn, options: &CallOptions) -> Result<Begun> {
-        let (name, _, guard) = unpack(turn)?;
-        let guard =
-            CommandGuard { until: until(options)?, session: options.session.clone(), ..*guard };
-        self.start_command(name, guard, options).await
-    }
-
-    fn neighbour(&self, name: &[u8]) -> Option<Vec<u8>> {
-        let hashing = self.driver.layouts.current()?.hashing();
-        Some(names::name_in(hashing.bucket(name), hashing))
-    }
-
-    fn is_upgraded(&self) -> bool {
-        self.driver.layouts.has_level(Level::V2)
-    }
-
-    fn supports(&self, name: &[u8], since: Since) -> bool {
-        /// The protocol version of the second release.
-        const SECOND_RELEASE: u16 = 5;
-        let owner_protocol = || {
-            let bucket = self.driver.layouts.current()?.bucket_of(name);
-            self.driver.peers.protocol(self.driver.likely_owner(bucket)?)
-        };
-        match since {
-            Since::FirstRelease => true,
-            Since::SecondRelease => {
-                owner_protocol().is_none_or(|version| version >= SECOND_RELEASE)
-            }
-            Since::Level2 => self.is_upgraded(),
-            _ => self.driver.layouts.has_level(Level::V3),
-        }
+    fn rows_at(&self, now_ms: u64) -> Arc<dyn Dba> {
+        Arc::new(TailRows { frozen_ms: Some(now_ms), ..self.tail() })
     }
 
     fn watch(&self, name: &Arc<[u8]>) -> Option<u64> {
@@ -525,29 +561,10 @@ impl EntityStore for Entities {
         self.owner_tag(name)
             .is_some_and(|owner_tag| self.watches.is_unchanged(name, number ^ owner_tag))
     }
+}
 
-    fn submit(&self, turn: Turn, writes: Batch, result: Vec<u8>) -> BoxFuture<'static, Result<()>> {
-        match unpack(turn) {
-            Ok((name, None, guard)) => self.dispatch(name, guard, writes),
-            Ok((name, Some(id), guard)) => {
-                Box::pin(self.clone().submit_with_id(name, id, guard, writes, result))
-            }
-            Err(error) => Box::pin(ready(Err(error))),
-        }
-    }
-
-    fn changes(&self) -> Option<Arc<Changes>> {
-        self.driver.notifier.changes()
-    }
-
-    fn check_writable(&self) -> Result<()> {
-        self.driver.check_writes()
-    }
-
-    fn confirms_reads(&self) -> bool {
-        true
-    }
-
+#[async_trait]
+impl capability::Snapshots for Entities {
     async fn view(&self, name: &[u8], options: &CallOptions) -> Result<Option<View>> {
         check_partition(name)?;
         let view = view::begin(&self.driver, name, options).await?;
@@ -566,11 +583,7 @@ impl EntityStore for Entities {
         Ok(header)
     }
 
-    fn try_header(&self, name: &[u8], options: &CallOptions) -> Option<Option<Vec<u8>>> {
-        view::try_header(&self.driver, name, options).inspect(|_| self.driver.counters.viewed())
-    }
-
-    async fn hold(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64> {
+    async fn pin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64> {
         let mut options = options.clone();
         options.command = None;
         // A no-op command confirms the ownership, and that all acknowledged writes are committed.
@@ -580,24 +593,32 @@ impl EntityStore for Entities {
         snapshot::begin(&self.driver, &name).await
     }
 
-    async fn names(
-        &self,
-        prefix: &[u8],
-        cursor: &Place,
-        limit: usize,
-        options: &CallOptions,
-    ) -> Result<Names> {
-        self.driver.names(prefix, cursor, limit, until(options)?).await
+    fn pinned(&self, reader: u64) -> Arc<dyn Dba> {
+        Arc::new(SnapshotRows { driver: self.driver.clone(), reader })
+    }
+}
+
+#[async_trait]
+impl capability::Cluster for Entities {
+    fn is_upgraded(&self) -> bool {
+        self.driver.layouts.has_level(Level::V2)
     }
 
-    async fn count(
-        &self,
-        database: Database,
-        cursor: &Place,
-        limit: usize,
-        options: &CallOptions,
-    ) -> Result<KeyCount> {
-        self.driver.count_keys(database, cursor, limit, until(options)?).await
+    fn supports(&self, name: &[u8], since: Since) -> bool {
+        /// The protocol version of the second release.
+        const SECOND_RELEASE: u16 = 5;
+        let owner_protocol = || {
+            let bucket = self.driver.layouts.current()?.bucket_of(name);
+            self.driver.peers.protocol(self.driver.likely_owner(bucket)?)
+        };
+        match since {
+            Since::FirstRelease => true,
+            Since::SecondRelease => {
+                owner_protocol().is_none_or(|version| version >= SECOND_RELEASE)
+            }
+            Since::Level2 => self.driver.layouts.has_level(Level::V2),
+            _ => self.driver.layouts.has_level(Level::V3),
+        }
     }
 
     fn part_of(&self, name: &[u8]) -> Option<u32> {
@@ -608,55 +629,20 @@ impl EntityStore for Entities {
         self.driver.first_used(from).await
     }
 
-    async fn gone(&self, cursor: &Place, limit: usize) -> Result<Gone> {
-        self.survey(cursor, limit).await.map(|survey| (survey.gone, survey.next))
-    }
-
-    async fn survey(&self, cursor: &Place, limit: usize) -> Result<Survey> {
-        self.driver.survey(cursor, limit).await
-    }
-
     async fn flush(&self, name: &[u8], options: &CallOptions) -> Result<()> {
         self.flush_bucket(name, options).await
     }
 
-    fn held(&self, reader: u64) -> Arc<dyn Dba> {
-        Arc::new(SnapshotRows { driver: self.driver.clone(), reader })
+    async fn resume(&self, turn: Turn, options: &CallOptions) -> Result<Begun> {
+        let (name, _, guard) = unpack(turn)?;
+        let guard =
+            CommandGuard { until: until(options)?, session: options.session.clone(), ..*guard };
+        self.start_command(name, guard, options).await
     }
 
-    fn ledger(&self, name: &[u8]) -> Option<Arc<[u8]>> {
-        self.change_logs.for_entity(name, self.driver.layouts.current()?.hashing())
-    }
-
-    fn ledgers(&self) -> Vec<Arc<[u8]>> {
-        let layout = self.driver.layouts.current();
-        layout.map(|layout| self.change_logs.all(layout.hashing()).to_vec()).unwrap_or_default()
-    }
-
-    async fn settled(&self) {
-        self.locks.settled().await;
-    }
-
-    fn rows(&self) -> Arc<dyn Dba> {
-        Arc::new(self.tail())
-    }
-
-    fn rows_at(&self, now_ms: u64) -> Arc<dyn Dba> {
-        Arc::new(TailRows { frozen_ms: Some(now_ms), ..self.tail() })
-    }
-
-    fn rows_of(&self, turn: &Turn) -> Arc<dyn Dba> {
-        let guard = turn
-            .hold()
-            .downcast_ref::<CommandGuard>()
-            .filter(|guard| guard.participants.is_empty());
-        let bucket = guard.map(|guard| guard.bucket.clone());
-        Arc::new(TailRows { bucket, ..self.tail() })
-    }
-
-    fn header_of(&self, turn: &Turn) -> Option<Option<Vec<u8>>> {
-        let guard = turn.hold().downcast_ref::<CommandGuard>()?;
-        tail::header(&self.driver, &guard.bucket, turn.name())
+    fn neighbour(&self, name: &[u8]) -> Option<Vec<u8>> {
+        let hashing = self.driver.layouts.current()?.hashing();
+        Some(names::name_in(hashing.bucket(name), hashing))
     }
 }
 

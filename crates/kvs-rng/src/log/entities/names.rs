@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use futures_util::future::join_all;
-use kvs_core::entity::{KeyCount, Names, Place};
+use kvs_core::entity::capability::Catalog;
+use kvs_core::entity::{KeyCount, Names, Place, Survey};
 use kvs_core::store::Heads;
-use kvs_core::{Database, Outcome, Result};
+use kvs_core::{CallOptions, Database, Outcome, Result};
 use tokio::time::{Instant, timeout_at};
 
+use super::{Entities, until};
 use crate::hash::{Bucket, Hashing};
 use crate::identity::NodeId;
 use crate::layout::Layout;
@@ -27,6 +30,33 @@ const FIRST_ROUND_BUCKETS: u32 = 16;
 pub(crate) fn name_in(bucket: Bucket, hashing: Hashing) -> Vec<u8> {
     let mut names = (0..=u32::MAX).map(u32::to_be_bytes);
     names.find(|name| hashing.bucket(name) == bucket).unwrap_or_default().to_vec()
+}
+
+#[async_trait]
+impl Catalog for Entities {
+    async fn names(
+        &self,
+        prefix: &[u8],
+        cursor: &Place,
+        limit: usize,
+        options: &CallOptions,
+    ) -> Result<Names> {
+        self.driver.names(prefix, cursor, limit, until(options)?).await
+    }
+
+    async fn count(
+        &self,
+        database: Database,
+        cursor: &Place,
+        limit: usize,
+        options: &CallOptions,
+    ) -> Result<KeyCount> {
+        self.driver.count_keys(database, cursor, limit, until(options)?).await
+    }
+
+    async fn survey(&self, cursor: &Place, limit: usize) -> Result<Survey> {
+        self.driver.survey(cursor, limit).await
+    }
 }
 
 impl Driver {

@@ -50,7 +50,7 @@ fn at_least(options: &CallOptions, bucket: &BucketLog) -> Option<u64> {
     }
 }
 
-/// See [`EntityStore::view`](kvs_core::EntityStore::view).
+/// See [`Snapshots::view`](kvs_core::entity::capability::Snapshots::view).
 pub(crate) async fn begin(
     driver: &Arc<Driver>,
     name: &[u8],
@@ -136,7 +136,7 @@ fn of_tail(
     }))
 }
 
-/// See [`EntityStore::header`](kvs_core::EntityStore::header). This works only with a single voter, where every
+/// See [`Snapshots::header`](kvs_core::entity::capability::Snapshots::header). This works only with a single voter, where every
 /// acknowledged write is committed locally.
 pub(crate) async fn header(
     driver: &Arc<Driver>,

@@ -1,0 +1,18 @@
+//! The change logs that search indexes follow.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+/// Names the [change log](crate::entity::changelog) of each part of the store. Without it, no change is recorded.
+#[async_trait]
+pub trait ChangeLogs: Send + Sync {
+    /// Returns the change log of the part that contains the entity `name`, or `None` if that isn't known yet.
+    fn log_of(&self, name: &[u8]) -> Option<Arc<[u8]>>;
+
+    /// Returns the change logs of all parts.
+    fn logs(&self) -> Vec<Arc<[u8]>>;
+
+    /// Waits until every entity lock that is currently held has been released.
+    async fn wait_for_locks(&self);
+}

@@ -1,0 +1,33 @@
+//! Reads that take no lock.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use crate::dba::Dba;
+use crate::entity::view::View;
+use crate::error::Result;
+use crate::options::CallOptions;
+
+/// Serves queries from a replica, without the entity's lock. Without it, queries run as commands, and a pinned snapshot
+/// shows the current rows. A store without replicas doesn't need it, because its lock is just as cheap.
+#[async_trait]
+pub trait Snapshots: Send + Sync {
+    /// Returns a snapshot of the entity `name`, for a query whose `options` allow session or eventual
+    /// [`Consistency`](crate::Consistency). Returns `None` if this store has no suitable replica and won't have one
+    /// shortly, in which case the query must run as a command.
+    async fn view(&self, name: &[u8], options: &CallOptions) -> Result<Option<View>>;
+
+    /// Like [`view`](Self::view), for a query that needs only the [`header`](crate::entity::header) of the entity `name`.
+    /// `Some(None)` means that the entity doesn't exist, and `None` that the query needs a view or a command.
+    async fn header(&self, name: &[u8], options: &CallOptions) -> Result<Option<Option<Vec<u8>>>>;
+
+    /// Pins a snapshot of the entity `name` for a reader that makes many calls while commands continue, and returns its
+    /// id for [`pinned`](Self::pinned). The snapshot includes every acknowledged write.
+    ///
+    /// It is released after a minute without reads, or when the overwritten rows exceed their memory limit.
+    async fn pin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64>;
+
+    /// Returns the rows of a pinned snapshot. Reading them fails once it is released.
+    fn pinned(&self, id: u64) -> Arc<dyn Dba>;
+}
