@@ -157,7 +157,7 @@ mod timelines {
 
 mod streams {
     use kvs_collections::stream::StreamId;
-    use kvs_consistency::{ConsumerGroup, Executor, XStream};
+    use kvs_consistency::{ConsumerGroup, Executor, XStream, type_names};
 
     methods! { Executor { stream::<String>(_, &str) } }
     methods! { XStream<String> {

@@ -157,7 +157,7 @@ mod timeline {
 }
 
 mod streams {
-    use kvs::{ConsumerGroup, Kvs, XStream};
+    use kvs::{ConsumerGroup, Kvs, XStream, type_names};
 
     methods! { Kvs { now_ms, reset_clock } }
     methods! { Kvs { stream::<String>(_, &str) } }

@@ -98,8 +98,8 @@ pub trait EntityStore: Send + Sync + 'static {
         None
     }
 
-    /// Returns the cached [`header`](super::header) of the entity that `turn` has locked. `Some(None)` means that the entity doesn't
-    /// exist.
+    /// Returns the cached [`header`](super::header) of the entity that `turn` has locked. `Some(None)` means that the
+    /// entity doesn't exist.
     fn header_of(&self, _turn: &Turn) -> Option<Option<Vec<u8>>> {
         None
     }
