@@ -74,7 +74,7 @@ fn operation(route: &Route) -> Value {
         let is_required = it.media_type == Content::JSON;
         json!({ "required": is_required, "content": content(std::slice::from_ref(it), body) })
     });
-    let takes_token = route.method == "get" && tokens::is_readable(route.path);
+    let takes_token = tokens::allows(route);
     object([
         ("operationId", Some(json!(route.id))),
         ("tags", Some(json!([resource(route.path)]))),

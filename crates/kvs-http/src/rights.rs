@@ -16,27 +16,19 @@ use super::auth::Caller;
 use super::parameter::Parameter;
 use super::request::Parameters;
 use super::response::ApiError;
-use super::route::{Route, resource};
+use super::route::Route;
 
-/// The paths under `/v1` whose first parameter is the only key that their routes use. The handlers of timelines also check
-/// the followed feeds.
-pub(super) const NAMED_IN_PATH: &[&str] = &[
-    "boards",
-    "feeds",
-    "files",
-    "hashes",
-    "leaderboards",
-    "lists",
-    "names",
-    "records",
-    "registers",
-    "sets",
-    "sorted",
-    "streams",
-    "tables",
-    "timelines",
-    "zsets",
-];
+/// What the first parameter of a route's path names, if that is the only key that the route uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PathKey {
+    Entity,
+    /// An entity whose writes return scores and ranks, so they need the read right too.
+    Ranking,
+    /// A directory of files.
+    Directory,
+    /// A record, which is always in database 0.
+    Record,
+}
 
 /// What a user needs for a route, apart from the request's database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,22 +46,12 @@ pub(super) enum Needs {
     Admin,
 }
 
-impl Needs {
-    /// Returns what a route needs unless it declares something else.
-    pub(super) fn by_default(method: &str, path: &str) -> Self {
-        match NAMED_IN_PATH.contains(&resource(path)) && path.contains('{') {
-            true => Self::Key(if method == "get" { Right::Read } else { Right::Write }),
-            false => Self::Admin,
-        }
-    }
-}
-
 /// The part of a route that [`check`] needs.
 #[derive(Clone, Copy)]
 pub(super) struct Guard {
     needs: Needs,
     is_get: bool,
-    resource: &'static str,
+    key: Option<PathKey>,
     pub(super) has_database: bool,
 }
 
@@ -79,7 +61,7 @@ impl Guard {
         Self {
             needs: route.needs,
             is_get: route.method == "get",
-            resource: resource(route.path),
+            key: route.key,
             has_database: parameters.any(|it| it.name == Parameter::DATABASE.name),
         }
     }
@@ -94,14 +76,13 @@ impl Guard {
             Needs::Write => user.check_right(Right::Write),
             Needs::Key(right) => {
                 user.check_right(right)?;
-                match self.resource {
-                    "files" => check_directory(user, right, database, name),
-                    "records" => check_key(user, right, Database::ZERO, name),
-                    // Their writes return scores and ranks.
-                    "boards" | "leaderboards" => [Right::Read, right]
+                match self.key {
+                    Some(PathKey::Directory) => check_directory(user, right, database, name),
+                    Some(PathKey::Record) => check_key(user, right, Database::ZERO, name),
+                    Some(PathKey::Ranking) => [Right::Read, right]
                         .into_iter()
                         .try_for_each(|right| check_key(user, right, database, name)),
-                    _ => check_key(user, right, database, name),
+                    Some(PathKey::Entity) | None => check_key(user, right, database, name),
                 }
             }
             Needs::Inspect if user.is_read_only_password() => Ok(()),

@@ -9,7 +9,7 @@ use kvs_frontend::access::users::Right;
 use super::app::App;
 use super::operation::{Operation, Signature};
 pub(super) use super::parameter::Parameter;
-pub(super) use super::rights::Needs;
+pub(super) use super::rights::{Needs, PathKey};
 
 /// The paths under `/v1` that belong to no numbered database. Other routes take [`Parameter::DATABASE`] by default.
 const WITHOUT_DATABASE: &[&str] = &[
@@ -27,6 +27,9 @@ pub(super) struct Route {
     pub(super) operation: Operation,
     pub(super) accepts: Accepts,
     pub(super) needs: Needs,
+    /// Whether [`needs`](Self::needs()) was called.
+    has_declared_needs: bool,
+    pub(super) key: Option<PathKey>,
     pub(super) example: Example,
     pub(super) handler: MethodRouter<App>,
 }
@@ -102,8 +105,7 @@ impl Route {
             parameters: database.into_iter().collect(),
             preconditions: operation.is_conditional,
         };
-        let needs = Needs::by_default(method, path);
-        Self { method, path, id, summary, operation, accepts, needs, example, handler }
+        Self { method, path, id, summary, operation, accepts, needs: Needs::Admin, has_declared_needs: false, key: None, example, handler }
     }
 
     /// Returns whether the route may change something. A `POST` that needs only the right to read doesn't.
@@ -111,9 +113,17 @@ impl Route {
         self.method != "get" && self.needs != Needs::Key(Right::Read)
     }
 
-    /// Declares what a user needs, in place of [`Needs::by_default`].
+    /// Declares what a user needs. By default that is an admin, or the right to the route's [key](Self::keyed).
     pub(super) fn needs(self, needs: Needs) -> Self {
-        Self { needs, ..self }
+        Self { needs, has_declared_needs: true, ..self }
+    }
+
+    /// Declares that the first path parameter is the only key that the route uses. A `GET` then needs the read right to
+    /// that key, or a read token that covers it. Other methods need the write right.
+    pub(super) fn keyed(self, key: PathKey) -> Self {
+        let right = if self.method == "get" { Right::Read } else { Right::Write };
+        let needs = if self.has_declared_needs { self.needs } else { Needs::Key(right) };
+        Self { needs, key: Some(key), ..self }
     }
 
     /// Declares query parameters.

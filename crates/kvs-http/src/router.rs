@@ -14,6 +14,7 @@ use super::app::App;
 use super::idempotency::{self, WriteRoute};
 use super::memory_budget::MemoryBudget;
 use super::response::ApiError;
+use super::route::Route;
 use super::{
     audit, auth, console, memory_budget, openapi, request_metrics, rights, route_table, tokens,
     validate,
@@ -22,8 +23,9 @@ use super::{
 /// Returns the router. Every route except the health checks requires authentication.
 pub(super) fn router(app: App, users: Users) -> Router {
     let app = app.with_users(users.clone());
-    let for_tokens = (app.token_keys.clone(), app.node.clone(), users.clone());
-    let guarded = api(&app)
+    let routes = route_table::routes();
+    let for_tokens = (app.token_keys.clone(), tokens::Readable::of(&routes), app.node.clone(), users.clone());
+    let guarded = api(&app, routes)
         .merge(console::router())
         .route("/metrics", get(metrics))
         .layer(middleware::from_fn_with_state(users, auth::check));
@@ -47,8 +49,8 @@ pub(super) fn router(app: App, users: Users) -> Router {
 }
 
 /// Returns the routes of `/v1`.
-fn api(app: &App) -> Router<App> {
-    let (routes, budget) = (route_table::routes(), MemoryBudget::default());
+fn api(app: &App, routes: Vec<Route>) -> Router<App> {
+    let budget = MemoryBudget::default();
     let document = openapi::document(&routes).to_string();
     let document = move || async { ([(CONTENT_TYPE, "application/json")], document) };
     let api = routes.into_iter().fold(Router::new(), |api, route| {

@@ -3,6 +3,7 @@
 //! A token is the only credential of its request: a password that a browser attaches as well is ignored. So a page of any
 //! origin may see the response. Such a request is logged only if it is refused.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -33,7 +34,8 @@ use super::operation::Describe;
 use super::origin::CONSOLE_HEADER;
 use super::request::Parameters;
 use super::response::ApiError;
-use super::rights::{NAMED_IN_PATH, forbidden};
+use super::rights::forbidden;
+use super::route::{Route, resource};
 
 /// The query parameter that holds a token.
 pub(super) const PARAMETER: &str = "token";
@@ -44,16 +46,31 @@ const TOKEN_USER: &str = "(token)";
 /// The paths whose handlers check the names that they read, with [`Scope`].
 const CHECKED_BY_HANDLER: &[&str] = &["/v1/events", "/v1/merge"];
 
-/// Returns whether a token can allow a `GET` of `path`.
-pub(super) fn is_readable(path: &str) -> bool {
-    let collection = path.strip_prefix("/v1/").and_then(|rest| rest.split_once('/'));
-    CHECKED_BY_HANDLER.contains(&path)
-        || collection.is_some_and(|(collection, _)| NAMED_IN_PATH.contains(&collection))
+/// Returns whether a token can allow a request to `route`.
+pub(super) fn allows(route: &Route) -> bool {
+    route.method == "get" && (route.key.is_some() || CHECKED_BY_HANDLER.contains(&route.path))
+}
+
+/// The resources under `/v1` that have a `GET` route with a key in its path.
+#[derive(Clone)]
+pub(super) struct Readable(Arc<BTreeSet<&'static str>>);
+
+impl Readable {
+    pub(super) fn of(routes: &[Route]) -> Self {
+        let keyed = routes.iter().filter(|route| allows(route) && route.key.is_some());
+        Self(Arc::new(keyed.map(|route| resource(route.path)).collect()))
+    }
+
+    /// Returns whether a token can allow a `GET` of `path`. A CORS preflight matches no route, so this goes by the path.
+    fn contains(&self, path: &str) -> bool {
+        let segments = path.strip_prefix("/v1/").and_then(|rest| rest.split_once('/'));
+        CHECKED_BY_HANDLER.contains(&path) || segments.is_some_and(|(first, _)| self.0.contains(first))
+    }
 }
 
 /// Middleware that answers CORS preflights, and adds a [`Grant`] to each request that its token allows.
 pub(super) async fn check(
-    State((keys, node, users)): State<(TokenKeys, Arc<dyn Node>, Users)>,
+    State((keys, readable, node, users)): State<(TokenKeys, Readable, Arc<dyn Node>, Users)>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
     names: Result<RawPathParams, RawPathParamsRejection>,
     mut request: Request,
@@ -62,7 +79,7 @@ pub(super) async fn check(
     let is_read = |method: &[u8]| matches!(method, b"GET" | b"HEAD");
     if request.method() == Method::OPTIONS
         && !keys.is_empty()
-        && is_readable(request.uri().path())
+        && readable.contains(request.uri().path())
         && let Some(method) = request.headers().get(ACCESS_CONTROL_REQUEST_METHOD)
         && is_read(method.as_bytes())
     {
@@ -70,7 +87,7 @@ pub(super) async fn check(
     }
     let Some(token) = token(&request, &keys) else { return next.run(request).await };
     let requested = Requested::of(from, &request);
-    if !is_read(request.method().as_str().as_bytes()) || !is_readable(request.uri().path()) {
+    if !is_read(request.method().as_str().as_bytes()) || !readable.contains(request.uri().path()) {
         let problem =
             "a read token allows only reads of the names that it covers; nothing was done";
         let response = refusal(StatusCode::FORBIDDEN, problem.to_owned()).into_response();

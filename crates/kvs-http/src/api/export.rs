@@ -1,7 +1,7 @@
 //! `/v1/export` and `/v1/import`: an entity as a CSV or JSON Lines file.
 
 use std::io::{Seek, Write};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use axum::body::Body;
 use axum::http::StatusCode;
@@ -25,7 +25,7 @@ use crate::auth::Caller;
 use crate::operation::{Content, Describe, Operation};
 use crate::request::{Parameters, Path, Store};
 use crate::response::{ApiError, ApiResult, Json, Streamed};
-use crate::route::{Needs, Parameter, Route};
+use crate::route::{Needs, Parameter, PathKey, Route};
 use crate::tokens::Scope;
 use crate::transfer::Transfer;
 
@@ -84,13 +84,18 @@ impl KeyRights for UserRights {
     }
 }
 
+static TYPE_HELP: LazyLock<String> = LazyLock::new(|| {
+    let types = export::type_choices();
+    format!("the type to create: {types}; by default the export's, or that of the name")
+});
+
 /// Returns the routes, in the order in which their examples run.
 pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::post("/v1/import/{name}", "import_entity", "Imports the body: an export, or any CSV, JSON or JSON Lines file", import)
-            .needs(Needs::Key(Right::Write))
+            .keyed(PathKey::Entity)
             .with(&[
-                Parameter::string("as", "the type to create: table, feed, leaderboard, board, sorted, list, set, zset, hash, stream, timeline or index; by default the export's, or that of the name"),
+                Parameter::string("as", TYPE_HELP.as_str()),
                 Parameter::string("member", "the column with the members"),
                 Parameter::string("score", "the column with the scores; for a board, one for each of its columns, separated by commas"),
                 Parameter::string("key", "the columns that form a key, separated by commas"),

@@ -6,9 +6,9 @@ import { browser } from "./browser.js";
 import { keyPanel } from "./details.js";
 import { field, form, make, panel, quiet } from "./dom.js";
 import { keyHash, pathName } from "./key.js";
-import { LISTS } from "./lists.js";
 import { loader } from "./loader.js";
 import { database, user } from "./session.js";
+import { TYPES } from "./types.js";
 import { editor } from "./value.js";
 
 /** Returns the panel that offers to create the key `name`. */
@@ -24,7 +24,7 @@ function creation(name, then) {
 /** Renders the view. It reloads only on user actions and to retry failed loads. */
 export function show(view) {
   const input = make("input", { name: "key", autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
-  const keys = browser(["register", "record", "rows", ...Object.keys(LISTS)].sort());
+  const keys = browser(Object.keys(TYPES).sort());
 
   const selected = loader("The key", async (wanted) => {
     if (!wanted) return null;

@@ -4,43 +4,21 @@ import { post, put, remove } from "./api.js";
 import { cliHash } from "./cli.js";
 import { bytes, button, duration, field, form, make, panel, quiet, time } from "./dom.js";
 import { pathName, quoted } from "./key.js";
-import { LISTS } from "./lists.js";
-import { value } from "./value.js";
-
-/** For each type, the command that reads the start of a key, and the arguments after the key. */
-const READS = {
-  register: ["GETRANGE", "0 4095"],
-  record: ["RING.GET", ""],
-  rows: ["RING.SCAN", "LIMIT 50"],
-  hash: ["HSCAN", "0 COUNT 50"],
-  list: ["LRANGE", "0 49"],
-  set: ["SSCAN", "0 COUNT 50"],
-  zset: ["ZRANGE", "0 49 WITHSCORES"],
-  stream: ["XREVRANGE", "+ - COUNT 50"],
-  feed: ["FEED.ALL", "LIMIT 50"],
-  timeline: ["TIMELINE.PAGE", "COUNT 50"],
-  sorted: ["SORTED.FLATTEN", "LIMIT 50"],
-  leaderboard: ["LEADERBOARD.TOP", "50"],
-  board: ["BOARD.PAGE", "LIMIT 50"],
-  table: ["TABLE.QUERY", "LIMIT 50"],
-  directory: ["FILE.LIST", ""],
-};
-const LABELS = { register: "a register", record: "a record", rows: "a partition of rows" };
+import { TYPES } from "./types.js";
 
 /** Shows the start of a key through the command line, which takes any name. */
 async function commandView({ key, type }) {
-  if (!READS[type]) return quiet("The console can't show the contents of this key.");
-  const command = [READS[type][0], quoted(key), READS[type][1]].join(" ").trim();
+  const read = TYPES[type]?.read;
+  if (!read) return quiet("The console can't show the contents of this key.");
+  const command = [read[0], quoted(key), read[1]].join(" ").trim();
   const { output } = await post("/v1/commands", JSON.stringify({ command }));
   return [make("p", {}, make("code", {}, command), " ", make("a", { href: cliHash(command) }, "Open in the command line")),
     make("pre", { class: "terminal", tabindex: 0 }, output)];
 }
 
 function contents(found, is_writable, then) {
-  const [name, { type }] = [pathName(found.key), found];
-  if (name === null) return commandView(found);
-  if (type === "register" || type === "record") return value(type, name, is_writable, then);
-  return LISTS[type] ? LISTS[type][1](name) : commandView(found);
+  const [name, view] = [pathName(found.key), TYPES[found.type]?.view];
+  return name !== null && view ? view(name, is_writable, then) : commandView(found);
 }
 
 /** Returns the controls that change a key's TTL and delete it. */
@@ -66,7 +44,7 @@ function summary(details) {
 /** Returns the panel for an item of `/v1/keys/entry`. It calls `then` after a change. */
 export async function keyPanel(found, is_writable, then) {
   const { key, type, details } = found;
-  const element = panel(`${key}: ${LABELS[type] ?? LISTS[type]?.[0] ?? `type ${type}`}`,
+  const element = panel(`${key}: ${TYPES[type]?.label ?? `type ${type}`}`,
     summary(details), type === "rows" ? null : actions(found, then), make("hr"), await contents(found, is_writable, then));
   element.classList.toggle("read-only", !is_writable);
   return element;

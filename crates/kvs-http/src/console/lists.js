@@ -1,7 +1,6 @@
-// Paginated views of feeds, timelines, leaderboards, boards, sorted sets, hashes, tables and directories.
+// Paginated views of feeds, timelines, leaderboards, sorted sets, hashes, tables and directories.
 
 import { get, path, post, put, remove, upload } from "./api.js";
-import { board } from "./board.js";
 import { button, bytes, duration, field, form, make, removeButton, short, table, time, update } from "./dom.js";
 import { live } from "./live.js";
 
@@ -39,7 +38,7 @@ function describeFeed({ len, max_entries, max_age_ms }) {
   return `${len.toLocaleString()} ${len === 1 ? "entry" : "entries"}. Keeps ${limits.filter(Boolean).join(", ") || "all"}.`;
 }
 
-async function feed(name) {
+export async function feed(name) {
   const url = (...rest) => path("feeds", name, ...rest);
   const summary = make("span", { class: "quiet" });
   const list = pages(["#ID", "#Time", "Key", "#Revision", "Entry", ""], async (query) => {
@@ -64,7 +63,7 @@ async function feed(name) {
     make("p", {}, make("a", { href: url("text"), target: "_blank" }, "Show all as text"))];
 }
 
-async function timeline(name) {
+export async function timeline(name) {
   const url = (...rest) => path("timelines", name, ...rest);
   const feedName = (feed) => Array.isArray(feed) ? binaryPreview() : feed;
   const summary = make("span", { class: "quiet" });
@@ -93,7 +92,7 @@ async function timeline(name) {
     follow, following.element];
 }
 
-async function leaderboard(name) {
+export async function leaderboard(name) {
   const list = pages(["#Rank", "Member", "#Score", ""], async (query) => {
     const { standings, next } = await get(`${path("leaderboards", name)}${query}&strings`);
     return { items: standings, next: from(next) };
@@ -109,7 +108,7 @@ async function leaderboard(name) {
   return [make("p", {}, live({ board: name, top: PAGE }, list.reload)), set, list.element];
 }
 
-async function sorted(name) {
+export async function sorted(name) {
   const list = pages(["Element", ""], async (query) => {
     const { elements, more } = await get(`${path("sorted", name)}${query}&strings`);
     return { items: elements, next: more && `&after=${encodeURIComponent(elements.at(-1))}` };
@@ -121,7 +120,7 @@ async function sorted(name) {
   return [add, list.element];
 }
 
-async function hash(name) {
+export async function hash(name) {
   const list = pages(["Field", "Value", ""], async (query) => {
     const { fields, next } = await get(path("hashes", name) + query);
     return { items: fields, next: from(next) };
@@ -135,7 +134,7 @@ async function hash(name) {
   return [set, list.element];
 }
 
-async function redisList(name) {
+export async function redisList(name) {
   const list = pages(["#Index", "Element", ""], async (query) => {
     const { elements, next } = await get(path("lists", name) + query);
     return { items: elements, next: from(next) };
@@ -148,7 +147,7 @@ async function redisList(name) {
   return [add, list.element];
 }
 
-async function redisSet(name) {
+export async function redisSet(name) {
   const list = pages(["Member", ""], async (query) => {
     const { members, next } = await get(path("sets", name) + query);
     return { items: members, next: from(next) };
@@ -161,7 +160,7 @@ async function redisSet(name) {
   return [add, list.element];
 }
 
-async function zset(name) {
+export async function zset(name) {
   const list = pages(["#Rank", "Member", "#Score", ""], async (query) => {
     const { members, next } = await get(path("zsets", name) + query);
     return { items: members, next: from(next) };
@@ -177,7 +176,7 @@ async function zset(name) {
   return [set, list.element];
 }
 
-async function stream(name) {
+export async function stream(name) {
   const url = (...rest) => path("streams", name, ...rest);
   const text = (value) => value === null ? binaryPreview() : short(value);
   const [summary, groups, consumers] = [make("p", { class: "quiet" }), make("div", {}, make("div")), make("div")];
@@ -206,7 +205,7 @@ async function stream(name) {
   return [summary, groups, consumers, add, list.element];
 }
 
-async function records(name) {
+export async function records(name) {
   const list = pages(["Key", "Record"], async (query) => {
     const { records, more } = await get(`${path("tables", name)}/records${query}`);
     // `from` is inclusive, so this page's last record is held back to start the next page.
@@ -218,7 +217,7 @@ async function records(name) {
   return [list.element];
 }
 
-async function directory(name) {
+export async function directory(name) {
   // The server refuses changes to the files of a search index.
   const is_index = name.startsWith("search/");
   const list = pages(["File", "#Size", "#Modified", ""], async (query) => {
@@ -246,19 +245,3 @@ async function directory(name) {
   await list.load();
   return is_index ? [list.element] : [add, sent, list.element];
 }
-
-/** The label and the render function of each collection type. */
-export const LISTS = {
-  feed: ["a feed", feed],
-  timeline: ["a timeline", timeline],
-  hash: ["a hash", hash],
-  leaderboard: ["a leaderboard", leaderboard],
-  board: ["a board", board],
-  sorted: ["a sorted set", sorted],
-  list: ["a list", redisList],
-  set: ["a set", redisSet],
-  zset: ["a Redis sorted set", zset],
-  stream: ["a stream", stream],
-  table: ["a table", records],
-  directory: ["a directory of files", directory],
-};

@@ -37,6 +37,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/console/key.js", SCRIPT, include_str!("key.js")),
     ("/console/nodes.js", SCRIPT, include_str!("nodes.js")),
     ("/console/session.js", SCRIPT, include_str!("session.js")),
+    ("/console/types.js", SCRIPT, include_str!("types.js")),
     ("/console/users.js", SCRIPT, include_str!("users.js")),
 ];
 
@@ -63,4 +64,15 @@ pub(super) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {
         ];
         router.route(path, get(move || async move { (headers, content) }))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_console_shows_every_data_type() {
+        for name in kvs::type_names() {
+            let row = format!("\n  {name}: {{ label: ");
+            assert!(include_str!("types.js").contains(&row), "types.js has no row for {name}");
+        }
+    }
 }

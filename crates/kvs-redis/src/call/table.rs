@@ -13,7 +13,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    pub(crate) fn new(groups: &[Group]) -> Self {
+    pub(crate) fn new(groups: impl Iterator<Item = &'static Group>) -> Self {
         let mut commands = Vec::new();
         for group in groups {
             commands.extend(group.commands.iter().map(|command| command.in_group(group)));

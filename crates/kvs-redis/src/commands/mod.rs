@@ -1,7 +1,7 @@
 //! The handlers of the commands, and their tables.
 //!
 //! Each command group is a file that ends with its table of [rows](super::call::Command), and [`registry`] lists the tables.
-//! To add a group, write its file and add one line to that list.
+//! To add a group, write its file and list it there.
 
 mod acl;
 mod board;

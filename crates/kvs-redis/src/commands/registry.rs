@@ -4,19 +4,31 @@ use std::sync::LazyLock;
 
 use crate::call::{Command, Group, Table};
 
-/// One line for each file that defines commands.
+/// Each data type, with the files that define its commands.
+const TYPES: &[(&str, &[Group])] = &[
+    ("board", &[super::board::COMMANDS]),
+    ("directory", &[super::file::COMMANDS]),
+    ("feed", &[super::feed::COMMANDS, super::feed_entries::COMMANDS]),
+    ("hash", &[super::hash::COMMANDS]),
+    ("leaderboard", &[super::leaderboard::COMMANDS]),
+    ("list", &[super::list::COMMANDS, super::list::pop::COMMANDS]),
+    ("register", &[super::string::COMMANDS, super::string::bitmap::COMMANDS, super::string::lcs::COMMANDS, super::string::modify::COMMANDS]),
+    ("set", &[super::set::COMMANDS, super::set::combine::COMMANDS]),
+    ("sorted", &[super::sorted_set::COMMANDS]),
+    ("stream", &[super::stream::COMMANDS, super::stream::group::COMMANDS, super::stream::info::COMMANDS, super::stream::pending::COMMANDS, super::stream::read::COMMANDS]),
+    ("table", &[super::table::COMMANDS]),
+    ("timeline", &[super::timeline::COMMANDS]),
+    ("zset", &[super::zset::COMMANDS, super::zset::combine::COMMANDS, super::zset::pop::COMMANDS, super::zset::range::COMMANDS]),
+];
+
+/// The files that define the other commands.
 const GROUPS: &[Group] = &[
     super::acl::COMMANDS,
-    super::board::COMMANDS,
     super::connection::COMMANDS,
     super::connection::client::COMMANDS,
     super::entity::COMMANDS,
-    super::feed::COMMANDS,
-    super::feed_entries::COMMANDS,
-    super::file::COMMANDS,
     #[cfg(feature = "search")]
     super::ft::COMMANDS,
-    super::hash::COMMANDS,
     super::keyspace::COMMANDS,
     super::keyspace::dump::COMMANDS,
     super::keyspace::expiry::COMMANDS,
@@ -24,9 +36,6 @@ const GROUPS: &[Group] = &[
     super::keyspace::object::COMMANDS,
     super::keyspace::rename::COMMANDS,
     super::keyspace::scan::COMMANDS,
-    super::leaderboard::COMMANDS,
-    super::list::COMMANDS,
-    super::list::pop::COMMANDS,
     super::pubsub::COMMANDS,
     super::ring::COMMANDS,
     super::ring::rows::COMMANDS,
@@ -42,32 +51,16 @@ const GROUPS: &[Group] = &[
     super::server::info::COMMANDS,
     super::server::memory::COMMANDS,
     super::server::replication::COMMANDS,
-    super::set::COMMANDS,
-    super::set::combine::COMMANDS,
     super::sort::COMMANDS,
-    super::sorted_set::COMMANDS,
-    super::stream::COMMANDS,
-    super::stream::group::COMMANDS,
-    super::stream::info::COMMANDS,
-    super::stream::pending::COMMANDS,
-    super::stream::read::COMMANDS,
-    super::string::COMMANDS,
-    super::string::bitmap::COMMANDS,
-    super::string::lcs::COMMANDS,
-    super::string::modify::COMMANDS,
-    super::table::COMMANDS,
-    super::timeline::COMMANDS,
     super::transaction::COMMANDS,
-    super::zset::COMMANDS,
-    super::zset::combine::COMMANDS,
-    super::zset::pop::COMMANDS,
-    super::zset::range::COMMANDS,
 ];
 
 /// Returns the table of all commands. Handlers use [their server's](crate::Server::commands) instead, because this
 /// file lists them.
 pub(crate) fn table() -> &'static Table {
-    static TABLE: LazyLock<Table> = LazyLock::new(|| Table::new(GROUPS));
+    static TABLE: LazyLock<Table> = LazyLock::new(|| {
+Table::new(TYPES.iter().flat_map(|(_, groups)| *groups).chain(GROUPS))
+});
     &TABLE
 }
 
@@ -87,6 +80,13 @@ mod tests {
     use crate::call::KeyFlag::{NotKey, OW, RM, RO, RW};
     use crate::call::syntax::{alternatives, optional, parts};
     use crate::call::{Audit, Flag, Handler, Needs};
+
+    #[test]
+    fn every_data_type_has_commands() {
+        let mut registered = Vec::from_iter(kvs::type_names());
+        registered.sort_unstable();
+        assert_eq!(Vec::from_iter(TYPES.iter().map(|(name, _)| *name)), registered);
+    }
 
     #[test]
     fn each_command_is_registered_once_and_found_in_any_case() {

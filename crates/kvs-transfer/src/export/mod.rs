@@ -47,6 +47,8 @@ pub use import::{ImportOptions, Imported, import, is_export};
 #[doc(hidden)]
 pub use key_rights::KeyRights;
 pub use types::Selection;
+#[doc(hidden)]
+pub use types::type_choices;
 pub use writer::{Chunk, Format, export};
 
 #[doc(inline)]

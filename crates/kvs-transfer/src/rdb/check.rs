@@ -11,7 +11,7 @@ use super::loss::Loss;
 use super::plan::{Plan, Route, existing_types};
 use super::record::{Part, Record};
 use super::source::Source;
-use super::write::is_redis_type;
+use super::redis_type::RedisType;
 use crate::progress::Progress;
 
 /// The number of names that stand for a larger set.
@@ -106,7 +106,7 @@ pub(super) async fn check(
             {
                 let Some(kind) = kind else { continue };
                 report.existing.add(&part.key.name);
-                if !is_redis_type(&kind) {
+                if RedisType::of(&kind).is_none() {
                     report.irreplaceable.add(&part.key.name);
                 }
             }

@@ -36,6 +36,7 @@ mod packed;
 mod payload;
 mod plan;
 mod record;
+mod redis_type;
 mod source;
 mod stream;
 #[cfg(test)]
@@ -50,6 +51,6 @@ pub use import::{Checked, Imported, Options, count, import};
 pub use payload::{Payload, PayloadError};
 pub use plan::{Existing, OptionNames};
 #[doc(hidden)]
-pub use source::{Source, is_rdb_file};
+pub use redis_type::RedisType;
 #[doc(hidden)]
-pub use write::is_redis_type;
+pub use source::{Source, is_rdb_file};

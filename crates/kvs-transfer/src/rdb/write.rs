@@ -5,11 +5,6 @@ use kvs::{CallOptions, Condition, DbaError, End, Expiry, ExpiryCondition, Raw};
 
 use super::record::Element;
 
-/// Returns whether the entity type `kind` is one of Redis' types. As with `SET`, only those are ever replaced.
-pub fn is_redis_type(kind: &str) -> bool {
-    ["register", "list", "set", "hash", "zset", "stream"].contains(&kind)
-}
-
 /// Adds the elements of one part to the key `name`, and then sets `expiry` unless it is [`Expiry::Never`].
 pub(super) async fn write(
     entities: &Executor,

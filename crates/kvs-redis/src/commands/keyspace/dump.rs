@@ -6,7 +6,7 @@ use kvs::collections::stream::StreamItem;
 use kvs::{DbaError, Expiry, Raw, env};
 use kvs_frontend::access::users::Categories;
 use kvs_frontend::types::typed_values;
-use kvs_transfer::rdb::{Payload, PayloadError, encode, is_redis_type};
+use kvs_transfer::rdb::{Payload, PayloadError, RedisType, encode};
 
 use super::expiry::{Unit, parse_time};
 use crate::call::Flag::*;
@@ -33,31 +33,36 @@ async fn dump(call: &mut Call, request: Request) -> CommandResult {
 async fn payload(call: &Call, key: &[u8]) -> Result<Option<Vec<u8>>, ErrorReply> {
     let entities = call.entities();
     let Some(kind) = entities.type_of(key).await? else { return Ok(None) };
+    let Some(redis_type) = RedisType::of(&kind) else {
+        return Err(ErrorReply::new(format!(
+            "ERR DUMP supports only Redis' types, and this key has the type {kind}; use `kvs export` or COPY"
+        )));
+    };
     // Redis refuses an empty collection. One is read if the key has just expired.
     fn unless_empty<T>(items: &[T], encode: fn(&[T]) -> Vec<u8>) -> Option<Vec<u8>> {
         (!items.is_empty()).then(|| encode(items))
     }
-    Ok(match kind.as_str() {
-        "register" => {
+    Ok(match redis_type {
+        RedisType::String => {
             let value = entities.register::<Raw>(key).get().await?.map(|Raw(value)| value);
             rendered(call, key, value).await?.as_deref().map(encode::string)
         }
-        "list" => unless_empty(
+        RedisType::List => unless_empty(
             &streamed(entities.list::<Vec<u8>>(key).all(), "LRANGE", Vec::len).await?,
             encode::list,
         ),
-        "set" => unless_empty(
+        RedisType::Set => unless_empty(
             &streamed(entities.set::<Vec<u8>>(key).all(), "SSCAN", Vec::len).await?,
             encode::set,
         ),
-        "zset" => {
+        RedisType::ZSet => {
             let members = entities.zset::<Vec<u8>>(key).all();
             unless_empty(
                 &streamed(members, "ZRANGE", |(member, _)| member.len()).await?,
                 encode::zset,
             )
         }
-        "hash" => {
+        RedisType::Hash => {
             let fields = entities.hash::<Raw>(key).all();
             let mut fields =
                 streamed(fields, "HSCAN", |(field, Raw(value))| field.len() + value.len()).await?;
@@ -65,14 +70,9 @@ async fn payload(call: &Call, key: &[u8]) -> Result<Option<Vec<u8>>, ErrorReply>
             typed_values::render(entities, key, &call.options(), values).await?;
             unless_empty(&fields, encode::hash)
         }
-        "stream" => {
+        RedisType::Stream => {
             let items = entities.stream::<Vec<u8>>(key).dump();
             unless_empty(&streamed(items, "XRANGE", StreamItem::size).await?, encode::stream)
-        }
-        _ => {
-            return Err(ErrorReply::new(format!(
-                "ERR DUMP supports only Redis' types, and this key has the type {kind}; use `kvs export` or COPY"
-            )));
         }
     })
 }
@@ -139,7 +139,7 @@ async fn restore(call: &mut Call, request: Request) -> CommandResult {
         .into());
     }
     if let Some(found) = found {
-        if !is_redis_type(&found) {
+        if RedisType::of(&found).is_none() {
             let name = key.escape_ascii().to_string();
             return Err(DbaError::WrongType { name, found, expected: "one of Redis' types" }.into());
         }

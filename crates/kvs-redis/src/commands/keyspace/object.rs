@@ -7,8 +7,9 @@ use std::future::ready;
 
 use futures_util::{Stream, TryStreamExt};
 use kvs::{DbaError, Raw};
+use kvs_transfer::rdb::RedisType;
 
-use super::{find_type, type_name};
+use super::find_type;
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::{Call, Command, Group, key, run};
@@ -37,7 +38,7 @@ async fn object(call: &mut Call, request: Request) -> CommandResult {
     match find_type(call, key.clone()).await? {
         None => call.reply.null(),
         Some(kind) if is(sub, "ENCODING") => {
-            let encoding = encoding(call, key.clone(), type_name(&kind)).await?;
+            let encoding = encoding(call, key.clone(), &kind).await?;
             call.reply.bulk(encoding);
         }
         Some(_) if is(sub, "REFCOUNT") => call.reply.count(1),
@@ -56,34 +57,34 @@ async fn object(call: &mut Call, request: Request) -> CommandResult {
 async fn encoding(call: &Call, key: Vec<u8>, kind: &str) -> Result<&'static str, DbaError> {
     let (entities, options) = (call.entities(), call.options());
     let is_short = |bytes: &[u8]| bytes.len() <= LISTPACK_VALUE_BYTES_MAX;
-    Ok(match kind {
-        "string" => match string::value(call, key).await?.unwrap_or_default() {
+    Ok(match RedisType::of(kind) {
+        Some(RedisType::String) => match string::value(call, key).await?.unwrap_or_default() {
             value if decimal(&value).is_some() => "int",
             value if value.len() <= EMBSTR_BYTES_MAX => "embstr",
             _ => "raw",
         },
-        "hash" => {
+        Some(RedisType::Hash) => {
             let hash = entities.hash::<Raw>(key).with(options);
             let is_compact = hash.len().await? <= HASH_LISTPACK_ENTRIES_MAX
                 && all(hash.all(), |(field, value)| is_short(&field) && is_short(&value.0)).await?;
             if is_compact { "listpack" } else { "hashtable" }
         }
-        "zset" => {
+        Some(RedisType::ZSet) => {
             let zset = entities.zset::<Vec<u8>>(key).with(options);
             let is_compact = zset.len().await? <= ZSET_LISTPACK_ENTRIES_MAX
                 && all(zset.all(), |(member, _)| is_short(&member)).await?;
             if is_compact { "listpack" } else { "skiplist" }
         }
-        "set" => {
+        Some(RedisType::Set) => {
             let set = entities.set::<Vec<u8>>(key).with(options);
             let is_compact = set.len().await? <= INTSET_ENTRIES_MAX
                 && all(set.all(), |member| decimal(&member).is_some()).await?;
             if is_compact { "intset" } else { "hashtable" }
         }
-        "list" => "quicklist",
-        "stream" => "stream",
+        Some(RedisType::List) => "quicklist",
+        Some(RedisType::Stream) => "stream",
         // Redis says this for the types of modules.
-        _ => "raw",
+        None => "raw",
     })
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use kvs::board::{Mode, Period};
-use kvs_transfer::export::Format;
+use kvs_transfer::export::{Format, type_choices};
 
 use super::columns::ReadArgs;
 use crate::flags::paths;
@@ -56,9 +56,7 @@ pub(crate) struct ImportArgs {
     /// An export, or any CSV, JSON or JSON Lines file; - for stdin
     #[arg(value_parser = paths::parser())]
     pub(crate) path: Option<PathBuf>,
-    /// Type to create: table, feed, leaderboard, board, sorted, list, set, zset, hash, stream, timeline or index [default: the export's, or
-    /// that of NAME]
-    #[arg(long = "as", value_name = "TYPE")]
+    #[arg(long = "as", value_name = "TYPE", help = type_help())]
     pub(crate) kind: Option<String>,
     /// Column with the members of a leaderboard, board, set or zset [default: member]
     #[arg(long, value_name = "COLUMN")]
@@ -89,6 +87,10 @@ pub(crate) struct ImportArgs {
     pub(crate) read: ReadArgs,
     #[command(flatten)]
     pub(crate) rdb: RdbArgs,
+}
+
+fn type_help() -> String {
+    format!("Type to create: {} [default: the export's, or that of NAME]", type_choices())
 }
 
 /// How to import an RDB file.

@@ -20,6 +20,8 @@ pub(crate) mod ring;
 mod schema;
 mod sorted;
 pub(crate) mod table;
+#[cfg(test)]
+mod tests;
 pub(crate) mod timeline;
 #[cfg(feature = "server")]
 mod token;

@@ -44,7 +44,7 @@ impl DataType for Feeds {
     }
 
     fn options(&self) -> &'static [&'static str] {
-        &["key", "value", "time"]
+        &["key", "value", "time", "append"]
     }
 
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {

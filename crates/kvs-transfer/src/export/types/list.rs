@@ -20,7 +20,7 @@ impl DataType for Lists {
     }
 
     fn options(&self) -> &'static [&'static str] {
-        &["value"]
+        &["value", "append"]
     }
 
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {

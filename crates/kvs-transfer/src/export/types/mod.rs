@@ -55,7 +55,7 @@ pub(super) trait DataType: Sync {
     /// Returns the type's name, as `kvs ls` prints it.
     fn name(&self) -> &'static str;
 
-    /// Returns the import options that apply to this type, among `mode` and those that name columns.
+    /// Returns the import options that apply to this type, among `append`, `mode` and those that name columns.
     fn options(&self) -> &'static [&'static str];
 
     /// Returns whether the type has its own loader for files that are not exports.
@@ -157,7 +157,7 @@ pub(super) async fn for_import(
             )));
         }
     }
-    if options.append && kind != feed::Feeds.name() && kind != list::Lists.name() {
+    if options.append && !data_type.options().contains(&"append") {
         return Err(Failure::Usage(
             "the option `append` applies only to a feed or a list".to_owned(),
         ));
@@ -179,6 +179,27 @@ fn names() -> String {
     ALL.iter().map(|data_type| data_type.name()).collect::<Vec<_>>().join(", ")
 }
 
+/// Returns the values of the import option `as`, for help texts. They are the same with and without the feature `search`.
+pub fn type_choices() -> String {
+    let entities = ALL.iter().map(|data_type| data_type.name()).filter(|name| *name != INDEX);
+    format!("{} or {INDEX}", Vec::from_iter(entities).join(", "))
+}
+
 fn nothing_named(name: &str) -> Failure {
     Failure::not_found(format!("there is no entity or index named {name:?}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The data types without rows: a register is a single value, and a directory's files are copied with `kvs file`.
+    const EXEMPT: [&str; 2] = ["register", "directory"];
+
+    #[test]
+    fn every_data_type_can_be_exported_or_is_exempt() {
+        for name in kvs::type_names() {
+            assert_ne!(named(name).is_ok(), EXEMPT.contains(&name), "{name}");
+        }
+    }
 }
