@@ -317,7 +317,7 @@ async fn run_steps(
 /// Returns whether a pipelined command with this `result` must leave a batch whose replies have `bytes` so far.
 fn must_run_individually(result: &[u8], bytes: usize) -> bool {
     // Any other error may be due to the transaction, for example to its size limit.
-    let has_failed = ErrorCode::in_reply(result).is_some_and(|code| code != ErrorCode::WrongType);
+    let has_failed = ErrorReply::decode(result).is_some_and(|it| it.code() != ErrorCode::WrongType);
     has_failed || bytes + result.len() > PIPELINED_REPLIES_BYTES_MAX
 }
 

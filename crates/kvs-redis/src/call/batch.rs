@@ -14,12 +14,10 @@ use tokio::time::Instant;
 
 use super::context::Call;
 use super::server::Server;
-use crate::wire::{ErrorReply, Protocol, Request};
+use crate::wire::{ErrorReply, Protocol, Request, only_element};
 
 /// Maximum total size of a transaction's replies.
 const REPLIES_BYTES_MAX: usize = VALUE_BYTES_MAX;
-/// The array header that precedes the reply to a batch of one command.
-const SINGLE_REPLY_HEADER: &[u8] = b"*1\r\n";
 
 /// The commands of one transaction.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -101,11 +99,7 @@ impl Batch {
 
     /// Returns the encoded reply of the command in a [single](Self::single) batch, given that batch's `result`.
     pub(crate) fn single_reply(result: Result<Vec<u8>, ErrorReply>) -> Vec<u8> {
-        let mut reply = result.unwrap_or_else(|error| error.encode());
-        if reply.starts_with(SINGLE_REPLY_HEADER) {
-            reply.drain(..SINGLE_REPLY_HEADER.len());
-        }
-        reply
+        result.map_or_else(|error| error.encode(), only_element)
     }
 }
 
@@ -123,7 +117,7 @@ impl Call {
         once: Option<IdempotentRequest>,
     ) -> Result<Vec<u8>, ErrorReply> {
         let replies = self.run_batch(Batch::single(self, request, once)).await?;
-        let reply = Batch::single_reply(Ok(replies));
+        let reply = only_element(replies);
         ErrorReply::decode(&reply).map_or(Ok(reply), Err)
     }
 

@@ -32,7 +32,7 @@ impl Call {
 
     /// Fails if `CLIENT UNBLOCK … ERROR`, an outage or a change to the user has interrupted the command's wait.
     pub(crate) fn check_uninterrupted(&self) -> Result<(), ErrorReply> {
-        self.interruption.get().map_or(Ok(()), |error| Err(ErrorReply::new(error.text())))
+        self.interruption.get().map_or(Ok(()), |error| Err(error.clone()))
     }
 
     /// Waits for `event`, and counts the client as blocked during that time. Drops `event` and returns `None` after `timeout`,

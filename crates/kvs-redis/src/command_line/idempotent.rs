@@ -7,7 +7,7 @@ use kvs_frontend::port::command_line::{CommandLineError, Effect};
 
 use crate::call::{Flag, Server, access};
 use crate::commands::registry;
-use crate::wire::{ErrorReply, inline};
+use crate::wire::{Detail, ErrorReply, inline, only_element};
 
 /// Returns what `line` would change.
 pub(super) fn effect(server: &Server, user: &User, database: Database, line: &str) -> Effect {
@@ -43,11 +43,8 @@ pub(super) fn effect(server: &Server, user: &User, database: Database, line: &st
 
 /// Returns the reply to the only command of a transaction, or the error of the whole transaction.
 pub(super) fn single_reply(reply: Vec<u8>) -> Result<Vec<u8>, CommandLineError> {
-    match reply.strip_prefix(b"*1\r\n") {
-        Some(single) => Ok(single.to_vec()),
-        None if ErrorReply::decode(&reply).is_some_and(|error| error.is_key_reused()) => {
-            Err(CommandLineError::KeyReused)
-        }
-        None => Ok(reply),
+    match ErrorReply::decode(&reply).map(|error| error.detail()) {
+        Some(Detail::KeyReused) => Err(CommandLineError::KeyReused),
+        _ => Ok(only_element(reply)),
     }
 }

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::commands::registry;
 use crate::call::{Audit, Command, Flag, Server};
 use crate::connection;
-use crate::wire::{Reply, Request, inline, is, shown};
+use crate::wire::{Decoder, Item, Reply, Request, inline, is, shown};
 
 /// The number of bytes of a reply that are shown.
 const REPLY_BYTES_MAX: usize = 256 << 10;
@@ -159,7 +159,7 @@ async fn exchange(
         // If the server rejects a request before it has read all of it, the reply says why.
         let _ = stream.write_all(&encode(step)).await;
         stream.read_until(b'\n', &mut reply).await?;
-        if !reply.starts_with(b"+") {
+        if !matches!(Decoder(&reply).next(), Some(Item::Status(_))) {
             return Ok(reply);
         }
         reply.clear();

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::call::{self, Audit, Client, Command, access, database};
 use crate::commands::registry;
-use crate::wire::{ErrorCode, ErrorReply, Request, elements, is, shown};
+use crate::wire::{Detail, ErrorCode, ErrorReply, Request, elements, is, shown};
 
 /// The log target, which operators' filters may name.
 const TARGET: &str = "kvs::resp::audit";
@@ -56,7 +56,7 @@ impl AuditState {
         let pending = command.and_then(|command| match error {
             None => Some((command, self.log_request(client, command, request))),
             Some(error) => {
-                let reason = error.refusal()?;
+                let Detail::Refused(reason) = error.detail() else { return None };
                 let database = database::of(client, Some(command));
                 let object =
                     access::refused_object(reason, &client.user, database, command, request);
@@ -102,9 +102,9 @@ impl AuditState {
 fn report_refusal(client: &Client, command: &Command, error: &ErrorReply) {
     let refusals = client.server.users.refusals();
     let refusal = |reason| client.refusal(command, reason, command.name.to_ascii_lowercase());
-    if let Some(reason) = error.refusal() {
+    if let Detail::Refused(reason) = error.detail() {
         refusals.add(refusal(reason));
-    } else if let Some(reason) = error.refusal_in_script() {
+    } else if let Detail::RefusedInScript(reason) = error.detail() {
         // The node that ran the script has the entry, but only this one knows the client's address.
         refusals.log(&refusal(reason));
     } else if command.name == "HELLO" && error.code() == ErrorCode::NoAuth {

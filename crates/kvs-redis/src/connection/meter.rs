@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::call::{Command, Flag};
 use crate::commands::registry;
 use crate::state::Stats;
-use crate::wire::{Request, decimal, elements, is_error};
+use crate::wire::{Decoder, Item, Request, elements, is_absent, is_error};
 
 /// The lookup of each command, in the order of the table.
 static LOOKUPS: LazyLock<Vec<Lookup>> =
@@ -44,21 +44,15 @@ impl Lookup {
 
     /// Returns the number of hits and of lookups.
     fn hits(self, reply: &[u8], arguments: u64) -> (u64, u64) {
-        let is_hit = |reply: &[u8]| {
-            !matches!(
-                reply.strip_suffix(b"\r\n"),
-                Some(b"$-1" | b"*-1" | b"_" | b"*0" | b"%0" | b"~0" | b"+none" | b":-2")
-            )
-        };
         match self {
             Self::None => (0, 0),
-            Self::Value => (is_hit(reply).into(), 1),
+            Self::Value => ((!is_absent(reply)).into(), 1),
             Self::Length => ((reply != b":0\r\n").into(), 1),
-            Self::Values => (elements(reply).filter(|it| is_hit(it)).count() as u64, arguments),
-            Self::Count => {
-                let count = reply.strip_prefix(b":").and_then(|it| decimal(it.trim_ascii_end()));
-                (count.map_or(0, i64::unsigned_abs), arguments)
-            }
+            Self::Values => (elements(reply).filter(|it| !is_absent(it)).count() as u64, arguments),
+            Self::Count => match Decoder(reply).next() {
+                Some(Item::Integer(count)) => (count.unsigned_abs(), arguments),
+                _ => (0, arguments),
+            },
         }
     }
 }

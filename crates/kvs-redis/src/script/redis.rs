@@ -7,7 +7,7 @@ use super::host::Context;
 use super::libraries::function::{Arguments, as_number, define};
 use super::source::digest;
 use super::stop;
-use crate::wire::{Limits, Protocol, REDIS_VERSION};
+use crate::wire::{ErrorReply, Limits, Protocol, REDIS_VERSION};
 
 const TARGET: &str = "kvs::resp::script::redis";
 
@@ -59,11 +59,8 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
 
 fn call(arguments: &Arguments<'_>) -> Result<Value> {
     let reply = execute(arguments)?;
-    match reply.strip_prefix(b"-") {
-        Some(text) => {
-            let text = String::from_utf8_lossy(text.trim_ascii_end());
-            Err(Error::external(CommandError(text.into_owned())))
-        }
+    match ErrorReply::decode(&reply) {
+        Some(error) => Err(Error::external(CommandError(error.text().trim_ascii_end().to_owned()))),
         None => convert::from_reply(arguments.lua, &reply),
     }
 }

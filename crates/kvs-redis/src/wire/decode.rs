@@ -9,6 +9,24 @@ pub(crate) fn is_error(reply: &[u8]) -> bool {
     reply.starts_with(b"-")
 }
 
+/// Returns whether an encoded reply stands for something that doesn't exist: a null, an empty aggregate, or what `TYPE` and
+/// `TTL` say of a missing key.
+pub(crate) fn is_absent(reply: &[u8]) -> bool {
+    matches!(
+        reply.strip_suffix(b"\r\n"),
+        Some(b"$-1" | b"*-1" | b"_" | b"*0" | b"%0" | b"~0" | b"+none" | b":-2")
+    )
+}
+
+/// Returns the element of an encoded array that has only one. Any other reply is returned unchanged.
+pub(crate) fn only_element(mut reply: Vec<u8>) -> Vec<u8> {
+    const HEADER: &[u8] = b"*1\r\n";
+    if reply.starts_with(HEADER) {
+        reply.drain(..HEADER.len());
+    }
+    reply
+}
+
 /// One element of a reply. The elements of an aggregate follow it.
 pub(crate) enum Item<'a> {
     Status(&'a [u8]),

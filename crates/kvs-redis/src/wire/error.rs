@@ -1,4 +1,6 @@
-//! Error replies: how errors become replies, and what the reply of another node says about its error.
+//! Error replies: how errors become replies, and how an encoded one is decoded.
+//!
+//! Other modules act on an error's [`ErrorCode`] and [`Detail`], never on its text.
 
 use std::fmt::Display;
 
@@ -32,11 +34,6 @@ pub(crate) enum ErrorCode {
 }
 
 impl ErrorCode {
-    /// Returns the code of an encoded reply, or `None` if that is no error.
-    pub(crate) fn in_reply(reply: &[u8]) -> Option<Self> {
-        reply.strip_prefix(b"-").map(Self::of)
-    }
-
     fn of(text: &[u8]) -> Self {
         match text.split(u8::is_ascii_whitespace).next().unwrap_or_default() {
             b"UNAVAILABLE" => Self::Unavailable,
@@ -48,27 +45,64 @@ impl ErrorCode {
     }
 }
 
+/// What a caller may need to know about an error besides its code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Detail {
+    None,
+    /// The request was refused, because its user lacked this.
+    Refused(Reason),
+    /// A script has failed, because one of its calls was refused.
+    RefusedInScript(Reason),
+    /// The request's idempotency key belongs to a different request.
+    KeyReused,
+}
+
+impl Detail {
+    /// Recovers the detail of an encoded error, for which the protocol has no field.
+    fn decode(text: &str) -> Self {
+        let reason = |message: &str| {
+            let known = [Denied::Key, Denied::Channel, Denied::Database];
+            let found = known.iter().find(|denied| message.starts_with(&denied.to_string()));
+            found.map_or(Reason::Command, Reason::from)
+        };
+        if let Some(message) = text.trim_start_matches(DISCARDED).strip_prefix("NOPERM ") {
+            Self::Refused(reason(message))
+        } else if let Some(message) = text.strip_prefix(SCRIPT_REFUSED) {
+            Self::RefusedInScript(reason(message))
+        } else if text.contains(KEY_REUSED) {
+            Self::KeyReused
+        } else {
+            Self::None
+        }
+    }
+}
+
 /// The result of a handler. On success, the handler has written its complete reply.
 pub(crate) type CommandResult = Result<(), ErrorReply>;
 
 /// An error reply: a prefix and a message. It replaces anything that the handler has written.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ErrorReply {
     text: String,
-    refusal: Option<Reason>,
+    code: ErrorCode,
+    detail: Detail,
 }
 
 impl ErrorReply {
     pub(crate) fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), refusal: None }
+        Self::with_detail(text.into(), Detail::None)
+    }
+
+    fn with_detail(text: String, detail: Detail) -> Self {
+        Self { code: ErrorCode::of(text.as_bytes()), text, detail }
     }
 
     /// Decodes an encoded reply. Returns `None` if it is no error.
     pub(crate) fn decode(reply: &[u8]) -> Option<Self> {
         let text = reply.strip_prefix(b"-")?;
         let text = String::from_utf8_lossy(text.strip_suffix(b"\r\n").unwrap_or(text));
-        let refusal = text.trim_start_matches(DISCARDED).strip_prefix("NOPERM ").map(Reason::of);
-        Some(Self { text: text.into_owned(), refusal })
+        let detail = Detail::decode(&text);
+        Some(Self::with_detail(text.into_owned(), detail))
     }
 
     pub(crate) fn text(&self) -> &str {
@@ -76,7 +110,11 @@ impl ErrorReply {
     }
 
     pub(crate) fn code(&self) -> ErrorCode {
-        ErrorCode::of(self.text.as_bytes())
+        self.code
+    }
+
+    pub(crate) fn detail(&self) -> Detail {
+        self.detail
     }
 
     /// Returns the message without the code and the outcome that precede it.
@@ -84,30 +122,15 @@ impl ErrorReply {
         self.text.split_once(": ").map_or(&self.text, |(_, cause)| cause)
     }
 
-    /// Returns what the user lacked, if the request was refused.
-    pub(crate) fn refusal(&self) -> Option<Reason> {
-        self.refusal
-    }
-
     /// Returns the error that a script gets for a refused call.
     pub(crate) fn refused_in_script(denied: &Denied) -> Self {
-        Self::new(format!("{SCRIPT_REFUSED}{denied}"))
-    }
-
-    /// Returns what the user lacked, if a script has failed with [that error](Self::refused_in_script).
-    pub(crate) fn refusal_in_script(&self) -> Option<Reason> {
-        self.text.strip_prefix(SCRIPT_REFUSED).map(Reason::of)
-    }
-
-    /// Returns whether the request's idempotency key belongs to a different request.
-    pub(crate) fn is_key_reused(&self) -> bool {
-        self.text.contains(KEY_REUSED)
+        Self::with_detail(format!("{SCRIPT_REFUSED}{denied}"), Detail::RefusedInScript(denied.into()))
     }
 
     /// Returns the error of an `EXEC` that is invalid for this reason.
     pub(crate) fn discarding_transaction(&self) -> Self {
         let text = format!("{DISCARDED}{}", self.text.trim_start_matches("ERR "));
-        Self { text, refusal: self.refusal }
+        Self::with_detail(text, self.detail)
     }
 
     /// Returns the error for a write with the read-only password.
@@ -145,7 +168,8 @@ impl ErrorReply {
 
 impl From<DbaError> for ErrorReply {
     fn from(error: DbaError) -> Self {
-        Self::new(error_reply(&error))
+        let is_reused = matches!(error, DbaError::CommandReused { .. });
+        Self::with_detail(error_reply(&error), if is_reused { Detail::KeyReused } else { Detail::None })
     }
 }
 
@@ -203,7 +227,7 @@ impl From<Overflow> for ErrorReply {
 
 impl From<Denied> for ErrorReply {
     fn from(denied: Denied) -> Self {
-        Self { text: format!("NOPERM {denied}"), refusal: Some(Reason::from(&denied)) }
+        Self::with_detail(format!("NOPERM {denied}"), Detail::Refused(Reason::from(&denied)))
     }
 }
 
@@ -264,16 +288,17 @@ mod tests {
         for denied in
             [Denied::Key, Denied::AllKeys, Denied::Channel, Denied::Database, Denied::Admin]
         {
-            let reason = Some(Reason::from(&denied));
-            assert_eq!(decoded(ErrorReply::refused_in_script(&denied)).refusal_in_script(), reason);
+            let reason = Reason::from(&denied);
+            let in_script = ErrorReply::refused_in_script(&denied);
+            assert_eq!(decoded(in_script).detail(), Detail::RefusedInScript(reason));
             let error = ErrorReply::from(denied);
-            assert_eq!(decoded(error.discarding_transaction()).refusal(), reason);
-            assert_eq!(decoded(error).refusal(), reason);
+            assert_eq!(decoded(error.discarding_transaction()).detail(), Detail::Refused(reason));
+            assert_eq!(decoded(error).detail(), Detail::Refused(reason));
         }
         let reused = DbaError::CommandReused { id: "7".to_owned(), name: "n".to_owned() };
-        assert!(decoded(reused.into()).is_key_reused());
+        assert_eq!(decoded(reused.into()).detail(), Detail::KeyReused);
         let late = decoded(DbaError::Deadline { operation: "put" }.into());
-        assert_eq!((late.code(), late.refusal()), (ErrorCode::Unavailable, None));
+        assert_eq!((late.code(), late.detail()), (ErrorCode::Unavailable, Detail::None));
         assert!(late.cause().starts_with("put: the deadline"), "{late:?}");
         assert!(ErrorReply::decode(b"+OK\r\n").is_none());
     }

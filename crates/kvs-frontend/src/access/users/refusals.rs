@@ -45,17 +45,6 @@ impl From<&Denied> for Reason {
 }
 
 impl Reason {
-    /// Classifies the message of a [`Denied`], which is all that is left of it in a reply.
-    pub fn of(message: &str) -> Self {
-        let known = [
-            (Denied::Key, Self::Key),
-            (Denied::Channel, Self::Channel),
-            (Denied::Database, Self::Database),
-        ];
-        let found = known.into_iter().find(|(denied, _)| message.starts_with(&denied.to_string()));
-        found.map_or(Self::Command, |(_, reason)| reason)
-    }
-
     pub fn name(self) -> &'static str {
         match self {
             Self::Auth => "auth",

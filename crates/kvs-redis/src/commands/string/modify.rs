@@ -1,7 +1,7 @@
 //! Substrings (`APPEND`, `GETRANGE`, `SETRANGE`, `STRLEN`) and `INCRBYFLOAT`.
 
 use kvs::DbaError;
-use kvs::limits::LimitError;
+use kvs::limits::{LimitError, VALUE_LENGTH};
 
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
@@ -13,7 +13,7 @@ use crate::wire::{CommandResult, ErrorReply, Request, decimal};
 /// Converts the error of a write that may make a string longer.
 pub(super) fn too_long(error: DbaError) -> ErrorReply {
     match error {
-        DbaError::Limit(LimitError { what, .. }) if what.starts_with("value ") => {
+        DbaError::Limit(LimitError { what: VALUE_LENGTH, .. }) => {
             ErrorReply::new("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
         }
         error => error.into(),
