@@ -105,7 +105,19 @@ impl Route {
             parameters: database.into_iter().collect(),
             preconditions: operation.is_conditional,
         };
-        Self { method, path, id, summary, operation, accepts, needs: Needs::Admin, has_declared_needs: false, key: None, example, handler }
+        Self {
+            method,
+            path,
+            id,
+            summary,
+            operation,
+            accepts,
+            needs: Needs::Admin,
+            has_declared_needs: false,
+            key: None,
+            example,
+            handler,
+        }
     }
 
     /// Returns whether the route may change something. A `POST` that needs only the right to read doesn't.

@@ -24,7 +24,8 @@ use super::{
 pub(super) fn router(app: App, users: Users) -> Router {
     let app = app.with_users(users.clone());
     let routes = route_table::routes();
-    let for_tokens = (app.token_keys.clone(), tokens::Readable::of(&routes), app.node.clone(), users.clone());
+    let for_tokens =
+        (app.token_keys.clone(), tokens::Readable::of(&routes), app.node.clone(), users.clone());
     let guarded = api(&app, routes)
         .merge(console::router())
         .route("/metrics", get(metrics))

@@ -64,7 +64,8 @@ impl Readable {
     /// Returns whether a token can allow a `GET` of `path`. A CORS preflight matches no route, so this goes by the path.
     fn contains(&self, path: &str) -> bool {
         let segments = path.strip_prefix("/v1/").and_then(|rest| rest.split_once('/'));
-        CHECKED_BY_HANDLER.contains(&path) || segments.is_some_and(|(first, _)| self.0.contains(first))
+        CHECKED_BY_HANDLER.contains(&path)
+            || segments.is_some_and(|(first, _)| self.0.contains(first))
     }
 }
 

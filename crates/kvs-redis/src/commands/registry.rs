@@ -12,13 +12,38 @@ const TYPES: &[(&str, &[Group])] = &[
     ("hash", &[super::hash::COMMANDS]),
     ("leaderboard", &[super::leaderboard::COMMANDS]),
     ("list", &[super::list::COMMANDS, super::list::pop::COMMANDS]),
-    ("register", &[super::string::COMMANDS, super::string::bitmap::COMMANDS, super::string::lcs::COMMANDS, super::string::modify::COMMANDS]),
+    (
+        "register",
+        &[
+            super::string::COMMANDS,
+            super::string::bitmap::COMMANDS,
+            super::string::lcs::COMMANDS,
+            super::string::modify::COMMANDS,
+        ],
+    ),
     ("set", &[super::set::COMMANDS, super::set::combine::COMMANDS]),
     ("sorted", &[super::sorted_set::COMMANDS]),
-    ("stream", &[super::stream::COMMANDS, super::stream::group::COMMANDS, super::stream::info::COMMANDS, super::stream::pending::COMMANDS, super::stream::read::COMMANDS]),
+    (
+        "stream",
+        &[
+            super::stream::COMMANDS,
+            super::stream::group::COMMANDS,
+            super::stream::info::COMMANDS,
+            super::stream::pending::COMMANDS,
+            super::stream::read::COMMANDS,
+        ],
+    ),
     ("table", &[super::table::COMMANDS]),
     ("timeline", &[super::timeline::COMMANDS]),
-    ("zset", &[super::zset::COMMANDS, super::zset::combine::COMMANDS, super::zset::pop::COMMANDS, super::zset::range::COMMANDS]),
+    (
+        "zset",
+        &[
+            super::zset::COMMANDS,
+            super::zset::combine::COMMANDS,
+            super::zset::pop::COMMANDS,
+            super::zset::range::COMMANDS,
+        ],
+    ),
 ];
 
 /// The files that define the other commands.
@@ -58,9 +83,8 @@ const GROUPS: &[Group] = &[
 /// Returns the table of all commands. Handlers use [their server's](crate::Server::commands) instead, because this
 /// file lists them.
 pub(crate) fn table() -> &'static Table {
-    static TABLE: LazyLock<Table> = LazyLock::new(|| {
-Table::new(TYPES.iter().flat_map(|(_, groups)| *groups).chain(GROUPS))
-});
+    static TABLE: LazyLock<Table> =
+        LazyLock::new(|| Table::new(TYPES.iter().flat_map(|(_, groups)| *groups).chain(GROUPS)));
     &TABLE
 }
 

@@ -124,7 +124,10 @@ impl ErrorReply {
 
     /// Returns the error that a script gets for a refused call.
     pub(crate) fn refused_in_script(denied: &Denied) -> Self {
-        Self::with_detail(format!("{SCRIPT_REFUSED}{denied}"), Detail::RefusedInScript(denied.into()))
+        Self::with_detail(
+            format!("{SCRIPT_REFUSED}{denied}"),
+            Detail::RefusedInScript(denied.into()),
+        )
     }
 
     /// Returns the error of an `EXEC` that is invalid for this reason.
@@ -169,7 +172,10 @@ impl ErrorReply {
 impl From<DbaError> for ErrorReply {
     fn from(error: DbaError) -> Self {
         let is_reused = matches!(error, DbaError::CommandReused { .. });
-        Self::with_detail(error_reply(&error), if is_reused { Detail::KeyReused } else { Detail::None })
+        Self::with_detail(
+            error_reply(&error),
+            if is_reused { Detail::KeyReused } else { Detail::None },
+        )
     }
 }
 

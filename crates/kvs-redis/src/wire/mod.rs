@@ -11,7 +11,9 @@ mod reply;
 mod request;
 
 pub(crate) use argument::{QUOTED_BYTES_MAX, is, shown};
-pub(crate) use decode::{Decoder, Item, elements, is_absent, is_error, only_element, split_line, values};
+pub(crate) use decode::{
+    Decoder, Item, elements, is_absent, is_error, only_element, split_line, values,
+};
 pub(crate) use error::{CommandResult, Detail, ErrorCode, ErrorReply, error_text, type_name};
 pub(crate) use reply::{Protocol, Reply};
 pub(crate) use request::{

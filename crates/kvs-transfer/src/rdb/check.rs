@@ -10,8 +10,8 @@ use kvs_frontend::error::Result;
 use super::loss::Loss;
 use super::plan::{Plan, Route, existing_types};
 use super::record::{Part, Record};
-use super::source::Source;
 use super::redis_type::RedisType;
+use super::source::Source;
 use crate::progress::Progress;
 
 /// The number of names that stand for a larger set.

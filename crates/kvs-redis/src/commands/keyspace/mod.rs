@@ -58,7 +58,9 @@ async fn type_of(call: &mut Call, request: Request) -> CommandResult {
 /// Returns the entity type of `key`, if it exists.
 async fn find_type(call: &Call, key: Vec<u8>) -> Result<Option<String>, DbaError> {
     Ok(match call.server.strings {
-        RedisStrings::Ring => call.server.records.exists(&key).await?.then(|| "register".to_owned()),
+        RedisStrings::Ring => {
+            call.server.records.exists(&key).await?.then(|| "register".to_owned())
+        }
         RedisStrings::Entity => {
             let output = call
                 .entities()
