@@ -27,6 +27,8 @@
 //! For [leaderboards](boards): every rank equals that of a sort, every idempotency key counts once, and every period closes
 //! once.
 //!
+//! Each seed also selects a few [workloads]: a model of each data type, transactions, job queues and waiters.
+//!
 //! A key with a TTL survives a compaction under a wrong clock. With one link cut, every node serves every key. A large
 //! bucket becomes available again even if its only majority first needs a slow snapshot transfer.
 //!
@@ -43,6 +45,7 @@
 //! ```text
 //! cargo xtask sim --seeds 1..200      one cluster and fault schedule per seed
 //! cargo xtask sim --seed 42           replay one seed
+//! cargo xtask sim --workload NAME     run this workload with every seed
 //! cargo xtask sim --without RULE      expect a violation
 //! ```
 

@@ -30,18 +30,24 @@ fn many_clusters_are_correct_under_faults() {
 
 fn assert_no_violations(seeds: RangeInclusive<u64>) {
     let (mut have_collected, mut closed_kinds) = (0, BTreeSet::new());
+    let mut stored_types = BTreeSet::new();
     for seed in seeds {
         let run = run(Scenario::new(seed, None));
         let reports = run.world.reports();
         have_collected += usize::from(reports.values().any(|it| it.layout.has_collected()));
         assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
         assert!(run.counts.done >= 100, "seed {seed}: nothing was done: {:?}", run.counts);
+        for (workload, writes) in run.world.workloads.acknowledged() {
+            assert!(writes > 0, "seed {seed}: {workload} has no acknowledged write");
+        }
+        stored_types.extend(run.world.workloads.stored_types());
         for history in run.world.boards.histories().into_values() {
             let audited = history.audits.iter().filter(|audit| !audit.reads.is_empty());
             closed_kinds
                 .extend(audited.flat_map(|audit| &audit.closings).map(|period| period.kind));
         }
     }
+    assert_eq!(stored_types, kvs_consistency::type_names().map(String::from).collect());
     assert!(have_collected > 0, "no cluster ran tombstone GC");
     assert_eq!(closed_kinds, ["month", "season"].into(), "the kinds of periods that have closed");
 }

@@ -162,6 +162,7 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-rng",
             "kvs-feed",
             "kvs-sort",
+            "kvs-collections",
             "kvs-sharding",
             "kvs-consistency",
             "kvs-store",

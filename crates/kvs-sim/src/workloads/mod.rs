@@ -2,9 +2,21 @@
 //!
 //! Records, [entities](crate::entities) and [boards](crate::boards) are used in every run. In addition, each seed
 //! [selects](of_seed) a few workloads. To add one, implement `Workload` and add a row to `ALL`.
+//!
+//! | workload | property |
+//! |---|---|
+//! | one per data type, named after it | writes, reads, deletions and retries are linearizable against a model; TTLs hold |
+//! | `transfers` | transactions are atomic and isolated, also after a lease expires |
+//! | `list-queue`, `stream-queue` | blocked consumers in databases 1 to 15 get every job once |
+//! | `waiters` | a waiter or a feed's watcher misses no commit |
 
+mod queues;
+mod transfers;
+mod types;
+mod waiters;
 mod workload;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
@@ -12,6 +24,8 @@ use futures_util::future::join_all;
 use crate::check::Violation;
 use crate::random::Draw;
 use crate::world::ROUNDS;
+use queues::{GroupQueue, ListQueue, QueueWorkload};
+use types::{DataType, TypeWorkload};
 
 pub(crate) use workload::{Context, Workload};
 
@@ -19,7 +33,33 @@ pub(crate) use workload::{Context, Workload};
 type Row = (&'static str, fn() -> Arc<dyn Workload>);
 
 /// All workloads.
-const ALL: &[Row] = &[];
+const ALL: &[Row] = &[
+    of_type::<types::Feed>(),
+    of_type::<types::Sorted>(),
+    of_type::<types::Leaderboard>(),
+    of_type::<types::Register>(),
+    of_type::<types::Directory>(),
+    of_type::<types::Table>(),
+    of_type::<types::Hash>(),
+    of_type::<types::Board>(),
+    of_type::<types::ZSet>(),
+    of_type::<types::Timeline>(),
+    of_type::<types::Stream>(),
+    of_type::<types::List>(),
+    of_type::<types::Set>(),
+    ("transfers", new::<transfers::Transfers>),
+    ("list-queue", new::<QueueWorkload<ListQueue>>),
+    ("stream-queue", new::<QueueWorkload<GroupQueue>>),
+    ("waiters", new::<waiters::Waiters>),
+];
+
+fn new<W: Workload + Default + 'static>() -> Arc<dyn Workload> {
+    Arc::new(W::default())
+}
+
+const fn of_type<T: DataType>() -> Row {
+    (T::NAME, new::<TypeWorkload<T>>)
+}
 
 /// Seeds 1 to `CYCLE` together run every workload once, and so does each following group of as many seeds.
 pub const CYCLE: u64 = 5;
@@ -86,11 +126,37 @@ impl Workloads {
         self.0.iter().map(|(name, workload)| (*name, workload.acknowledged())).collect()
     }
 
+    /// Returns the data types of the keys that the workloads wrote and found again at the end.
+    pub fn stored_types(&self) -> BTreeSet<String> {
+        self.0.iter().flat_map(|(_, workload)| workload.stored_types()).collect()
+    }
+
     /// Returns everything that the clients observed, with one line per call.
     pub fn history(&self) -> Vec<String> {
         let lines = self.0.iter().flat_map(|(name, workload)| {
             workload.history().into_iter().map(move |line| format!("{name}: {line}"))
         });
         lines.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_data_type_has_a_workload() {
+        for name in kvs_consistency::type_names() {
+            assert!(names().any(|it| it == name), "add a model of {name:?} to workloads/types");
+        }
+    }
+
+    #[test]
+    fn each_cycle_of_seeds_runs_every_workload_once() {
+        for first in [1, CYCLE + 1] {
+            let selected: Vec<_> = (first..first + CYCLE).flat_map(of_seed).collect();
+            assert_eq!(selected.len(), ALL.len());
+            assert_eq!(BTreeSet::from_iter(selected).len(), ALL.len());
+        }
     }
 }

@@ -5,13 +5,18 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs::Kvs;
-use kvs_consistency::Executor;
-use kvs_core::CallOptions;
+use kvs_check::history::Outcome;
+use kvs_consistency::{Executor, Failure};
 use kvs_core::env::Env;
+use kvs_core::{CallOptions, Database};
 use tokio::time::sleep;
 
 use crate::random::Draw;
 use crate::world::{Phase, World};
+
+/// The number of attempts for a call after all faults have ended, and the pause between them.
+const LAST_TRIES: usize = 20;
+const RETRY: Duration = Duration::from_millis(500);
 
 /// The clients, the history and the check for one feature.
 ///
@@ -33,6 +38,11 @@ pub(crate) trait Workload: Debug + Send + Sync {
 
     /// Returns the number of acknowledged writes.
     fn acknowledged(&self) -> usize;
+
+    /// Returns the data types of the keys that it wrote and found again at the end.
+    fn stored_types(&self) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Returns one line per call, for `--verbose` and for the hash of the run.
     fn history(&self) -> Vec<String>;
@@ -80,6 +90,13 @@ impl Context {
         self.world.phase() == Phase::Working
     }
 
+    /// Returns one of the databases 1 to 15. All nodes get the same one for an `offset`, and the seed shifts them.
+    pub(crate) fn database(&self, offset: usize) -> Database {
+        let index =
+            self.world.scenario.seed.wrapping_add(offset as u64) % (Database::COUNT as u64 - 1);
+        Database::new(1 + index as u8).unwrap_or_default()
+    }
+
     /// Returns options with a random deadline.
     pub(crate) fn options(&self) -> CallOptions {
         CallOptions::default().deadline(Duration::from_millis(self.draw.between(500, 5000)))
@@ -88,5 +105,28 @@ impl Context {
     /// Sleeps for a random time of up to `ms_max` milliseconds.
     pub(crate) async fn pause(&self, ms_max: u64) {
         sleep(Duration::from_millis(self.draw.between(1, ms_max))).await;
+    }
+}
+
+/// Repeats a call until it succeeds, as it soon must once the faults have ended. Otherwise returns the last error.
+pub(crate) async fn eventually<T, E, F>(mut call: impl FnMut() -> F) -> Result<T, E>
+where
+    F: Future<Output = Result<T, E>>,
+{
+    for _ in 1..LAST_TRIES {
+        if let Ok(value) = call().await {
+            return Ok(value);
+        }
+        sleep(RETRY).await;
+    }
+    call().await
+}
+
+/// Converts the result of a call for a history.
+pub(crate) fn outcome_of<T>(result: Result<T, impl Into<Failure>>) -> Outcome<T> {
+    match result.map_err(|error| Into::<Failure>::into(error).outcome()) {
+        Ok(value) => Outcome::Ok(value),
+        Err(kvs_core::Outcome::NotApplied) => Outcome::NotApplied,
+        Err(kvs_core::Outcome::Unknown) => Outcome::Unknown,
     }
 }

@@ -1,0 +1,240 @@
+//! Transactions, as transfers between accounts.
+//!
+//! An account is a register with a list of postings, which a transfer reads and writes back. Some transfers stall until
+//! their lease has expired, and some are abandoned. An audit reads all accounts in one transaction. Its balances must
+//! sum to zero, and it must show every transfer that was acknowledged before it, and none that was refused.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use kvs_check::history::Outcome;
+use kvs_consistency::{Executor, Transaction};
+use kvs_core::{Database, Result};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use super::workload::{eventually, outcome_of};
+use super::{Context, Workload};
+
+/// The number of banks. The first is a hash tag in database 0, and the second is another database.
+const BANKS: usize = 2;
+const ACCOUNTS: usize = 4;
+/// The longest pause between two transactions, in milliseconds.
+const PAUSE_MS_MAX: u64 = 300;
+/// Longer than a lease lasts between two commands.
+const STALL: Duration = Duration::from_millis(2_200);
+
+/// The id and the amount of each transfer to or from an account.
+type Postings = Vec<(u64, i64)>;
+
+#[derive(Debug, Default)]
+pub(super) struct Transfers(Mutex<History>);
+
+#[derive(Debug, Default)]
+struct History {
+    /// The bank and the outcome of each transfer, with the event of its acknowledgement.
+    transfers: BTreeMap<u64, (usize, Outcome<u64>)>,
+    audits: Vec<Audit>,
+    problems: Vec<String>,
+}
+
+#[derive(Debug)]
+struct Audit {
+    bank: usize,
+    invoked: u64,
+    /// The postings of all accounts.
+    postings: Postings,
+}
+
+#[derive(Clone, Copy)]
+struct Transfer {
+    id: u64,
+    from: usize,
+    to: usize,
+    amount: i64,
+    stalls: bool,
+}
+
+fn bank_of(context: &Context, bank: usize) -> Executor {
+    context.entities.database(if bank == 0 { Database::ZERO } else { context.database(bank) })
+}
+
+fn account(number: usize) -> String {
+    format!("{{bank}}.{number}")
+}
+
+async fn postings(entities: &Executor, number: usize) -> Result<Postings> {
+    Ok(entities.register::<Postings>(account(number)).get().await?.unwrap_or_default())
+}
+
+impl Transfer {
+    /// Reads both accounts, which `reader` may do outside the transaction.
+    async fn read(self, reader: &Executor) -> Result<[Postings; 2]> {
+        Ok([postings(reader, self.from).await?, postings(reader, self.to).await?])
+    }
+
+    async fn write(self, step: &Transaction, [mut from, mut to]: [Postings; 2]) -> Result<()> {
+        from.push((self.id, -self.amount));
+        to.push((self.id, self.amount));
+        step.register::<Postings>(account(self.from)).set(&from).await?;
+        if self.stalls {
+            sleep(STALL).await;
+        }
+        step.register::<Postings>(account(self.to)).set(&to).await
+    }
+
+    async fn run(self, step: Arc<Transaction>) -> Result<()> {
+        let read = self.read(&step).await?;
+        self.write(&step, read).await
+    }
+
+    /// Begins a transaction in one of three ways, and runs the transfer up to the commit.
+    async fn prepare(self, context: &Context, bank: &Executor) -> Result<Transaction> {
+        let (names, options) = ([self.from, self.to].map(account), context.options());
+        let (step, read) = match context.draw.below(3) {
+            0 => {
+                let mut unchanged = Vec::new();
+                for name in names.clone() {
+                    let token = bank.watch(name.clone(), &options).await?;
+                    unchanged.push((name.into_bytes().into(), token));
+                }
+                let read = self.read(bank).await?;
+                (bank.transaction_if(names, &unchanged, &options).await?, Some(read))
+            }
+            1 => {
+                let first = [account(self.from)];
+                (bank.transaction_on_demand(first, &Vec::new(), &options).await?.0, None)
+            }
+            _ => (bank.transaction(names, &options).await?, None),
+        };
+        let read = match read {
+            Some(read) => read,
+            None => self.read(&step).await?,
+        };
+        self.write(&step, read).await?;
+        Ok(step)
+    }
+
+    async fn send(self, context: &Context, bank: &Executor) -> Outcome<u64> {
+        let committed = if !self.stalls && context.draw.chance(30) {
+            let (names, options) = ([self.from, self.to].map(account), context.options());
+            bank.transact(names, &options, &context.env, move |step| self.run(step)).await
+        } else {
+            match self.prepare(context, bank).await {
+                Ok(step) if context.draw.chance(90) => step.commit().await,
+                _ => return Outcome::NotApplied,
+            }
+        };
+        outcome_of(committed.map(|()| context.world.history.event()))
+    }
+}
+
+impl Transfers {
+    async fn transfer(&self, context: &Context, bank: usize) {
+        let (draw, id) = (&context.draw, context.world.next_id());
+        let from = draw.index(ACCOUNTS);
+        let to = (from + 1 + draw.index(ACCOUNTS - 1)) % ACCOUNTS;
+        let amount = draw.between(1, 100).cast_signed();
+        let transfer = Transfer { id, from, to, amount, stalls: draw.chance(4) };
+        self.0.lock().transfers.insert(id, (bank, Outcome::Unknown));
+        let outcome = transfer.send(context, &bank_of(context, bank)).await;
+        self.0.lock().transfers.insert(id, (bank, outcome));
+    }
+
+    async fn audit(&self, context: &Context, bank: usize) -> Result<()> {
+        let mut audit =
+            Audit { bank, invoked: context.world.history.event(), postings: Vec::new() };
+        let names: Vec<_> = (0..ACCOUNTS).map(account).collect();
+        let step = bank_of(context, bank).transaction(names, &context.options()).await?;
+        for number in 0..ACCOUNTS {
+            audit.postings.extend(postings(&step, number).await?);
+        }
+        step.commit().await?;
+        self.0.lock().audits.push(audit);
+        Ok(())
+    }
+}
+
+impl History {
+    /// Returns the first thing that is wrong with an audit.
+    fn check(&self, audit: &Audit) -> Option<String> {
+        let sum: i64 = audit.postings.iter().map(|(_, amount)| amount).sum();
+        let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
+        audit.postings.iter().for_each(|(id, _)| *counts.entry(*id).or_default() += 1);
+        let wrong = self.transfers.iter().find_map(|(id, (bank, outcome))| {
+            let count = counts.get(id).copied().unwrap_or(0);
+            let is_right = match outcome {
+                _ if *bank != audit.bank => count == 0,
+                Outcome::NotApplied => count == 0,
+                Outcome::Ok(event) if *event < audit.invoked => count == 2,
+                _ => count == 0 || count == 2,
+            };
+            (!is_right).then(|| format!("transfer {id} ({outcome:?}) has {count} postings"))
+        });
+        let wrong = wrong.or_else(|| (sum != 0).then(|| format!("the sum is {sum}")))?;
+        Some(format!("in the audit of bank {} at event {}, {wrong}", audit.bank, audit.invoked))
+    }
+}
+
+#[async_trait]
+impl Workload for Transfers {
+    async fn work(&self, context: &Context) {
+        while context.is_working() {
+            let bank = context.draw.index(BANKS);
+            if context.draw.chance(20) {
+                drop(self.audit(context, bank).await);
+            } else {
+                self.transfer(context, bank).await;
+            }
+            context.pause(PAUSE_MS_MAX).await;
+        }
+    }
+
+    async fn read(&self, context: &Context) {
+        for bank in 0..BANKS {
+            if let Err(error) = eventually(|| self.audit(context, bank)).await {
+                self.0.lock().problems.push(format!("the final audit failed: {error}"));
+            }
+        }
+    }
+
+    fn violations(&self) -> Vec<String> {
+        let history = self.0.lock();
+        let wrong = history.audits.iter().filter_map(|audit| history.check(audit));
+        wrong.chain(history.problems.clone()).collect()
+    }
+
+    fn acknowledged(&self) -> usize {
+        self.0.lock().transfers.values().filter(|it| matches!(it.1, Outcome::Ok(_))).count()
+    }
+
+    fn history(&self) -> Vec<String> {
+        let history = self.0.lock();
+        let transfers = history.transfers.iter().map(|(id, it)| format!("transfer {id}: {it:?}"));
+        transfers.chain(history.audits.iter().map(|audit| format!("{audit:?}"))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_correct(outcome: Outcome<u64>, postings: &[(u64, i64)]) -> bool {
+        let history = History { transfers: [(7, (0, outcome))].into(), ..History::default() };
+        history.check(&Audit { bank: 0, invoked: 10, postings: postings.to_vec() }).is_none()
+    }
+
+    #[test]
+    fn wrong_audits_are_rejected() {
+        let both = [(7, -5), (7, 5)];
+        assert!(is_correct(Outcome::Ok(9), &both) && is_correct(Outcome::Ok(11), &[]));
+        assert!(is_correct(Outcome::Unknown, &both) && is_correct(Outcome::Unknown, &[]));
+        assert!(!is_correct(Outcome::Ok(9), &[]), "lost");
+        assert!(!is_correct(Outcome::NotApplied, &both), "refused");
+        assert!(!is_correct(Outcome::Unknown, &both[..1]), "half applied");
+        assert!(!is_correct(Outcome::Unknown, &[both, both].concat()), "applied twice");
+        assert!(!is_correct(Outcome::Unknown, &[(7, -5), (7, 6)]), "unbalanced");
+    }
+}
