@@ -11,7 +11,7 @@ use kvs_core::Result;
 use tokio::time::{Instant, sleep};
 
 use crate::random::Draw;
-use crate::scenario::Scenario;
+use crate::scenario::{Drill, Scenario};
 use crate::world::World;
 
 const FEED: &str = "feed/big";
@@ -37,9 +37,11 @@ pub(crate) struct Plan {
 }
 
 /// Returns whether the seed of `scenario` selects this fault. It needs short logs, or the feed would have to exceed 64
-/// MiB.
+/// MiB. It would slow down a restore.
 pub(crate) fn is_drawn(scenario: &Scenario) -> bool {
-    scenario.short_logs && Draw::new(scenario.seed, "big bucket").chance(40)
+    scenario.short_logs
+        && scenario.drill != Some(Drill::Restore)
+        && Draw::new(scenario.seed, "big bucket").chance(40)
 }
 
 impl Plan {

@@ -1,6 +1,7 @@
 //! Record clients, which log their requests and the responses.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_core::{
@@ -32,6 +33,8 @@ struct Begun {
     since_ms: u64,
     /// The node's time at the start.
     node_ms: u64,
+    /// The time that the node had reached before, behind which it must never go back.
+    reached_ms: u64,
 }
 
 impl Client {
@@ -207,14 +210,18 @@ impl Client {
         let World { history, time, .. } = &self.world;
         let since_ms = time.ms();
         let index = history.begin(self.node, self.name, action, since_ms, round);
-        Begun { index, since_ms, node_ms: self.ring.coordinator().now_ms() }
+        let machine = self.world.machines.get(self.node);
+        let reached_ms = machine.map_or(0, |it| it.reached_ms.load(Ordering::SeqCst));
+        Begun { index, since_ms, node_ms: self.ring.coordinator().now_ms(), reached_ms }
     }
 
-    fn end(&self, Begun { index, since_ms, node_ms }: Begun, result: Result<Outcome, DbaError>) {
+    fn end(&self, begun: Begun, result: Result<Outcome, DbaError>) {
+        let Begun { index, since_ms, node_ms, reached_ms } = begun;
         // A node uses the ring's time while its own clock is off.
         let (own, now_ms) =
             (self.world.ended(self.node, since_ms), self.ring.coordinator().now_ms());
-        let ended = node_ms.min(now_ms).min(*own.start())..=node_ms.max(now_ms).max(*own.end());
+        let earliest = node_ms.min(now_ms).min(*own.start()).max(reached_ms);
+        let ended = earliest..=node_ms.max(now_ms).max(*own.end());
         self.world.history.end(index, result, ended);
     }
 }

@@ -13,6 +13,8 @@ pub(crate) const ZONE: &str = "America/Asuncion";
 const MONTH_END_MS: u64 = 1_696_132_800_000;
 /// The start time of every simulation, in milliseconds since 1970 UTC. The month ends while clients work.
 const EPOCH_MS: u64 = MONTH_END_MS - 13_000;
+/// The largest difference between two clocks that a ring counts as agreeing.
+pub(crate) const SKEW_MAX_MS: u64 = 2_000;
 
 /// A simulation's true time, in milliseconds since its start. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -42,8 +44,8 @@ pub struct SimClock {
 #[derive(Clone, Copy, Debug, Default)]
 struct Setting {
     from_ms: u64,
-    /// The total time that the machine has been suspended.
-    slept_ms: u64,
+    /// The sum of the steps that all clocks have made together: suspends, minus the times that they were set back.
+    stepped_ms: i64,
     /// The clock's skew.
     ahead_ms: i64,
 }
@@ -51,7 +53,7 @@ struct Setting {
 impl Setting {
     /// Returns the clock's reading at the true time `ms`.
     fn shows(&self, ms: u64) -> u64 {
-        (EPOCH_MS + self.slept_ms + ms).saturating_add_signed(self.ahead_ms)
+        (EPOCH_MS + ms).saturating_add_signed(self.stepped_ms + self.ahead_ms)
     }
 }
 
@@ -68,7 +70,17 @@ impl SimClock {
 
     /// Simulates a suspend of `ms`, which only the system clock notices.
     pub fn sleep(&self, ms: u64) {
-        self.change(|setting| setting.slept_ms += ms);
+        self.change(|setting| setting.stepped_ms += ms.cast_signed());
+    }
+
+    /// Sets the clock back by `ms`, independently of its [offset](Self::set_offset).
+    pub fn set_back(&self, ms: u64) {
+        self.change(|setting| setting.stepped_ms -= ms.cast_signed());
+    }
+
+    /// Returns the highest time that the clock would show now, had it kept any of its settings.
+    pub(crate) fn highest_ms(&self) -> u64 {
+        self.lock().iter().map(|setting| setting.shows(self.time.ms())).max().unwrap_or(0)
     }
 
     /// Returns the lowest and highest readings since the true time `since_ms`.
@@ -126,6 +138,9 @@ mod tests {
         assert_eq!(clock.now_ms(), EPOCH_MS - 1000);
         clock.sleep(60_000);
         assert_eq!(clock.now_ms(), EPOCH_MS + 59_000);
+        clock.set_back(9_000);
+        clock.set_offset(0);
+        assert_eq!((clock.now_ms(), clock.highest_ms()), (EPOCH_MS + 56_000, EPOCH_MS + 59_000));
         assert_eq!(clock.monotonic(), Duration::from_secs(5));
     }
 

@@ -29,8 +29,8 @@ pub enum Room {
     /// All writes succeed.
     #[default]
     Enough,
-    /// Only the reserve is left. Writes that free space and the few vital ones succeed, and the others are refused
-    /// cleanly.
+    /// Only the reserve is left, and the disk reports that. Writes that free space and the few vital ones succeed, and the
+    /// others are refused cleanly.
     Reserve,
     /// The disk is completely full. Writes fail inside the engine with an unknown outcome.
     Nothing,
@@ -50,7 +50,12 @@ struct State {
     room: Room,
     /// The number of writes refused for lack of space.
     refused: u64,
+    /// Whether the node learns of a full disk only by a refused write, and can't use the reserve for large values.
+    hides_reserve: bool,
 }
+
+/// The size from which a value doesn't count as freeing space on a disk that [hides its reserve](SimDisk::hide_reserve).
+pub(crate) const LARGE_BYTES: usize = 4 << 10;
 
 /// The latency of an awaited sync, and of one in [`SLOW_EVERY`]. The slow one is long enough for other nodes to finish
 /// the same write and for the power to fail.
@@ -122,6 +127,11 @@ impl SimDisk {
         self.lock().room = room;
     }
 
+    /// Stops reporting that only the reserve is left, and keeps large values from using it.
+    pub(crate) fn hide_reserve(&self) {
+        self.lock().hides_reserve = true;
+    }
+
     /// Returns the number of writes refused for lack of space.
     pub fn refused(&self) -> u64 {
         self.lock().refused
@@ -160,9 +170,11 @@ impl SimDisk {
 
 impl State {
     fn check_space(&mut self, writes: &WriteSet) -> EngineResult<()> {
+        let is_large = |value: &[u8]| value.len() >= LARGE_BYTES;
+        let is_kept_out = self.hides_reserve && writes.iter().filter_map(|it| it.1).any(is_large);
         let outcome = match self.room {
             Room::Enough => return Ok(()),
-            Room::Reserve if writes.makes_room() => return Ok(()),
+            Room::Reserve if writes.makes_room() && !is_kept_out => return Ok(()),
             Room::Reserve => Outcome::NotApplied,
             Room::Nothing => Outcome::Unknown,
         };
@@ -242,6 +254,12 @@ impl Engine for SimDisk {
         let mut state = self.lock();
         state.syncs += 1;
         if state.syncs.is_multiple_of(SLOW_EVERY) { SLOW_SYNC_TIME } else { SYNC_TIME }
+    }
+
+    /// Without a directory, this is how an engine reports that it is at its limit.
+    fn memory_use(&self) -> Option<(u64, u64)> {
+        let state = self.lock();
+        (state.room == Room::Reserve && !state.hides_reserve).then_some((1, 1))
     }
 
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {

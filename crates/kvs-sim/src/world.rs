@@ -17,7 +17,7 @@ use crate::admin_requests::{Orders, TIME_PER_NODE};
 use crate::assigned_versions::Mints;
 use crate::backup::{Backups, copy_of};
 use crate::boards::Boards;
-use crate::clock::{SimClock, Time};
+use crate::clock::{SKEW_MAX_MS, SimClock, Time};
 use crate::disk::SimDisk;
 use crate::entities::{Calls, ENTITIES};
 use crate::history::History;
@@ -67,11 +67,24 @@ pub struct Machine {
     pub has_left: Arc<AtomicBool>,
     /// Whether a backup through this node is requested.
     pub saves: Arc<AtomicBool>,
+    /// Whether a snapshot through this node is requested.
+    pub takes_snapshot: Arc<AtomicBool>,
+    /// Whether the node's clients should hang up.
+    pub hangs_up: Arc<AtomicBool>,
+    /// The highest confirmed time that the node has shown, which a real node keeps in its file `CLOCK`.
+    pub reached_ms: Arc<AtomicU64>,
     /// The number of process starts.
     pub starts: Arc<AtomicU64>,
 }
 
 impl Machine {
+    /// Erases everything that the node has stored.
+    pub(crate) fn wipe(&self) {
+        self.disk.wipe();
+        self.reached_ms.store(0, Ordering::SeqCst);
+        self.wiped.store(true, Ordering::SeqCst);
+    }
+
     /// Returns the name that node `index` uses at its next start.
     pub fn node_name(&self, index: usize) -> String {
         format!("node {index} name {}", self.renamed.load(Ordering::SeqCst))
@@ -87,6 +100,8 @@ pub struct Report {
     pub status: Status,
     /// The reason why the node is not ready, if any. Only checked after the faults have ended.
     pub unready: Option<String>,
+    /// Whether the node considers itself the owner of each of the [`ENTITIES`].
+    pub owns: [bool; ENTITIES.len()],
     /// Whether every entity has been served through this node since the faults ended.
     pub serves: bool,
     /// The last read round that the node has finished.
@@ -162,6 +177,9 @@ impl World {
             leaves: Arc::default(),
             has_left: Arc::default(),
             saves: Arc::default(),
+            takes_snapshot: Arc::default(),
+            hangs_up: Arc::default(),
+            reached_ms: Arc::default(),
             starts: Arc::default(),
         };
         Self {
@@ -256,6 +274,14 @@ impl World {
         *shown.start()..=forgotten.saturating_sub(FORGOTTEN_AFTER_MS).max(*shown.end())
     }
 
+    /// Returns the highest time that a majority can have confirmed by now. That takes at least two clocks.
+    pub(crate) fn confirmable_ms(&self) -> u64 {
+        let mut highest = Vec::from_iter(self.machines.iter().map(|it| it.clock.highest_ms()));
+        highest.sort_unstable();
+        // The median of agreeing clocks may be ahead of the second one, and a node may be ahead of that median.
+        highest.iter().rev().nth(1).map_or(u64::MAX, |second| second + 2 * SKEW_MAX_MS)
+    }
+
     /// Returns the running nodes' reports, if every current member has reported.
     pub fn all_reports(&self) -> Option<BTreeMap<usize, Report>> {
         let is_member = |it: &&Machine| {
@@ -323,7 +349,9 @@ impl World {
         let calls = calls.iter().map(|call| format!("{call:?}"));
         let boards = format!("{:?}", self.boards.histories());
         let lines = operations.chain(calls).chain([boards]).chain(self.workloads.history());
-        xxh3_64(lines.collect::<Vec<_>>().join("\n").as_bytes())
+        // An error names the process that blocks writes.
+        let process = format!("process {}", std::process::id());
+        xxh3_64(lines.collect::<Vec<_>>().join("\n").replace(&process, "").as_bytes())
     }
 
     fn lock(&self) -> MutexGuard<'_, Shared> {

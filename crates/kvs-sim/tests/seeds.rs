@@ -66,7 +66,7 @@ fn a_seed_replays_exactly() {
     let scenario = |seed, nodes| Scenario::new(seed, Some(nodes));
     let first = run(scenario(2, 4));
     // Another run between them changes nothing.
-    let short = Scenario { lasts_ms: 1_000, short_logs: false, cuts_link: false, ..scenario(3, 3) };
+    let short = Scenario { lasts_ms: 1_000, short_logs: false, drill: None, ..scenario(3, 3) };
     run(Scenario { nodes: 3, late: 0, faults: Vec::new(), ..short });
     let second = run(scenario(2, 4));
     assert_eq!(first.hash, second.hash);
@@ -142,7 +142,7 @@ fn single_replica_data_survives_getting_more_replicas() {
 fn a_weak_quorum_is_detected() {
     let found = (1..=20).any(|seed| {
         let quorum = Quorum { n: 3, w: 1, r: 1 };
-        let run = run(Scenario { quorum, cuts_link: false, ..Scenario::new(seed, Some(5)) });
+        let run = run(Scenario { quorum, drill: None, ..Scenario::new(seed, Some(5)) });
         run.violations.iter().any(|violation| violation.check == "acknowledged writes are read")
     });
     assert!(found, "twenty seeds with a weak quorum, and no read missed a write");

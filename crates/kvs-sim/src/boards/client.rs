@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::{Kind, MEMBERS, period_of};
 use crate::clock::ZONE;
 use crate::random::Draw;
+use crate::rules::Rule;
 use crate::scenario::{Fault, Scenario};
 use crate::world::{Phase, World};
 
@@ -35,12 +36,17 @@ pub(crate) struct BoardClient {
 }
 
 impl BoardClient {
-    /// Returns `None` in a scenario that is about records, or that disables a rule.
+    /// Returns `None` in a scenario that is about records, or that disables a rule of something else.
     pub(crate) fn new(world: &World, entities: &Executor, node: usize, name: &str) -> Option<Self> {
         let Scenario { seed, once, without, .. } = *world.scenario;
         let draw = Draw::new(seed, &format!("board client {name}"));
         let (world, entities) = (world.clone(), entities.clone());
-        (!once && without.is_none()).then_some(Self { world, entities, node, draw })
+        (!once && matches!(without, None | Some(Rule::ConfirmedTime))).then_some(Self {
+            world,
+            entities,
+            node,
+            draw,
+        })
     }
 
     /// Makes calls until the faults end.

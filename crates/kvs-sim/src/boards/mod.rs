@@ -6,7 +6,7 @@
 mod client;
 mod read;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_check::board::{History, Period};
@@ -46,6 +46,8 @@ struct Recorded {
     histories: BTreeMap<Kind, History>,
     /// The errors of the final reads that never succeeded.
     unreadable: Vec<String>,
+    /// The periods that were open before their time.
+    early: BTreeSet<String>,
 }
 
 impl Boards {
@@ -57,6 +59,11 @@ impl Boards {
     /// Returns the errors of the final reads that never succeeded.
     pub(crate) fn unreadable(&self) -> Vec<String> {
         self.lock().unreadable.clone()
+    }
+
+    /// Returns the periods that were open before a majority of the clocks had reached their start.
+    pub(crate) fn early(&self) -> BTreeSet<String> {
+        self.lock().early.clone()
     }
 
     fn with_history<T>(&self, kind: Kind, access: impl FnOnce(&mut History) -> T) -> T {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use kvs_check::board::{Audit, Entry, Period, Read};
 use kvs_core::DbaError;
-use kvs_sort::board::{self, BoardError};
+use kvs_sort::board::{self, BoardError, PeriodInfo};
 use tokio::time::sleep;
 
 use super::{BoardClient, Kind, MEMBERS, period_of};
@@ -49,6 +49,7 @@ impl BoardClient {
         let info = board.info().await?;
         let mut audit = Audit::default();
         for period in info.iter().flat_map(|info| &info.periods) {
+            self.check_start(period);
             audit.closed.extend(period.is_closed.then(|| period_of(period.id)));
             if period.members > 0 {
                 audit.reads.push(self.read_period(period.id).await?);
@@ -69,6 +70,7 @@ impl BoardClient {
         let (board, members) = (self.declared().period(period), Vec::from_iter(0..MEMBERS));
         let invoked = self.world.history.event();
         let page = board.among(&members).await?;
+        self.check_start(&page.period);
         let (returned, period) = (self.world.history.event(), period_of(page.period.id));
         let entries = page.entries.iter().map(|entry| Entry {
             rank: entry.rank,
@@ -76,6 +78,12 @@ impl BoardClient {
             score: entry.score.cast_unsigned(),
         });
         Ok(Read { invoked, returned, period, entries: entries.collect() })
+    }
+
+    fn check_start(&self, period: &PeriodInfo) {
+        if period.starts_ms > self.world.confirmable_ms() {
+            self.world.boards.lock().early.insert(period.id.to_string());
+        }
     }
 
     /// Lists the undeclared leaderboard, and looks up the ranks of `members` separately.

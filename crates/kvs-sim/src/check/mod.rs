@@ -11,6 +11,7 @@ mod entities;
 mod expired;
 mod order;
 mod refused;
+mod snapshots;
 #[cfg(test)]
 mod tests;
 
@@ -49,23 +50,43 @@ impl fmt::Display for Violation {
     }
 }
 
+/// The cluster's state after the final reads.
+pub(crate) struct Observed {
+    order: Order,
+    replicas: Replicas,
+    /// The number of running nodes.
+    nodes: usize,
+}
+
+impl Observed {
+    pub(crate) fn of(world: &World) -> Self {
+        let order = Order::new(world.mints.by_key());
+        Self { order, replicas: Replicas::of(world), nodes: world.reports().len() }
+    }
+}
+
 /// Runs all checks.
-pub(crate) fn all(world: &World) -> Vec<Violation> {
+pub(crate) fn all(world: &World, Observed { order, replicas, nodes }: &Observed) -> Vec<Violation> {
     let operations = world.history.operations();
-    let order = Order::new(world.mints.by_key());
     let doubles = world.mints.doubles();
     let mut violations: Vec<_> =
         doubles.into_iter().map(|what| Violation::new("dots", None, what)).collect();
-    violations.extend(acknowledged::check(&operations, &order));
-    violations.extend(deleted::check(&operations, &order));
-    violations.extend(expired::check(&operations, &order));
+    violations.extend(acknowledged::check(&operations, order));
+    violations.extend(deleted::check(&operations, order));
+    violations.extend(expired::check(&operations, order));
     violations.extend(available::check(&operations));
-    violations.extend(refused::check(&operations, &order));
-    violations.extend(batches::check(&operations, &order));
-    violations.extend(converged::check(&Replicas::of(world)));
+    violations.extend(refused::check(&operations, order));
+    violations.extend(batches::check(&operations, order));
+    violations.extend(converged::check(replicas));
     let calls = world.calls.all();
     violations.extend(backups::check(&world.backups.all(), &operations, &calls));
-    violations.extend(entities::check(&calls, world.reports().len()));
+    for snapshot in world.backups.snapshots() {
+        violations.extend(match snapshot.read(world) {
+            Ok(saved) => snapshots::check(&saved, &operations, &calls, order),
+            Err(error) => vec![Violation::new("archives can be loaded", None, error.to_string())],
+        });
+    }
+    violations.extend(entities::check(&calls, *nodes));
     violations.extend(boards::check(&world.boards));
     violations.extend(world.workloads.violations());
     violations

@@ -1,10 +1,11 @@
-//! Dumps read_all_command entities, and restores them under other names.
+//! Dumps whole entities, and restores them under other names.
 
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use kvs_check::history::Outcome;
 use kvs_check::model::{counter, feed, register};
+use kvs_consistency::{Executor, RegisterError};
 use kvs_core::entity::EntityName;
 use kvs_core::{CallOptions, Result};
 use tokio::time::sleep;
@@ -29,13 +30,22 @@ pub(crate) struct SavedEntities {
     shown: Vec<(&'static str, Answer)>,
 }
 
-/// Returns the command that reads a read_all_command entity.
+/// Returns the command that reads a whole entity.
 fn read_all_command(kind: Kind) -> Command {
     match kind {
         Kind::Feed => Command::Feed(feed::Command::All { from: None, limit: None }),
         Kind::Counter => Command::Counter(counter::Command::Get),
         Kind::Register => Command::Register(register::Command::Get),
     }
+}
+
+/// Reads a whole entity, without recording the call.
+pub(crate) async fn read_whole(
+    entities: &Executor,
+    name: &str,
+    kind: Kind,
+) -> Result<Answer, RegisterError> {
+    run(entities, name, read_all_command(kind), CallOptions::default().deadline(DEADLINE)).await
 }
 
 impl EntityClient {
@@ -83,8 +93,7 @@ impl EntityClient {
 
     async fn read_copy(&self, name: &str, kind: Kind) -> Option<Answer> {
         for _ in 0..LAST_TRIES {
-            let options = CallOptions::default().deadline(DEADLINE);
-            if let Ok(answer) = run(&self.entities, name, read_all_command(kind), options).await {
+            if let Ok(answer) = read_whole(&self.entities, name, kind).await {
                 return Some(answer);
             }
             sleep(RETRY).await;

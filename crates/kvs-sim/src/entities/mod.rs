@@ -20,7 +20,7 @@ use crate::rules::{Rule, WithoutCommandIds, WithoutOwners};
 
 pub use calls::{Answer, Call, Calls, Command, Try};
 pub(crate) use client::EntityClient;
-pub(crate) use copies::SavedEntities;
+pub(crate) use copies::{SavedEntities, read_whole};
 
 /// An entity's type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

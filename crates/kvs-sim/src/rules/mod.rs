@@ -1,8 +1,8 @@
 //! Safety rules that can be disabled. A check fails without any one of them.
 //!
 //! Production code has no such switches, so a rule is disabled in the node's environment: in the
-//! [entities](crate::entities), in other nodes' requests, or on the disk. Each rule has a scenario that shows why it is
-//! needed.
+//! [entities](crate::entities), in other nodes' requests, on the disk, or by interfering with the node's time. Each rule
+//! has a scenario that shows why it is needed. For some rules, that is the ordinary scenario of the seed.
 
 mod entities;
 mod requests;
@@ -52,6 +52,12 @@ pub enum Rule {
     Relays,
     /// An owner doesn't step down while a transfer that its majority needs is advancing.
     SlowTransfers,
+    /// A node closes periods only at a time that a majority has confirmed, also after a restart.
+    ConfirmedTime,
+    /// The ring's time doesn't go back when the system clocks do.
+    SteadyTime,
+    /// Disk space is checked before a log entry is appended, and the entry may then use the reserve.
+    LogReserve,
 }
 
 impl Rule {
@@ -69,6 +75,7 @@ impl Rule {
                 let newest = [&[1], u64::MAX.to_be_bytes().as_slice()].concat();
                 disk.fix(row("node/entered"), Some(newest));
             }
+            Self::LogReserve => disk.hide_reserve(),
             _ => {}
         }
     }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use kvs_rng::layout::Quorum;
+use kvs_rng::layout::{Level, Quorum};
 
 use super::Rule;
 use crate::big_bucket;
@@ -25,6 +25,8 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         seed,
         nodes: 3,
         late: 0,
+        zones: 0,
+        level: Level::LATEST,
         expires: false,
         quorum: Quorum { n: 3, w: 2, r: 2 },
         durable: false,
@@ -36,7 +38,7 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         only: None,
         late_stores: false,
         short_logs: false,
-        cuts_link: false,
+        drill: None,
         workloads: Vec::new(),
         without: Some(rule),
         faults: Vec::new(),
@@ -71,7 +73,11 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             Scenario { workloads: Vec::new(), without: Some(rule), ..drawn }
         }
         // The faults of ordinary seeds are enough.
-        Rule::ExpiryHorizon | Rule::Relays => {
+        Rule::ExpiryHorizon
+        | Rule::Relays
+        | Rule::ConfirmedTime
+        | Rule::SteadyTime
+        | Rule::LogReserve => {
             Scenario { workloads: Vec::new(), without: Some(rule), ..Scenario::new(seed, None) }
         }
         // The layout changes while a disk is full.

@@ -1,8 +1,10 @@
 //! Operator actions on a cluster, deliberate or mistaken.
 
+use kvs_rng::layout::Level;
+
+use super::{DURATION_MS, Fault};
 use crate::disk::Room;
 use crate::random::Draw;
-use crate::scenario::{DURATION_MS, Fault};
 
 /// A slow node is paused for most of each period of this length.
 const STUTTER_MS: u64 = 300;
@@ -43,11 +45,36 @@ impl OperatorPattern {
     }
 }
 
-/// Schedules a backup in some clusters.
-pub(crate) fn backup(seed: u64, nodes: usize) -> Option<(u64, Fault)> {
+/// Schedules a backup that blocks writes in some clusters, and a few snapshots in some.
+pub(super) fn backups(seed: u64, nodes: usize) -> Vec<(u64, Fault)> {
     let draw = Draw::new(seed, "backup");
-    let fault = (draw.between(1000, DURATION_MS / 2), Fault::Save(draw.index(nodes)));
-    draw.chance(35).then_some(fault)
+    let blocking = (draw.between(1000, DURATION_MS / 2), Fault::Save(draw.index(nodes)));
+    let mut faults = Vec::from_iter(draw.chance(35).then_some(blocking));
+    if draw.chance(40) {
+        let snapshot =
+            |_| (draw.between(500, DURATION_MS - 3000), Fault::Snapshot(draw.index(nodes)));
+        faults.extend((0..draw.between(1, 3)).map(snapshot));
+    }
+    faults
+}
+
+/// Returns the feature level at which the ring starts.
+pub(super) fn first_level(seed: u64) -> Level {
+    match Draw::new(seed, "level").below(20) {
+        0..4 => Level::BASE,
+        4 => Level::V2,
+        _ => Level::LATEST,
+    }
+}
+
+/// Raises a ring from `level` to the latest one under load. Some rings skip level 2.
+pub(super) fn upgrades(seed: u64, level: Level) -> Vec<(u64, Fault)> {
+    let draw = Draw::new(seed, "upgrades");
+    let second = draw.between(1000, DURATION_MS / 3);
+    let latest = second + draw.between(1000, DURATION_MS / 3);
+    let steps = [(second, Level::V2), (latest, Level::LATEST)].into_iter();
+    let steps = steps.skip(usize::from(draw.chance(25))).filter(|(_, next)| *next > level);
+    steps.map(|(at, next)| (at, Fault::Upgrade(next))).collect()
 }
 
 fn restarts(draw: &Draw, nodes: usize) -> Vec<(u64, Fault)> {

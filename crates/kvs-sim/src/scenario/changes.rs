@@ -2,8 +2,8 @@
 
 use kvs_rng::layout::Quorum;
 
+use super::{DURATION_MS, Fault};
 use crate::random::Draw;
-use crate::scenario::{DURATION_MS, Fault};
 
 /// The quorums that a ring may change to, as N, W and R.
 const QUORUMS: [(u8, u8, u8); 5] = [(2, 2, 1), (3, 2, 2), (3, 3, 2), (4, 3, 2), (5, 3, 3)];

@@ -1,0 +1,62 @@
+//! All data of a cluster, read without the backup code.
+
+use std::collections::BTreeMap;
+
+use futures_util::TryStreamExt;
+use kvs::Kvs;
+use kvs_core::entity::{EntityName, header};
+use kvs_core::{CallOptions, RecordPlace, Result};
+
+use crate::clock::SKEW_MAX_MS;
+
+/// The entities of all databases and the records, by a readable name.
+pub(crate) struct Contents(BTreeMap<String, Stored>);
+
+/// An entity or a record.
+struct Stored {
+    /// The clustering keys and values.
+    rows: Vec<(Vec<u8>, Vec<u8>)>,
+    expires_at_ms: Option<u64>,
+}
+
+impl Contents {
+    /// Reads an idle cluster.
+    pub(crate) async fn read(kvs: &Kvs) -> Result<Self> {
+        let (mut all, entities) = (BTreeMap::new(), kvs.entities().all_databases());
+        let names: Vec<EntityName> = entities.names("").try_collect().await?;
+        for EntityName { name, kind } in names {
+            let rows = entities.rows_of(name.clone()).try_concat().await?;
+            // An entity without rows has just expired.
+            let Some((_, first)) = rows.first() else { continue };
+            let expires_at_ms = header::expires_at_ms(first);
+            all.insert(format!("{kind} {}", name.escape_ascii()), Stored { rows, expires_at_ms });
+        }
+        let mut next = Some(RecordPlace::default());
+        while let Some(place) = next {
+            let page = kvs.record_page(place, &CallOptions::default()).await?;
+            for record in page.records {
+                let (rows, expires_at_ms) =
+                    (vec![(Vec::new(), record.value)], record.expires_at_ms);
+                all.insert(format!("record {}", record.key), Stored { rows, expires_at_ms });
+            }
+            next = page.next;
+        }
+        Ok(Self(all))
+    }
+
+    /// Describes how `found` differs from these contents, apart from what has expired by `now_ms`.
+    pub(crate) fn differences(&self, found: &Self, now_ms: u64) -> Vec<String> {
+        let has_expired =
+            |it: &Stored| it.expires_at_ms.is_some_and(|at| at <= now_ms + SKEW_MAX_MS);
+        let changed = self.0.iter().filter_map(|(name, saved)| match found.0.get(name) {
+            None => (!has_expired(saved)).then(|| format!("{name} is missing")),
+            Some(found) if found.expires_at_ms.is_some() != saved.expires_at_ms.is_some() => {
+                Some(format!("{name} has gained or lost a TTL"))
+            }
+            Some(found) => (found.rows != saved.rows).then(|| format!("{name} differs")),
+        });
+        let added =
+            found.0.iter().filter(|(name, it)| !self.0.contains_key(*name) && !has_expired(it));
+        changed.chain(added.map(|(name, _)| format!("{name} was not saved"))).collect()
+    }
+}

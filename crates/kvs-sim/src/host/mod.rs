@@ -1,0 +1,146 @@
+//! The software on a simulated machine: a real node, and the clients and operators that use it.
+
+mod clients;
+mod config;
+mod time;
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::{join5, select};
+use kvs_core::env::Env;
+use kvs_core::{Durability, Store};
+use kvs_rng::log::Owner;
+use kvs_rng::node::Node;
+use tokio::time::{sleep, timeout};
+
+use crate::entities::{self, ENTITIES};
+use crate::random::Draw;
+use crate::rules::Rule;
+use crate::workloads::Context;
+use crate::world::{Machine, Phase, Report, World};
+use crate::{admin_requests, backup};
+
+/// The polling interval for the simulation's phase.
+const PERIOD: Duration = Duration::from_millis(50);
+/// How long a node tries to leave before it runs its other checks again.
+const LEAVING: Duration = Duration::from_millis(500);
+/// The delay before a failed start is retried.
+const RESTART: Duration = Duration::from_secs(1);
+
+/// Runs node `index` until its process exits. A start that fails on a full disk is retried, as a service manager would.
+pub(crate) async fn run(world: World, index: usize) -> turmoil::Result {
+    let Some(machine) = world.machines.get(index).cloned() else { return Ok(()) };
+    while !machine.is_there.load(Ordering::SeqCst) {
+        sleep(PERIOD).await;
+    }
+    while !machine.has_left.load(Ordering::SeqCst) {
+        let refused = machine.disk.refused();
+        match start(&world, index, &machine).await {
+            Err(_) if machine.disk.refused() > refused => sleep(RESTART).await,
+            ended => return ended,
+        }
+    }
+    Ok(())
+}
+
+/// One run of a node's process.
+struct Process<'a> {
+    world: &'a World,
+    machine: &'a Machine,
+    index: usize,
+    /// The number of earlier starts.
+    start: u64,
+    node: &'a Node,
+    context: Context,
+}
+
+async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Result {
+    let start = machine.starts.fetch_add(1, Ordering::SeqCst);
+    let draw = Draw::new(world.scenario.seed, &format!("node {index} start {start}"));
+    let env = Env { clock: Arc::new(machine.clock.clone()), random: Arc::new(draw.clone()) };
+    let durability = if world.scenario.durable { Durability::Always } else { Durability::Interval };
+    let store = Store::new(machine.disk.clone(), durability, env.clone());
+    let config = config::config(world, index, start, machine, env.clone())?;
+    let node = Node::start(&store, config).await?;
+    time::resume(world, index, machine, &node);
+    if world.scenario.without == Some(Rule::SlowTransfers) {
+        node.logs().ignore_transfers();
+    }
+    let kvs = entities::start(node, world.scenario.without);
+    let node = kvs.node().ok_or("the store has no node")?;
+    let context = Context::new(world, index, start, &kvs, &env);
+    let process = Process { world, machine, index, start, node, context };
+    let operators = pin!(join5(
+        process.backup_operator().work(),
+        backup::take_snapshots(world, machine, index, &kvs),
+        admin_requests::carry_out(world, node, index),
+        world.probes.run(index, &kvs),
+        time::keep(world, machine, node),
+    ));
+    // The operators never finish.
+    select(pin!(process.serve()), operators).await;
+    machine.has_left.store(true, Ordering::SeqCst);
+    world.forget(index);
+    Ok(())
+}
+
+impl Process<'_> {
+    /// Starts the clients and the final reads as the simulation's phases require, until the node is no longer a member.
+    async fn serve(&self) {
+        let (mut clients, mut generation) = (Vec::new(), 0);
+        let (mut serves, mut read) = (false, 0);
+        loop {
+            match self.world.phase() {
+                Phase::Working
+                    if self.machine.hangs_up.swap(false, Ordering::SeqCst) || generation == 0 =>
+                {
+                    // This drops the calls of the previous clients.
+                    clients.clear();
+                    clients.extend(self.start_clients(generation));
+                    generation += 1;
+                }
+                Phase::Serving if !serves => {
+                    self.entity_client("first caller").call_all().await;
+                    serves = true;
+                }
+                Phase::Reading(round) if round > read => {
+                    self.read(round).await;
+                    read = round;
+                }
+                _ => {}
+            }
+            if self.is_out().await {
+                return;
+            }
+            self.report(serves, read).await;
+            sleep(PERIOD).await;
+        }
+    }
+
+    /// Tries to leave the ring if that is requested. Returns whether the node is no longer a member.
+    async fn is_out(&self) -> bool {
+        let Self { world, node, .. } = self;
+        if self.machine.leaves.load(Ordering::SeqCst) {
+            // Retried in the next call.
+            let _ = timeout(LEAVING, node.leave(node.id())).await;
+            return node.layout().is_some_and(|layout| layout.member(node.id()).is_none());
+        }
+        // A node whose join was cancelled must exit, and may never be notified.
+        let has_come = self.index >= world.scenario.nodes - world.scenario.late;
+        has_come && node.layout().is_some_and(|own| world.is_without(node.id(), &own))
+    }
+
+    async fn report(&self, serves: bool, read: u64) {
+        let Self { world, node, .. } = self;
+        let (Some(layout), Some(status)) = (node.layout(), node.status().await) else { return };
+        let may_be_ill = matches!(world.phase(), Phase::Forming | Phase::Working);
+        let unready = if may_be_ill { None } else { node.ready().await.err() };
+        let unready = unready.map(|unready| unready.to_string());
+        let owners = node.owners();
+        let owns = ENTITIES.map(|(name, _)| owners.owner(name.as_bytes()) == Owner::Here);
+        world.report(self.index, Report { layout, status, unready, owns, serves, read });
+    }
+}

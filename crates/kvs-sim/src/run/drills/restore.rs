@@ -1,0 +1,119 @@
+//! The cluster is saved, changed, and replaced with the archive. Afterwards it must hold exactly what was saved.
+//!
+//! Often a first attempt is interrupted, because its client hangs up or its node crashes. The cluster must then refuse
+//! writes. Often one node misses the last attempt, and returns with the replaced data.
+
+use std::sync::{Arc, OnceLock};
+
+use kvs::Kvs;
+use kvs::archive::RestoreOptions;
+use kvs_core::{CallOptions, Database, Key};
+
+use crate::backup::{Archive, Contents};
+use crate::check::Violation;
+use crate::probes::{Probe, Probed, with_retries};
+use crate::run::Driver;
+use crate::scenario::Fault;
+use crate::world::{ROWS, World, key};
+
+/// The longest time from blocking writes to an interruption. Most restores take longer.
+const INTERRUPT_MS: u64 = 1_000;
+/// The timeout for a restore to begin, and for the ring to notice its interruption.
+const NOTICING_MS: u64 = 30_000;
+/// The time for nodes to notice that another one is down.
+const DETECTING_MS: u64 = 3_000;
+
+/// The archive, and the cluster's contents when it was saved.
+type Saved = Arc<OnceLock<(Archive, Contents)>>;
+
+impl Driver<'_> {
+    pub(super) fn restore(&mut self) -> Result<(), Violation> {
+        let [first, second, ..] = *self.shuffled_nodes() else { return Ok(()) };
+        let saved = Saved::default();
+        self.probe(with(&saved, save_and_change).at(first), "a healthy cluster can be saved")?;
+
+        if self.draw.chance(70) {
+            self.interrupt(first, with(&saved, restore))?;
+        }
+        if self.draw.chance(50) && self.can_spare_a_node() {
+            self.apply(Fault::Kill(first));
+            self.wait(DETECTING_MS)?;
+        }
+        self.probe(with(&saved, restore).at(second), "a restore finishes")?;
+        self.apply(Fault::Start(first));
+        self.until_healthy()?;
+        self.probe(with(&saved, compare).at(first), "a replacing restore yields what was saved")
+    }
+
+    /// Starts `restore` at `node`, and interrupts it.
+    fn interrupt(&mut self, node: usize, restore: Probe) -> Result<(), Violation> {
+        let saver = |world: &World| world.newest_layout().and_then(|it| it.saver().cloned());
+        self.world.probes.begin(restore.at(node));
+        self.until("a restore did not begin", NOTICING_MS, |world| saver(world).is_some())?;
+        self.wait(self.draw.below(INTERRUPT_MS))?;
+        if self.draw.chance(40) {
+            self.apply(Fault::Kill(node));
+            self.apply(Fault::Start(node));
+        }
+        let _ = self.world.probes.end();
+        self.until("an interrupted restore was not noticed", NOTICING_MS, |world| {
+            world.all_reports().is_some() && saver(world).is_none_or(|it| it.is_interrupted())
+        })?;
+        if saver(&self.world).is_none() {
+            // It had already finished.
+            return Ok(());
+        }
+        self.probe(Probe::new(expect_refusal), "an interrupted restore blocks writes")
+    }
+}
+
+/// Returns a probe that runs `task` with the shared archive.
+fn with<F: Future<Output = Probed> + 'static>(saved: &Saved, task: fn(Saved, Kvs) -> F) -> Probe {
+    let saved = saved.clone();
+    Probe::new(move |_, kvs| task(saved.clone(), kvs))
+}
+
+async fn save_and_change(saved: Saved, kvs: Kvs) -> Probed {
+    let archive = Archive::new()?;
+    kvs.save(archive.path(), |_| {}).await?;
+    let _ = saved.set((archive, with_retries(|| Contents::read(&kvs)).await?));
+    with_retries(|| change(&kvs)).await
+}
+
+/// Adds, overwrites and deletes entities and records.
+async fn change(kvs: &Kvs) -> Probed {
+    for database in Database::all().take(2) {
+        kvs.database(database).register::<u64>("unsaved").set(&1).await?;
+    }
+    kvs.feed::<String>("feed/goals").add(&"unsaved".to_owned()).await?;
+    kvs.entities().remove("feed/cards", &CallOptions::default()).await?;
+    kvs.records().put(&Key::from("unsaved"), vec![1]).await?;
+    for row in 0..ROWS {
+        kvs.records().put(&key(0, row), vec![1]).await?;
+        kvs.records().delete(&key(1, row)).await?;
+    }
+    Ok(())
+}
+
+async fn restore(saved: Saved, kvs: Kvs) -> Probed {
+    let (archive, _) = saved.get().ok_or("there is no archive")?;
+    let options = RestoreOptions::default().replace(true);
+    with_retries(|| kvs.restore(archive.path(), &options, |_| {})).await?;
+    Ok(())
+}
+
+async fn expect_refusal(_: usize, kvs: Kvs) -> Probed {
+    let record = kvs.records().put(&Key::from("refused"), vec![1]).await;
+    let entity = kvs.register::<u64>("refused").set(&1).await;
+    if record.is_ok() || entity.is_ok() {
+        return Err(format!("a record got {record:?}, and an entity {entity:?}").into());
+    }
+    Ok(())
+}
+
+async fn compare(saved: Saved, kvs: Kvs) -> Probed {
+    let (_, saved) = saved.get().ok_or("there is no archive")?;
+    let found = with_retries(|| Contents::read(&kvs)).await?;
+    let differences = saved.differences(&found, kvs.now_ms());
+    if differences.is_empty() { Ok(()) } else { Err(differences.join("; ").into()) }
+}
