@@ -58,7 +58,8 @@ class Container:
     def __init__(self, name, host, args, env, secrets, probe):
         self.name, self.host, self.args, self.secrets, self.probe = name, host, args, secrets, probe
         image = re.findall(r"^ENV (\w+)=(\S+)$", (DEPLOY / "Dockerfile").read_text(), re.MULTILINE)
-        self.env = dict(image) | env
+        # Few buckets keep joins and repairs quick.
+        self.env = dict(image) | env | {"KVS_BUCKETS": "16"}
         self.volume, self.log = root / name, root / f"{name}.log"
         self.address, self.process = next(self.addresses), None
 

@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use kvs_core::env::{Random, SystemRandom};
 use kvs_core::{Durability, RowKind};
+use kvs_testkit::Process;
 use kvs_tests::{Engine, bank, journal};
 use tempfile::tempdir;
 
@@ -42,13 +43,9 @@ async fn leaves_no_partial_transaction(engine: Engine) {
 
 /// Kills a writer after a random number of acknowledgements, and returns the last acknowledged number.
 fn write_and_kill(mode: &str, engine: Engine, dir: &Path, durability: Durability) -> u64 {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_kvs-tests-child"))
-        .args([mode, engine.name()])
-        .arg(dir)
-        .arg(format!("{durability:?}"))
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-tests-child"));
+    command.args([mode, engine.name()]).arg(dir).arg(format!("{durability:?}"));
+    let mut child = Process::spawn(command.stdout(Stdio::piped()));
     let mut stdout = BufReader::new(child.stdout.take().unwrap());
     let mut next = || {
         let mut line = String::new();
@@ -57,7 +54,9 @@ fn write_and_kill(mode: &str, engine: Engine, dir: &Path, durability: Durability
         line.strip_suffix('\n').map(|number| number.parse::<u64>().unwrap())
     };
     let mut last = 0;
-    for _ in 0..1 + SystemRandom.next_u64() % 300 {
+    // The `fs` engine syncs a file per row, and has no flush or compaction that only a long run would reach.
+    let most = if engine.name() == "fs" { 100 } else { 300 };
+    for _ in 0..1 + SystemRandom.next_u64() % most {
         last = next().expect("the writer runs until it is killed");
     }
     child.kill().unwrap();

@@ -1,13 +1,15 @@
-//! What the tests of several crates share: [`skip`] for a missing prerequisite, [`until`] to wait for a condition, and
-//! a small [`Disk`] to fill.
+//! What the tests of several crates share: [`skip`] for a missing prerequisite, [`until`] to wait for a condition, a
+//! small [`Disk`] to fill, and a [`Process`] that is killed on drop.
 
 #![allow(clippy::unwrap_used, reason = "a test that meets something unexpected fails")]
 
 pub mod blocking;
 mod disk;
+mod guards;
 mod poll;
 mod skip;
 
 pub use disk::Disk;
+pub use guards::{Process, StopOnDrop, signal};
 pub use poll::{eventually, until};
 pub use skip::{Need, skip};

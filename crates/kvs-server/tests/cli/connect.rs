@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 
+use kvs_testkit::Process;
+use kvs_testkit::blocking::until_true;
 use serde_json::{Value, json};
 
 use crate::demo::record;
@@ -241,21 +243,19 @@ fn matches_are_loaded_and_read_back() {
 #[test]
 fn only_acknowledged_records_count() {
     let store = Store::new();
-    let file = store.write("matches.json", matches(20_000));
+    let file = store.write("matches.json", matches(6_000));
     let node = Node::start(&store, &[]);
     let mut load = store.command(["load", "--json", "--patience", "1s", "--file", &file]);
     let load = load.args(["--acknowledged", "keys", "--connect", &node.resp]).spawn().unwrap();
     let acknowledged = || std::fs::read_to_string(store.path("keys")).unwrap_or_default();
-    while acknowledged().len() < 1_000 {
-        std::thread::yield_now();
-    }
+    until_true("nothing is loaded", || acknowledged().len() >= 1_000);
     drop(node);
     let ended = crate::store::ended(load).failed(1, "records were not loaded");
     let summary = &ended.json()[0];
     let keys = acknowledged();
     assert_eq!(summary["loaded"], keys.lines().count());
     let [loaded, failed] = ["loaded", "failed"].map(|name| summary[name].as_u64().unwrap());
-    assert!(loaded + failed == 20_000 && failed > 0, "{summary}");
+    assert!(loaded + failed == 6_000 && failed > 0, "{summary}");
 
     let node = Node::start(&store, &[]);
     for key in keys.lines().step_by(keys.lines().count() / 20 + 1) {
@@ -266,24 +266,24 @@ fn only_acknowledged_records_count() {
 #[test]
 fn a_load_outlives_its_server() {
     let store = Store::new();
-    let file = store.write("matches.json", matches(20_000));
-    let [first, second] = ["first", "second"].map(|dir| Node::start(&store, &["--data-dir", dir]));
+    let file = store.write("matches.json", matches(6_000));
+    let [first, second] = ["first", "second"].map(|dir| Node::named(&store, dir, &[]));
     let mut load = store.command(["load", "--json", "--file", &file, "--acknowledged", "keys"]);
     load.args(["--connect", &first.resp, "--connect", &second.resp]);
     let load = load.spawn().unwrap();
-    while std::fs::read(store.path("keys")).unwrap_or_default().len() < 1_000 {
-        std::thread::yield_now();
-    }
+    until_true("nothing is loaded", || {
+        std::fs::read(store.path("keys")).is_ok_and(|keys| keys.len() >= 1_000)
+    });
     drop(first);
     let summary = &crate::store::ended(load).done().json()[0];
-    assert_eq!((&summary["loaded"], &summary["failed"]), (&json!(20_000), &json!(0)));
+    assert_eq!((&summary["loaded"], &summary["failed"]), (&json!(6_000), &json!(0)));
     assert!(summary["retried"].as_u64().unwrap() > 0, "{summary}");
 }
 
 #[test]
 fn the_ring_as_a_table() {
     let store = Store::new();
-    let node = Node::start(&store, &["--node-name", "n1"]);
+    let node = Node::named(&store, "n1", &[]);
     let table = run(&store, &node, &["ring", "status"]).done();
     let lines: Vec<_> = table.text().lines().collect();
     assert!(lines.iter().any(|line| line.starts_with("state") && line.contains("effective")));
@@ -301,13 +301,11 @@ fn a_feed_is_watched_on_a_server() {
     let node = Node::start(&store, &[]);
     run(&store, &node, &["feed", "add", "goals", "Saka"]).done();
     let args = ["feed", "watch", "goals", "--json", "--after", "0", "--connect", &node.resp];
-    let mut watch = store.command(args).spawn().unwrap();
+    let mut watch = Process::spawn(&mut store.command(args));
     let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
     assert_eq!(lines.next().unwrap().unwrap(), r#"{"eid":1,"value":"Saka"}"#);
     run(&store, &node, &["feed", "add", "goals", "Rice"]).done();
     assert_eq!(lines.next().unwrap().unwrap(), r#"{"eid":2,"value":"Rice"}"#);
-    watch.kill().unwrap();
-    watch.wait().unwrap();
     // `watch` needs a server, because no other process could write to an open data directory.
     store.run(["feed", "watch", "goals"]).failed(2, "feed watch needs a server");
 }

@@ -89,7 +89,7 @@ fn an_archive_passes_through_pipes() {
 
 #[test]
 fn an_interrupted_download_removes_its_temporary_file() {
-    use std::process::{Command, Stdio};
+    use std::process::Stdio;
 
     let store = Store::new();
     let temporary = store.path("tmp");
@@ -102,7 +102,7 @@ fn an_interrupted_download_removes_its_temporary_file() {
         while is_empty() && child.try_wait().unwrap().is_none() {
             std::thread::yield_now();
         }
-        Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
+        kvs_testkit::signal(&child, "-INT");
         ended(child).failed(1, "stopped by SIGINT; nothing was changed");
         assert!(is_empty());
     }

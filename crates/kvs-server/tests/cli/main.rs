@@ -31,6 +31,8 @@ mod search;
 mod serve;
 mod sorted;
 mod store;
+#[path = "../support/mod.rs"]
+mod support;
 mod table;
 mod timeline;
 mod token;

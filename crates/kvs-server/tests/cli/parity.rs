@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::serve::Node;
 use crate::store::{Ended, Store};
+use crate::support::football;
 
 /// An embedded store, and a server with its own data directory.
 struct Both {
@@ -86,6 +87,7 @@ fn a_command_with_an_id_is_applied_once() {
 #[test]
 fn the_demo_matches() {
     let both = Both::new();
+    let file = both.embedded.write("football.json", football::sample());
     let without_timings = |run: Ended| -> Vec<Value> {
         let mut lines = run.done().json();
         for fields in lines.iter_mut().filter_map(Value::as_object_mut) {
@@ -95,12 +97,14 @@ fn the_demo_matches() {
     };
     // The second run finds everything loaded.
     for _ in 0..2 {
-        let [local, remote] = both.run(&["demo", "--json"]).map(without_timings);
+        let [local, remote] = both.run(&["demo", "--json", "--file", &file]).map(without_timings);
         assert_eq!(local, remote);
         assert!(remote.iter().any(|line| line["team"] == "Leicester City"));
     }
-    let [local, remote] = both.run(&["demo", "--team", "Juventus"]).map(Ended::done);
+    let [local, remote] =
+        both.run(&["demo", "--team", "Arsenal", "--file", &file]).map(Ended::done);
     assert_eq!(local.text(), remote.text());
-    let len = both.embedded.run(["feed", "len", "division/Serie A", "--connect", &both.node.resp]);
-    assert_eq!(len.done().text(), "1523\n");
+    let feed = "division/English Premier League";
+    let len = both.embedded.run(["feed", "len", feed, "--connect", &both.node.resp]);
+    assert_eq!(len.done().text(), "381\n");
 }

@@ -3,37 +3,27 @@
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
-use kvs_testkit::{Need, skip};
+use kvs_testkit::blocking::retry;
+use kvs_testkit::{Need, Process, signal, skip};
 
 use crate::serve::Node;
 use crate::store::Store;
 
 /// Makes a real Redis server run `commands` and save `dump.rdb` next to the store. Returns `false` if none is installed.
-#[expect(clippy::disallowed_methods, reason = "a deadline for another process")]
 fn save_with_redis(store: &Store, commands: &str) -> bool {
     let binary = env::var_os("TEST_REDIS_SERVER").unwrap_or_else(|| "redis-server".into());
     let mut redis = Command::new(binary);
     redis.args(["--port", "0", "--unixsocket", "socket", "--save", ""]).current_dir(store.path(""));
-    let Ok(mut redis) = redis.stdout(Stdio::null()).spawn() else {
+    let Ok(_redis) = redis.stdout(Stdio::null()).spawn().map(Process) else {
         skip(Need::Redis, "redis-server is required");
         return false;
     };
-    let started = Instant::now();
-    let mut socket = loop {
-        match UnixStream::connect(store.path("socket")) {
-            Ok(socket) => break socket,
-            Err(error) => assert!(started.elapsed() < Duration::from_secs(60), "{error}"),
-        }
-        thread::sleep(Duration::from_millis(10));
-    };
+    let mut socket = retry("Redis does not start", || UnixStream::connect(store.path("socket")));
     socket.write_all(format!("{commands}\r\nSAVE\r\nQUIT\r\n").as_bytes()).unwrap();
     let mut replies = String::new();
     socket.read_to_string(&mut replies).unwrap();
-    redis.kill().unwrap();
-    redis.wait().unwrap();
     assert!(!replies.contains("-ERR"), "{replies}");
     true
 }
@@ -150,7 +140,7 @@ fn an_interrupted_import_removes_its_temporary_directory() {
         store.command(["import", "dump.rdb"]).env("TMPDIR", &temporary).spawn().unwrap();
     while child.try_wait().unwrap().is_none() {
         if !is_empty() {
-            Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
+            signal(&child, "-INT");
             break;
         }
         thread::yield_now();

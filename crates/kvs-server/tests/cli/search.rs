@@ -10,10 +10,11 @@ use serde_json::json;
 
 use crate::serve::Node;
 use crate::store::{Store, files_below};
+use crate::support::football;
 
 /// Checks that searches return the demo's matches with their records.
-fn finds_matches(run: impl Fn(&[&str]) -> crate::store::Ended) {
-    run(&["demo", "--json"]).done();
+fn finds_matches(store: &Store, run: impl Fn(&[&str]) -> crate::store::Ended) {
+    run(&["demo", "--json", "--file", &store.write("football.json", football::sample())]).done();
     let found =
         run(&["search", "matches", "salzburg AND home_score:[5 TO *]", "--limit", "20", "--json"]);
     let found = found.done().json();
@@ -115,7 +116,7 @@ fn on_an_embedded_store() {
     let players = players(&store);
     // The demo uses its own data directory by default.
     let run = |args: &[&str]| store.run([args, &["--data-dir", "data"]].concat());
-    finds_matches(run);
+    finds_matches(&store, run);
     let before = copied(&store);
     indexes_a_file(run, &players);
     assert_eq!(copied(&store), before);
@@ -127,7 +128,7 @@ fn on_a_server() {
     let store = Store::new();
     let (node, players) = (Node::start(&store, &[]), players(&store));
     let run = |args: &[&str]| store.run([args, &["--connect", &node.resp]].concat());
-    finds_matches(run);
+    finds_matches(&store, run);
     indexes_a_file(run, &players);
     counts_what_does_not_fit(run, &players);
     let (_, log) = node.stop("-TERM");

@@ -1,71 +1,47 @@
 //! Starts `kvs serve`, uses it, and stops it with a signal.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, ChildStdout, Command};
 
 use crate::store::Store;
+use crate::support::{exchange, node};
 
-/// A running node. It is killed when this is dropped.
+/// A running node, with its addresses as command-line arguments. It is killed on drop.
 pub(crate) struct Node {
-    child: Child,
-    // Kept open, because a closed stdout is a different scenario.
-    _out: BufReader<ChildStdout>,
+    process: node::Node,
     pub(crate) rpc: String,
     pub(crate) resp: String,
     pub(crate) http: String,
 }
 
 impl Node {
-    pub(crate) fn start(store: &Store, more: &[&str]) -> Self {
-        let any = "127.0.0.1:0";
-        let args = ["serve", "--json", "--rpc-addr", any, "--resp-addr", any, "--http-addr", any];
-        let mut command = store.command([&args[..], more].concat());
-        // Few buckets keep scans and backups quick.
-        let mut child = command.env("KVS_BUCKETS", "64").spawn().unwrap();
-        let mut out = BufReader::new(child.stdout.take().unwrap());
-        let mut line = String::new();
-        out.read_line(&mut line).unwrap();
-        let addresses: serde_json::Value = serde_json::from_str(&line).unwrap();
-        let address = |name: &str| addresses[name].as_str().unwrap().to_owned();
-        let [rpc, resp, http] = ["rpc", "resp", "http"].map(address);
-        Self { child, _out: out, rpc, resp, http }
+    /// Starts a node on the store's data directory.
+    pub(crate) fn start(store: &Store, flags: &[&str]) -> Self {
+        Self::named(store, "data", flags)
     }
 
-    /// Sends bytes to a port and returns everything received until the connection closes.
-    pub(crate) fn exchange(address: &str, bytes: &str) -> String {
-        let mut stream = TcpStream::connect(address).unwrap();
-        stream.write_all(bytes.as_bytes()).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer
+    /// Starts a node on the data directory `name`.
+    pub(crate) fn named(store: &Store, name: &str, flags: &[&str]) -> Self {
+        // `stop` returns the log of this run only.
+        store.write(&format!("{name}.log"), "");
+        let process = node::Node::started_in(&store.path(""), name, flags);
+        let node::Addresses { rpc, resp, http } = process.addresses();
+        let [rpc, resp, http] = [rpc, resp, http].map(ToString::to_string);
+        Self { process, rpc, resp, http }
     }
 
     pub(crate) fn redis(&self, commands: &str) -> String {
-        Self::exchange(&self.resp, &format!("{commands}\r\nQUIT\r\n"))
+        exchange(&self.resp, &format!("{commands}\r\nQUIT\r\n"))
     }
 
     pub(crate) fn http(&self, path: &str) -> String {
-        let request = format!("GET {path} HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n");
-        Self::exchange(&self.http, &request)
+        self.process.get(path)
     }
 
     /// Sends `signal` and returns the node's exit code and log.
     pub(crate) fn stop(mut self, signal: &str) -> (Option<i32>, String) {
-        let id = self.child.id().to_string();
-        assert!(Command::new("kill").args([signal, &id]).status().unwrap().success());
-        let code = self.child.wait().unwrap().code();
-        let mut log = String::new();
-        self.child.stderr.take().unwrap().read_to_string(&mut log).unwrap();
-        (code, log)
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.process.signal(signal);
+        (self.process.wait_for_exit().code(), self.process.log())
     }
 }
 

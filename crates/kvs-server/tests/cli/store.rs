@@ -71,9 +71,7 @@ impl Store {
 
     /// Writes a file next to the store and returns its path.
     pub(crate) fn write(&self, name: &str, bytes: impl AsRef<[u8]>) -> String {
-        let path = self.path(name);
-        std::fs::write(&path, bytes).unwrap();
-        path.to_str().unwrap().to_owned()
+        crate::support::write(self.dir.path(), name, bytes)
     }
 
     /// Returns a command for the binary that runs in the temporary directory.

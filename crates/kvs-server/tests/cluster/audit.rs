@@ -1,32 +1,21 @@
 //! The audit log of client activity.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::process::Command;
+use std::net::TcpStream;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use tempfile::TempDir;
 
-use crate::authentication::write;
-use crate::cluster::{Cluster, stdout_of};
+use crate::cluster::Cluster;
 use crate::node::Node;
-
-/// Sends a request that makes the server close the connection, and returns the response.
-pub(crate) fn exchange(port: SocketAddr, request: &str) -> String {
-    let mut stream = TcpStream::connect(port).unwrap();
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    response
-}
+use crate::support::{exchange, write};
 
 #[test]
 fn clients_are_logged_and_cannot_forge_lines() {
     let directory = TempDir::new().unwrap();
     let password = write(directory.path(), "password", "secret");
-    let mut node = Node::new(directory.path(), "n", &["--password-file", &password]);
-    node.start();
+    let node = Node::started_in(directory.path(), "n", &["--password-file", &password]);
     let (http, resp) = (node.addresses().http, node.addresses().resp);
     for login in ["ann\nFORGED \x1b[31m status=200:secret", "ann:guess"] {
         let login = STANDARD.encode(login);
@@ -35,7 +24,7 @@ fn clients_are_logged_and_cannot_forge_lines() {
         exchange(http, &format!("DELETE /v1/ring/members/n8?gone HTTP/1.1\r\n{head}"));
     }
     exchange(resp, "AUTH guess\r\nAUTH secret\r\nRING.REMOVE n9 ACCEPT-LOSS\r\nQUIT\r\n");
-    exchange(http, "GET /v1/users HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n");
+    node.get("/v1/users");
     exchange(resp, "FLUSHALL\r\nHELLO 3\r\nsecret\r\nQUIT\r\n");
     let log = node.log();
     for expected in [
@@ -75,8 +64,7 @@ fn a_change_is_logged_when_its_client_disconnects() {
 fn administrative_requests_and_refusals_are_logged_without_secrets() {
     let temporary = TempDir::new().unwrap();
     let directory = temporary.path();
-    let mut node = Node::new(directory, "n", &["--buckets", "8"]);
-    node.start();
+    let node = Node::started_in(directory, "n", &["--buckets", "8"]);
     let (http, resp) = (node.addresses().http, node.addresses().resp);
     exchange(
         resp,
@@ -96,8 +84,7 @@ fn administrative_requests_and_refusals_are_logged_without_secrets() {
         ),
     ] {
         let words = [&["dump"], step, &["--user", "carol", "--password-file", &file]].concat();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
-        stdout_of(command.args(words).args(["--connect", &resp.to_string()]).output().unwrap());
+        node.run(&words);
         assert!(node.log().contains(&format!(r#"user="carol" {expected}"#)), "{expected}");
     }
     for (login, url) in [

@@ -2,23 +2,19 @@
 
 use std::net::SocketAddr;
 
-use crate::client::Client;
-use crate::cluster::{Cluster, stdout_of};
+use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::raw::Raw;
-use crate::startup::get;
-use crate::until;
+use crate::{until, until_contains};
 
 #[track_caller]
 fn wait_for_status(node: &Node, path: &str, status: u16) -> String {
-    let (ask, expected) = (|| get(node.addresses().http, path), format!("HTTP/1.1 {status} "));
-    until(ask, || Some(ask()).filter(|response| response.starts_with(&expected)))
+    node.wait_for_http(path, &format!("HTTP/1.1 {status} "))
 }
 
 #[track_caller]
 fn wait_for_reply(address: SocketAddr, request: &str, part: &str) {
-    let ask = || Raw::ask(address, request);
-    until(ask, || ask().contains(part).then_some(()));
+    until_contains(part, || Raw::ask(address, request));
 }
 
 /// Connects a subscriber, and a worker that blocks in `request`.
@@ -34,14 +30,8 @@ fn waiting_clients(address: SocketAddr, request: &str) -> (Raw, Raw) {
 #[test]
 fn nodes_serve_until_half_of_the_buckets_are_unavailable() {
     let mut cluster = Cluster::start(5, &["--buckets", "64"]);
-    let mut client = Client::new(cluster[0].addresses().resp);
-    let all_vote = || {
-        let ring = client.ring().ok()?;
-        ring["members"].as_array()?.iter().all(|it| it["role"] != "learner").then_some(())
-    };
-    until(|| "not all nodes are voters".to_owned(), all_vote);
-    let status =
-        |cluster: &Cluster| stdout_of(cluster.command_line(&["ring", "status"]).output().unwrap());
+    let mut client = cluster[0].client();
+    cluster[0].wait_for_voters();
 
     cluster[3].kill();
     cluster[4].kill();
@@ -53,7 +43,7 @@ fn nodes_serve_until_half_of_the_buckets_are_unavailable() {
     let ring = client.ring().ok().unwrap();
     let unavailable = ring["unavailable_buckets"].as_array().unwrap().len();
     assert!((1..32).contains(&unavailable) && ring["state"] == "effective", "{ring}");
-    let text = status(&cluster);
+    let text = cluster.run(&["ring", "status"]);
     assert!(text.contains("partly unavailable") && text.contains(" of 64 buckets"), "{text}");
     assert!(!text.contains("recover-voters"), "{text}");
 
@@ -61,7 +51,7 @@ fn nodes_serve_until_half_of_the_buckets_are_unavailable() {
     cluster.wait_for(&[0, 1]);
     let response = wait_for_status(&cluster[0], "/servez", 503);
     assert!(response.contains("reaches a quorum for only"), "{response}");
-    let text = status(&cluster);
+    let text = cluster.run(&["ring", "status"]);
     assert!(
         text.contains("kvs ring recover-voters") && text.contains("permanently lost"),
         "{text}"
@@ -101,7 +91,7 @@ fn a_node_that_is_cut_off_sends_cluster_clients_to_the_others() {
 
 #[test]
 fn a_node_that_has_left_disconnects_its_waiting_clients() {
-    let cluster = Cluster::start(4, &["--buckets", "16"]);
+    let cluster = Cluster::start(4, &[]);
     let (address, http) = (cluster[3].addresses().resp, cluster[3].addresses().http);
     let (subscriber, worker) = waiting_clients(address, "BLPOP jobs 0");
     let mut monitor = Raw::send(address, "MONITOR");

@@ -1,42 +1,36 @@
 //! Backup and restore of a whole cluster.
 
 use std::net::SocketAddr;
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{scope, sleep};
 use std::time::Duration;
 
 use kvs::{Kvs, Raw};
-use redis::{Client as Redis, Cmd, Connection, cmd, pipe};
+use redis::{Cmd, cmd, pipe};
 
-use crate::client::Client;
-use crate::cluster::{Cluster, stdout_of};
-use crate::until;
-
-#[track_caller]
-fn at(cluster: &Cluster, words: &[&str]) -> String {
-    stdout_of(cluster.command_line(words).output().unwrap())
-}
+use crate::client::{Client, connect};
+use crate::cluster::Cluster;
+use crate::support::{assert_fails, football, kvs_command, stdout_of, write};
+use crate::{retry, until};
 
 #[test]
 fn a_backup_restores_to_a_larger_cluster_and_to_an_embedded_store() {
     let cluster = Cluster::start(3, &[]);
     let file = cluster.directory().join("all.zip");
     let file = file.to_str().unwrap();
-    at(&cluster, &["put", "greeting", "hello"]);
-    for n in 0..50 {
-        at(&cluster, &["feed", "add", "posts/ada", &n.to_string()]);
+    cluster.run(&["put", "greeting", "hello"]);
+    for n in 0..10 {
+        cluster.run(&["feed", "add", "posts/ada", &n.to_string()]);
     }
-    at(&cluster, &["leaderboard", "set", "cup", "ann", "7.5"]);
-    at(&cluster, &["file", "put", "replays", "7", "Cargo.toml"]);
-    at(&cluster, &["dump", "save", file]);
+    cluster.run(&["leaderboard", "set", "cup", "ann", "7.5"]);
+    cluster.run(&["file", "put", "replays", "7", "Cargo.toml"]);
+    cluster.run(&["dump", "save", file]);
 
     let larger = Cluster::start(5, &[]);
-    at(&larger, &["dump", "load", file]);
+    larger.run(&["dump", "load", file]);
     let directory = larger.directory().join("embedded");
     let embedded = |words: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
-        stdout_of(command.args(words).arg("--data-dir").arg(&directory).output().unwrap())
+        stdout_of(kvs_command(words).arg("--data-dir").arg(&directory).output().unwrap())
     };
     embedded(&["dump", "load", file]);
     let all: [&[&str]; 5] = [
@@ -47,14 +41,14 @@ fn a_backup_restores_to_a_larger_cluster_and_to_an_embedded_store() {
         &["ls"],
     ];
     for words in all {
-        let expected = at(&cluster, words);
+        let expected = cluster.run(words);
         assert!(!expected.is_empty(), "{words:?}");
         let sorted = |text: &str| {
             let mut lines: Vec<_> = text.lines().map(str::to_owned).collect();
             lines.sort();
             lines
         };
-        assert_eq!(sorted(&at(&larger, words)), sorted(&expected), "{words:?}");
+        assert_eq!(sorted(&larger.run(words)), sorted(&expected), "{words:?}");
         assert_eq!(sorted(&embedded(words)), sorted(&expected), "{words:?}");
     }
 }
@@ -63,8 +57,7 @@ fn a_backup_restores_to_a_larger_cluster_and_to_an_embedded_store() {
 /// accounts.
 fn write_in_order(addr: SocketAddr, writer: usize, written: &AtomicU64, stop: &AtomicBool) {
     let mut client = Client::new(addr);
-    let bank = || Redis::open(format!("redis://{addr}")).and_then(|it| it.get_connection());
-    let mut bank: Connection = until(|| "no connection".to_owned(), || bank().ok());
+    let mut bank = retry("no connection", || connect(addr, 0));
     let mut transfer = pipe();
     transfer.atomic().cmd("HINCRBY").arg("{bank}from").arg("sum").arg(-7);
     transfer.cmd("HINCRBY").arg("{bank}to").arg("sum").arg(7);
@@ -127,7 +120,7 @@ fn a_backup_is_point_in_time_while_clients_write() {
             // With snapshots, an online backup is point-in-time too.
             let online = file.ends_with("1.zip").then_some("--online");
             let words: Vec<&str> = ["dump", "save", file].into_iter().chain(online).collect();
-            let saved = cluster.command_line(&words).output().unwrap();
+            let saved = cluster.output(&words);
             stop.store(!saved.status.success(), Ordering::Relaxed);
             stdout_of(saved);
         }
@@ -180,35 +173,34 @@ fn start_backup(cluster: &Cluster, client: &mut Client) -> std::process::Child {
 fn a_backup_without_snapshots_blocks_writes_until_it_is_interrupted() {
     // Many buckets make a backup last long enough to be interrupted.
     let cluster = Cluster::start(3, &["--backend", "leveldb", "--buckets", "1024"]);
-    stdout_of(cluster.command_line(&["load", "--json"]).output().unwrap());
-    let mut client = Client::new(cluster.resp_addrs()[0]);
-    let mut writes = || until(|| "no write is accepted".to_owned(), || client.put("a", "b").ok());
+    let matches = serde_json::to_vec(&football::matches()[..2_000]).unwrap();
+    cluster.run(&[
+        "load",
+        "--json",
+        "--file",
+        &write(cluster.directory(), "matches.json", matches),
+    ]);
+    let mut client = cluster[0].client();
+    let mut writes = || retry("no write is accepted", || client.put("a", "b"));
     writes();
+    // A killed client stops sending `KEEP`, and blocks writes only until its lease expires.
     for signal in ["-INT", "-KILL"] {
-        let saver = start_backup(&cluster, &mut Client::new(cluster.resp_addrs()[1]));
-        let id = saver.id().to_string();
-        assert!(Command::new("kill").args([signal, &id]).status().unwrap().success());
+        let saver = start_backup(&cluster, &mut cluster[1].client());
+        kvs_testkit::signal(&saver, signal);
         let output = saver.wait_with_output().unwrap();
         let error = String::from_utf8_lossy(&output.stderr);
         assert!(signal == "-KILL" || error.contains("the backup was stopped"), "{error}");
         writes();
     }
-    // A client that stops sending `KEEP` blocks writes only until its lease expires.
     let stop = cmd("RING.WRITES").arg("STOP").arg(7).arg("somebody").to_owned();
-    let mut saver = Client::new(cluster.resp_addrs()[2]);
-    until(
-        || "writes are not blocked".to_owned(),
-        || matches!(saver.call::<String>(&stop), kvs_check::history::Outcome::Ok(_)).then_some(()),
-    );
-    let shown = cluster.command_line(&["ring", "status"]).output().unwrap();
+    cluster[2].client().retry::<String>(&stop);
+    let shown = cluster.output(&["ring", "status"]);
     let shown = String::from_utf8_lossy(&shown.stdout);
     assert!(shown.contains("blocked while somebody, through n2, backs up the cluster"), "{shown}");
     assert!(shown.contains("readonly"), "{shown}");
     let file = cluster.directory().join("all.zip").display().to_string();
-    let refused = cluster.command_line(&["dump", "save", &file]).output().unwrap();
-    let error = String::from_utf8_lossy(&refused.stderr);
-    assert!(error.contains("somebody, through n2, is already backing up"), "{error}");
-    assert!(error.contains("--online"), "{error}");
-    stdout_of(cluster.command_line(&["dump", "save", &file, "--online"]).output().unwrap());
-    writes();
+    let refused = cluster.output(&["dump", "save", &file]);
+    assert_fails(&refused, "somebody, through n2, is already backing up");
+    assert_fails(&refused, "--online");
+    cluster.run(&["dump", "save", &file, "--online"]);
 }

@@ -16,13 +16,13 @@ use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
 use kvs::env::{Random, SeededRandom};
+use kvs_testkit::StopOnDrop;
 use redis::{Connection, RedisResult, cmd, pipe};
 
-use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::startup::get;
-use crate::{PERIOD, TIMEOUT, until};
+use crate::support::get;
+use crate::{PERIOD, TIMEOUT, until_true};
 
 const VALUE_BYTES: u64 = 32_000;
 /// The number of writes in one pipeline.
@@ -95,7 +95,7 @@ fn key(number: u64, keys: u64) -> String {
 }
 
 fn metric(node: &Node, name: &str) -> f64 {
-    let metrics = get(node.addresses().http, "/metrics");
+    let metrics = node.get("/metrics");
     let found = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     found.map_or(0.0, |value| value.parse().unwrap())
 }
@@ -112,15 +112,6 @@ fn step(what: &str, mut is_done: impl FnMut() -> bool) {
         sleep(PERIOD * 4);
     }
     println!("{what}: {:.1?}", began.elapsed());
-}
-
-/// Stops the load on drop, even after a failed assertion.
-struct StopOnDrop<'a>(&'a AtomicBool);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, SeqCst);
-    }
 }
 
 fn restart(cluster: &mut Cluster, n: usize, written: &AtomicU64) {
@@ -146,11 +137,8 @@ fn restart(cluster: &mut Cluster, n: usize, written: &AtomicU64) {
 
 /// Adds a node, and makes sure that it gets the bucket by having every node hold every bucket.
 fn join(cluster: &mut Cluster) {
-    let mut node = cluster.new_member("n3", &[]);
-    node.program.clone_from(&cluster[0].program);
-    node.start();
-    cluster.add(node);
-    let mut client = Client::new(cluster[3].addresses().resp);
+    cluster.join("n3");
+    let mut client = cluster[3].client();
     let mut has_settled = |quorum_size: u64| {
         let ring = client.ring().unwrap_or_default();
         let members = ring["members"].as_array().map_or(0, Vec::len);
@@ -159,8 +147,8 @@ fn join(cluster: &mut Cluster) {
     step("n3 joins", || has_settled(3));
     let received = || megabytes(&cluster.nodes()[3..], "kvs_entity_received_bytes_total");
     if received() < 100.0 {
-        let grow = || cluster.command_line(&["ring", "quorum", "4,3,2"]).output().unwrap();
-        until(|| "the quorum stays".to_owned(), || grow().status.success().then_some(()));
+        let grow = || cluster.output(&["ring", "quorum", "4,3,2"]);
+        until_true("the quorum stays", || grow().status.success());
         step("n3 gets the bucket", || has_settled(4));
     }
     println!("n3 has received {:.0} MB of snapshots", received());

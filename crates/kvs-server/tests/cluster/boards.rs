@@ -7,8 +7,9 @@ use redis::{Value as Reply, cmd};
 use serde_json::{Value, json};
 
 use crate::client::Client;
-use crate::cluster::{Cluster, stdout_of};
-use crate::until;
+use crate::cluster::Cluster;
+use crate::support::stdout_of;
+use crate::{retry, until};
 
 /// An `f64` can't tell this number from its neighbours.
 const LARGE: i64 = 1 << 60;
@@ -21,7 +22,7 @@ fn add(address: SocketAddr, id: usize, member: &str, delta: [i64; 2]) -> Reply {
         .arg(format!("{},{}", delta[0], delta[1]))
         .arg("ID")
         .arg(id);
-    until(|| format!("submit {id} fails"), || Client::new(address).send(&submit).ok())
+    retry(&format!("submit {id} fails"), || Client::new(address).send(&submit))
 }
 
 #[test]
@@ -61,7 +62,6 @@ fn submits_count_once_and_ranks_match_a_sort_when_the_owner_is_killed() {
             json!([entry["rank"], entry["member"], entry["score"]])
         });
         assert_eq!(found.collect::<Vec<_>>(), expected.collect::<Vec<_>>());
-        cluster[victim].start();
-        cluster.wait_for_all();
+        cluster.start_node(victim);
     }
 }

@@ -3,9 +3,9 @@
 use std::env;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 
-use kvs_testkit::{Need, skip};
+use kvs_testkit::{Need, Process, skip};
 
 use crate::libraries::{command, libraries};
 use crate::until;
@@ -25,19 +25,9 @@ pub(crate) fn browser(program: &str) -> Option<Command> {
     Some(command)
 }
 
-/// A child process, killed on drop.
-pub(crate) struct Started(pub(crate) Child);
-
-impl Drop for Started {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// A running script.
 pub(crate) struct Script {
-    process: Started,
+    process: Process,
     output: PathBuf,
 }
 
@@ -47,7 +37,7 @@ impl Script {
         let output = directory.join("output");
         let file = File::create(&output).unwrap();
         program.stdout(file.try_clone().unwrap()).stderr(file);
-        Self { process: Started(program.spawn().unwrap()), output }
+        Self { process: Process::spawn(&mut program), output }
     }
 
     /// Waits until the script prints `line`.
@@ -55,7 +45,7 @@ impl Script {
     pub(crate) fn wait_for(&mut self, line: &str) {
         let shown = || fs::read_to_string(&self.output).unwrap();
         until(shown, || {
-            assert!(self.process.0.try_wait().unwrap().is_none(), "{}", shown());
+            assert!(self.process.try_wait().unwrap().is_none(), "{}", shown());
             shown().lines().any(|shown| shown == line).then_some(())
         });
     }
@@ -64,7 +54,7 @@ impl Script {
     #[track_caller]
     pub(crate) fn finish(mut self) {
         let shown = || fs::read_to_string(&self.output).unwrap();
-        let status = until(shown, || self.process.0.try_wait().unwrap());
+        let status = until(shown, || self.process.try_wait().unwrap());
         assert!(status.success(), "{}", shown());
     }
 }

@@ -1,33 +1,35 @@
 //! Certificates that are renewed, corrupted or expired while a node runs.
 
 use std::path::Path;
-use std::process::Command;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 use tempfile::TempDir;
 
-use crate::audit::exchange;
-use crate::authentication::write;
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::until;
+use crate::support::{kvs_command, write};
 
 /// A self-signed CA certificate for `name` that expires at the start of `year`.
-fn authority(name: &str, year: i32) -> CertifiedIssuer<'static, KeyPair> {
+pub(crate) fn authority(name: &str, year: i32) -> CertifiedIssuer<'static, KeyPair> {
     let mut params = CertificateParams::new([name.to_owned()]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.not_after = date_time_ymd(year, 1, 1);
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-/// Writes a node's certificate and key, and returns their paths.
-fn issue(directory: &Path, authority: &CertifiedIssuer<'_, KeyPair>) -> [String; 2] {
+/// Writes a certificate for `name` and its key to `file.pem` and `file.key`, and returns their paths.
+pub(crate) fn issue(
+    directory: &Path,
+    file: &str,
+    name: &str,
+    authority: &CertifiedIssuer<'_, KeyPair>,
+) -> [String; 2] {
     let key = KeyPair::generate().unwrap();
-    let params = CertificateParams::new(["kvs".to_owned()]).unwrap();
+    let params = CertificateParams::new([name.to_owned()]).unwrap();
     let certificate = params.signed_by(&key, authority).unwrap();
     [
-        write(directory, "node.pem", &certificate.pem()),
-        write(directory, "node.key", &key.serialize_pem()),
+        write(directory, &format!("{file}.pem"), certificate.pem()),
+        write(directory, &format!("{file}.key"), key.serialize_pem()),
     ]
 }
 
@@ -35,25 +37,22 @@ fn issue(directory: &Path, authority: &CertifiedIssuer<'_, KeyPair>) -> [String;
 fn running_nodes_switch_to_a_new_authority() {
     let (old, new) = (authority("old", 2100), authority("new", 2200));
     let directory = TempDir::new().unwrap();
-    let ca = write(directory.path(), "ca.pem", &old.pem());
-    let [cert, key] = issue(directory.path(), &old);
+    let ca = write(directory.path(), "ca.pem", old.pem());
+    let [cert, key] = issue(directory.path(), "node", "kvs", &old);
     let flags = ["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key].map(str::to_owned);
     let mut cluster = Cluster::start_with(directory, 3, |_, _| flags.to_vec());
 
     // The other nodes would refuse this certificate: it is not signed by the CA in the file.
-    issue(cluster.directory(), &new);
+    issue(cluster.directory(), "node", "kvs", &new);
     cluster[0].wait_for_log("invalid peer certificate");
     assert!(!cluster[0].log().contains("reloaded a certificate"));
 
-    write(cluster.directory(), "ca.pem", &new.pem());
+    write(cluster.directory(), "ca.pem", new.pem());
     cluster.nodes().iter().for_each(|node| node.wait_for_log("reloaded a certificate"));
     cluster[2].kill();
-    cluster[2].start();
-    cluster.wait_for_all();
-    let request = "GET /metrics HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n";
+    cluster.start_node(2);
     let expected = "kvs_certificate_expiry_timestamp_seconds{certificate=\"ca\"} 7258118400\n";
-    let http = cluster[0].addresses().http;
-    until(|| format!("no {expected}"), || exchange(http, request).contains(expected).then_some(()));
+    cluster[0].wait_for_http("/metrics", expected);
 }
 
 #[test]
@@ -61,8 +60,8 @@ fn the_certificate_for_clients_is_renewed() {
     let directory = TempDir::new().unwrap();
     let install = |own: &CertifiedIssuer<'_, KeyPair>| {
         [
-            write(directory.path(), "cert.pem", &own.pem()),
-            write(directory.path(), "key.pem", &own.key().serialize_pem()),
+            write(directory.path(), "cert.pem", own.pem()),
+            write(directory.path(), "key.pem", own.key().serialize_pem()),
         ]
     };
     let (expired, renewed) = (authority("127.0.0.1", 2001), authority("127.0.0.1", 2100));
@@ -73,16 +72,9 @@ fn the_certificate_for_clients_is_renewed() {
     node.start();
     let port = node.addresses().resp.port();
     let connects = |host: &str, trusted: &CertifiedIssuer<'_, KeyPair>| {
-        let ca = write(directory.path(), "trusted.pem", &trusted.pem());
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
-        command.args([
-            "ring",
-            "status",
-            "--connect",
-            &format!("{host}:{port}"),
-            "--connect-ca",
-            &ca,
-        ]);
+        let ca = write(directory.path(), "trusted.pem", trusted.pem());
+        let mut command = kvs_command(&["ring", "status", "--connect-ca", &ca]);
+        command.args(["--connect", &format!("{host}:{port}")]);
         command.output().unwrap().status.success()
     };
     node.wait_for_log("a certificate has expired");

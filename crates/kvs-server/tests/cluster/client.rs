@@ -4,8 +4,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use kvs_check::history::Outcome;
-use redis::{Client as Redis, Cmd, Connection, FromRedisValue, RedisError, cmd};
+use redis::{Client as Redis, Cmd, Connection, FromRedisValue, RedisError, RedisResult, cmd};
 use serde_json::Value;
+
+use crate::node::Node;
+use crate::{TIMEOUT, retry};
 
 /// The default reply timeout.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -19,6 +22,41 @@ pub(crate) struct Failure {
 }
 
 pub(crate) type CallResult<T> = Result<T, Failure>;
+
+impl Node {
+    pub(crate) fn client(&self) -> Client {
+        Client::new(self.addresses().resp)
+    }
+
+    /// Waits until the node's `RING.STATUS` satisfies `holds`, and returns it.
+    #[track_caller]
+    pub(crate) fn wait_for_ring(&self, problem: &str, holds: impl Fn(&Value) -> bool) -> Value {
+        let mut client = self.client();
+        retry(problem, || {
+            let ring = client.ring().map_err(|failure| failure.text)?;
+            if holds(&ring) { Ok(ring) } else { Err(ring.to_string()) }
+        })
+    }
+
+    /// Waits until the node sees all members as voters.
+    #[track_caller]
+    pub(crate) fn wait_for_voters(&self) {
+        let votes = |member: &Value| matches!(member["role"].as_str(), Some("leader" | "voter"));
+        self.wait_for_ring("not all nodes are voters", |ring| members(ring).iter().all(votes));
+    }
+}
+
+/// Returns the members in a reply to `RING.STATUS`.
+pub(crate) fn members(ring: &Value) -> &[Value] {
+    ring["members"].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Opens a plain connection, for tests that expect errors on which [`Client`] panics.
+pub(crate) fn connect(address: SocketAddr, database: u8) -> RedisResult<Connection> {
+    let connection = Redis::open(format!("redis://{address}/{database}"))?.get_connection()?;
+    connection.set_read_timeout(Some(TIMEOUT))?;
+    Ok(connection)
+}
 
 /// A client of one node, which reconnects after a connection failure.
 pub(crate) struct Client {
@@ -68,6 +106,12 @@ impl Client {
             Err(Failure { not_applied: true, .. }) => Outcome::NotApplied,
             Err(_) => Outcome::Unknown,
         }
+    }
+
+    /// Repeats a command until it succeeds.
+    #[track_caller]
+    pub(crate) fn retry<T: FromRedisValue>(&mut self, command: &Cmd) -> T {
+        retry("the command keeps failing", || self.send(command))
     }
 
     pub(crate) fn send<T: FromRedisValue>(&mut self, command: &Cmd) -> CallResult<T> {

@@ -8,11 +8,14 @@ use std::process::{Command, Output};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::client::Client;
+use crate::client::members;
 use crate::links::Links;
-use crate::membership::wait_for_rebalance;
 use crate::node::Node;
-use crate::until;
+use crate::retry;
+use crate::support::{kvs_command, stdout_of};
+
+/// Enough for every node to own some. More would slow down each join, repair and backup.
+const BUCKETS: u32 = 16;
 
 /// The nodes of one cluster with the quorum 3,2,2, and their data directories.
 pub(crate) struct Cluster {
@@ -85,7 +88,7 @@ impl Cluster {
         }
         let cluster = Self { nodes, directory };
         cluster.wait_for_all();
-        wait_for_rebalance(&cluster);
+        cluster.wait_for_rebalance();
         cluster
     }
 
@@ -109,12 +112,29 @@ impl Cluster {
 
     /// Builds a CLI command that can connect to any of the nodes.
     pub(crate) fn command_line(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
-        command.args(words).env_remove("KVS_DATA_DIR").env_remove("KVS_PASSWORD_FILE");
+        let mut command = kvs_command(words);
         for addr in self.resp_addrs() {
             command.args(["--connect", &addr.to_string()]);
         }
         command
+    }
+
+    /// Runs the CLI against the nodes.
+    pub(crate) fn output(&self, words: &[&str]) -> Output {
+        self.command_line(words).output().unwrap()
+    }
+
+    /// Runs the CLI against the nodes, asserts success, and returns its standard output.
+    #[track_caller]
+    pub(crate) fn run(&self, words: &[&str]) -> String {
+        stdout_of(self.output(words))
+    }
+
+    /// Starts a stopped node, and waits until every node sees all members as up.
+    #[track_caller]
+    pub(crate) fn start_node(&mut self, n: usize) {
+        self[n].start();
+        self.wait_for_all();
     }
 
     /// Creates a node that will join this cluster when it is started.
@@ -124,8 +144,12 @@ impl Cluster {
         node
     }
 
-    /// Adds a node that has joined.
-    pub(crate) fn add(&mut self, node: Node) {
+    /// Starts a new node with the first node's binary, and waits until it has joined.
+    #[track_caller]
+    pub(crate) fn join(&mut self, name: &str) {
+        let mut node = self.new_member(name, &[]);
+        node.program.clone_from(&self[0].program);
+        node.start();
         self.nodes.push(node);
     }
 
@@ -151,18 +175,19 @@ impl Cluster {
             .map(|(n, node)| (node.name.clone(), if up.contains(&n) { "up" } else { "down" }))
             .collect();
         for n in up {
-            let mut client = Client::new(self[*n].addresses().resp);
-            let last = std::cell::RefCell::default();
-            until(
-                || format!("n{n} should see {expected:?}, but sees {:?}", last.borrow()),
-                || {
-                    let ring = client.ring().ok()?;
-                    let found = states(&ring);
-                    let done = found == expected && ring["state"] == "effective";
-                    *last.borrow_mut() = ring;
-                    done.then_some(())
-                },
-            );
+            self[*n].wait_for_ring(&format!("n{n} should see {expected:?}"), |ring| {
+                states(ring) == expected && ring["state"] == "effective"
+            });
+        }
+    }
+
+    /// Waits until every node has the expected number of members and no rebalance in progress.
+    #[track_caller]
+    pub(crate) fn wait_for_rebalance(&self) {
+        for node in &self.nodes {
+            node.wait_for_ring(&format!("{} still sees a rebalance", node.name), |ring| {
+                members(ring).len() == self.nodes.len() && ring["moving"].is_null()
+            });
         }
     }
 
@@ -174,25 +199,22 @@ impl Cluster {
         }
         self.wait_for_all();
         for n in 0..self.nodes.len() {
-            let mut client = Client::new(self[n].addresses().resp);
-            until(|| format!("n{n} accepts no writes"), || client.put("unharmed", "yes").ok());
-            let found = until(|| format!("n{n} serves no reads"), || client.get("unharmed").ok());
+            let mut client = self[n].client();
+            retry(&format!("n{n} accepts no writes"), || client.put("unharmed", "yes"));
+            let found = retry(&format!("n{n} serves no reads"), || client.get("unharmed"));
             assert_eq!(found.as_deref(), Some("yes"));
         }
     }
 }
 
-/// Asserts that a command succeeded, and returns its standard output.
-#[track_caller]
-pub(crate) fn stdout_of(output: Output) -> String {
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{error}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
 /// Creates nodes without starting them.
 fn nodes(directory: &Path, count: usize) -> Vec<Node> {
-    (0..count).map(|n| Node::new(directory, &format!("n{n}"), &["--quorum", "3,2,2"])).collect()
+    let node = |n| {
+        let mut node = Node::new(directory, &format!("n{n}"), &["--quorum", "3,2,2"]);
+        node.buckets = Some(BUCKETS);
+        node
+    };
+    (0..count).map(node).collect()
 }
 
 impl Index<usize> for Cluster {
@@ -211,8 +233,8 @@ impl IndexMut<usize> for Cluster {
 
 /// Returns each member's name and state, sorted by name.
 fn states(ring: &Value) -> Vec<(String, &str)> {
-    let members = ring["members"].as_array().into_iter().flatten();
-    let mut states: Vec<_> = members
+    let mut states: Vec<_> = members(ring)
+        .iter()
         .map(|member| {
             let state = member["state"].as_str().unwrap_or_default();
             (member["name"].as_str().unwrap_or_default().to_owned(), state)

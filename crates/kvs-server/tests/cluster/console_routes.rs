@@ -5,9 +5,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::audit::exchange;
-use crate::authentication::write;
 use crate::node::Node;
+use crate::support::{exchange, write};
 
 const ADMIN: &str = "default:admin-secret";
 const READ_ONLY: &str = "default:read-secret";
@@ -24,8 +23,7 @@ impl Server {
         let full = write(directory.path(), "full", "admin-secret");
         let read = write(directory.path(), "read", "read-secret");
         let flags = ["--password-file", &full, "--read-password-file", &read, "--buckets", "64"];
-        let mut node = Node::new(directory.path(), "n", &flags);
-        node.start();
+        let node = Node::started_in(directory.path(), "n", &flags);
         Self { node, _directory: directory }
     }
 

@@ -5,12 +5,11 @@ use std::path::Path;
 
 use kvs_check::history::Outcome;
 use redis::cmd;
-use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::until;
+use crate::{retry, until};
 
 const ENTRIES: u64 = 300;
 
@@ -31,8 +30,7 @@ fn a_node_recovers_lost_writes_from_its_peers() {
     let mut cluster = Cluster::start(3, &[]);
     // The restart flushes the ring's metadata to SSTables, so that the write-ahead log holds only the test's writes.
     cluster[1].terminate();
-    cluster[1].start();
-    cluster.wait_for_all();
+    cluster.start_node(1);
     cluster[2].terminate();
     cluster.wait_for(&[0, 1]);
     let add = |client: &mut Client, n: u64| {
@@ -45,7 +43,7 @@ fn a_node_recovers_lost_writes_from_its_peers() {
             },
         )
     };
-    let mut client = Client::new(cluster.resp_addrs()[1]);
+    let mut client = cluster[1].client();
     for n in 1..=ENTRIES {
         assert_eq!(add(&mut client, n), n);
         client.put(&format!("record {n}"), &n.to_string()).unwrap();
@@ -55,18 +53,15 @@ fn a_node_recovers_lost_writes_from_its_peers() {
     corrupt(&cluster[1].data);
     cluster[1].start();
     assert!(cluster[1].log().contains("synced writes are missing"));
-    cluster[2].start();
-    cluster.wait_for_all();
+    cluster.start_node(2);
     cluster[0].terminate();
     cluster.wait_for(&[1, 2]);
 
-    let mut client = Client::new(cluster.resp_addrs()[1]);
+    let mut client = cluster[1].client();
     assert_eq!(add(&mut client, ENTRIES + 1), ENTRIES + 1);
     for n in 1..=ENTRIES {
-        let found = until(
-            || format!("record {n} can't be read"),
-            || client.get(&format!("record {n}")).ok(),
-        );
+        let found =
+            retry(&format!("record {n} can't be read"), || client.get(&format!("record {n}")));
         assert_eq!(found, Some(n.to_string()));
     }
     match client.call::<u64>(&cmd("FEED.LEN").arg("feed").to_owned()) {
@@ -78,13 +73,11 @@ fn a_node_recovers_lost_writes_from_its_peers() {
 /// No other replica has the lost writes.
 #[test]
 fn a_single_node_refuses_to_start_after_losing_writes() {
-    let directory = TempDir::new().unwrap();
-    let mut node = Node::new(directory.path(), "n", &[]);
-    node.start();
+    let mut node = Node::started(&[]);
     // The restart flushes the ring's metadata to SSTables.
     node.terminate();
     node.start();
-    let mut client = Client::new(node.addresses().resp);
+    let mut client = node.client();
     for n in 0..ENTRIES {
         client.put(&format!("record {n}"), "value").unwrap();
     }
@@ -97,6 +90,6 @@ fn a_single_node_refuses_to_start_after_losing_writes() {
     }
     fs::remove_file(node.data.join("LOST")).unwrap();
     node.start();
-    let mut client = Client::new(node.addresses().resp);
+    let mut client = node.client();
     assert_eq!(client.get("record 0").unwrap().as_deref(), Some("value"));
 }

@@ -6,34 +6,30 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
+use kvs::env::{Random, SeededRandom};
 use kvs_check::history::Outcome;
 use kvs_testkit::Disk;
 use redis::{Cmd, Value, cmd};
 use tempfile::TempDir;
 
-use crate::client::Client;
+use crate::client::{Client, connect};
 use crate::cluster::Cluster;
+use crate::history::shown;
 use crate::load::{Load, Written};
 use crate::node::Node;
 use crate::pops::wait_for_put_back;
 use crate::raw::Raw;
-use crate::startup::get;
-use crate::until;
+use crate::support::{assert_fails, kvs_command};
+use crate::{retry, until};
 
 /// Enough feeds that each node owns some.
 const FEEDS: u64 = 30;
 
 /// Returns a pseudo-random string that the storage engine can't compress.
 fn incompressible(bytes: usize) -> String {
-    let mut state = 1_u64;
-    let next = || {
-        state =
-            state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        char::from(b' ' + (state >> 58) as u8)
-    };
-    std::iter::repeat_with(next).take(bytes).collect()
+    let random = SeededRandom::new(1);
+    (0..bytes).map(|_| char::from(b' ' + (random.next_u64() % 64) as u8)).collect()
 }
 
 /// Every kind of deletion works on a full disk.
@@ -41,20 +37,10 @@ fn incompressible(bytes: usize) -> String {
 fn deletions_work_on_a_full_disk() {
     let directory = TempDir::new().unwrap();
     let Some(_disk) = Disk::mount_at(&directory.path().join("n"), 128) else { return };
-    let mut node = Node::new(directory.path(), "n", &[]);
-    node.start();
-    let mut client = Client::new(node.addresses().resp);
+    let node = Node::started_in(directory.path(), "n", &[]);
+    let mut client = node.client();
     let value = incompressible(48 << 10);
-    let mut done = |words: &[&str]| {
-        let mut command = cmd(words[0]);
-        words[1..].iter().for_each(|word| {
-            command.arg(word);
-        });
-        match client.call::<Value>(&command) {
-            Outcome::Ok(response) => Some(response),
-            _ => None,
-        }
-    };
+    let mut done = |words: &[&str]| client.send::<Value>(Cmd::new().arg(words));
     let removals: [&[&str]; 6] = [
         &["FEED.CLEAR", "feed"],
         &["FEED.REMOVE", "other", "1"],
@@ -72,20 +58,19 @@ fn deletions_work_on_a_full_disk() {
         &["LEADERBOARD.SET", "board", "ada", "1"],
     ];
     for words in made {
-        assert!(done(words).is_some(), "{}", words[0]);
+        done(words).unwrap();
     }
-    while done(&["FEED.ADD", "many", &value]).is_some() {}
-    for words in removals {
-        until(|| format!("{} keeps failing", words[0]), || done(words));
-    }
+    while done(&["FEED.ADD", "many", &value]).is_ok() {}
     // Deleted data occupies disk space until cleanup and compaction.
-    until(|| "FEED.CLEAR keeps failing".to_owned(), || done(&["FEED.CLEAR", "many"]));
-    until(|| "FEED.CLEANUP keeps failing".to_owned(), || done(&["FEED.CLEANUP", "many"]));
-    until(|| "RING.COMPACT keeps failing".to_owned(), || done(&["RING.COMPACT"]));
-    until(
-        || "writes still fail after compaction".to_owned(),
-        || done(&["FEED.ADD", "many", &value]),
-    );
+    let reclaiming: [&[&str]; 4] = [
+        &["FEED.CLEAR", "many"],
+        &["FEED.CLEANUP", "many"],
+        &["RING.COMPACT"],
+        &["FEED.ADD", "many", &value],
+    ];
+    for words in removals.into_iter().chain(reclaiming) {
+        retry(&format!("{} keeps failing", words[0]), || done(words));
+    }
 }
 
 /// Parses a command whose words are separated by spaces. `$1` to `$4` stand for large values.
@@ -102,10 +87,8 @@ fn command(line: &str) -> Cmd {
 
 /// Opens a connection to database 1, and waits until it has an owner.
 fn database(addr: SocketAddr) -> redis::Connection {
-    let client = redis::Client::open(format!("redis://{addr}/1")).unwrap();
-    let mut connection = client.get_connection().unwrap();
-    let read = || command("EXISTS jobs").query::<bool>(&mut connection).ok();
-    until(|| "database 1 can't be read".to_owned(), read);
+    let mut connection = connect(addr, 1).unwrap();
+    retry("database 1 can't be read", || command("EXISTS jobs").query::<bool>(&mut connection));
     connection
 }
 
@@ -114,8 +97,7 @@ fn reads_and_removals_work_when_all_disks_are_full() {
     let directory = TempDir::new().unwrap();
     let mount = |n| Disk::mount_at(&directory.path().join(format!("n{n}")), 256);
     let Some(disks) = (0..3).map(mount).collect::<Option<Vec<_>>>() else { return };
-    let mut cluster =
-        Cluster::start_with(directory, 3, |_, _| vec!["--buckets".into(), "16".into()]);
+    let mut cluster = Cluster::start_with(directory, 3, |_, _| vec![]);
     let addrs = cluster.resp_addrs();
     let mut connection = database(addrs[0]);
     let mut data = vec![
@@ -148,8 +130,7 @@ fn reads_and_removals_work_when_all_disks_are_full() {
     // The reserve is at least 32 MiB, and deletes must leave 16.
     disks.iter().for_each(|disk| disk.fill_but(28));
     for node in cluster.nodes() {
-        let ready = || get(node.addresses().http, "/readyz");
-        until(ready, || ready().contains("free up disk space").then_some(()));
+        node.wait_for_http("/readyz", "free up disk space");
     }
     let push = |connection: &mut redis::Connection| {
         let error = command("RPUSH refused $1").exec(connection).unwrap_err();
@@ -157,8 +138,7 @@ fn reads_and_removals_work_when_all_disks_are_full() {
     };
     push(&mut connection);
     cluster[2].kill();
-    cluster[2].start();
-    cluster.wait_for_all();
+    cluster.start_node(2);
     cluster[0].kill();
     cluster.wait_for(&[1, 2]);
 
@@ -236,7 +216,7 @@ fn archives_leave_the_space_that_writes_need() {
         Vec::from_iter(flags.into_iter().chain(["--backup-every", "1s"]).map(str::to_owned))
     };
     node.start();
-    let mut client = Client::new(node.addresses().resp);
+    let mut client = node.client();
     client.put("greeting", "hello").unwrap();
     let info: redis::InfoDict = client.send(cmd("INFO").arg("persistence")).unwrap();
     let reserve: u64 = info.get("disk_reserve_bytes").unwrap();
@@ -257,22 +237,11 @@ fn archives_leave_the_space_that_writes_need() {
     let upload = request(http, "PUT /v1/archives/up.zip", b"archive");
     assert!(upload.starts_with("HTTP/1.1 507 ") && upload.contains(REFUSAL), "{upload}");
     request(http, "POST /v1/jobs", br#"{"job":"save","archive":"job.zip"}"#);
-    until(|| get(http, "/v1/jobs"), || get(http, "/v1/jobs").contains(REFUSAL).then_some(()));
-    let save = |path: PathBuf| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
-        command.env_clear().args(["--connect", &resp.to_string(), "dump", "save"]).arg(path);
-        command.output().unwrap()
-    };
-    assert!(String::from_utf8_lossy(&save(here.join("manual.zip")).stderr).contains(REFUSAL));
-    let mut restore = Command::new(env!("CARGO_BIN_EXE_kvs"));
-    restore.env_clear().env("TMPDIR", &here).args([
-        "--connect",
-        &resp.to_string(),
-        "dump",
-        "load",
-        "-",
-    ]);
-    assert!(String::from_utf8_lossy(&restore.output().unwrap().stderr).contains(REFUSAL));
+    node.wait_for_http("/v1/jobs", REFUSAL);
+    let save = |path: PathBuf| node.output(&["dump", "save", path.to_str().unwrap()]);
+    assert_fails(&save(here.join("manual.zip")), REFUSAL);
+    let mut restore = kvs_command(&["--connect", &resp.to_string(), "dump", "load", "-"]);
+    assert_fails(&restore.env("TMPDIR", &here).output().unwrap(), REFUSAL);
     assert!(save(elsewhere.join("manual.zip")).status.success());
     Client::new(resp).put("greeting", "still writable").unwrap();
     node.terminate();
@@ -283,8 +252,7 @@ fn archives_leave_the_space_that_writes_need() {
 fn a_full_node_keeps_its_clients_and_takes_back_their_pops() {
     let directory = TempDir::new().unwrap();
     let Some(_disk) = Disk::mount_at(&directory.path().join("n"), 128) else { return };
-    let mut node = Node::new(directory.path(), "n", &[]);
-    node.start();
+    let node = Node::started_in(directory.path(), "n", &[]);
     let (address, value) = (node.addresses().resp, incompressible(48 << 10));
     let mut client = Client::new(address);
     let mut is_added = |name: &str, key: &str, score: Option<u8>| {
@@ -294,7 +262,7 @@ fn a_full_node_keeps_its_clients_and_takes_back_their_pops() {
     while is_added("RPUSH", "list", None) {}
     let lengths = || Raw::ask(address, "LLEN list\r\nSCARD set\r\nZCARD zset");
     let before = lengths();
-    assert!(get(node.addresses().http, "/servez").starts_with("HTTP/1.1 200 "));
+    assert!(node.get("/servez").starts_with("HTTP/1.1 200 "));
 
     node.freeze();
     drop(["LPOP list", "SPOP set", "ZPOPMIN zset"].map(|pop| Raw::send(address, pop)));
@@ -308,9 +276,8 @@ fn a_full_node_keeps_its_clients_and_takes_back_their_pops() {
 fn a_node_starts_once_there_is_disk_space() {
     let directory = TempDir::new().unwrap();
     let Some(disk) = Disk::mount_at(&directory.path().join("n"), 128) else { return };
-    let mut node = Node::new(directory.path(), "n", &[]);
-    node.start();
-    let mut client = Client::new(node.addresses().resp);
+    let mut node = Node::started_in(directory.path(), "n", &[]);
+    let mut client = node.client();
     client.put("greeting", "hello").ok().unwrap();
     node.terminate();
 
@@ -318,7 +285,7 @@ fn a_node_starts_once_there_is_disk_space() {
     node.spawn();
     let logged = || node.log().matches("not ready: the node cannot start: the disk of").count();
     until(|| node.log(), || (logged() == 1).then_some(()));
-    let response = get(node.addresses().http, "/readyz");
+    let response = node.get("/readyz");
     assert!(
         response.starts_with("HTTP/1.1 503 ") && response.contains("free up disk space"),
         "{response}"
@@ -334,7 +301,7 @@ fn the_cluster_tolerates_one_full_disk() {
     let directory = TempDir::new().unwrap();
     let Some(disk) = Disk::mount_at(&directory.path().join("n2"), 128) else { return };
     let mut cluster = Cluster::start_with(directory, 3, |_, _| vec![]);
-    let mut client = Client::new(cluster.resp_addrs()[0]);
+    let mut client = cluster[0].client();
     let before = Written::fill(&mut client, "before", 50, 1000);
 
     let ballast = disk.fill();
@@ -345,12 +312,10 @@ fn the_cluster_tolerates_one_full_disk() {
     load.wait_for_progress(100);
     let full = cluster[2].log();
     assert!(full.contains("this replica can't write"), "the full disk is not logged:\n{full}");
-    let ready = || get(cluster[2].addresses().http, "/readyz");
-    until(ready, || ready().contains("free up disk space").then_some(()));
-    let serving = get(cluster[2].addresses().http, "/servez");
+    cluster[2].wait_for_http("/readyz", "free up disk space");
+    let serving = cluster[2].get("/servez");
     assert!(serving.starts_with("HTTP/1.1 200 "), "{serving}");
-    let is_logged = || cluster[2].log().contains("not ready").then_some(());
-    until(|| cluster[2].log(), is_logged);
+    cluster[2].wait_for_log("not ready");
     let written = load.stop().and(before).and(during);
     written.assert_readable_on(&cluster.resp_addrs()[..2]);
 
@@ -358,14 +323,12 @@ fn the_cluster_tolerates_one_full_disk() {
     if cluster[2].is_running() {
         cluster[2].kill();
     }
-    cluster[2].start();
-    cluster.wait_for_all();
+    cluster.start_node(2);
     written.assert_readable_on(&cluster.resp_addrs());
     let load = Load::start(2, &cluster.resp_addrs());
     load.wait_for_progress(100);
     written.and(load.stop()).assert_readable_on(&cluster.resp_addrs());
-    let ready = || get(cluster[2].addresses().http, "/readyz");
-    until(ready, || ready().starts_with("HTTP/1.1 200 ").then_some(()));
+    cluster[2].wait_for_http("/readyz", "HTTP/1.1 200 ");
     cluster.assert_healthy();
     drop((cluster, disk));
 }
@@ -384,15 +347,7 @@ fn consensus_resumes_after_all_disks_were_full() {
             ring["members"].as_array()?.iter().find(|member| member["role"] == "leader")?;
         (0..3).find(|n| leader["name"] == format!("n{n}"))
     };
-    for addr in &resp_addrs {
-        let all_vote = || {
-            let ring = Client::new(*addr).ring().ok()?;
-            let mut roles =
-                ring["members"].as_array()?.iter().map(|member| member["role"].as_str());
-            roles.all(|role| matches!(role, Some("leader" | "voter"))).then_some(())
-        };
-        until(|| "not all nodes are voters".to_owned(), all_vote);
-    }
+    cluster.nodes().iter().for_each(Node::wait_for_voters);
     let first = until(|| "there is no leader".to_owned(), || leader(resp_addrs[0]));
 
     let ballast: Vec<_> = disks.iter().map(Disk::fill).collect();
@@ -407,17 +362,13 @@ fn consensus_resumes_after_all_disks_were_full() {
         },
     );
     cluster[first].kill();
-    let unable = "layout consensus can't write";
-    for n in &others {
-        until(|| cluster[*n].log(), || cluster[*n].log().contains(unable).then_some(()));
-    }
+    others.iter().for_each(|n| cluster[*n].wait_for_log("layout consensus can't write"));
     ballast.iter().for_each(|ballast| std::fs::remove_file(ballast).unwrap());
     until(
         || "there is no new leader".to_owned(),
         || leader(resp_addrs[others[0]]).filter(|leader| *leader != first),
     );
-    cluster[first].start();
-    cluster.wait_for_all();
+    cluster.start_node(first);
     cluster.assert_healthy();
     drop((cluster, disks));
 }
@@ -436,16 +387,10 @@ fn an_owner_with_a_full_disk_hands_over_its_entities() {
             for (feed, added) in added.iter_mut().enumerate() {
                 let value = format!("{feed}/{bytes}/{round}/").repeat(bytes / 8);
                 let name = format!("full/{feed}");
-                let number = until(
-                    || format!("{name} accepts no entries"),
-                    || {
-                        clients.rotate_left(1);
-                        match clients[0].call(cmd("FEED.ADD").arg(&name).arg(&value)) {
-                            Outcome::Ok(number) => Some(number),
-                            Outcome::NotApplied | Outcome::Unknown => None,
-                        }
-                    },
-                );
+                let number = retry(&format!("{name} accepts no entries"), || {
+                    clients.rotate_left(1);
+                    clients[0].send(cmd("FEED.ADD").arg(&name).arg(&value))
+                });
                 added.push((number, value));
             }
         }
@@ -460,20 +405,12 @@ fn an_owner_with_a_full_disk_hands_over_its_entities() {
     if cluster[2].is_running() {
         cluster[2].kill();
     }
-    cluster[2].start();
-    cluster.wait_for_all();
+    cluster.start_node(2);
     add(10, 2);
     for addr in &resp_addrs {
-        let mut client = Client::new(*addr);
         for (feed, added) in added.iter().enumerate() {
             let name = format!("full/{feed}");
-            let mut entries = until(
-                || format!("{name} can't be read at {addr}"),
-                || match client.call::<Vec<(u64, String)>>(cmd("FEED.ALL").arg(&name)) {
-                    Outcome::Ok(entries) => Some(entries),
-                    Outcome::NotApplied | Outcome::Unknown => None,
-                },
-            );
+            let mut entries = shown(addr, &name);
             entries.reverse();
             assert!(entries.iter().map(|(number, _)| *number).eq(1..=entries.len() as u64));
             for (number, value) in added {

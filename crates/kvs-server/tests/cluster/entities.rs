@@ -31,7 +31,8 @@ fn histories(killed: &[usize], frozen: &[usize]) {
             cluster.wait_for(&others);
             let others: Vec<_> = others.iter().map(|n| resp_addrs[*n]).collect();
             wait_until_readable(&others);
-            history.wait_for_progress();
+            // Fewer calls, because each client soon picks the paused node and waits for its timeout.
+            history.wait_for_calls(40);
             cluster[frozen].thaw();
             history.wait_for_progress();
         }

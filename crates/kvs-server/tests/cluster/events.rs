@@ -12,8 +12,8 @@ use kvs::env::{Random, SeededRandom};
 use kvs::{Kvs, Retention};
 use serde_json::Value;
 
-use crate::TIMEOUT;
 use crate::cluster::Cluster;
+use crate::{TIMEOUT, retry, until};
 
 const FEEDS: [&str; 2] = ["a", "b"];
 /// The number of writes before, during and after the outage.
@@ -114,7 +114,7 @@ fn replayed_states_equal_the_feeds_across_a_failover() {
     let readers = (0..).zip(queries).map(|(seed, query)| {
         let (nodes, expected, random) = (nodes.clone(), expected.clone(), SeededRandom::new(seed));
         let mut reader = Reader::default();
-        crate::until(|| format!("{query} can't start"), || reader.read(nodes[0], query, 1));
+        until(|| format!("{query} can't start"), || reader.read(nodes[0], query, 1));
         thread::spawn(move || {
             let own_feeds = |all: &Entries| {
                 let mut own = all.clone();
@@ -151,7 +151,7 @@ fn replayed_states_equal_the_feeds_across_a_failover() {
     let mut entries = Entries::new();
     for feed in FEEDS {
         let read = || runtime.block_on(kvs.feed::<String>(feed).all(None).try_collect::<Vec<_>>());
-        let all = crate::until(|| format!("{feed} can't be read"), || read().ok());
+        let all = retry(&format!("{feed} can't be read"), read);
         assert!(all.len() >= 30, "{all:?}");
         entries.extend(all.into_iter().map(|it| ((feed.to_owned(), it.eid.0), it.value)));
     }
@@ -170,7 +170,7 @@ fn a_node_without_a_quorum_ends_its_streams() {
         let mut lines = BufReader::new(stream).lines();
         lines.next()?.ok()?.contains(" 200 ").then_some(lines)
     };
-    let lines = crate::until(|| "the stream can't start".to_owned(), open);
+    let lines = until(|| "the stream can't start".to_owned(), open);
     cluster[1].kill();
     cluster[2].kill();
     let keep_alives = lines.map(Result::unwrap).filter(|line| line == ": keep-alive");

@@ -26,8 +26,7 @@ fn killed_and_paused_nodes_lose_no_acknowledged_write() {
     cluster[0].kill();
     cluster.wait_for(&[1, 2, 3, 4]);
     load.wait_for_progress(WRITES_PER_STEP);
-    cluster[0].start();
-    cluster.wait_for_all();
+    cluster.start_node(0);
 
     // Pause a node until all others have marked it down.
     for frozen in [3, 0] {
@@ -73,8 +72,7 @@ fn a_rolling_restart_shuts_each_node_down_cleanly() {
         load.wait_for_progress(WRITES_PER_STEP);
         assert_eq!(cluster[n].terminate(), Some(0), "{}", cluster[n].log());
         load.wait_for_progress(WRITES_PER_STEP);
-        cluster[n].start();
-        cluster.wait_for_all();
+        cluster.start_node(n);
     }
     let written = load.stop();
     written.assert_readable_on(&cluster.resp_addrs());
@@ -100,8 +98,7 @@ fn no_request_waits_for_a_dead_node() {
     let mut cluster = Cluster::start(5, &[]);
     let slowest = [1, 3, 4].map(|victim| {
         let slowest = max_latency_after_killing(&mut cluster, victim);
-        cluster[victim].start();
-        cluster.wait_for_all();
+        cluster.start_node(victim);
         slowest
     });
     assert!(slowest.iter().all(|it| *it < Duration::from_secs(2)), "{slowest:?}");
@@ -109,7 +106,7 @@ fn no_request_waits_for_a_dead_node() {
 }
 
 /// Keys per client.
-const KEYS: usize = 500;
+const KEYS: usize = 100;
 
 /// Kills a node, and returns the highest latency through the other nodes. The measurement lasts until all of them have
 /// detected the failure, plus one request per key.

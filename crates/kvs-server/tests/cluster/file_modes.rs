@@ -7,9 +7,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::audit::exchange;
-use crate::cluster::stdout_of;
 use crate::node::Node;
+use crate::support::{exchange, stdout_of};
 use crate::until;
 
 fn mode(path: impl AsRef<Path>) -> u32 {
@@ -56,8 +55,7 @@ fn a_node_writes_private_files() {
     let (to, archive_dir) = (backups.to_str().unwrap(), archives.to_str().unwrap());
     let flags =
         ["--buckets", "8", "--backup-every", "1s", "--backup-to", to, "--archive-dir", archive_dir];
-    let mut node = Node::new(directory.path(), "n", &flags);
-    node.start();
+    let node = Node::started_in(directory.path(), "n", &flags);
     let upload = "PUT /v1/archives/old.zip HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\nContent-Length: 1\r\n\r\nz";
     assert!(exchange(node.addresses().http, upload).starts_with("HTTP/1.1 201"));
     let first_backup = || {

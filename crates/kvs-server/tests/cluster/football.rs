@@ -5,27 +5,24 @@ use std::process::Stdio;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, stdout_of};
-use crate::until;
+use crate::cluster::Cluster;
+use crate::support::{football, stdout_of};
+use crate::until_true;
 
-const MATCHES: &str = include_str!("../../data/football.json");
 /// The number of matches per round.
-const RECORDS: usize = 2_000;
+const RECORDS: usize = 1_000;
 /// The number of records to load before the node is killed.
-const LOADED_BEFORE_KILL: usize = 300;
+const LOADED_BEFORE_KILL: usize = 100;
 
-/// The best of three rounds counts, because a busy machine can delay one round, whereas waiting for a dead node would
-/// delay all of them.
+/// Waiting for the dead node would last until the gather timeout of 3 s, so every record must take well below that.
 #[test]
 fn matches_are_loaded_whichever_node_dies() {
     let mut cluster = Cluster::start(5, &[]);
-    let slowest = [0, 2, 4].map(|victim| {
+    for victim in [0, 2, 4] {
         let slowest = load_while_killing(&mut cluster, victim);
-        cluster[victim].start();
-        cluster.wait_for_all();
-        slowest
-    });
-    assert!(slowest.iter().any(|seconds| *seconds < 1.0), "{slowest:?}");
+        assert!(slowest < 2.0, "a record took {slowest} s when n{victim} died");
+        cluster.start_node(victim);
+    }
 }
 
 /// Kills a node during a load with fresh keys, and verifies every record. Returns the highest latency in seconds,
@@ -34,15 +31,17 @@ fn load_while_killing(cluster: &mut Cluster, victim: usize) -> f64 {
     let directory = cluster.directory();
     let matches = directory.join(format!("matches {victim}.json"));
     let acknowledged = directory.join(format!("acknowledged {victim}"));
-    let division = "\"division\":\"";
-    let all = MATCHES.replace(division, &format!("{division}{victim}. "));
-    let all: Vec<Value> = serde_json::from_str(&all).unwrap();
-    fs::write(&matches, serde_json::to_vec(&all[..RECORDS]).unwrap()).unwrap();
+    let mut all = football::matches();
+    all.truncate(RECORDS);
+    for game in &mut all {
+        game["division"] = format!("{victim}. {}", game["division"].as_str().unwrap()).into();
+    }
+    fs::write(&matches, serde_json::to_vec(&all).unwrap()).unwrap();
     let mut load = cluster.command_line(&["load", "--json", "--verify"]);
     load.arg("--file").arg(&matches).arg("--acknowledged").arg(&acknowledged);
     let load = load.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let loaded = || fs::read_to_string(&acknowledged).unwrap_or_default().lines().count();
-    until(|| "nothing is loaded".to_owned(), || (loaded() >= LOADED_BEFORE_KILL).then_some(()));
+    until_true("nothing is loaded", || loaded() >= LOADED_BEFORE_KILL);
     cluster[victim].kill();
     let before = loaded();
 

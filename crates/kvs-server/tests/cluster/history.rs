@@ -7,10 +7,12 @@ use std::sync::{Mutex, MutexGuard};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use kvs::env::{Random, SeededRandom};
 use kvs_check::history::Outcome;
 use kvs_check::model::{counter, feed, register};
 use kvs_check::record::{Call, Exchange, Record};
 use kvs_check::{Limits, Text};
+use kvs_testkit::StopOnDrop;
 use redis::{FromRedisValue, cmd};
 
 use crate::client::Client;
@@ -58,7 +60,7 @@ impl History {
                 scope.spawn(move || caller.work());
             }
             // Stop the clients even if the scenario panics.
-            let _stop = Stop(&history);
+            let _stop = StopOnDrop(&history.stop);
             scenario(&history);
         });
         history
@@ -129,36 +131,14 @@ pub(crate) fn wait_until_readable(resp_addrs: &[SocketAddr]) {
     for addr in resp_addrs {
         let mut client = Client::new(*addr).reply_timeout(REPLY_TIMEOUT);
         for (command, name) in &reads {
-            until(
-                || format!("{addr} does not read {name}"),
-                || match client.call::<redis::Value>(cmd(command).arg(name)) {
-                    Outcome::Ok(_) => Some(()),
-                    Outcome::NotApplied | Outcome::Unknown => None,
-                },
-            );
+            client.retry::<redis::Value>(cmd(command).arg(name));
         }
     }
 }
 
 /// Reads a whole feed through one node, retrying until that succeeds.
 pub(crate) fn shown(addr: &SocketAddr, feed: &str) -> Vec<(u64, String)> {
-    let mut client = Client::new(*addr);
-    until(
-        || format!("{addr} does not return {feed}"),
-        || match client.call(cmd("FEED.ALL").arg(feed)) {
-            Outcome::Ok(entries) => Some(entries),
-            Outcome::NotApplied | Outcome::Unknown => None,
-        },
-    )
-}
-
-/// Stops the clients when dropped.
-struct Stop<'a>(&'a History);
-
-impl Drop for Stop<'_> {
-    fn drop(&mut self) {
-        self.0.stop.store(true, Ordering::Relaxed);
-    }
+    Client::new(*addr).retry(cmd("FEED.ALL").arg(feed))
 }
 
 /// A client that picks a random node for each call.
@@ -166,8 +146,7 @@ struct Caller<'a> {
     number: u64,
     clients: Vec<Client>,
     at: usize,
-    /// The state of a linear congruential generator with Knuth's constants.
-    seed: u64,
+    random: SeededRandom,
     /// The id of this client's latest entry in [`WALL`].
     posted: u64,
     history: &'a History,
@@ -177,7 +156,7 @@ impl<'a> Caller<'a> {
     fn new(number: u64, resp_addrs: &[SocketAddr], history: &'a History) -> Self {
         let client = |addr: &SocketAddr| Client::new(*addr).reply_timeout(REPLY_TIMEOUT);
         let clients = resp_addrs.iter().map(client).collect();
-        Self { number, clients, at: 0, seed: number, posted: 1, history }
+        Self { number, clients, at: 0, random: SeededRandom::new(number), posted: 1, history }
     }
 
     fn work(mut self) {
@@ -196,9 +175,8 @@ impl<'a> Caller<'a> {
         }
     }
 
-    fn random(&mut self, below: u64) -> u64 {
-        self.seed = self.seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (self.seed >> 33) % below
+    fn random(&self, below: u64) -> u64 {
+        self.random.next_u64() % below
     }
 
     fn feed(&mut self, value: &str) {

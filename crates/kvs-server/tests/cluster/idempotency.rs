@@ -1,13 +1,12 @@
 //! Writes with an `ID` count once at every node, after failovers, restarts and a rebalance.
 
-use std::cell::RefCell;
 use std::net::SocketAddr;
 
-use redis::{Client as Redis, Pipeline, RedisResult, Value, pipe};
+use redis::{Pipeline, RedisResult, Value, pipe};
 
+use crate::client::connect;
 use crate::cluster::Cluster;
-use crate::membership::wait_for_rebalance;
-use crate::{TIMEOUT, until};
+use crate::{retry, until};
 
 /// The number of hash tags, so that the keys are spread over several buckets.
 const GROUPS: usize = 8;
@@ -28,9 +27,7 @@ fn writes(round: usize) -> Vec<Pipeline> {
 }
 
 fn send(address: SocketAddr, write: &Pipeline) -> RedisResult<Value> {
-    let mut connection = Redis::open(format!("redis://{address}"))?.get_connection()?;
-    connection.set_read_timeout(Some(TIMEOUT))?;
-    write.query::<Vec<Value>>(&mut connection)?.pop().unwrap().extract_error()
+    write.query::<Vec<Value>>(&mut connect(address, 0)?)?.pop().unwrap().extract_error()
 }
 
 /// Sends the writes of `round`, retrying after any error, and asserts that each is the `round`th on its keys.
@@ -39,18 +36,14 @@ fn assert_round(address: SocketAddr, round: usize) {
     let score = Value::BulkString(round.to_string().into());
     let expected = [count(), score, Value::Array(vec![count(), count()])];
     for (write, expected) in writes(round).iter().zip(expected.iter().cycle()) {
-        let last = RefCell::new(None);
-        let reply = until(
-            || format!("round {round} at {address}: {:?}", last.borrow()),
-            || send(address, write).map_err(|error| last.replace(Some(error))).ok(),
-        );
+        let reply = retry(&format!("round {round} at {address}"), || send(address, write));
         assert_eq!(reply, *expected, "round {round} at {address}");
     }
 }
 
 #[test]
 fn ids_survive_failovers_restarts_and_a_rebalance() {
-    let mut cluster = Cluster::start(3, &["--buckets", "16"]);
+    let mut cluster = Cluster::start(3, &[]);
     // Every node is killed once, so every key loses its owner.
     for victim in 0..3 {
         let (addresses, round) = (cluster.resp_addrs(), victim + 1);
@@ -59,14 +52,11 @@ fn ids_survive_failovers_restarts_and_a_rebalance() {
         for earlier in 1..=round {
             assert_round(addresses[(victim + 1) % 3], earlier);
         }
-        cluster[victim].start();
-        cluster.wait_for_all();
+        cluster.start_node(victim);
     }
 
-    let mut node = cluster.new_member("n3", &[]);
-    node.start();
-    cluster.add(node);
-    wait_for_rebalance(&cluster);
+    cluster.join("n3");
+    cluster.wait_for_rebalance();
     for address in cluster.resp_addrs() {
         assert_round(address, 1);
     }

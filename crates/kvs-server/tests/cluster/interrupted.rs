@@ -5,22 +5,16 @@ use std::process::{Child, Stdio};
 use kvs::Kvs;
 use serde_json::Value;
 
-use crate::client::Client;
-use crate::cluster::{Cluster, stdout_of};
+use crate::client::members;
+use crate::cluster::Cluster;
 use crate::history::{History, shown};
 use crate::load::{Load, Written};
-use crate::membership::{assert_nothing_lost, wait_for_rebalance};
-use crate::until;
-
-/// Runs `kvs ring` and returns its output.
-#[track_caller]
-fn ring(cluster: &Cluster, words: &[&str]) -> String {
-    let words = [&["ring"][..], words].concat();
-    stdout_of(cluster.command_line(&words).output().unwrap())
-}
+use crate::membership::assert_nothing_lost;
+use crate::{retry, until, until_contains};
 
 #[test]
 fn removal_and_decommissioning_survive_a_cancel_and_crashes() {
+    // With fewer buckets, a rebalance might move none to the node that is down.
     let mut cluster = Cluster::start(5, &["--buckets", "64"]);
     let resp_addrs = cluster.resp_addrs();
     let load = Load::start(2, &resp_addrs);
@@ -30,37 +24,27 @@ fn removal_and_decommissioning_survive_a_cancel_and_crashes() {
         cluster[4].kill();
         drop(cluster.remove(4));
         // Retry, because the removal is refused while a remaining node has not confirmed that it has all data.
-        let remove = || {
-            let output = cluster.command_line(&["ring", "remove", "n4"]).output().unwrap();
-            let output = String::from_utf8_lossy(&output.stdout);
-            output.contains("n4 was removed").then_some(())
-        };
-        until(|| "n4 is not removed".to_owned(), remove);
-        wait_for_rebalance(&cluster);
+        until_contains("n4 was removed", || {
+            String::from_utf8(cluster.output(&["ring", "remove", "n4"]).stdout).unwrap()
+        });
+        cluster.wait_for_rebalance();
         load.wait_for_progress(100);
 
         // Some buckets must move to a node that is down, so the rebalance can't finish until that node is back.
         cluster[2].kill();
-        assert!(ring(&cluster, &["leave", "n1"]).contains("n1 is leaving"));
-        assert!(ring(&cluster, &["cancel"]).contains("the rebalance is cancelled"));
-        let mut client = Client::new(cluster[0].addresses().resp);
-        until(
-            || "n1 is still leaving".to_owned(),
-            || {
-                let ring = client.ring().ok()?;
-                let members = ring["members"].as_array()?;
-                let stays = |member: &Value| member["leaving"].is_null();
-                (members.len() == 4 && members.iter().all(stays)).then_some(())
-            },
-        );
+        assert!(cluster.run(&["ring", "leave", "n1"]).contains("n1 is leaving"));
+        assert!(cluster.run(&["ring", "cancel"]).contains("the rebalance is cancelled"));
+        cluster[0].wait_for_ring("n1 is still leaving", |ring| {
+            members(ring).len() == 4 && members(ring).iter().all(|it| it["leaving"].is_null())
+        });
         load.wait_for_progress(100);
 
-        assert!(ring(&cluster, &["leave", "n1"]).contains("n1 is leaving"));
+        assert!(cluster.run(&["ring", "leave", "n1"]).contains("n1 is leaving"));
         cluster[1].kill();
         cluster[1].start();
         cluster[2].start();
         let gone = cluster.remove(1);
-        wait_for_rebalance(&cluster);
+        cluster.wait_for_rebalance();
         drop(gone);
         load.wait_for_progress(100);
         history.wait_for_progress();
@@ -70,22 +54,17 @@ fn removal_and_decommissioning_survive_a_cancel_and_crashes() {
 
 /// Returns the one node of four that is not a voter.
 fn learner(cluster: &Cluster) -> usize {
-    let mut client = Client::new(cluster[0].addresses().resp);
-    until(
-        || "there is not exactly one learner".to_owned(),
-        || {
-            let ring = client.ring().ok()?;
-            let members = ring["members"].as_array()?.iter();
-            let learners: Vec<_> = members.filter(|it| it["role"] == "learner").collect();
-            let [learner] = learners.as_slice() else { return None };
-            cluster.nodes().iter().position(|node| learner["name"] == node.name.as_str())
-        },
-    )
+    let is_learner = |member: &&Value| member["role"] == "learner";
+    let ring = cluster[0].wait_for_ring("there is not exactly one learner", |ring| {
+        members(ring).iter().filter(is_learner).count() == 1
+    });
+    let learner = members(&ring).iter().find(is_learner).unwrap();
+    cluster.nodes().iter().position(|node| learner["name"] == node.name.as_str()).unwrap()
 }
 
 #[test]
 fn an_interrupted_repair_resumes() {
-    let mut cluster = Cluster::start(4, &["--buckets", "64"]);
+    let mut cluster = Cluster::start(4, &[]);
     let resp_addrs = cluster.resp_addrs();
     let load = Load::start(2, &resp_addrs);
     load.wait_for_progress(200);
@@ -99,22 +78,15 @@ fn an_interrupted_repair_resumes() {
         cluster[wiped].wipe();
         for _ in 0..2 {
             cluster[wiped].start();
-            let name = cluster[wiped].name.clone();
-            let mut client = Client::new(cluster[wiped].addresses().resp);
-            until(
-                || format!("{name} isn't being repaired"),
-                || {
-                    let ring = client.ring().ok()?;
-                    let mut members = ring["members"].as_array()?.iter();
-                    let me = members.find(|member| member["name"] == name.as_str())?;
-                    (me["state"] == "recovering").then_some(())
-                },
-            );
+            let node = &cluster[wiped];
+            node.wait_for_ring("the wiped node isn't being repaired", |ring| {
+                let me = members(ring).iter().find(|member| member["name"] == node.name.as_str());
+                me.is_some_and(|me| me["state"] == "recovering")
+            });
             cluster[wiped].kill();
         }
         cluster[wiped].start();
-        cluster[away].start();
-        cluster.wait_for_all();
+        cluster.start_node(away);
         load.wait_for_progress(100);
         history.wait_for_progress();
     });
@@ -131,9 +103,9 @@ fn record(n: u64) -> (String, String) {
 
 /// Starts a restore, and returns its process once it has restored `record` and is still running.
 fn start_restore(cluster: &Cluster, file: &str, record: &str) -> Child {
-    let mut client = Client::new(cluster.resp_addrs()[0]);
+    let mut client = cluster[0].client();
     let load = || {
-        until(|| format!("{record} isn't deleted"), || client.delete(record).ok());
+        retry(&format!("{record} isn't deleted"), || client.delete(record));
         let mut load = cluster.command_line(&["dump", "load", file]);
         let mut loader = load.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         until(|| format!("{record} isn't loaded"), || client.get(record).ok().flatten());
@@ -168,9 +140,8 @@ fn an_interrupted_restore_can_be_repeated() {
     cluster[1].kill();
     // The restore may fail over or give up; the next one must cope with either result.
     loader.wait().unwrap();
-    cluster[1].start();
-    cluster.wait_for_all();
-    stdout_of(cluster.command_line(&["dump", "load", &file]).output().unwrap());
+    cluster.start_node(1);
+    cluster.run(&["dump", "load", &file]);
 
     Written::of((0..RECORDS).map(record)).assert_readable_on(&cluster.resp_addrs());
     let mut newest_first: Vec<(u64, String)> = (1..).zip(posts).collect();

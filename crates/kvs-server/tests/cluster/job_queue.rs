@@ -6,10 +6,12 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
 
-use redis::{Client as Redis, Cmd, Connection, FromRedisValue, RedisResult, cmd};
+use kvs_testkit::StopOnDrop;
+use redis::{Cmd, Connection, FromRedisValue, RedisResult, cmd};
 
+use crate::client::connect;
 use crate::cluster::Cluster;
-use crate::{TIMEOUT, until};
+use crate::{retry, until, until_true};
 
 const ACQUIRE: &str =
     "redis.call('SET', KEYS[1], ARGV[1], 'NX') return redis.call('GET', KEYS[1]) == ARGV[1]";
@@ -31,10 +33,9 @@ impl Client<'_> {
             Some(connection) => connection,
             None => {
                 self.next = (self.next + 1) % self.nodes.len();
-                Redis::open(format!("redis://{}/1", self.nodes[self.next]))?.get_connection()?
+                connect(self.nodes[self.next], 1)?
             }
         };
-        connection.set_read_timeout(Some(TIMEOUT))?;
         let reply = command.query(&mut connection).inspect_err(|error| {
             assert!(matches!(error.code(), None | Some("UNAVAILABLE" | "UNKNOWN")), "{error}");
         })?;
@@ -43,7 +44,7 @@ impl Client<'_> {
     }
 
     fn retry<T: FromRedisValue>(&mut self, command: &Cmd) -> T {
-        until(|| "no node serves the database".to_owned(), || self.attempt(command).ok())
+        retry("no node serves the database", || self.attempt(command))
     }
 
     fn script<T: FromRedisValue>(&mut self, script: &str, key: &str, argument: &str) -> T {
@@ -64,18 +65,9 @@ impl Client<'_> {
     }
 }
 
-/// Stops the clients when it is dropped, so that a failed assertion doesn't leave them running.
-struct Stop<'a>(&'a AtomicBool);
-
-impl Drop for Stop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, SeqCst);
-    }
-}
-
 #[test]
 fn every_acknowledged_job_is_done_and_no_lock_has_two_holders() {
-    let mut cluster = Cluster::start(3, &["--buckets", "16"]);
+    let mut cluster = Cluster::start(3, &[]);
     let nodes = cluster.resp_addrs();
     let client = |next| Client { nodes: &nodes, next, connection: None };
     let (holders, finished) = (AtomicUsize::new(0), AtomicUsize::new(0));
@@ -92,17 +84,16 @@ fn every_acknowledged_job_is_done_and_no_lock_has_two_holders() {
     };
     let wait_for_progress = || {
         let goal = finished.load(SeqCst) + 10;
-        until(|| "no jobs are done".to_owned(), || (finished.load(SeqCst) >= goal).then_some(()));
+        until_true("no jobs are done", || finished.load(SeqCst) >= goal);
     };
     let acknowledged: BTreeSet<_> = thread::scope(|scope| {
-        let stop = Stop(&is_stopped);
+        let stop = StopOnDrop(&is_stopped);
         let workers: Vec<_> = (0..nodes.len()).map(|n| scope.spawn(move || run(n))).collect();
         for victim in 0..nodes.len() {
             wait_for_progress();
             cluster[victim].kill();
             wait_for_progress();
-            cluster[victim].start();
-            cluster.wait_for_all();
+            cluster.start_node(victim);
         }
         drop(stop);
         workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()

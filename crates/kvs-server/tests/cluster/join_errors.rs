@@ -2,12 +2,10 @@
 
 use tempfile::TempDir;
 
-use crate::authentication::write;
-use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::load::Written;
 use crate::node::Node;
-use crate::until;
+use crate::support::write;
 
 const KEY: &str = "--cluster-key-file";
 
@@ -29,10 +27,7 @@ fn assert_exits(node: &mut Node, expected: &[&str]) {
 #[track_caller]
 fn assert_logs(node: &mut Node, expected: &str) {
     node.spawn();
-    until(
-        || format!("{} does not contain {expected:?}:\n{}", node.name, node.log()),
-        || node.log().contains(expected).then_some(()),
-    );
+    node.wait_for_log(expected);
     if node.is_running() {
         node.kill();
     } else {
@@ -76,7 +71,7 @@ fn nodes_with_the_wrong_key_or_cluster_name_do_not_join() {
 
 #[test]
 fn settings_that_differ_from_the_cluster_are_refused() {
-    let mut cluster = Cluster::start_program(env!("CARGO_BIN_EXE_kvs").as_ref(), 3);
+    let mut cluster = Cluster::start_program(env!("CARGO_BIN_EXE_kvs").as_ref(), 2);
     for (flags, expected) in [
         (["--quorum", "3,3,1"], ["quorum", "3,2,2", "3,3,1"]),
         (["--buckets", "512"], ["buckets", "1024", "512"]),
@@ -112,7 +107,7 @@ fn two_nodes_cannot_share_an_address_or_a_directory() {
     assert_exits(&mut impostor, &[&taken.to_string(), "is the address of"]);
     cluster.assert_healthy();
 
-    let written = Written::fill(&mut Client::new(cluster.resp_addrs()[0]), "k", 20, 100);
+    let written = Written::fill(&mut cluster[0].client(), "k", 20, 100);
     written.assert_readable_on(&cluster.resp_addrs());
 
     // A data directory can't be shared either.

@@ -5,11 +5,8 @@ use std::net::TcpStream;
 use std::time::Instant;
 
 use redis::cmd;
-use tempfile::TempDir;
 
-use crate::client::Client;
 use crate::node::Node;
-use crate::startup::get;
 use crate::until;
 
 /// Returns the number that follows `label` in `text`.
@@ -19,16 +16,14 @@ fn number_after(text: &str, label: &str) -> Option<f64> {
 
 /// Waits until the metrics have this series, and returns its value.
 fn metric(node: &Node, series: &str) -> f64 {
-    let metrics = || get(node.addresses().http, "/metrics");
+    let metrics = || node.get("/metrics");
     until(|| format!("no {series} in {}", metrics()), || number_after(&metrics(), series))
 }
 
 #[test]
 fn blocked_time_is_no_latency() {
-    let directory = TempDir::new().unwrap();
-    let mut node = Node::new(directory.path(), "n", &["--buckets", "8"]);
-    node.start();
-    let mut client = Client::new(node.addresses().resp);
+    let node = Node::started(&["--buckets", "8"]);
+    let mut client = node.client();
     let mut info = |section| client.send::<String>(cmd("INFO").arg(section)).unwrap();
 
     // `LLEN` starts only after the pop.
@@ -43,7 +38,7 @@ fn blocked_time_is_no_latency() {
     until(|| "the workers don't block".to_owned(), all_are_blocked);
     let blocked_since = Instant::now();
     // This command blocks for its whole timeout.
-    let mut writer = Client::new(node.addresses().resp);
+    let mut writer = node.client();
     writer.send::<()>(cmd("WAIT").arg(9).arg(1_000)).unwrap();
     let blocked = blocked_since.elapsed();
     for wake in ["RPUSH a 1", "ZADD c 1 one", "XADD d * field 1"] {
@@ -67,9 +62,7 @@ fn blocked_time_is_no_latency() {
 
 #[test]
 fn an_event_stream_is_timed_only_until_it_starts() {
-    let directory = TempDir::new().unwrap();
-    let mut node = Node::new(directory.path(), "n", &["--buckets", "8"]);
-    node.start();
+    let node = Node::started(&["--buckets", "8"]);
     let mut stream = TcpStream::connect(node.addresses().http).unwrap();
     stream.write_all(b"GET /v1/events?feed=idle HTTP/1.1\r\nHost: kvs\r\n\r\n").unwrap();
     let series =

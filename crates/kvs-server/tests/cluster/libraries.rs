@@ -10,6 +10,7 @@ use tempfile::{NamedTempFile, TempDir};
 
 use crate::cluster::Cluster;
 use crate::node::Node;
+use crate::support::write;
 use crate::until;
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/libraries");
@@ -25,11 +26,7 @@ pub(crate) fn libraries() -> Option<PathBuf> {
 
 /// Starts a node with the password `secret`.
 fn node(directory: &Path) -> Node {
-    let password = directory.join("password");
-    fs::write(&password, "secret").unwrap();
-    let mut node = Node::new(directory, "n", &["--password-file", password.to_str().unwrap()]);
-    node.start();
-    node
+    Node::started_in(directory, "n", &["--password-file", &write(directory, "password", "secret")])
 }
 
 #[test]
@@ -44,7 +41,7 @@ fn programs_of_other_languages_run_unchanged() {
 #[test]
 fn job_queues_and_locks_run_unchanged_in_a_database_of_three_nodes() {
     let Some(libraries) = libraries() else { return };
-    let cluster = Cluster::start(3, &[]);
+    let cluster = Cluster::start(3, &["--buckets", "64"]);
     let urls: Vec<_> =
         cluster.resp_addrs().iter().map(|node| format!("redis://{node}/1")).collect();
     assert_eq!(run_all(&Path::new(PROGRAMS).join("databases"), &libraries, &urls), 3);

@@ -1,19 +1,18 @@
 //! Runs the browser tests of `kvs demo --live` and its page, which are in `tests/console`.
 
-use std::fs;
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use kvs::Kvs;
+use kvs_testkit::Process;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::browser::{Script, Started, browser};
-use crate::cluster::{Cluster, stdout_of};
-use crate::until;
-
-const KVS: &str = env!("CARGO_BIN_EXE_kvs");
+use crate::browser::{Script, browser};
+use crate::cluster::Cluster;
+use crate::retry;
+use crate::support::{kvs_command, stdout_of, write};
 
 #[derive(Serialize, Deserialize)]
 struct Fixture {
@@ -27,10 +26,10 @@ struct Fixture {
 fn the_page_shows_a_season_until_its_final_table() {
     let Some(mut program) = browser("demo.mjs") else { return };
     let directory = TempDir::new().unwrap();
-    let mut demo = Command::new(KVS);
-    demo.args(["demo", "--live", "--json", "--pace", "1ms", "--http-addr", "127.0.0.1:0"]);
-    let mut demo = Started(demo.current_dir(&directory).stdout(Stdio::piped()).spawn().unwrap());
-    let line = BufReader::new(demo.0.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap();
+    let mut demo =
+        kvs_command(&["demo", "--live", "--json", "--pace", "1ms", "--http-addr", "127.0.0.1:0"]);
+    let mut demo = Process::spawn(demo.current_dir(&directory).stdout(Stdio::piped()));
+    let line = BufReader::new(demo.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap();
     let line: Value = serde_json::from_str(&line).unwrap();
     assert_eq!(line["replaying"], "English Premier League 2015/16");
     program.env("PAGE", line["page"].as_str().unwrap());
@@ -41,27 +40,24 @@ fn the_page_shows_a_season_until_its_final_table() {
 fn a_copy_of_the_page_resumes_at_another_node() {
     let Some(mut program) = browser("failover.mjs") else { return };
     let directory = TempDir::new().unwrap();
-    let key = directory.path().join("token.key");
-    fs::write(&key, "0123456789abcdef".repeat(4)).unwrap();
-    let key = key.to_str().unwrap();
-    let mut cluster = Cluster::start(3, &["--buckets", "64", "--token-key-file", key]);
+    let key: &str = &write(directory.path(), "token.key", "0123456789abcdef".repeat(4));
+    let mut cluster = Cluster::start(3, &["--token-key-file", key]);
     let token = ["token", "--key-file", key, "--prefix", "live/", "--ttl", "1h"];
-    program.env("TOKEN", stdout_of(Command::new(KVS).args(token).output().unwrap()).trim());
+    program.env("TOKEN", stdout_of(kvs_command(&token).output().unwrap()).trim());
     let nodes = cluster.nodes().iter().map(|node| format!("http://{}", node.addresses().http));
     program.env("NODES", nodes.collect::<Value>().to_string());
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let kvs = runtime.block_on(Kvs::connect([cluster.resp_addrs()[2].to_string()], None)).unwrap();
     let (feed, table) = (kvs.feed("live/matches"), kvs.leaderboard::<String>("live/table"));
-    let retry = |write: &dyn Fn() -> bool| {
-        until(|| "no write is accepted".to_owned(), || write().then_some(()));
-    };
     let put = |key: &str, score| {
         let [date, home, away] = ["2016-05-02", key, "guests"].map(str::to_owned);
         let fixture = Fixture { date, home, away, score };
-        retry(&|| runtime.block_on(feed.put(key, &fixture)).is_ok());
+        retry("no write is accepted", || runtime.block_on(feed.put(key, &fixture)));
     };
-    let score = |team: &str| retry(&|| runtime.block_on(table.set(&team.to_owned(), 3.0)).is_ok());
+    let score = |team: &str| {
+        retry("no write is accepted", || runtime.block_on(table.set(&team.to_owned(), 3.0)))
+    };
 
     put("edited", None);
     put("removed", None);
@@ -71,7 +67,7 @@ fn a_copy_of_the_page_resumes_at_another_node() {
     cluster[0].kill();
     put("edited", Some((2, 2)));
     put("added", None);
-    retry(&|| runtime.block_on(feed.remove_item("removed")).is_ok());
+    retry("no write is accepted", || runtime.block_on(feed.remove_item("removed")));
     put("<b>last</b>", None);
     score("Bees");
     script.finish();

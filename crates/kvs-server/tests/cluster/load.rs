@@ -1,6 +1,5 @@
 //! Writes records through all nodes, and verifies them afterwards.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,11 +7,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use kvs::env::{Random, SeededRandom};
+
 use crate::client::Client;
-use crate::until;
+use crate::{retry, until};
 
 /// Keys per writer. There are few, so that most are overwritten several times.
 const KEYS: u64 = 150;
+
+/// The pause between writes, so that the load leaves CPU time to other tests while this one waits for a timer.
+const PAUSE: Duration = Duration::from_millis(10);
 
 /// The reply timeout. It is short, so that a paused node doesn't stall a writer.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -97,19 +101,20 @@ fn write(
     acknowledged: &AtomicU64,
 ) -> Written {
     let mut written = Written::default();
-    let mut random = Random(writer + 1);
+    let random = SeededRandom::new(writer);
+    let below = |limit: u64| random.next_u64() % limit;
     let mut number = 0;
     while !stop.load(Ordering::Relaxed) {
         number += 1;
-        let key = format!("{writer}-{}", random.below(KEYS));
-        let deletes = random.below(10) == 0;
+        let key = format!("{writer}-{}", below(KEYS));
+        let deletes = below(10) == 0;
         let value = format!("{number:0100}");
         let written_now = (!deletes).then(|| value.clone());
         let expected = written.0.entry(key.clone()).or_default();
         until(
             || format!("{key} can't be written"),
             || {
-                let at = usize::try_from(random.below(clients.len() as u64)).unwrap();
+                let at = usize::try_from(below(clients.len() as u64)).unwrap();
                 let client = &mut clients[at];
                 let answer = if deletes { client.delete(&key) } else { client.put(&key, &value) };
                 if answer.is_err() && !expected.unanswered.contains(&written_now) {
@@ -120,6 +125,7 @@ fn write(
         );
         expected.acknowledged = written_now;
         acknowledged.fetch_add(1, Ordering::Relaxed);
+        thread::sleep(PAUSE);
     }
     written
 }
@@ -137,7 +143,7 @@ impl Written {
             (0..count).map(|n| (format!("{prefix}-{n}"), value(n).into())).collect();
         for (key, expected) in &written {
             let value = expected.acknowledged.as_deref().unwrap();
-            until(|| format!("{key} can't be written"), || client.put(key, value).ok());
+            retry(&format!("{key} can't be written"), || client.put(key, value));
         }
         Self(written)
     }
@@ -157,7 +163,7 @@ impl Written {
                 scope.spawn(move || {
                     let mut client = Client::new(*addr);
                     for (key, expected) in &self.0 {
-                        let found = read(&mut client, key);
+                        let found = retry(&format!("{key} can't be read"), || client.get(key));
                         let last = &expected.acknowledged;
                         assert!(
                             expected.allows(&found),
@@ -167,26 +173,5 @@ impl Written {
                 });
             }
         });
-    }
-}
-
-/// Reads a key, retrying until that succeeds.
-fn read(client: &mut Client, key: &str) -> Option<String> {
-    let failure = RefCell::default();
-    until(
-        || format!("{key} can't be read: {}", failure.borrow()),
-        || client.get(key).map_err(|why| failure.replace(why.text)).ok(),
-    )
-}
-
-/// A deterministic SplitMix64 generator.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % limit
     }
 }

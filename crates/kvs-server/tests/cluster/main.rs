@@ -53,11 +53,9 @@ mod malformed_input;
 mod manual;
 mod membership;
 mod memory;
-mod node;
 mod open_files;
 mod partitions;
 mod pops;
-mod raw;
 mod rejoin;
 mod reload;
 #[cfg(target_os = "linux")]
@@ -68,6 +66,8 @@ mod scheduled_backups;
 mod search;
 mod seaweedfs;
 mod startup;
+#[path = "../support/mod.rs"]
+mod support;
 mod tables;
 mod transactions;
 mod upgrade;
@@ -75,4 +75,5 @@ mod users;
 mod voters_lost;
 mod watch;
 
-use kvs_testkit::blocking::{PERIOD, TIMEOUT, until};
+use kvs_testkit::blocking::{PERIOD, TIMEOUT, retry, until, until_contains, until_true};
+use support::{node, raw};

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::authentication::write;
 use crate::cluster::Cluster;
 use crate::load::Load;
 use crate::node::Addresses;
+use crate::support::write;
 
 /// The memory growth that this input may cause.
 #[cfg(target_os = "linux")]

@@ -42,9 +42,7 @@ fn the_task_pages_work_in_reverse_order() {
 #[test]
 #[cfg(feature = "search")]
 fn the_http_examples_succeed() {
-    let directory = TempDir::new().unwrap();
-    let mut node = Node::new(directory.path(), "n", &[]);
-    node.start();
+    let node = Node::started(&[]);
     let script = script("HTTP.md", |command, comment| match comment.split([' ', ':']).next() {
         Some(status) if status.len() == 3 && status.parse::<u16>().is_ok() => {
             format!("expected={status} {command}")

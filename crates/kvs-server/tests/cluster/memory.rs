@@ -1,24 +1,21 @@
 //! The memory budget and the memory backend. `kvs-bench server --only memory` measures the resident memory.
 
 use redis::cmd;
-use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::load::Written;
 use crate::node::Node;
-use crate::until;
+use crate::retry;
 
 #[test]
 fn a_full_memory_backend_refuses_writes_until_data_is_deleted() {
-    let directory = TempDir::new().unwrap();
-    let mut node = Node::new(directory.path(), "n", &["--backend", "memory", "--memory", "192MiB"]);
-    node.start();
+    let node = Node::started(&["--backend", "memory", "--memory", "192MiB"]);
     assert!(node.log().contains("the memory budget is 192 MiB"));
-    let client = &mut Client::new(node.addresses().resp);
+    let client = &mut node.client();
     #[cfg(target_os = "linux")]
     for gauge in ["\nkvs_memory_limit_bytes ", "\nkvs_memory_available_bytes "] {
-        assert!(crate::startup::get(node.addresses().http, "/metrics").contains(gauge), "{gauge}");
+        assert!(node.get("/metrics").contains(gauge), "{gauge}");
     }
     let setting: Vec<String> = client.send(cmd("CONFIG").arg("GET").arg("maxmemory")).unwrap();
     assert_eq!(setting, ["maxmemory", "201326592"]);
@@ -27,7 +24,7 @@ fn a_full_memory_backend_refuses_writes_until_data_is_deleted() {
     };
 
     // This request is larger than the pool for requests.
-    until(|| "no large writes".to_owned(), || set(client, 0, 12 << 20).ok());
+    retry("no large writes", || set(client, 0, 12 << 20));
     let is_refused = |key: &usize| {
         let written = set(client, *key, 1 << 20);
         written.is_err_and(|error| error.text.contains("the memory backend is full"))
@@ -36,17 +33,17 @@ fn a_full_memory_backend_refuses_writes_until_data_is_deleted() {
     assert!(refused > 10, "{refused}");
     set(client, refused, 1 << 20).unwrap_err();
     assert!(!node.log().contains("can write its logs again"), "{}", node.log());
-    let value: Vec<u8> = until(|| "no reads".to_owned(), || client.send(cmd("GET").arg(0)).ok());
+    let value: Vec<u8> = retry("no reads", || client.send(cmd("GET").arg(0)));
     assert_eq!(value.len(), 12 << 20);
-    until(|| "no deletes".to_owned(), || client.send::<u64>(cmd("DEL").arg(0)).ok());
-    until(|| "writes don't resume".to_owned(), || set(client, refused, 1).ok());
+    retry("no deletes", || client.send::<u64>(cmd("DEL").arg(0)));
+    retry("writes don't resume", || set(client, refused, 1));
     assert!(!node.data.join("KVS").exists());
 }
 
 #[test]
 fn a_restarted_memory_node_replaces_its_member_and_gets_the_data_back() {
     let mut cluster = Cluster::start(3, &["--backend", "memory"]);
-    let written = Written::fill(&mut Client::new(cluster[0].addresses().resp), "key", 20, 100);
+    let written = Written::fill(&mut cluster[0].client(), "key", 20, 100);
     cluster[2].kill();
     cluster[2].start();
     cluster[2].wait_for_log("replaces a member that lost its disk");

@@ -5,27 +5,21 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use redis::{Client as Redis, Commands, Connection};
+use redis::Commands;
 
+use crate::client::connect;
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::raw::Raw;
-use crate::startup::get;
-use crate::{TIMEOUT, until};
+use crate::{retry, until, until_contains};
 
 const QUEUES: usize = 16;
 const JOBS: usize = 100;
 
-fn connect(address: SocketAddr) -> Connection {
-    let connection = Redis::open(format!("redis://{address}")).unwrap().get_connection().unwrap();
-    connection.set_read_timeout(Some(TIMEOUT)).unwrap();
-    connection
-}
-
 /// Pops until the queue is empty, and returns the jobs. The node must resolve a pop whose reply it lost, so `UNKNOWN`
 /// fails the test.
 fn drain(address: SocketAddr, queue: usize, progress: &AtomicUsize) -> Vec<usize> {
-    let (mut connection, mut jobs) = (connect(address), Vec::new());
+    let (mut connection, mut jobs) = (connect(address, 0).unwrap(), Vec::new());
     loop {
         match connection.zpopmin::<_, Vec<(usize, f64)>>(queue, 1).as_deref() {
             Ok([]) => return jobs,
@@ -38,14 +32,14 @@ fn drain(address: SocketAddr, queue: usize, progress: &AtomicUsize) -> Vec<usize
 
 #[test]
 fn pops_neither_lose_nor_repeat_members_when_the_owner_is_killed() {
-    let mut cluster = Cluster::start(3, &["--buckets", "16"]);
+    let mut cluster = Cluster::start(3, &[]);
     let address = cluster.resp_addrs()[0];
-    let (mut connection, jobs) = (connect(address), Vec::from_iter((0..JOBS).map(|n| (n, n))));
+    let (mut connection, jobs) =
+        (connect(address, 0).unwrap(), Vec::from_iter((0..JOBS).map(|n| (n, n))));
     for queue in 0..QUEUES {
-        until(
-            || format!("queue {queue} can't be filled"),
-            || connection.zadd_multiple::<_, _, _, usize>(queue, &jobs).ok(),
-        );
+        retry(&format!("queue {queue} can't be filled"), || {
+            connection.zadd_multiple::<_, _, _, usize>(queue, &jobs)
+        });
     }
     let progress = &AtomicUsize::new(0);
     thread::scope(|scope| {
@@ -94,16 +88,13 @@ fn fill_and_read(kind: &str) -> [&'static str; 2] {
 #[track_caller]
 pub(crate) fn wait_for_put_back(node: &Node, pops: usize) {
     let line = format!("kvs_redis_pops_put_back_total{{outcome=\"ok\"}} {pops}\n");
-    let is_reached = || get(node.addresses().http, "/metrics").contains(&line).then_some(());
-    until(|| format!("{pops} pops should be undone"), is_reached);
+    node.wait_for_http("/metrics", &line);
 }
 
 /// The node is paused, so it finds the end of each client's input right behind the request.
 #[test]
 fn a_closed_connection_takes_nothing_and_a_half_closed_one_gets_its_items() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut node = Node::new(directory.path(), "n", &[]);
-    node.start();
+    let node = Node::started(&[]);
     let address = node.addresses().resp;
     let on = |key: &str, requests: &str| {
         let keys = requests.replace(" K", &format!(" {key}"));
@@ -152,9 +143,7 @@ fn a_closed_connection_takes_nothing_and_a_half_closed_one_gets_its_items() {
             "{pop}: {replies}"
         );
     }
-    let is_alone =
-        || Raw::ask(address, "INFO clients").contains("connected_clients:1\r\n").then_some(());
-    until(|| "the connections stay open".to_owned(), is_alone);
+    until_contains("connected_clients:1\r\n", || Raw::ask(address, "INFO clients"));
     for (pop, read, before, closed, half) in &cases {
         assert_eq!(&Raw::ask(address, &on(closed, read)), before, "{pop}");
         assert_ne!(&Raw::ask(address, &on(half, read)), before, "{pop}");
@@ -164,7 +153,7 @@ fn a_closed_connection_takes_nothing_and_a_half_closed_one_gets_its_items() {
 /// The workers only close their sending sides, as a proxy does for them, so no reset tells the node that they have left.
 #[test]
 fn workers_that_time_out_while_the_cluster_hangs_take_nothing() {
-    let cluster = Cluster::start(3, &["--buckets", "16"]);
+    let cluster = Cluster::start(3, &[]);
     let address = cluster.resp_addrs()[0];
     let ask = |requests: &str| Raw::ask(address, &format!("SELECT 1\r\n{requests}"));
     let fill = "DEL list zset\r\nRPUSH list a b c\r\nZADD zset 1 a 2 b 3 c";

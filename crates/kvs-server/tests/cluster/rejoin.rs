@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::client::Client;
+use crate::client::members;
 use crate::cluster::Cluster;
 use crate::load::{Load, Written};
 use crate::until;
@@ -22,20 +22,14 @@ fn wiped_nodes_rejoin_without_data_loss() {
         cluster[victim].kill();
         cluster[victim].wipe();
         load.wait_for_progress(100);
-        cluster[victim].start();
-        cluster.wait_for_all();
+        cluster.start_node(victim);
         load.wait_for_progress(100);
         for node in cluster.nodes() {
-            until(
-                || format!("{} remembers the old node {old}", node.name),
-                || {
-                    let ring = Client::new(node.addresses().resp).ring().ok()?;
-                    let members = ring["members"].as_array()?;
-                    let is_gone = members.iter().all(|member| member["id"] != old.as_str());
-                    let votes = members.iter().all(|member| member["role"] != "learner");
-                    (members.len() == 5 && is_gone && votes).then_some(())
-                },
-            );
+            node.wait_for_ring(&format!("{} remembers the old node {old}", node.name), |ring| {
+                let is_current =
+                    |it: &serde_json::Value| it["id"] != old.as_str() && it["role"] != "learner";
+                members(ring).len() == 5 && members(ring).iter().all(is_current)
+            });
         }
     }
     let written = load.stop();
@@ -48,17 +42,15 @@ fn wiped_nodes_rejoin_without_data_loss() {
         cluster.wait_for(&up);
         let resp_addrs: Vec<_> = up.iter().map(|n| cluster[*n].addresses().resp).collect();
         written.assert_readable_on(&resp_addrs);
-        cluster[away].start();
-        cluster.wait_for_all();
+        cluster.start_node(away);
     }
 }
 
 /// Returns a node's id.
 fn id_of(cluster: &Cluster, n: usize) -> String {
     let node = &cluster[n];
-    let ring = Client::new(node.addresses().resp).ring().unwrap();
-    let members = ring["members"].as_array().unwrap();
-    let member = members.iter().find(|member| member["name"] == node.name.as_str()).unwrap();
+    let ring = node.client().ring().unwrap();
+    let member = members(&ring).iter().find(|member| member["name"] == node.name.as_str()).unwrap();
     member["id"].as_str().unwrap().to_owned()
 }
 
@@ -71,28 +63,17 @@ fn a_wiped_node_without_join_is_not_readmitted() {
     cluster[0].kill();
     cluster[0].wipe();
     cluster[0].start();
-    let mut wiped = Client::new(cluster[0].addresses().resp);
-    until(
-        || "the wiped node did not bootstrap a ring".to_owned(),
-        || {
-            let ring = wiped.ring().ok()?;
-            (ring["members"].as_array()?.len() == 1).then_some(())
-        },
-    );
+    cluster[0]
+        .wait_for_ring("the wiped node did not bootstrap a ring", |ring| members(ring).len() == 1);
     // Both sides log why they reject each other.
-    for node in cluster.nodes() {
-        until(
-            || format!("{} does not log the reason:\n{}", node.name, node.log()),
-            || node.log().contains("bootstraps its own cluster").then_some(()),
-        );
-    }
+    cluster.nodes().iter().for_each(|node| node.wait_for_log("bootstraps its own cluster"));
     load.wait_for_progress(50);
     cluster.wait_for(&[1, 2]);
     load.wait_for_progress(50);
     let written = load.stop();
     written.assert_readable_on(&cluster.resp_addrs()[1..]);
     // The new cluster has one node, which is too few for its quorum.
-    assert_eq!(wiped.ring().unwrap()["state"], "unsatisfied");
+    assert_eq!(cluster[0].client().ring().unwrap()["state"], "unsatisfied");
 }
 
 /// A stale copy of a data directory lacks the node's later versions. If the node continued from it, it would reuse
@@ -100,24 +81,23 @@ fn a_wiped_node_without_join_is_not_readmitted() {
 #[test]
 fn a_stale_data_directory_is_detected() {
     let mut cluster = Cluster::start(3, &[]);
-    let before = Written::fill(&mut Client::new(cluster[2].addresses().resp), "before", 20, 100);
+    let before = Written::fill(&mut cluster[2].client(), "before", 20, 100);
     assert_eq!(cluster[2].terminate(), Some(0));
     let copy = cluster.directory().join("copy");
     copy_directory(&cluster[2].data, &copy);
     for run in ["one", "two"] {
-        cluster[2].start();
-        cluster.wait_for_all();
-        let _ = Written::fill(&mut Client::new(cluster[2].addresses().resp), "same", 20, 100);
-        let _ = Written::fill(&mut Client::new(cluster[2].addresses().resp), run, 20, 100);
+        cluster.start_node(2);
+        let _ = Written::fill(&mut cluster[2].client(), "same", 20, 100);
+        let _ = Written::fill(&mut cluster[2].client(), run, 20, 100);
         assert_eq!(cluster[2].terminate(), Some(0));
     }
-    let since = Written::fill(&mut Client::new(cluster[0].addresses().resp), "same", 20, 200);
+    let since = Written::fill(&mut cluster[0].client(), "same", 20, 200);
 
     cluster[2].wipe();
     fs::rename(&copy, &cluster[2].data).unwrap();
     cluster[2].spawn();
     let load = Load::start(1, &cluster.resp_addrs()[..2]);
-    let mut client = Client::new(cluster[0].addresses().resp);
+    let mut client = cluster[0].client();
     until(
         || format!("the stale directory is not detected:\n{}", cluster[2].log()),
         || {

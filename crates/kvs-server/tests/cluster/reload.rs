@@ -1,44 +1,30 @@
 //! SIGHUP: key rotation, passwords, token keys and the log level.
 
-use std::fs;
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread;
+use std::{fs, thread};
 
+use kvs_testkit::StopOnDrop;
 use redis::cmd;
 use tempfile::TempDir;
 
-use crate::audit::exchange;
-use crate::authentication::write;
 use crate::client::Client;
-use crate::cluster::{Cluster, stdout_of};
+use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::until;
+use crate::support::{exchange, kvs_command, stdout_of, write};
+use crate::{retry, until_contains, until_true};
 
 /// Sends SIGHUP, and returns what the node logs until the reload has finished.
 #[track_caller]
 fn reload(node: &Node) -> String {
     let before = node.log().len();
     node.hang_up();
-    until(
-        || format!("{} does not reload", node.name),
-        || Some(node.log().split_off(before)).filter(|log| log.contains("reload finished")),
-    )
+    until_contains("reload finished", || node.log().split_off(before))
 }
 
 /// Returns the lines of `INFO` with the fingerprints of the node's keys.
 fn fingerprints(node: &Node) -> Vec<String> {
-    let info: String = Client::new(node.addresses().resp).send(cmd("INFO").arg("server")).unwrap();
+    let info: String = node.client().send(cmd("INFO").arg("server")).unwrap();
     info.lines().filter(|line| line.starts_with("cluster_key")).map(str::to_owned).collect()
-}
-
-/// Stops the clients when it is dropped, also if the test fails.
-struct Stop<'a>(&'a AtomicBool);
-
-impl Drop for Stop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
 }
 
 #[test]
@@ -60,10 +46,10 @@ fn the_cluster_key_is_rotated_without_a_failed_request() {
     let (is_stopped, rounds) = (AtomicBool::new(false), AtomicU64::new(0));
     let mut clients: Vec<_> = cluster.resp_addrs().into_iter().map(Client::new).collect();
     for client in &mut clients {
-        until(|| "no writes".to_owned(), || client.send::<()>(cmd("SET").arg("count").arg(0)).ok());
+        retry("no writes", || client.send::<()>(cmd("SET").arg("count").arg(0)));
     }
     thread::scope(|scope| {
-        let _stop = Stop(&is_stopped);
+        let _stop = StopOnDrop(&is_stopped);
         let load = scope.spawn(|| {
             let mut count = 0;
             while !is_stopped.load(Ordering::Relaxed) {
@@ -80,10 +66,9 @@ fn the_cluster_key_is_rotated_without_a_failed_request() {
                 let log = step(n, key, alternate);
                 assert!(log.contains("reloaded the cluster keys"), "{log}");
                 let goal = rounds.load(Ordering::Relaxed) + 2;
-                until(
-                    || "the load makes no progress".to_owned(),
-                    || (load.is_finished() || rounds.load(Ordering::Relaxed) >= goal).then_some(()),
-                );
+                until_true("the load makes no progress", || {
+                    load.is_finished() || rounds.load(Ordering::Relaxed) >= goal
+                });
             }
         };
         assert!(step(0, new, Some(old)).contains("doesn't accept the key"));
@@ -127,14 +112,9 @@ fn each_file_is_reloaded_or_kept_separately() {
         exchange(node.addresses().http, &format!("GET {path} HTTP/1.1\r\n{head}\r\n\r\n"))
     };
     let is_accepted = |secret: &str| !get("/v1/feeds/goals", secret).starts_with("HTTP/1.1 401");
-    let token = || {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
-        command.args(["token", "--key-file", &token_key, "--prefix", "goals"]);
-        stdout_of(command.output().unwrap()).trim().to_owned()
-    };
-    let wait_for_metric = |line: &str| {
-        until(|| format!("no {line}"), || get("/metrics", "second").contains(line).then_some(()));
-    };
+    let issue = ["token", "--key-file", &token_key, "--prefix", "goals"];
+    let token = || stdout_of(kvs_command(&issue).output().unwrap()).trim().to_owned();
+    let wait_for_metric = |line: &str| until_contains(line, || get("/metrics", "second"));
     let old_token = token();
     assert!(is_accepted(&old_token));
 
@@ -162,7 +142,7 @@ fn each_file_is_reloaded_or_kept_separately() {
     file("kvs.toml", "log-level = \"error\"");
     node.hang_up();
     let new_token = token();
-    until(|| "the token key is not reloaded".to_owned(), || is_accepted(&new_token).then_some(()));
+    until_true("the token key is not reloaded", || is_accepted(&new_token));
     assert_eq!(node.terminate(), Some(0));
     assert_eq!(node.log().matches("reloaded the token keys").count(), 1);
 }

@@ -1,10 +1,9 @@
 //! Short requests that ask for huge replies.
 
 use redis::{Cmd, Connection, RedisResult, Value, cmd};
-use tempfile::TempDir;
 
 use crate::node::Node;
-use crate::until;
+use crate::retry;
 
 const BUDGET_MIB: u64 = 192;
 
@@ -21,17 +20,12 @@ fn send(connection: &mut Connection, request: &Cmd) -> RedisResult<Value> {
 
 #[test]
 fn no_reply_takes_a_node_far_past_its_budget() {
-    let directory = TempDir::new().unwrap();
-    let mut node = Node::new(directory.path(), "n", &["--memory", &format!("{BUDGET_MIB}MiB")]);
-    node.start();
+    let node = Node::started(&["--memory", &format!("{BUDGET_MIB}MiB")]);
     let url = format!("redis://{}", node.addresses().resp);
     let connection = &mut redis::Client::open(url).unwrap().get_connection().unwrap();
     let large = vec![b'v'; 4 << 20];
-    until(|| "no writes".to_owned(), || send(connection, cmd("SET").arg("s").arg(&large)).ok());
-    until(
-        || "no writes".to_owned(),
-        || send(connection, cmd("HSET").arg("h").arg("f").arg(&large)).ok(),
-    );
+    retry("no writes", || send(connection, cmd("SET").arg("s").arg(&large)));
+    retry("no writes", || send(connection, cmd("HSET").arg("h").arg("f").arg(&large)));
     let assert_peak = |what: &str| {
         assert!(node.peak_memory_mib() < 2 * BUDGET_MIB, "{what}: {} MiB", node.peak_memory_mib());
     };

@@ -6,26 +6,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{scope, sleep};
 use std::time::Duration;
 
-use redis::{Cmd, Value, cmd};
+use redis::{Value, cmd};
 
-use crate::client::Client;
-use crate::cluster::{Cluster, stdout_of};
+use crate::client::{Client, members};
+use crate::cluster::Cluster;
+use crate::support::{exchange, stdout_of};
 use crate::until;
 
 const KEYS: usize = 20;
 const REPLACE: [&str; 2] = ["--replace", "--delete-current-data"];
 
-/// Repeats a command until it succeeds.
-fn surely<T: redis::FromRedisValue>(client: &mut Client, command: &Cmd) -> T {
-    until(|| "the command keeps failing".to_owned(), || client.send(command).ok())
-}
-
 /// Writes `value` to records and to hashes with a TTL.
 fn fill(client: &mut Client, keys: usize, value: &str) {
     for n in 0..keys {
-        let _: Value = surely(client, cmd("RING.PUT").arg(format!("record/{n}")).arg(value));
-        let _: Value = surely(client, cmd("HSET").arg(format!("hash/{n}")).arg("f").arg(value));
-        let _: Value = surely(client, cmd("EXPIRE").arg(format!("hash/{n}")).arg(3_600));
+        let _: Value = client.retry(cmd("RING.PUT").arg(format!("record/{n}")).arg(value));
+        let _: Value = client.retry(cmd("HSET").arg(format!("hash/{n}")).arg("f").arg(value));
+        let _: Value = client.retry(cmd("EXPIRE").arg(format!("hash/{n}")).arg(3_600));
     }
 }
 
@@ -34,21 +30,19 @@ fn assert_restored(addr: SocketAddr) {
     let mut client = Client::new(addr);
     for n in 0..2 * KEYS {
         let expected = (n < KEYS).then(|| "saved".to_owned());
-        let record: Option<String> =
-            surely(&mut client, cmd("RING.GET").arg(format!("record/{n}")));
-        let field: Option<String> =
-            surely(&mut client, cmd("HGET").arg(format!("hash/{n}")).arg("f"));
+        let record: Option<String> = client.retry(cmd("RING.GET").arg(format!("record/{n}")));
+        let field: Option<String> = client.retry(cmd("HGET").arg(format!("hash/{n}")).arg("f"));
         assert_eq!((&record, &field), (&expected, &expected), "key {n} at {addr}");
     }
-    assert!(surely::<i64>(&mut client, cmd("TTL").arg("hash/0")) > 0);
+    assert!(client.retry::<i64>(cmd("TTL").arg("hash/0")) > 0);
 }
 
 /// Saves a backup, and then changes and adds keys. Returns the archive's path.
 fn backup_and_accident(cluster: &Cluster) -> String {
     let file = cluster.directory().join("all.zip").display().to_string();
-    let mut client = Client::new(cluster.resp_addrs()[0]);
+    let mut client = cluster[0].client();
     fill(&mut client, KEYS, "saved");
-    stdout_of(cluster.command_line(&["dump", "save", &file]).output().unwrap());
+    cluster.run(&["dump", "save", &file]);
     fill(&mut client, 2 * KEYS, "later");
     file
 }
@@ -68,7 +62,8 @@ fn write_until(addr: SocketAddr, stop: &AtomicBool) -> bool {
 
 #[test]
 fn a_restore_replaces_the_data_while_clients_write() {
-    let cluster = Cluster::start(3, &[]);
+    // More buckets make the restore last long enough to be seen.
+    let cluster = Cluster::start(3, &["--buckets", "64"]);
     let (file, stop) = (backup_and_accident(&cluster), &AtomicBool::new(false));
     let words = [&["dump", "load", &file][..], &REPLACE].concat();
     scope(|scope| {
@@ -82,7 +77,7 @@ fn a_restore_replaces_the_data_while_clients_write() {
         assert!(refused.contains(&true), "the cluster was never read-only");
     });
     cluster.resp_addrs().into_iter().for_each(assert_restored);
-    fill(&mut Client::new(cluster.resp_addrs()[1]), 1, "writable");
+    fill(&mut cluster[1].client(), 1, "writable");
 }
 
 #[test]
@@ -93,7 +88,7 @@ fn a_killed_restore_is_repeated_and_a_node_that_missed_it_revives_nothing() {
     let file = backup_and_accident(&cluster);
     let words = [&["dump", "load", &file][..], &REPLACE].concat();
     let (mut first, mut second) = (cluster.command_line(&words), cluster.command_line(&words));
-    let mut client = Client::new(cluster.resp_addrs()[0]);
+    let mut client = cluster[0].client();
     let mut wait_for = |text: &str| {
         let shows = || client.ring().ok()?["restore"].as_str()?.contains(text).then_some(());
         until(|| format!("the status doesn't say {text:?}"), shows);
@@ -104,17 +99,14 @@ fn a_killed_restore_is_repeated_and_a_node_that_missed_it_revives_nothing() {
     killed.wait().unwrap();
     wait_for("kvs dump abort");
 
-    cluster.nodes_mut()[2].kill();
-    let sees_it_down = || {
-        let ring = client.ring().ok()?;
-        ring["members"].as_array()?.iter().any(|it| it["state"] == "down").then_some(())
-    };
-    until(|| "n2 is not marked as down".to_owned(), sees_it_down);
+    cluster[2].kill();
+    cluster[0].wait_for_ring("n2 is not marked as down", |ring| {
+        members(ring).iter().any(|it| it["state"] == "down")
+    });
     stdout_of(second.output().unwrap());
-    cluster.nodes_mut()[2].start();
-    cluster.wait_for_all();
+    cluster.start_node(2);
     // Every read now includes the node that still had the old data.
-    cluster.nodes_mut()[1].kill();
+    cluster[1].kill();
     assert_restored(cluster.resp_addrs()[2]);
 }
 
@@ -122,10 +114,10 @@ fn a_killed_restore_is_repeated_and_a_node_that_missed_it_revives_nothing() {
 fn a_restore_says_whether_it_kept_the_users() {
     let cluster = Cluster::start(3, &[]);
     let file = cluster.directory().join("users.zip").to_str().unwrap().to_owned();
-    let run = |words: &[&str]| stdout_of(cluster.command_line(words).output().unwrap());
+    let run = |words: &[&str]| cluster.run(words);
     let load = |flags: &[&str]| run(&[&["dump", "load", &file][..], flags].concat());
     let address = cluster.resp_addrs()[0];
-    let send = |request: &str| crate::audit::exchange(address, &format!("{request}\r\nQUIT\r\n"));
+    let send = |request: &str| exchange(address, &format!("{request}\r\nQUIT\r\n"));
     let logs_in = |login: &str| send(&format!("AUTH {login}")).starts_with("+OK");
     send("SET search/arsenal cached\r\nACL SETUSER former on >leaked ~* +@all");
     run(&["dump", "save", &file]);
@@ -135,7 +127,7 @@ fn a_restore_says_whether_it_kept_the_users() {
     let replace = ["--replace", "--delete-current-data", "--keep-users", "--json"];
     assert!(load(&replace).contains(r#""users":"kept""#));
     assert!(logs_in("newer fresh") && !logs_in("former leaked"));
-    let unconfirmed = cluster.command_line(&["dump", "load", &file, "--replace"]).output().unwrap();
+    let unconfirmed = cluster.output(&["dump", "load", &file, "--replace"]);
     assert!(String::from_utf8_lossy(&unconfirmed.stderr).contains("--keep-users"));
 
     assert!(load(&["--replace-users"]).contains("users: replaced"));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -16,12 +16,11 @@ use redis::cmd;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::client::Client;
-use crate::cluster::{Cluster, stdout_of};
+use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::seaweedfs::{self, SeaweedFs};
-use crate::startup::get;
-use crate::until;
+use crate::support::{get, kvs_command, stdout_of};
+use crate::{retry, until, until_true};
 
 /// Returns the flags of a small ring that is backed up every second.
 fn schedule(to: &str) -> [&str; 6] {
@@ -30,8 +29,8 @@ fn schedule(to: &str) -> [&str; 6] {
 
 /// Runs the CLI against a node, in that node's environment.
 fn run(node: &Node, words: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
-    command.args(words).args(["--connect", &node.addresses().resp.to_string()]);
+    let mut command = kvs_command(words);
+    command.args(["--connect", &node.addresses().resp.to_string()]);
     command.env_clear().envs(node.variables.clone()).output().unwrap()
 }
 
@@ -39,7 +38,7 @@ fn run(node: &Node, words: &[&str]) -> Output {
 #[track_caller]
 fn wait_for(node: &Node, is_reached: impl Fn(&Value) -> bool) -> Value {
     let status = || -> Value {
-        let mut client = Client::new(node.addresses().resp);
+        let mut client = node.client();
         let json: String = client.send(&cmd("RING.BACKUPS")).unwrap();
         serde_json::from_str(&json).unwrap()
     };
@@ -85,13 +84,12 @@ fn a_cluster_runs_each_backup_once_and_hides_its_state() {
         let error = status["last_failure"]["error"].as_str().unwrap_or_default();
         status["failures"] != 0 && error.starts_with("the command failed (exit status: 3)")
     });
-    let mut client = Client::new(cluster[0].addresses().resp);
-    until(|| "no flush".to_owned(), || client.send::<()>(&cmd("FLUSHALL")).ok());
+    let mut client = cluster[0].client();
+    retry("no flush", || client.send::<()>(&cmd("FLUSHALL")));
     let seconds = failed["last_good"]["started_ms"].as_f64().unwrap() / 1_000.0;
     let metric = format!("\nkvs_backup_last_success_timestamp_seconds {seconds}\n");
     for node in cluster.nodes() {
-        let is_exported = || get(node.addresses().http, "/metrics").contains(&metric);
-        until(|| format!("{} does not export {metric}", node.name), || is_exported().then_some(()));
+        node.wait_for_http("/metrics", &metric);
     }
     let status = stdout_of(run(&cluster[0], &["dump", "status"]));
     assert!(status.contains("every 1s to pipe\n") && status.contains("last failure:"), "{status}");
@@ -113,10 +111,7 @@ fn a_cluster_that_restarts_empty_keeps_its_predecessors_backups() {
     node.wipe();
     node.start();
     let first = next_backup(&node)["location"].as_str().unwrap().to_owned();
-    until(
-        || format!("{first} is not deleted"),
-        || (!list(&node, to).contains(&first)).then_some(()),
-    );
+    until_true(&format!("{first} is not deleted"), || !list(&node, to).contains(&first));
     assert!(list(&node, to).starts_with(&before));
     stdout_of(run(&node, &["dump", "load", before.last().unwrap()]));
     assert_eq!(stdout_of(run(&node, &["get", "greeting"])), "hello\n");
@@ -144,7 +139,7 @@ fn a_large_archive_moves_to_and_from_s3_in_parts() {
     fs::write(&file, &bytes).unwrap();
     stdout_of(run(&node, &["file", "put", "files", "noise", file.to_str().unwrap()]));
     stdout_of(run(&node, &["dump", "save", "s3://backups/large.zip"]));
-    Client::new(node.addresses().resp).send::<()>(&cmd("FLUSHALL")).unwrap();
+    node.client().send::<()>(&cmd("FLUSHALL")).unwrap();
     stdout_of(run(&node, &["dump", "load", "s3://backups/large.zip"]));
     assert!(run(&node, &["file", "get", "files", "noise"]).stdout == bytes);
 }
@@ -158,7 +153,7 @@ fn a_node_serves_and_stops_while_the_object_store_hangs() {
     node.variables = seaweedfs::variables(&format!("http://{}", hanging.local_addr().unwrap()));
     node.variables.push(("AWS_TIMEOUT", "1h".to_owned()));
     node.start();
-    let _upload = until(|| "no upload starts".to_owned(), || hanging.accept().ok());
+    let _upload = retry("no upload starts", || hanging.accept());
     stdout_of(run(&node, &["put", "greeting", "hello"]));
     let http = node.addresses().http;
     assert!(get(http, "/v1/backups").contains(r#""running":{"node":"n0""#));
@@ -169,7 +164,7 @@ fn a_node_serves_and_stops_while_the_object_store_hangs() {
 
     // A restart deletes the archive that a crash left behind.
     node.start();
-    let _upload = until(|| "no second upload starts".to_owned(), || hanging.accept().ok());
+    let _upload = retry("no second upload starts", || hanging.accept());
     node.kill();
     assert_eq!(staged(), 1);
     node.start();
@@ -199,9 +194,7 @@ fn failed_retention_is_reported_until_it_succeeds() {
     runtime.spawn(axum::serve(listener, s3).into_future());
     node.start();
     let wait_for_gauge = |value: u8| {
-        let line = format!("\nkvs_backup_retention_failing {value}\n");
-        let is_exported = || get(node.addresses().http, "/metrics").contains(&line).then_some(());
-        until(|| format!("no metric {line}"), is_exported);
+        node.wait_for_http("/metrics", &format!("\nkvs_backup_retention_failing {value}\n"))
     };
 
     wait_for_gauge(1);
@@ -217,16 +210,15 @@ fn failed_retention_is_reported_until_it_succeeds() {
 fn a_directory_keeps_the_newest_backups_and_other_files() {
     let directory = TempDir::new().unwrap();
     let to = directory.path().join("backups").to_str().unwrap().to_owned();
-    let mut node =
-        Node::new(directory.path(), "n0", &[&schedule(&to)[..], &["--backup-keep", "2"]].concat());
-    node.start();
+    let mut node = Node::started_in(
+        directory.path(),
+        "n0",
+        &[&schedule(&to)[..], &["--backup-keep", "2"]].concat(),
+    );
     let first = next_backup(&node)["location"].as_str().unwrap().to_owned();
     let copy = format!("{first}.copy");
     fs::write(&copy, "").unwrap();
-    until(
-        || format!("{first} is not deleted"),
-        || (!list(&node, &to).contains(&first)).then_some(()),
-    );
+    until_true(&format!("{first} is not deleted"), || !list(&node, &to).contains(&first));
     assert_eq!(node.terminate(), Some(0));
     let archives = list(&node, &to);
     assert!(archives.contains(&copy) && archives.len() >= 3, "{archives:?}");

@@ -1,20 +1,19 @@
 //! Full-text indexes are written and searched through any node, even when the index writer is killed.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 use std::thread;
 
-use redis::{Client as Redis, Connection, FromRedisValue, Value, cmd};
+use redis::{Connection, FromRedisValue, Value, cmd};
 use serde_json::json;
 
-use crate::cluster::{Cluster, stdout_of};
-use crate::until;
+use crate::client::connect;
+use crate::cluster::Cluster;
+use crate::{retry, until, until_true};
 
 /// Connects to every node except `dead`.
 fn connect_all(cluster: &Cluster, dead: Option<usize>) -> Vec<Connection> {
     let resp_addrs = (0..).zip(cluster.resp_addrs()).filter(|(n, _)| Some(*n) != dead);
-    let open = |addr| Redis::open(format!("redis://{addr}")).unwrap().get_connection().unwrap();
-    resp_addrs.map(|(_, addr)| open(addr)).collect()
+    resp_addrs.map(|(_, addr)| connect(addr, 0).unwrap()).collect()
 }
 
 /// Returns the number of matches that a node reports.
@@ -30,10 +29,7 @@ fn an_index_outlives_the_node_that_writes_it() {
     let mut create = cmd("SEARCH.CREATE");
     create.arg("notes").arg("TEXT").arg("text").arg("INTEGER").arg("number");
     let mut connection = connect_all(&cluster, None).swap_remove(0);
-    until(
-        || "the index can't be created".to_owned(),
-        || create.query::<String>(&mut connection).ok(),
-    );
+    retry("the index can't be created", || create.query::<String>(&mut connection));
 
     // Several clients per node, whose writes share the commits of one index writer.
     let put = |connection: &mut Connection, number: usize| -> Option<()> {
@@ -54,10 +50,7 @@ fn an_index_outlives_the_node_that_writes_it() {
     });
     clients.collect::<Vec<_>>().into_iter().for_each(|client| client.join().unwrap());
     for connection in &mut connect_all(&cluster, None) {
-        until(
-            || "not all notes are found".to_owned(),
-            || (found(connection, "note") == Some(36)).then_some(()),
-        );
+        until_true("not all notes are found", || found(connection, "note") == Some(36));
     }
 
     // Kill every node in sequence, which includes the index writer.
@@ -70,13 +63,11 @@ fn an_index_outlives_the_node_that_writes_it() {
                 || "a note can't be written after a node was killed".to_owned(),
                 || put(&mut connection, all),
             );
-            until(
-                || format!("not all {all} notes are found"),
-                || (found(&mut connection, "note") == Some(all as u64)).then_some(()),
-            );
+            until_true(&format!("not all {all} notes are found"), || {
+                found(&mut connection, "note") == Some(all as u64)
+            });
         }
-        cluster[victim].start();
-        cluster.wait_for_all();
+        cluster.start_node(victim);
     }
     let verified: Vec<Value> =
         cmd("SEARCH.VERIFY").arg("notes").query(&mut connect_all(&cluster, None)[1]).unwrap();
@@ -85,15 +76,8 @@ fn an_index_outlives_the_node_that_writes_it() {
 
 /// Searches the matches that `kvs demo` has loaded through each node.
 pub(crate) fn assert_every_node_finds_the_matches(cluster: &Cluster) {
-    let answers: BTreeSet<String> = cluster
-        .resp_addrs()
-        .iter()
-        .map(|addr| {
-            let mut search = Command::new(env!("CARGO_BIN_EXE_kvs"));
-            search.args(["search", "matches", "salzburg AND home_score:[5 TO *]", "--limit", "20"]);
-            stdout_of(search.args(["--connect", &addr.to_string()]).output().unwrap())
-        })
-        .collect();
+    let search = ["search", "matches", "salzburg AND home_score:[5 TO *]", "--limit", "20"];
+    let answers: BTreeSet<String> = cluster.nodes().iter().map(|node| node.run(&search)).collect();
     assert_eq!(answers.len(), 1, "{answers:?}");
     assert!(answers.first().unwrap().starts_with("14 found\n"), "{answers:?}");
 }
@@ -108,7 +92,7 @@ fn hashes(connection: &mut Connection, query: &str) -> Option<BTreeSet<String>> 
 
 #[test]
 fn every_node_finds_the_hashes_that_were_acknowledged() {
-    let mut cluster = Cluster::start(3, &["--buckets", "64"]);
+    let mut cluster = Cluster::start(3, &[]);
     let mut create = cmd("FT.CREATE");
     create.arg("hashes").arg("PREFIX").arg(1).arg("h:").arg("SCHEMA").arg("n").arg("NUMERIC");
     let mut connection = connect_all(&cluster, None).swap_remove(0);
@@ -139,8 +123,7 @@ fn every_node_finds_the_hashes_that_were_acknowledged() {
                 || (hashes(connection, "*")? == expected).then_some(()),
             );
         }
-        cluster[victim].start();
-        cluster.wait_for_all();
+        cluster.start_node(victim);
     }
     // Deleted hashes disappear from the index.
     let mut connection = connect_all(&cluster, None).swap_remove(1);

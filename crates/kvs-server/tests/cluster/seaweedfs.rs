@@ -3,10 +3,10 @@
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::{env, fs};
 
-use kvs_testkit::{Need, skip};
+use kvs_testkit::{Need, Process, skip};
 use tempfile::TempDir;
 
 use crate::until;
@@ -20,7 +20,7 @@ const IDENTITIES: &str = r#"{"identities": [{
 
 /// A running server with the bucket `backups`. It is killed on drop.
 pub(crate) struct SeaweedFs {
-    process: Child,
+    process: Process,
     /// The HTTP and gRPC ports of each service.
     ports: [[u16; 2]; 4],
     _directory: TempDir,
@@ -60,7 +60,8 @@ impl SeaweedFs {
             .env_clear()
             .stdout(Stdio::null())
             .stderr(Stdio::null());
-        let mut server = Self { process: command.spawn().unwrap(), ports, _directory: directory };
+        let mut server =
+            Self { process: Process::spawn(&mut command), ports, _directory: directory };
         let is_running = until(
             || "SeaweedFS does not accept writes".to_owned(),
             || {

@@ -1,31 +1,19 @@
 //! The status of a node before it has joined, and the warnings of a new ring.
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::process::{Command, Output};
+use std::net::SocketAddr;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::until;
-
-/// Sends an HTTP `GET` and returns the whole response.
-pub(crate) fn get(port: SocketAddr, path: &str) -> String {
-    let mut stream = TcpStream::connect(port).unwrap();
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n").unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    response
-}
+use crate::support::{assert_fails, get, stdout_of};
+use crate::{retry, until};
 
 #[test]
 fn a_joining_node_is_healthy_but_not_ready() {
     let directory = TempDir::new().unwrap();
-    let mut founder = Node::new(directory.path(), "founder", &[]);
-    founder.start();
+    let mut founder = Node::started_in(directory.path(), "founder", &[]);
     let seed = founder.addresses().rpc.to_string();
     founder.terminate();
 
@@ -47,68 +35,47 @@ fn a_joining_node_is_healthy_but_not_ready() {
 
     founder.start();
     assert_eq!(joiner.wait_until_serving().http, http);
-    let is_ready = || get(http, "/readyz").starts_with("HTTP/1.1 200 ").then_some(());
-    until(|| get(http, "/readyz"), is_ready);
-    until(metrics, || metrics().contains("\nkvs_ready 1\n").then_some(()));
-}
-
-/// Runs `kvs ring` with these arguments.
-pub(crate) fn ring(addr: SocketAddr, words: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
-    command.arg("ring").args(words).args(["--connect", &addr.to_string()]);
-    command.env_remove("KVS_PASSWORD_FILE").output().unwrap()
+    joiner.wait_for_http("/readyz", "HTTP/1.1 200 ");
+    joiner.wait_for_http("/metrics", "\nkvs_ready 1\n");
 }
 
 #[test]
 fn status_warns_of_fewer_members_than_replicas() {
     let mut cluster = Cluster::start(2, &[]);
-    let addr = cluster.resp_addrs()[0];
-    let status = || String::from_utf8(ring(addr, &["status"]).stdout).unwrap();
     let warning = "fewer members than N";
-    assert!(status().contains(warning), "{}", status());
+    let status = String::from_utf8(cluster[0].output(&["ring", "status"]).stdout).unwrap();
+    assert!(status.contains(warning), "{status}");
 
-    let mut node = cluster.new_member("n2", &[]);
-    node.start();
-    cluster.add(node);
+    cluster.join("n2");
     cluster.wait_for_all();
+    let status = || String::from_utf8(cluster[0].output(&["ring", "status"]).stdout).unwrap();
     assert!(!status().contains(warning), "{}", status());
-    let versions = || (status().matches(" (level 3)").count() == 3).then_some(());
-    until(status, versions);
+    until(status, || (status().matches(" (level 3)").count() == 3).then_some(()));
 }
 
 #[test]
 fn status_warns_of_unreplicated_data_until_the_quorum_changes() {
     let directory = TempDir::new().unwrap();
-    let mut first = Node::new(directory.path(), "first", &[]);
-    first.start();
-    let mut second = Node::new(directory.path(), "second", &[]);
-    second.flags.extend(["--join".to_owned(), first.addresses().rpc.to_string()]);
-    second.start();
-    let addr = second.addresses().resp;
-    let status = || String::from_utf8(ring(addr, &["status"]).stdout).unwrap();
+    let first = Node::started_in(directory.path(), "first", &[]);
+    let seed = first.addresses().rpc.to_string();
+    let second = Node::started_in(directory.path(), "second", &["--join", &seed]);
+    let status = || String::from_utf8(second.output(&["ring", "status"]).stdout).unwrap();
     let warning = "each record has a single replica";
     assert!(status().contains(warning), "{}", status());
-    until(|| "no warning in the log".to_owned(), || first.log().contains(warning).then_some(()));
+    first.wait_for_log(warning);
 
-    let refused = |quorum: &str, reason: &str| {
-        let output = ring(addr, &["quorum", quorum]);
-        let error = String::from_utf8_lossy(&output.stderr);
-        assert!(!output.status.success() && error.contains(reason), "{error}");
-    };
-    refused("2,1,1", "2,1,1");
-    let changed = ring(addr, &["quorum", "2,2,1"]);
-    assert!(changed.status.success(), "{changed:?}");
-    let output = String::from_utf8(changed.stdout).unwrap();
+    let set_quorum = |quorum: &str| second.output(&["ring", "quorum", quorum]);
+    assert_fails(&set_quorum("2,1,1"), "2,1,1");
+    let output = stdout_of(set_quorum("2,2,1"));
     assert!(output.starts_with("the quorum is changing to 2,2,1; "), "{output}");
     let is_changed = || (status().contains("2,2,1") && !status().contains(warning)).then_some(());
     until(status, is_changed);
 
-    let mut client = Client::new(addr);
-    until(|| "no write is accepted".to_owned(), || client.put("greeting", "hello").ok());
-    refused("2,2,1", "already has these settings");
+    let mut client = second.client();
+    retry("no write is accepted", || client.put("greeting", "hello"));
+    assert_fails(&set_quorum("2,2,1"), "already has these settings");
     // The quorum can also be changed once the ring holds data.
-    let changed = ring(addr, &["quorum", "2,2,2"]);
-    assert!(changed.status.success(), "{changed:?}");
+    stdout_of(set_quorum("2,2,2"));
     until(status, || {
         (status().contains("2,2,2") && !status().contains("buckets moved")).then_some(())
     });

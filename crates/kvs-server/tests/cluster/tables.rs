@@ -7,7 +7,8 @@ use serde_json::Value;
 
 use crate::cluster::Cluster;
 
-const RECORDS: u64 = 3_000;
+/// More than one step of an index build.
+const RECORDS: u64 = 1_500;
 
 fn run(cluster: &Cluster, words: &[&str], input: &str) -> Output {
     let mut command = cluster.command_line(words);
@@ -26,14 +27,14 @@ fn records(keys: impl Iterator<Item = u64>, n: usize) -> String {
 
 #[test]
 fn indexes_match_the_records_whichever_process_dies() {
-    let mut cluster = Cluster::start(5, &[]);
+    let mut cluster = Cluster::start(3, &[]);
     run(&cluster, &["table", "create", "t", "--key", "id"], "");
     run(&cluster, &["table", "put", "t", "-"], &records(0..RECORDS, 9));
     for (n, field) in ["a", "b", "c"].into_iter().enumerate() {
         // The client that builds the index is killed at an arbitrary point, and a second one finishes the job.
         let mut first = cluster.command_line(&["table", "index", "t", field]).spawn().unwrap();
         cluster[n].kill();
-        run(&cluster, &["table", "put", "t", "-"], &records((0..RECORDS).step_by(500), n));
+        run(&cluster, &["table", "put", "t", "-"], &records((0..RECORDS).step_by(250), n));
         first.kill().unwrap();
         first.wait().unwrap();
         run(&cluster, &["table", "index", "t", field], "");

@@ -1,33 +1,21 @@
 //! Transactions sent to any node.
 
-use std::thread::sleep;
-use std::time::Duration;
+use redis::{Connection, FromRedisValue, Pipeline, Value, cmd, pipe};
 
-use redis::{Client as Redis, Connection, FromRedisValue, Pipeline, Value, cmd, pipe};
-
+use crate::client::connect;
 use crate::cluster::Cluster;
+use crate::retry;
 
 /// Executes a transaction, with retries: a node that has just started may not be connected to its peers yet.
 fn execute<T: FromRedisValue>(step: &Pipeline, connection: &mut Connection) -> T {
-    for _ in 0..600 {
-        match step.query(connection) {
-            Ok(done) => return done,
-            Err(_refused) => sleep(Duration::from_millis(50)),
-        }
-    }
-    step.query(connection).unwrap()
+    retry("the transaction keeps failing", || step.query(connection))
 }
 
 #[test]
 fn every_node_accepts_transactions_on_any_keys() {
     let cluster = Cluster::start(3, &["--buckets", "1"]);
-    let mut connections: Vec<Connection> = cluster
-        .resp_addrs()
-        .iter()
-        .map(|connection| {
-            Redis::open(format!("redis://{connection}")).unwrap().get_connection().unwrap()
-        })
-        .collect();
+    let mut connections: Vec<_> =
+        cluster.resp_addrs().into_iter().map(|addr| connect(addr, 0).unwrap()).collect();
     for n in 0..6_usize {
         let (number, name) = (n as u64 + 1, format!("name {n}"));
         let mut step = pipe();
@@ -59,9 +47,7 @@ fn every_node_accepts_transactions_on_any_keys() {
 #[test]
 fn a_cluster_rejects_keys_with_different_hash_tags() {
     let cluster = Cluster::start(3, &[]);
-    let connection = &cluster.resp_addrs()[0];
-    let mut connection =
-        Redis::open(format!("redis://{connection}")).unwrap().get_connection().unwrap();
+    let mut connection = connect(cluster.resp_addrs()[0], 0).unwrap();
     let set = |key: fn(u64) -> String| {
         let mut set = cmd("MSETNX");
         for n in 0..10 {

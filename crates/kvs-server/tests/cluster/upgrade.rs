@@ -7,13 +7,13 @@ use std::process::Output;
 
 use redis::cmd;
 
-use crate::audit::exchange;
 use crate::client::Client;
-use crate::cluster::{Cluster, stdout_of};
+use crate::cluster::Cluster;
 use crate::history::History;
 use crate::load::Load;
-use crate::membership::{assert_nothing_lost, wait_for_rebalance};
-use crate::until;
+use crate::membership::assert_nothing_lost;
+use crate::support::{exchange, stdout_of};
+use crate::{until, until_contains, until_true};
 
 #[test]
 #[ignore = "`cargo xtask test --thorough` builds the release for it"]
@@ -38,7 +38,7 @@ fn a_ring_of_the_third_release_is_upgraded_and_grows() {
 fn the_demo_works_before_during_and_after_an_upgrade() {
     let mut cluster = Cluster::start_program(&release("KVS_SECOND_RELEASE"), 3);
     let leader_after_demo = |cluster: &Cluster| {
-        let kvs = |words: &[&str]| stdout_of(cluster.command_line(words).output().unwrap());
+        let kvs = |words: &[&str]| cluster.run(words);
         assert!(kvs(&["demo"]).contains("Leicester City: rank 1 of 20"));
         kvs(&["leaderboard", "top", "table/English Premier League/2015/16", "-n", "1"])
     };
@@ -46,11 +46,10 @@ fn the_demo_works_before_during_and_after_an_upgrade() {
     for n in 0..3 {
         cluster[n].terminate();
         cluster[n].program = env!("CARGO_BIN_EXE_kvs").into();
-        cluster[n].start();
-        cluster.wait_for_all();
+        cluster.start_node(n);
     }
     assert_eq!(leader_after_demo(&cluster), "1  Leicester City  81.50320068\n");
-    until(|| "no upgrade".to_owned(), || upgrade(&cluster).status.success().then_some(()));
+    until_true("no upgrade", || upgrade(&cluster).status.success());
     for address in cluster.resp_addrs() {
         let is_upgraded = || Client::new(address).ring().ok().filter(|ring| ring["level"] == 3);
         until(|| format!("{address} stays at level 1"), is_upgraded);
@@ -65,13 +64,11 @@ fn passwords_are_salted_only_after_an_upgrade() {
     let restart = |cluster: &mut Cluster, n: usize| {
         cluster[n].terminate();
         cluster[n].program = env!("CARGO_BIN_EXE_kvs").into();
-        cluster[n].start();
-        cluster.wait_for_all();
+        cluster.start_node(n);
     };
     let nodes = cluster.resp_addrs();
     let wait_for_reply = |n: usize, requests: &str, part: &str| {
-        let replies = || exchange(nodes[n], &format!("{requests}\r\nQUIT\r\n"));
-        until(replies, || replies().contains(part).then_some(()));
+        until_contains(part, || exchange(nodes[n], &format!("{requests}\r\nQUIT\r\n")));
     };
     restart(&mut cluster, 0);
     wait_for_reply(0, "ACL SETUSER app on >pw ~* +@all -pfcount -config|rewrite", "+OK\r\n+OK");
@@ -82,13 +79,13 @@ fn passwords_are_salted_only_after_an_upgrade() {
     let newer = Cluster::start(3, &["--buckets", "8"]);
     let archive = newer.directory().join("backup.zip").to_str().unwrap().to_owned();
     exchange(newer.resp_addrs()[0], "ACL SETUSER ops on >pw\r\nQUIT\r\n");
-    stdout_of(newer.command_line(&["dump", "save", &archive]).output().unwrap());
-    let refused = cluster.command_line(&["dump", "load", &archive]).output().unwrap();
+    newer.run(&["dump", "save", &archive]);
+    let refused = cluster.output(&["dump", "load", &archive]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("salted passwords"), "{refused:?}");
 
     restart(&mut cluster, 1);
     restart(&mut cluster, 2);
-    until(|| "no upgrade".to_owned(), || upgrade(&cluster).status.success().then_some(()));
+    until_true("no upgrade", || upgrade(&cluster).status.success());
     wait_for_reply(1, "AUTH app pw\r\nACL WHOAMI", "$3\r\napp");
     wait_for_reply(0, "ACL SETUSER app >pw\r\nACL LIST", "user app on #pbkdf2:");
     wait_for_reply(2, "AUTH app pw\r\nACL WHOAMI", "$3\r\napp");
@@ -126,8 +123,7 @@ fn upgrade_from(old: &Path, level: u16) {
             cluster[n].terminate();
             cluster[n].program = binary.to_owned();
             history.wait_for_progress();
-            cluster[n].start();
-            cluster.wait_for_all();
+            cluster.start_node(n);
             load.wait_for_progress(100);
             history.wait_for_progress();
         };
@@ -140,8 +136,7 @@ fn upgrade_from(old: &Path, level: u16) {
         );
         cluster[2].terminate();
         is_refused(&cluster, "n2 must confirm");
-        cluster[2].start();
-        cluster.wait_for_all();
+        cluster.start_node(2);
 
         // Until the level is raised, a node can be rolled back.
         restart(&mut cluster, 1, old);
@@ -153,10 +148,8 @@ fn upgrade_from(old: &Path, level: u16) {
         assert!(stdout_of(until(|| "no upgrade".to_owned(), upgraded)).contains("feature level 3"));
         assert_eq!(ring()["level"], 3);
 
-        let mut node = cluster.new_member("n3", &[]);
-        node.start();
-        cluster.add(node);
-        wait_for_rebalance(&cluster);
+        cluster.join("n3");
+        cluster.wait_for_rebalance();
         load.wait_for_progress(100);
         history.wait_for_progress();
     });
@@ -170,7 +163,7 @@ fn upgrade_from(old: &Path, level: u16) {
 
 /// Runs `kvs ring upgrade` on node 0, which is the first to get the new release.
 fn upgrade(cluster: &Cluster) -> Output {
-    crate::startup::ring(cluster.resp_addrs()[0], &["upgrade"])
+    cluster[0].output(&["ring", "upgrade"])
 }
 
 #[track_caller]

@@ -4,11 +4,10 @@ use std::net::SocketAddr;
 
 use redis::{Connection, RedisResult, cmd};
 
-use crate::audit::exchange;
-use crate::authentication::write;
-use crate::cluster::{Cluster, stdout_of};
+use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::until;
+use crate::support::{exchange, stdout_of, write};
+use crate::{retry, until};
 
 fn connect(address: SocketAddr, login: &str) -> RedisResult<Connection> {
     redis::Client::open(format!("redis://{login}{address}"))?.get_connection()
@@ -19,13 +18,12 @@ fn send(connection: &mut Connection, request: &str) -> RedisResult<String> {
 }
 
 fn key_count(connection: &mut Connection) -> u64 {
-    until(|| "no key count".to_owned(), || cmd("DBSIZE").query::<u64>(connection).ok())
+    retry("no key count", || cmd("DBSIZE").query::<u64>(connection))
 }
 
 fn requires_login(node: &Node) -> bool {
-    let request = "GET /v1/ring HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n";
     exchange(node.addresses().resp, "PING\r\nQUIT\r\n").starts_with("-NOAUTH")
-        && exchange(node.addresses().http, request).starts_with("HTTP/1.1 401")
+        && node.get("/v1/ring").starts_with("HTTP/1.1 401")
 }
 
 #[test]
@@ -35,7 +33,7 @@ fn users_hold_on_every_node_and_are_backed_up() {
     let ops_file = write(&directory, "ops", "ops-secret\n");
     let run = |words: &str, more: &[&str]| {
         let words: Vec<_> = words.split(' ').chain(more.iter().copied()).collect();
-        cluster.command_line(&words).output().unwrap()
+        cluster.output(&words)
     };
     let as_ops = |words: &str, more: &[&str]| {
         run(words, &[more, &["--user", "ops", "--password-file", &ops_file]].concat())
@@ -52,7 +50,7 @@ fn users_hold_on_every_node_and_are_backed_up() {
     let shop_file = write(&directory, "shop", &new);
     let [old, new] = [old, new].map(|password| format!("shop:{}@", password.trim()));
     for (node, address) in cluster.nodes().iter().zip(&nodes) {
-        until(|| format!("{} lacks the new password", node.name), || connect(*address, &new).ok());
+        retry(&format!("{} lacks the new password", node.name), || connect(*address, &new));
         assert!(connect(*address, &old).is_ok() && requires_login(node));
     }
     let listed: Vec<String> =
@@ -72,7 +70,7 @@ fn users_hold_on_every_node_and_are_backed_up() {
     stdout_of(run("feed add shop:log sold --user shop --password-file", &[&shop_file]));
     assert_eq!(key_count(&mut shop), 1);
     let mut ops = connect(nodes[1], "ops:ops-secret@").unwrap();
-    until(|| "no flush".to_owned(), || send(&mut ops, "FLUSHALL").ok());
+    retry("no flush", || send(&mut ops, "FLUSHALL"));
     assert_eq!(key_count(&mut shop), 0);
     let archive = directory.join("backup.zip").to_str().unwrap().to_owned();
     stdout_of(as_ops("dump save", &[&archive]));
@@ -88,12 +86,8 @@ fn users_hold_on_every_node_and_are_backed_up() {
     assert!(requires_login(&cluster[0]));
     assert!(connect(nodes[0], "ops:ops-secret@").is_ok());
 
-    let mut fresh = Node::new(&directory, "fresh", &["--password-file", &ops_file]);
-    fresh.start();
+    let fresh = Node::started_in(&directory, "fresh", &["--password-file", &ops_file]);
     let address = fresh.addresses().resp;
-    let mut load = std::process::Command::new(env!("CARGO_BIN_EXE_kvs"));
-    load.args(["dump", "load", &archive, "--connect", &address.to_string()]);
-    load.args(["--password-file", &ops_file]);
-    stdout_of(load.output().unwrap());
-    until(|| "the users are not restored".to_owned(), || connect(address, &new).ok());
+    fresh.run(&["dump", "load", &archive, "--password-file", &ops_file]);
+    retry("the users are not restored", || connect(address, &new));
 }

@@ -1,20 +1,16 @@
 //! Recovery after a majority of the voters is permanently lost.
 
-use std::process::{Command, Output};
+use std::process::Output;
 
-use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::load::Load;
 use crate::node::Node;
+use crate::support::kvs_command;
 use crate::until;
 
 fn recover(node: &Node, flags: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_kvs"))
-        .args(["ring", "recover-voters", "--data-dir"])
-        .arg(&node.data)
-        .args(flags)
-        .output()
-        .unwrap()
+    let mut command = kvs_command(&["ring", "recover-voters", "--data-dir"]);
+    command.arg(&node.data).args(flags).output().unwrap()
 }
 
 #[test]
@@ -26,7 +22,7 @@ fn the_survivor_recovers_and_accepts_new_voters() {
     // Make sure that all three nodes have the data, because this test is not about data loss.
     written.assert_readable_on(&cluster.resp_addrs());
     let version = |node: &Node| {
-        let ring = Client::new(node.addresses().resp).ring().ok()?;
+        let ring = node.client().ring().ok()?;
         ring["layout_version"].as_u64()
     };
     let before = version(&cluster[2]).unwrap();
@@ -75,14 +71,7 @@ fn the_survivor_recovers_and_accepts_new_voters() {
         || "the layout does not change".to_owned(),
         || (version(&cluster[2])? >= before + 2).then_some(()),
     );
-    until(
-        || "not all nodes are voters again".to_owned(),
-        || {
-            let ring = Client::new(cluster[0].addresses().resp).ring().ok()?;
-            let members = ring["members"].as_array()?;
-            members.iter().all(|member| member["role"] != "learner").then_some(())
-        },
-    );
+    cluster[0].wait_for_voters();
     written.assert_readable_on(&cluster.resp_addrs());
     cluster.assert_healthy();
     // The rejoined nodes are voters, so the cluster now tolerates losing the survivor.

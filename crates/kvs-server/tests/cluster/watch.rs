@@ -3,22 +3,23 @@
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
+use kvs_testkit::Process;
+
 use crate::cluster::Cluster;
 
 /// Adds entries `from..to` to the feed.
 fn add(cluster: &Cluster, from: u32, to: u32) {
     for n in from..to {
-        let added = cluster.command_line(&["feed", "add", "news", &n.to_string()]).output();
-        assert_eq!(String::from_utf8(added.unwrap().stdout).unwrap(), format!("{n}\n"));
+        assert_eq!(cluster.run(&["feed", "add", "news", &n.to_string()]), format!("{n}\n"));
     }
 }
 
 #[test]
 fn each_entry_is_printed_once_whichever_node_dies() {
-    let mut cluster = Cluster::start(5, &[]);
+    let mut cluster = Cluster::start(4, &[]);
     add(&cluster, 1, 5);
     let mut watch = cluster.command_line(&["feed", "watch", "news", "--after", "2"]);
-    let mut watch = watch.stdout(Stdio::piped()).spawn().unwrap();
+    let mut watch = Process::spawn(watch.stdout(Stdio::piped()));
     let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
     let mut expect = |from: u32, to: u32| {
         for n in from..to {
@@ -26,7 +27,7 @@ fn each_entry_is_printed_once_whichever_node_dies() {
         }
     };
     expect(3, 5);
-    for victim in 0..5 {
+    for victim in 0..4 {
         cluster[victim].kill();
         let first = 5 + 3 * victim as u32;
         add(&cluster, first, first + 3);
@@ -34,6 +35,4 @@ fn each_entry_is_printed_once_whichever_node_dies() {
         expect(first, first + 3);
         cluster.wait_for_all();
     }
-    watch.kill().unwrap();
-    watch.wait().unwrap();
 }

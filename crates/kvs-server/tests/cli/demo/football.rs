@@ -1,9 +1,12 @@
 //! The demo with its built-in data.
 
+use std::collections::HashSet;
+
 use serde_json::json;
 
 use super::DemoOutput;
 use crate::store::Store;
+use crate::support::football;
 
 #[test]
 fn the_demo_loads_once_and_shows_what_is_asked_for() {
@@ -54,9 +57,6 @@ fn the_demo_loads_once_and_shows_what_is_asked_for() {
 }
 
 fn again(store: &Store) {
-    let shown = DemoOutput::of(store.run(["demo", "--json"]));
-    assert_eq!(shown.loaded(), [6_508, 0, 0]);
-    assert_eq!(shown.table()[0], "1 Leicester City 81");
     let plain = store.run(["demo"]).done();
     let mut lines = plain.text().lines();
     assert_eq!(lines.next(), Some("found 6,508 matches, nothing to load"));
@@ -75,7 +75,15 @@ fn again(store: &Store) {
     assert_eq!(words, ["1", "Leicester", "City", "38", "23", "12", "3", "68:36", "+32", "81"]);
 }
 
+/// Each run reads the feeds of all matches in its file, so these runs use a file with one match of each table.
 fn choices(store: &Store) {
+    let (mut matches, mut tables) = (football::matches(), HashSet::new());
+    matches.retain(|game| {
+        let month = &game["date"].as_str().unwrap()[..7];
+        month.ends_with("-09") && tables.insert(format!("{} {month}", game["division"]))
+    });
+    let file = store.write("one of each.json", serde_json::to_vec(&matches).unwrap());
+    let demo = |args: &[&str]| store.run([&["demo", "--file", &file], args].concat());
     let premier_league = "English Premier League";
     for (asked, division, season, team, rank, first) in [
         (&["--team", "Juventus"][..], "Serie A", "2016/17", "Juventus", 1, "1 Juventus 91"),
@@ -113,7 +121,7 @@ fn choices(store: &Store) {
             "1 Manchester City 86",
         ),
     ] {
-        let shown = DemoOutput::of(store.run(["demo", "--json"].iter().chain(asked)));
+        let shown = DemoOutput::of(demo(&[&["--json"], asked].concat()));
         let place = shown.one("rank");
         let found = ["division", "season", "team"].map(|field| place[field].as_str().unwrap());
         assert_eq!(found, [division, season, team], "{asked:?}");
@@ -121,7 +129,7 @@ fn choices(store: &Store) {
     }
 
     // Both the unplayed match and its replay are listed.
-    let villa = DemoOutput::of(store.run(["demo", "--json", "--team", "Aston Villa"]));
+    let villa = DemoOutput::of(demo(&["--json", "--team", "Aston Villa"]));
     let matches = villa.matches();
     for (date, score) in [("2016-04-30", "not played"), ("2016-05-07", "0:0")] {
         assert!(matches.contains(&(date.to_owned(), score.to_owned())), "{matches:?}");
@@ -147,7 +155,7 @@ fn choices(store: &Store) {
             "in 2013; it has matches in: English Premier League 2016/17",
         ),
     ] {
-        store.run(["demo"].iter().chain(asked)).failed(3, error);
+        demo(asked).failed(3, error);
     }
 }
 

@@ -4,6 +4,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
 
+use kvs_testkit::blocking::until_true;
 use serde_json::Value;
 
 use super::{DemoOutput, record};
@@ -38,9 +39,10 @@ fn bytes_below(dir: &Path) -> u64 {
 fn load_and_kill(load: &mut Command, dir: &Path, growth: u64) {
     let until = bytes_below(dir) + growth;
     let mut child = load.spawn().unwrap();
-    while bytes_below(dir) < until {
+    until_true("the load writes nothing", || {
         assert_eq!(child.try_wait().unwrap(), None, "all was loaded in less than {until} bytes");
-    }
+        bytes_below(dir) >= until
+    });
     child.kill().unwrap();
     assert_eq!(child.wait().unwrap().code(), None, "all was loaded before it could be killed");
 }
@@ -50,32 +52,37 @@ fn a_killed_load_resumes_without_duplicates() {
     let store = Store::new();
     for backend in backends() {
         // The `fs` backend, with one file per row, is slow.
-        let count = if backend == "fs" { 300 } else { 5_000 };
+        let count = if backend == "fs" { 300 } else { 2_500 };
         let file = store.write("matches.json", serde_json::to_vec(&records(count)).unwrap());
         let count = count as u64;
-        let demo = |dir, args: &[&str]| {
-            let demo = ["--json", "--backend", backend, "--data-dir", dir, "demo", "--file", &file];
+        let demo_of = |file: &str, dir: &str, args: &[&str]| {
+            let demo = ["--json", "--backend", backend, "--data-dir", dir, "demo", "--file", file];
             store.command(demo.into_iter().chain(args.iter().copied()))
         };
+        let demo = |dir: &str| demo_of(&file, dir, &[]);
         let (clean, killed) = (format!("{backend}-clean"), format!("{backend}-killed"));
-        let shown = DemoOutput::of(ended(demo(&clean, &[]).spawn().unwrap()));
+        let shown = DemoOutput::of(ended(demo(&clean).spawn().unwrap()));
         assert_eq!(shown.loaded(), [count, count, 3 * count], "{backend}");
 
         let bytes = bytes_below(&store.path(&clean));
         for _ in 0..3 {
-            load_and_kill(&mut demo(&killed, &[]), &store.path(&killed), bytes / 8);
+            load_and_kill(&mut demo(&killed), &store.path(&killed), bytes / 8);
         }
         let [found, loaded, entries] =
-            DemoOutput::of(ended(demo(&killed, &[]).spawn().unwrap())).loaded();
+            DemoOutput::of(ended(demo(&killed).spawn().unwrap())).loaded();
         assert!(
             found == count && 0 < loaded && entries < 3 * count,
             "{backend}: {loaded} {entries}"
         );
 
+        let again = DemoOutput::of(ended(demo(&killed).spawn().unwrap()));
+        assert_eq!(again.loaded(), [count, 0, 0], "{backend}");
+        // With a file of one match, a run reads few feeds.
+        let first = store.write("first.json", serde_json::to_vec(&records(1)).unwrap());
         for team in ["Team 0-0", "Team 1-7", "Team 2-19"] {
             let [clean, killed] = [&clean, &killed].map(|dir| {
-                let shown = DemoOutput::of(ended(demo(dir, &["--team", team]).spawn().unwrap()));
-                assert_eq!(shown.loaded(), [count, 0, 0], "{backend}");
+                let shown =
+                    DemoOutput::of(ended(demo_of(&first, dir, &["--team", team]).spawn().unwrap()));
                 shown.0[1..].to_vec()
             });
             assert_eq!(clean, killed, "{backend} {team}");

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
-use crate::TIMEOUT;
+use kvs_testkit::blocking::TIMEOUT;
 
 pub(crate) struct Raw(BufReader<TcpStream>);
 

@@ -4,12 +4,16 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::thread;
 
-use crate::until;
+use kvs_testkit::blocking::{until, until_contains};
+use kvs_testkit::{Process, signal};
+use tempfile::TempDir;
+
+use super::{get, kvs_command, stdout_of};
 
 /// The number of log lines that a failed test prints.
 const LOG_LINES_SHOWN: usize = 40;
@@ -39,8 +43,10 @@ pub(crate) struct Node {
     pub(crate) buckets: Option<u32>,
     log: PathBuf,
     addresses: Addresses,
-    child: Option<Child>,
+    child: Option<Process>,
     first_line: Option<Receiver<String>>,
+    /// The parent of its data directory, unless the test owns that.
+    temporary: Option<TempDir>,
 }
 
 impl Node {
@@ -62,7 +68,25 @@ impl Node {
             addresses,
             child: None,
             first_line: None,
+            temporary: None,
         }
+    }
+
+    /// Starts a node with its data and log in `directory`.
+    #[track_caller]
+    pub(crate) fn started_in(directory: &Path, name: &str, flags: &[&str]) -> Self {
+        let mut node = Self::new(directory, name, flags);
+        node.start();
+        node
+    }
+
+    /// Starts a node in its own temporary directory.
+    #[track_caller]
+    pub(crate) fn started(flags: &[&str]) -> Self {
+        let directory = TempDir::new().unwrap();
+        let mut node = Self::started_in(directory.path(), "n", flags);
+        node.temporary = Some(directory);
+        node
     }
 
     /// Starts the process without waiting for it. A restarted node reuses its addresses.
@@ -85,6 +109,7 @@ impl Node {
             // These can't override the flags above, because each flag is accepted only once.
             .args(&self.flags)
             .env_remove("KVS_LOG")
+            .env_remove("KVS_PASSWORD_FILE")
             .envs(buckets.map(|buckets| ("KVS_BUCKETS", buckets.to_string())))
             .envs(self.variables.clone())
             .stdin(Stdio::null())
@@ -101,7 +126,7 @@ impl Node {
                 let _ = sender.send(std::mem::take(&mut line));
             }
         });
-        self.child = Some(child);
+        self.child = Some(Process(child));
         self.first_line = Some(receiver);
     }
 
@@ -132,6 +157,29 @@ impl Node {
         &self.addresses
     }
 
+    /// Runs the CLI against this node.
+    pub(crate) fn output(&self, words: &[&str]) -> Output {
+        let mut command = kvs_command(words);
+        command.args(["--connect", &self.addresses.resp.to_string()]).output().unwrap()
+    }
+
+    /// Runs the CLI against this node, asserts success, and returns its standard output.
+    #[track_caller]
+    pub(crate) fn run(&self, words: &[&str]) -> String {
+        stdout_of(self.output(words))
+    }
+
+    /// Sends an HTTP `GET` and returns the whole response.
+    pub(crate) fn get(&self, path: &str) -> String {
+        get(self.addresses.http, path)
+    }
+
+    /// Waits until the response to an HTTP `GET` contains `part`, and returns it.
+    #[track_caller]
+    pub(crate) fn wait_for_http(&self, path: &str, part: &str) -> String {
+        until_contains(part, || self.get(path))
+    }
+
     /// Sets the listen address for other nodes.
     pub(crate) fn rpc_addr(&mut self, rpc: SocketAddr) {
         self.addresses.rpc = rpc;
@@ -149,9 +197,7 @@ impl Node {
 
     /// Kills the process with SIGKILL.
     pub(crate) fn kill(&mut self) {
-        let mut child = self.child.take().expect("the node is running");
-        child.kill().unwrap();
-        child.wait().unwrap();
+        drop(self.child.take().expect("the node is running"));
     }
 
     /// Pauses the process with SIGSTOP.
@@ -234,19 +280,15 @@ impl Node {
         line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
     }
 
-    fn signal(&self, signal: &str) {
-        let id = self.child.as_ref().expect("the node is running").id().to_string();
-        assert!(Command::new("kill").args([signal, &id]).status().unwrap().success());
+    /// Sends a signal, written as for `kill`.
+    pub(crate) fn signal(&self, name: &str) {
+        signal(self.child.as_ref().expect("the node is running"), name);
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            // The process may already have exited.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.child = None;
         if thread::panicking() {
             let log = self.log();
             let lines: Vec<_> = log.lines().collect();
