@@ -8,7 +8,7 @@
 //! For records:
 //!
 //! - every read sees all earlier acknowledged writes, or newer ones;
-//! - deleted records stay deleted, and expired records are absent;
+//! - deleted records stay deleted, and expired records are absent, also after the clocks go back;
 //! - a write that was reported as *not applied* is never visible;
 //! - a batch is atomic;
 //! - all replicas of a key eventually converge.
@@ -25,14 +25,18 @@
 //! - a command is applied once, however often it is retried, by any client through any node.
 //!
 //! For [leaderboards](boards): every rank equals that of a sort, every idempotency key counts once, and every period closes
-//! once.
+//! once, and only when a majority of the clocks has reached its end.
 //!
 //! Each seed also selects a few [workloads]: a model of each data type, transactions, job queues and waiters.
 //!
-//! A key with a TTL survives a compaction under a wrong clock. With one link cut, every node serves every key. A large
-//! bucket becomes available again even if its only majority first needs a slow snapshot transfer.
+//! A key with a TTL survives a compaction under a wrong clock. A large bucket becomes
+//! available again even if its only majority first needs a slow snapshot transfer.
 //!
-//! For [backups](backup): nothing is written during a blocking backup, and a restore yields exactly what was saved.
+//! For [backups](backup): nothing is written during a blocking backup, a restore yields exactly what was saved, and a
+//! snapshot under load is one point in time.
+//!
+//! Most runs end with a [drill](scenario::Drill) on the healed cluster: a cut link, a lost zone, full disks, or a replacing
+//! restore. The cluster must keep serving, and hold exactly the saved data after the restore.
 //!
 //! You can disable a protocol [rule](rules), to show that one of these checks fails without it.
 //!

@@ -109,6 +109,10 @@ fn print_summary(run: &Run, wall_ms: u128) {
         run.world.time.ms() / 1000,
         run.hash,
     );
+    let Scenario { zones, level, drill, .. } = run.scenario;
+    let drill = drill.map_or("no drill".to_owned(), |drill| format!("drill {drill:?}"));
+    let snapshots = run.world.backups.snapshots().len();
+    println!("  {zones} zones, started at level {level}, {snapshots} snapshots, {drill}");
     let acknowledged = run.world.workloads.acknowledged().into_iter();
     let acknowledged: Vec<_> =
         acknowledged.map(|(name, count)| format!("{name} {count}")).collect();

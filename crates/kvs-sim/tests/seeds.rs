@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use clap::ValueEnum;
-use kvs_rng::layout::Quorum;
+use kvs_rng::layout::{Level, Quorum};
 use kvs_rng::replica::Condition;
 use kvs_sim::rules::Rule;
-use kvs_sim::scenario::Fault;
+use kvs_sim::scenario::{Drill, Fault};
 use kvs_sim::{Run, Scenario, run};
 
 fn report(run: &Run) -> String {
@@ -15,6 +15,16 @@ fn report(run: &Run) -> String {
     let Scenario { seed, nodes, late, .. } = run.scenario;
     let (nodes, what) = (nodes - late, violations.join("\n"));
     format!("{what}\n  to replay: cargo xtask sim --seed {seed} --nodes {nodes} --verbose")
+}
+
+fn has(scenario: &Scenario, is_it: fn(&Fault) -> bool) -> bool {
+    scenario.faults.iter().any(|(_, fault)| is_it(fault))
+}
+
+/// Returns the first scenario with `nodes` nodes and no late ones that `is_selected`.
+fn first_with(nodes: usize, is_selected: impl Fn(&Scenario) -> bool) -> Option<Scenario> {
+    let mut scenarios = (1..100_000).map(|seed| Scenario::new(seed, Some(nodes)));
+    scenarios.find(|scenario| scenario.late == 0 && is_selected(scenario))
 }
 
 #[test]
@@ -61,16 +71,40 @@ fn service_resumes_after_an_old_directory_and_a_long_absence() {
     }
 }
 
+/// The seed includes archives, whose files are outside the simulation.
 #[test]
-fn a_seed_replays_exactly() {
-    let scenario = |seed, nodes| Scenario::new(seed, Some(nodes));
-    let first = run(scenario(2, 4));
+fn a_seed_with_upgrades_a_snapshot_and_a_restore_replays_exactly() {
+    let scenario = first_with(3, |it| {
+        it.drill == Some(Drill::Restore)
+            && has(it, |fault| *fault == Fault::Upgrade(Level::V2))
+            && has(it, |fault| matches!(fault, Fault::Snapshot(_)))
+    });
+    let first = run(scenario.unwrap());
+    assert!(first.violations.is_empty(), "{}", report(&first));
+    assert!(!first.world.backups.snapshots().is_empty(), "no snapshot was taken");
+    assert!(first.world.reports().values().all(|it| it.layout.level() == Level::LATEST));
+
     // Another run between them changes nothing.
-    let short = Scenario { lasts_ms: 1_000, short_logs: false, drill: None, ..scenario(3, 3) };
-    run(Scenario { nodes: 3, late: 0, faults: Vec::new(), ..short });
-    let second = run(scenario(2, 4));
-    assert_eq!(first.hash, second.hash);
+    let short = Scenario { lasts_ms: 1_000, short_logs: false, ..Scenario::new(3, Some(3)) };
+    run(Scenario { nodes: 3, late: 0, drill: None, faults: Vec::new(), ..short });
+    let second = run(first.scenario);
+    assert_eq!((first.hash, first.world.time.ms()), (second.hash, second.world.time.ms()));
     assert_eq!(first.world.history.operations(), second.world.history.operations());
+}
+
+#[test]
+fn a_ring_survives_a_lost_zone_a_frozen_owner_and_hang_ups() {
+    let scenario = first_with(4, |it| {
+        (it.zones, it.drill) == (3, Some(Drill::LoseZone))
+            && it.quorum == Quorum { n: 3, w: 2, r: 2 }
+            && !has(it, |fault| {
+                matches!(fault, Fault::SetQuorum(_) | Fault::Leave(_) | Fault::Lose(_))
+            })
+            && has(it, |fault| matches!(fault, Fault::FreezeOwner(_)))
+            && has(it, |fault| matches!(fault, Fault::HangUp(_)))
+    });
+    let run = run(Scenario { short_logs: false, ..scenario.unwrap() });
+    assert!(run.violations.is_empty(), "{}", report(&run));
 }
 
 #[test]
@@ -103,9 +137,7 @@ fn rings_are_correct_while_they_change() {
         |fault| matches!(fault, Fault::Save(_)),
         |fault| matches!(fault, Fault::Sleep(_)),
     ];
-    let has_all = |scenario: &Scenario| {
-        kinds.iter().all(|is_it| scenario.faults.iter().any(|(_, fault)| is_it(fault)))
-    };
+    let has_all = |scenario: &Scenario| kinds.iter().all(|is_it| has(scenario, *is_it));
     let scenarios = (1..10_000).map(|seed| Scenario::new(seed, Some(4)));
     let has_loaded = scenarios.filter(has_all).take(8).any(|scenario| {
         let run = run(scenario);
