@@ -252,9 +252,7 @@ async fn a_cluster_round_trips_through_an_archive() {
     }
     kvs.save(&first, ignore).await.unwrap();
 
-    let any_port = "127.0.0.1:0".parse().unwrap();
-    let config = kvs::ClusterConfig::new(temp.path().join("node"), any_port);
-    let node = Kvs::cluster(config).await.unwrap();
+    let node = crate::nodes::start_node(temp.path()).await;
     // An entity with the same name is replaced, whatever its type. Other data stays.
     node.sorted::<u64>("feed").insert(&3).await.unwrap();
     node.feed::<Vec<u8>>("long").add_all(&long[..3_000]).await.unwrap();

@@ -4,16 +4,15 @@ use std::path::Path;
 
 use futures_util::TryStreamExt;
 use kvs::file::source;
-use kvs::{Backend, ClusterConfig, DbaError, Expiry, ExpiryCondition, Kvs, Options};
+use kvs::{Backend, DbaError, Expiry, ExpiryCondition, Kvs, Options};
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
-use crate::files::cluster;
+use crate::nodes::{cluster, node_config, start_node};
 
 async fn single_node(directory: &Path, backend: Backend) -> Kvs {
-    let mut config = ClusterConfig::new(directory.join("node"), "127.0.0.1:0".parse().unwrap());
+    let mut config = node_config(&directory.join("node"));
     config.storage = Options::new().backend(backend);
-    config.node.hashing = Some(kvs::cluster::Hashing::new(32, 64).unwrap());
     Kvs::cluster(config).await.unwrap()
 }
 
@@ -79,8 +78,7 @@ async fn a_backup_keeps_the_ttl_and_revives_no_deleted_rows() {
     set.expire(Expiry::AtMs(at_ms), ExpiryCondition::Always).await.unwrap();
     kvs.save(&path, |_| {}).await.unwrap();
 
-    let config = ClusterConfig::new(directory.path().join("node"), "127.0.0.1:0".parse().unwrap());
-    let node = Kvs::cluster(config).await.unwrap();
+    let node = start_node(directory.path()).await;
     node.load(&path, |_| {}).await.unwrap();
     node.save(&path, |_| {}).await.unwrap();
     for copy in [&node, &restored(&path).await] {
@@ -140,8 +138,7 @@ async fn indexes_agree_with_the_data_after_a_restore_into_the_same_cluster() {
     use serde_json::{Value, json};
 
     let directory = tempfile::tempdir().unwrap();
-    let config = ClusterConfig::new(directory.path().join("node"), "127.0.0.1:0".parse().unwrap());
-    let kvs = Kvs::cluster(config).await.unwrap();
+    let kvs = start_node(directory.path()).await;
     let [first, second] = ["1.zip", "2.zip"].map(|name| directory.path().join(name));
     let clubs = kvs.table::<u8, Value>("clubs", &Indexes::new()).await.unwrap();
     let put = async |number: u8, team: &str| {

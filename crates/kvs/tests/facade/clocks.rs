@@ -11,6 +11,8 @@ use kvs_core::testing::SkewedClock;
 use kvs_testkit::eventually as until;
 use tempfile::{TempDir, tempdir};
 
+use crate::nodes::node_config;
+
 /// Enough keys for each node to own some.
 const KEYS: usize = 24;
 const HOUR: Expiry = Expiry::After(Duration::from_secs(3_600));
@@ -62,8 +64,8 @@ fn true_ms() -> u64 {
 async fn ring(nodes: u8) -> (Vec<Machine>, TempDir) {
     let (dir, mut machines) = (tempdir().unwrap(), Vec::<Machine>::new());
     for node in 0..nodes {
-        let (listen, clock) = ("127.0.0.1:0".parse().unwrap(), Arc::<SkewedClock>::default());
-        let mut config = ClusterConfig::new(dir.path().join(node.to_string()), listen);
+        let clock = Arc::<SkewedClock>::default();
+        let mut config = node_config(&dir.path().join(node.to_string()));
         let majority = nodes / 2 + 1;
         match machines.first() {
             Some(founder) => config.node.join = vec![founder.config.node.listen.to_string()],

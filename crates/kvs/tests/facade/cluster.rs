@@ -6,6 +6,8 @@ use kvs::cluster::NodeError;
 use kvs::{ClusterConfig, Error, Kvs, Options};
 use kvs_core::entity::{EntityStore, LocalEntities};
 
+use crate::nodes::start_node;
+
 #[tokio::test]
 async fn node_and_embedded_directories_are_not_interchangeable() {
     let temp = tempfile::tempdir().unwrap();
@@ -33,8 +35,7 @@ async fn node_and_embedded_directories_are_not_interchangeable() {
 #[tokio::test]
 async fn bulk_writes_work_on_a_cluster() {
     let temp = tempfile::tempdir().unwrap();
-    let config = ClusterConfig::new(temp.path(), "127.0.0.1:0".parse().unwrap());
-    let kvs = Kvs::cluster(config).await.unwrap();
+    let kvs = start_node(temp.path()).await;
     let numbers: Vec<u32> = (0..200).collect();
     kvs.put_all(numbers.iter().map(|n| (n.to_string(), n))).await.unwrap();
     assert_eq!(kvs.get("199").await.unwrap(), Some(199_u32));
@@ -64,8 +65,7 @@ async fn opened(dir: &std::path::Path) -> Result<Kvs, Error> {
 #[tokio::test]
 async fn file_chunks_are_not_listed_as_records() {
     let temp = tempfile::tempdir().unwrap();
-    let config = ClusterConfig::new(temp.path(), "127.0.0.1:0".parse().unwrap());
-    let kvs = Kvs::cluster(config).await.unwrap();
+    let kvs = start_node(temp.path()).await;
     let files = kvs.files("replays");
     let content = Box::pin(stream::iter([Ok(vec![7; 3_000_000])]));
     files.put("final.bin", content).await.unwrap();
@@ -79,8 +79,7 @@ async fn file_chunks_are_not_listed_as_records() {
 #[tokio::test]
 async fn data_types_refuse_to_write_to_a_bare_ring() {
     let temp = tempfile::tempdir().unwrap();
-    let config = ClusterConfig::new(temp.path(), "127.0.0.1:0".parse().unwrap());
-    let kvs = Kvs::cluster(config).await.unwrap();
+    let kvs = start_node(temp.path()).await;
     let ring = kvs.records();
 
     let feed = kvs_feed::Feed::<u32>::new(ring.clone(), b"feed");

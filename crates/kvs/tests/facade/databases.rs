@@ -88,8 +88,7 @@ async fn a_backup_keeps_all_databases() {
         assert_eq!(old.get::<u8>("record").await.unwrap(), None);
         old.shutdown().await;
 
-        let config = kvs::ClusterConfig::new(directory.path().join("node"), address);
-        let node = Kvs::cluster(config).await.unwrap();
+        let node = crate::nodes::start_node(directory.path()).await;
         database(&node, 2).load(&path, |_| {}).await.unwrap();
         assert_filled(&node).await;
         database(&node, 2).save(&path, |_| {}).await.unwrap();

@@ -2,14 +2,14 @@
 
 use std::cell::Cell;
 use std::ops::Range;
-use std::path::Path;
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use kvs::cluster::{Hashing, Quorum};
-use kvs::{ClusterConfig, FileError, Files, Kvs};
+use kvs::{FileError, Files, Kvs};
 use kvs_rng::log::Owner;
 use tokio::time::{sleep, timeout};
+
+use crate::nodes::cluster;
 
 /// A timeout that only a hang can reach, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -105,34 +105,4 @@ where
         }
     };
     timeout(TIMEOUT, insist).await.expect("the operation kept failing")
-}
-
-/// Starts `count` nodes, and waits until they see each other.
-pub(crate) async fn cluster(temp: &Path, count: usize) -> Vec<Kvs> {
-    let mut nodes: Vec<Kvs> = Vec::new();
-    for node in 0..count {
-        let dir = temp.join(node.to_string());
-        let mut config = ClusterConfig::new(dir, "127.0.0.1:0".parse().unwrap());
-        config.node.hashing = Some(Hashing::new(32, 64).unwrap());
-        match nodes.first() {
-            Some(founder) => {
-                config.node.join = vec![founder.node().unwrap().address().to_string()];
-            }
-            None => config.node.quorum = Some(Quorum { n: 3, w: 2, r: 2 }),
-        }
-        nodes.push(Kvs::cluster(config).await.unwrap());
-    }
-    let all_up = async {
-        for kvs in &nodes {
-            let up = async || {
-                let status = kvs.node().unwrap().status().await.unwrap();
-                status.members.iter().filter(|member| member.state.is_some()).count()
-            };
-            while up().await < count {
-                sleep(PAUSE).await;
-            }
-        }
-    };
-    timeout(TIMEOUT, all_up).await.expect("the nodes don't see each other");
-    nodes
 }

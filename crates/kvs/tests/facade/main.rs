@@ -23,6 +23,8 @@ mod hashes;
 mod live;
 #[cfg(feature = "search")]
 mod names;
+#[cfg(feature = "cluster")]
+mod nodes;
 mod records;
 mod restores;
 mod timelines;

@@ -135,20 +135,15 @@ async fn users_are_kept_unless_there_are_none_or_the_options_replace_them() {
 
 #[cfg(feature = "cluster")]
 mod cluster {
-    use kvs::{ClusterConfig, DbaError};
+    use kvs::DbaError;
 
     use super::*;
-
-    async fn node(directory: &Path) -> Kvs {
-        let mut config = ClusterConfig::new(directory.join("node"), "127.0.0.1:0".parse().unwrap());
-        config.node.hashing = Some(kvs::cluster::Hashing::new(32, 64).unwrap());
-        Kvs::cluster(config).await.unwrap()
-    }
+    use crate::nodes::start_node;
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_node_restores_parts_and_replaces() {
         let directory = tempfile::tempdir().unwrap();
-        let kvs = node(directory.path()).await;
+        let kvs = start_node(directory.path()).await;
         restores_parts_and_replaces(&kvs, &directory.path().join("zip")).await;
         kvs.shutdown().await;
     }
@@ -156,7 +151,7 @@ mod cluster {
     #[tokio::test(flavor = "multi_thread")]
     async fn an_interrupted_restore_blocks_writes_until_it_is_repeated_or_aborted() {
         let directory = tempfile::tempdir().unwrap();
-        let (kvs, path) = (node(directory.path()).await, directory.path().join("zip"));
+        let (kvs, path) = (start_node(directory.path()).await, directory.path().join("zip"));
         let (node, replace) = (kvs.node().unwrap(), RestoreOptions::default().replace(true));
         kvs.put("a", &1).await.unwrap();
         kvs.save(&path, |_| {}).await.unwrap();
@@ -189,7 +184,7 @@ mod cluster {
     #[tokio::test(flavor = "multi_thread")]
     async fn only_a_full_restore_of_an_archive_with_users_changes_them() {
         let directory = tempfile::tempdir().unwrap();
-        let kvs = node(directory.path()).await;
+        let kvs = start_node(directory.path()).await;
         let [without, with] = ["without", "with"].map(|name| directory.path().join(name));
         let (users, replace) =
             (kvs.register::<u8>(kvs::USERS), RestoreOptions::default().replace(true));
