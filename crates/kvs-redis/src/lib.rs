@@ -56,6 +56,8 @@ use kvs_frontend::status::Node;
 use state::Records;
 
 pub use call::Server;
+#[doc(hidden)]
+pub use connection::InMemoryPort;
 pub use connection::listen;
 pub use state::{Endpoint, Topology};
 

@@ -17,7 +17,7 @@ use crate::call::{
     Call, Client, Command, Flag, Handler, access, database, finish_reply, show_to_monitors,
 };
 use crate::commands::registry;
-use crate::script::{Host, Invocation};
+use crate::script::{Host, Invocation, block_on};
 use crate::state::ClientInfo;
 use crate::wire::{ErrorReply, Protocol, Reply, Request};
 
@@ -104,13 +104,13 @@ impl ScriptHost {
         match command.handler {
             Handler::Async(handler) if LISTINGS.contains(&command.name) => {
                 let reply =
-                    self.runtime.block_on(handler(self.call(None, protocol), request.clone()));
+                    block_on(&self.runtime, handler(self.call(None, protocol), request.clone()));
                 let transaction =
                     Transaction { host: self, locks: &self.locks, database: self.database.get() };
                 Ok(transaction.with_own_writes(&request, reply))
             }
             Handler::Async(handler) if !command.has(Flag::NoMulti) => {
-                Ok(self.runtime.block_on(handler(self.call(self.transaction(), protocol), request)))
+                Ok(block_on(&self.runtime, handler(self.call(self.transaction(), protocol), request)))
             }
             Handler::Sync(handler) if !command.has(Flag::NoMulti) => {
                 let mut client = self.client(protocol);

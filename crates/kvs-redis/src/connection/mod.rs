@@ -5,11 +5,13 @@
 //!   limits the commands in flight, and [`batcher`] combines those in databases 1 to 15.
 //! - [`audit`], [`trace`], [`meter`] and [`latency`] report each command to the logs, the statistics and the metrics.
 //! - [`outage`] sends clients to other nodes, and [`undelivered`] finds the pops whose client has left.
+//! - [`in_memory`] replaces the listener in the simulation.
 
 mod admission;
 mod audit;
 mod batcher;
 mod dispatch;
+mod in_memory;
 mod inbox;
 mod latency;
 pub(crate) mod listener;
@@ -20,5 +22,6 @@ pub(crate) mod serve;
 mod trace;
 pub(super) mod undelivered;
 
+pub use in_memory::InMemoryPort;
 pub use listener::listen;
 pub(crate) use serve::serve;

@@ -174,15 +174,20 @@ pub(super) async fn close(
     result: io::Result<()>,
     undelivered: &Mutex<Undelivered>,
 ) {
-    let mut pops = mem::take(&mut undelivered.lock().pops);
-    if pops.iter().any(|it| !it.is_withheld) {
-        let is_reset = match (result.map_err(|error| error.kind()), stream.socket()) {
+    let has_unconfirmed = undelivered.lock().pops.iter().any(|it| !it.is_withheld);
+    let is_reset = has_unconfirmed
+        && match (result.map_err(|error| error.kind()), stream.socket()) {
             (Err(ErrorKind::BrokenPipe | ErrorKind::ConnectionReset), _) | (_, None) => true,
             (_, Some(socket)) => is_reset(socket).await,
         };
-        pops.retain(|it| is_reset || it.is_withheld);
-    }
     drop(stream);
+    undo(server, undelivered, is_reset).await;
+}
+
+/// Undoes the withheld pops of a closed connection. If it was reset, the unconfirmed ones are undone too.
+pub(super) async fn undo(server: &Server, undelivered: &Mutex<Undelivered>, is_reset: bool) {
+    let mut pops = mem::take(&mut undelivered.lock().pops);
+    pops.retain(|it| is_reset || it.is_withheld);
     // The reverse order restores a list's order.
     put_back(server, pops.into_iter().rev().map(|it| (it.pop, it.reply))).await;
 }

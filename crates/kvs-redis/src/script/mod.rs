@@ -8,11 +8,13 @@
 //! - [`pool`] has the threads that run scripts, and [`vm`] the Lua state of each, which `sandbox.lua` restricts.
 //! - [`redis`] is the `redis` table. It runs commands through the [`Host`], and [`convert`] translates their replies.
 //! - [`libraries`] has the other functions that are written in Rust.
+//! - [`lockstep`] makes the threads deterministic in a simulation.
 
 mod cache;
 mod convert;
 mod host;
 mod libraries;
+mod lockstep;
 mod pool;
 mod redis;
 mod source;
@@ -36,6 +38,7 @@ use stop::Stop;
 use vm::Vm;
 
 pub(crate) use host::Host;
+pub(crate) use lockstep::block_on;
 
 /// How long the scripts of one transaction may run. Commands wait 3 seconds for a lock, so they outlast a script.
 const TIME_MAX: Duration = Duration::from_secs(2);
@@ -72,6 +75,11 @@ impl Scripts {
                 "ERR scripts are switched off on this node (--scripts false); nothing was changed",
             )
         })
+    }
+
+    /// Runs all scripts in [`lockstep`] with their tasks.
+    pub(crate) fn run_in_lockstep(&mut self) {
+        self.pool.is_lockstep = true;
     }
 
     /// Stops this node's long-running scripts. Returns whether there were any.

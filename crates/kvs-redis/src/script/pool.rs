@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
+use super::lockstep::Lockstep;
 use super::stop::Stop;
 use super::vm::Vm;
 use crate::wire::ErrorReply;
@@ -42,11 +43,13 @@ pub(super) struct Pool {
     permits: Arc<Semaphore>,
     /// The queues of the idle threads. A thread exits when its queue is dropped.
     idle: Arc<Mutex<Vec<Sender<Job>>>>,
+    /// Whether jobs run in [lockstep](super::lockstep) with their tasks.
+    pub(super) is_lockstep: bool,
 }
 
 impl Default for Pool {
     fn default() -> Self {
-        Self { permits: Arc::new(Semaphore::new(threads())), idle: Arc::default() }
+        Self { permits: Arc::new(Semaphore::new(threads())), idle: Arc::default(), is_lockstep: false }
     }
 }
 
@@ -77,8 +80,14 @@ impl Pool {
             drop(permit);
             drop(output.map(|output| done.send(output).is_ok()));
         };
-        // If the thread has exited, this drops `done`.
-        drop(queue.send(Box::new(job)));
+        // If the thread has exited, sending drops `done`.
+        if self.is_lockstep {
+            let (lockstep, job) = Lockstep::new::<Option<Vm>>(job);
+            drop(queue.send(Box::new(job)));
+            Box::pin(lockstep.serve()).await;
+        } else {
+            drop(queue.send(Box::new(job)));
+        }
         let failed = |_closed| ErrorReply::new("ERR the script engine failed; nothing was changed");
         result.await.map_err(failed)
     }

@@ -1,0 +1,61 @@
+//! A port without sockets, for the simulation.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use kvs::Kvs;
+use kvs::env::{Background, Env};
+use kvs_frontend::port::RedisStrings;
+use kvs_frontend::status::Node;
+use tokio::io::DuplexStream;
+
+use super::serve::serve;
+use super::{outage, undelivered};
+use crate::batch;
+use crate::call::Server;
+
+/// A server whose connections are in-memory streams. It is deterministic if its store and [`Env`] are.
+///
+/// Unstable: this exists for the simulation.
+#[doc(hidden)]
+pub struct InMemoryPort {
+    server: Arc<Server>,
+    _outage: Background,
+}
+
+impl InMemoryPort {
+    /// Starts a server without users, which exchanges batches and messages with the servers of other nodes.
+    pub fn start(kvs: Kvs, env: Env) -> Self {
+        let (records, node) = (Arc::new(kvs.records()), Arc::new(NoStatus));
+        let mut server = Server::new(records, kvs, RedisStrings::Entity, node, None, env);
+        server.scripts.run_in_lockstep();
+        let server = Arc::new(server);
+        batch::serve_peers(&server);
+        server.pubsub.serve_peers();
+        Self { _outage: outage::watch(server.clone()), server }
+    }
+
+    /// Serves one connection, and then puts back the items of its undelivered pops. `is_reset` tells whether the client's
+    /// host rejected the replies that were sent after the end of the input.
+    pub async fn serve(&self, stream: DuplexStream, is_reset: impl FnOnce() -> bool) {
+        let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        let Some((client, _registration)) = self.server.register(nowhere, nowhere) else { return };
+        let (pops, stop) = (Arc::default(), self.server.stop.subscribe());
+        let is_broken = serve(stream, client, None, Arc::clone(&pops), stop).await.is_err();
+        undelivered::undo(&self.server, &pops, is_broken || is_reset()).await;
+    }
+}
+
+/// A node that reports no status.
+struct NoStatus;
+
+impl Node for NoStatus {
+    fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn ring(&self) -> BoxFuture<'_, serde_json::Value> {
+        Box::pin(async { serde_json::Value::Null })
+    }
+}
