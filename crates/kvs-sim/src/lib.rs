@@ -69,6 +69,7 @@ mod isolation;
 pub mod net;
 mod probes;
 pub mod random;
+mod redis;
 pub mod replicas;
 pub mod rules;
 pub mod run;

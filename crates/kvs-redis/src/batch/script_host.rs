@@ -109,9 +109,10 @@ impl ScriptHost {
                     Transaction { host: self, locks: &self.locks, database: self.database.get() };
                 Ok(transaction.with_own_writes(&request, reply))
             }
-            Handler::Async(handler) if !command.has(Flag::NoMulti) => {
-                Ok(block_on(&self.runtime, handler(self.call(self.transaction(), protocol), request)))
-            }
+            Handler::Async(handler) if !command.has(Flag::NoMulti) => Ok(block_on(
+                &self.runtime,
+                handler(self.call(self.transaction(), protocol), request),
+            )),
             Handler::Sync(handler) if !command.has(Flag::NoMulti) => {
                 let mut client = self.client(protocol);
                 handler(&mut client, &request)?;

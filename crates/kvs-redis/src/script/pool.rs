@@ -49,7 +49,11 @@ pub(super) struct Pool {
 
 impl Default for Pool {
     fn default() -> Self {
-        Self { permits: Arc::new(Semaphore::new(threads())), idle: Arc::default(), is_lockstep: false }
+        Self {
+            permits: Arc::new(Semaphore::new(threads())),
+            idle: Arc::default(),
+            is_lockstep: false,
+        }
     }
 }
 

@@ -58,6 +58,8 @@ pub enum Rule {
     SteadyTime,
     /// Disk space is checked before a log entry is appended, and the entry may then use the reserve.
     LogReserve,
+    /// A delayed pop is skipped or undone if its Redis client has timed out and hung up.
+    AbandonedPops,
 }
 
 impl Rule {

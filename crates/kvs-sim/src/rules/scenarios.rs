@@ -72,6 +72,11 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             let drawn = ordinary.find(big_bucket::is_drawn).unwrap_or(calm);
             Scenario { workloads: Vec::new(), without: Some(rule), ..drawn }
         }
+        // An ordinary seed, whose servers don't see a client hang up after its timeout.
+        Rule::AbandonedPops => {
+            let workloads = vec!["redis-queues"];
+            Scenario { workloads, without: Some(rule), ..Scenario::new(seed, None) }
+        }
         // The faults of ordinary seeds are enough.
         Rule::ExpiryHorizon
         | Rule::Relays

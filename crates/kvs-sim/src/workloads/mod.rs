@@ -9,6 +9,7 @@
 //! | `transfers` | transactions are atomic and isolated, also after a lease expires |
 //! | `list-queue`, `stream-queue` | blocked consumers in databases 1 to 15 get every job once |
 //! | `waiters` | a waiter or a feed's watcher misses no commit |
+//! | `redis-pipelines`, `redis-transfers`, `redis-queues` | pipelines, transactions, scripts and blocking pops keep their guarantees through real Redis servers |
 
 mod queues;
 mod transfers;
@@ -23,6 +24,7 @@ use futures_util::future::join_all;
 
 use crate::check::Violation;
 use crate::random::Draw;
+use crate::redis;
 use crate::world::ROUNDS;
 use queues::{GroupQueue, ListQueue, QueueWorkload};
 use types::{DataType, TypeWorkload};
@@ -51,6 +53,9 @@ const ALL: &[Row] = &[
     ("list-queue", new::<QueueWorkload<ListQueue>>),
     ("stream-queue", new::<QueueWorkload<GroupQueue>>),
     ("waiters", new::<waiters::Waiters>),
+    ("redis-pipelines", new::<redis::Pipelines>),
+    ("redis-transfers", new::<redis::Transfers>),
+    ("redis-queues", new::<redis::Queues>),
 ];
 
 fn new<W: Workload + Default + 'static>() -> Arc<dyn Workload> {

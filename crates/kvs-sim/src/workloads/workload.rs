@@ -1,6 +1,7 @@
 //! The interface between the simulation and a workload.
 
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,6 +13,7 @@ use kvs_core::{CallOptions, Database};
 use tokio::time::sleep;
 
 use crate::random::Draw;
+use crate::redis::Port;
 use crate::world::{Phase, World};
 
 /// The number of attempts for a call after all faults have ended, and the pause between them.
@@ -57,6 +59,8 @@ pub(crate) struct Context {
     /// The node's store.
     pub(crate) kvs: Kvs,
     pub(crate) entities: Executor,
+    /// The node's Redis server, if it has one.
+    pub(crate) redis: Option<Arc<Port>>,
     /// The node's clock and randomness.
     pub(crate) env: Env,
     /// This client's own random sequence.
@@ -73,6 +77,7 @@ impl Context {
             node,
             kvs: kvs.clone(),
             entities: kvs.entities().clone(),
+            redis: Port::start(&world.scenario, node, kvs, env),
             env: env.clone(),
             draw,
             name,
