@@ -18,7 +18,14 @@ pub mod parse;
 #[cfg(feature = "server")]
 #[doc(hidden)]
 pub mod port;
+#[cfg(feature = "server")]
+mod security;
+#[cfg(feature = "server")]
+mod serve_error;
 #[doc(hidden)]
 pub mod status;
 #[doc(hidden)]
 pub mod types;
+
+#[cfg(feature = "server")]
+pub use {security::Security, serve_error::ServeError};

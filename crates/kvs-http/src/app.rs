@@ -20,7 +20,7 @@ use crate::telemetry::Telemetry;
 
 /// The state that all handlers share.
 #[derive(Clone)]
-pub struct App {
+pub(crate) struct App {
     pub(super) node: Arc<dyn Node>,
     pub(super) telemetry: Telemetry,
     pub(super) diagnostics: Arc<Diagnostics>,
@@ -43,11 +43,11 @@ pub struct App {
 
 impl App {
     /// Creates the state for `node`, with backups in the directory `archives`.
-    pub fn new(node: Arc<dyn Node>, telemetry: Telemetry, archives: PathBuf) -> Self {
+    pub(crate) fn new(node: Arc<dyn Node>, archives: PathBuf) -> Self {
         let transfers = Arc::new(Semaphore::new(transfers_max()));
         Self {
             node,
-            telemetry,
+            telemetry: Telemetry::default(),
             diagnostics: Arc::default(),
             jobs: Jobs::new(),
             archives: archives.into(),
@@ -63,22 +63,22 @@ impl App {
     }
 
     /// Sets the window of idempotency keys.
-    pub fn with_id_window(self, id_window: IdWindow) -> Self {
+    pub(crate) fn with_id_window(self, id_window: IdWindow) -> Self {
         Self { id_window, ..self }
     }
 
     /// Shares the diagnostics with the Redis port.
-    pub fn with_diagnostics(self, diagnostics: Arc<Diagnostics>) -> Self {
+    pub(crate) fn with_diagnostics(self, diagnostics: Arc<Diagnostics>) -> Self {
         Self { diagnostics, ..self }
     }
 
     /// Runs the commands of `/v1/commands` through `command_line`.
-    pub fn with_command_line(self, command_line: CommandLineSlot) -> Self {
+    pub(crate) fn with_command_line(self, command_line: CommandLineSlot) -> Self {
         Self { command_line, ..self }
     }
 
     /// Sets the limit of concurrent event streams.
-    pub fn with_streams_max(self, limit: usize) -> Self {
+    pub(crate) fn with_streams_max(self, limit: usize) -> Self {
         Self { streams: Arc::new(Streams::new(limit)), ..self }
     }
 
@@ -88,7 +88,7 @@ impl App {
     }
 
     /// Accepts the read tokens that these keys have signed.
-    pub fn with_token_keys(self, token_keys: TokenKeys) -> Self {
+    pub(crate) fn with_token_keys(self, token_keys: TokenKeys) -> Self {
         Self { token_keys, ..self }
     }
 }

@@ -149,6 +149,12 @@ impl Jobs {
         self.get(id).ok_or_else(missing)
     }
 
+    /// Cancels the running job, whose task would otherwise outlive the port.
+    pub(super) fn cancel(&self) {
+        let last = self.list.lock().last;
+        self.finish(last, State::Stopped, None);
+    }
+
     /// Records the final state of a job that is still running, and drops its task.
     fn finish(&self, id: u64, state: State, error: Option<String>) {
         let now_ms = self.env.clock.now_ms();

@@ -1,31 +1,57 @@
-//! The HTTP front end (the admin port), for operators and for applications without a Redis client.
+//! The HTTP port of kvs: an API for data and administration, the web console and Prometheus metrics.
 //!
+//! [`serve`] opens the port on an embedded store or a cluster node. `kvs-server` combines it with the Redis port, which
+//! `/v1/commands` and the console's command line need. Hidden items serve the other crates of kvs, and may change in any
+//! release.
+//!
+//! ```
+//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! use kvs_http::{Options, Security};
+//! use tokio::io::{AsyncReadExt, AsyncWriteExt};
+//!
+//! let kvs = kvs::Kvs::memory();
+//! kvs.feed("goals").add(&"12' Saka".to_owned()).await?;
+//! let port = kvs_http::serve(kvs, "127.0.0.1:0".parse()?, Security::default(), Options::default()).await?;
+//!
+//! let mut stream = tokio::net::TcpStream::connect(port.address()).await?;
+//! stream.write_all(b"GET /v1/feeds/goals/entries HTTP/1.0\r\nHost: localhost\r\n\r\n").await?;
+//! let mut response = String::new();
+//! stream.read_to_string(&mut response).await?;
+//! assert!(response.contains("12' Saka"), "{response}");
+//!
+//! port.stop().await;
+//! # Ok(()) }
+//! ```
+//!
+//! # Paths
 //! | | |
 //! |---|---|
 //! | `/` | the web console |
 //! | `/healthz` | 200 while the process is running |
 //! | `/readyz` | 200 if reads and writes are served and the node's data is up to date, otherwise 503 with the reason |
 //! | `/servez` | 200 if a load balancer should send clients to this node, otherwise 503 with the reason |
-//! | `/metrics` | Prometheus metrics |
+//! | `/metrics` | Prometheus metrics, if the program has called [`install_metrics`] |
 //! | `/v1` | the API for data, the ring and jobs, described by `/v1/openapi.json` |
 //!
 //! If a password is set, every path except the three health checks requires it, as basic authentication or
-//! as `Authorization: Bearer <password>`. A read token allows some reads without it ([`tokens`]). Errors are JSON:
+//! as `Authorization: Bearer <password>`. A read token allows some reads without it ([`Security::token_keys`]). Errors are JSON:
 //! `{"error": "…"}`.
 //!
-//! - [`router`]: paths and middleware. [`app`]: the state that handlers share.
-//! - [`auth`]: authentication. [`audit`]: the audit log. [`rights`]: what users may do.
-//! - [`console`]: the web console. [`origin`]: refuses requests from other sites.
-//! - [`route_table`]: the [`route`]s of `/v1`. [`api`]: their handlers. [`openapi`]: the document generated from them.
-//! - [`operation`]: what a handler's signature says about its route. [`parameter`]: query parameters.
-//! - [`request`]: extractors. [`response`]: responses and errors. [`cursor`]: pagination.
-//! - [`memory_budget`]: limits on buffered requests. [`transfer`]: streamed uploads and downloads.
-//! - [`events`]: server-sent events.
-//! - [`jobs`]: background backup, restore and compaction. [`archive_dir`]: the directory of backups.
-//! - [`validate`]: rejects input that a route would ignore. [`preconditions`]: conditional requests.
-//! - [`idempotency`]: applies a retried write once.
-//! - [`listener`]: accepts and limits connections. [`connection`]: serves one, with timeouts.
-//! - [`request_metrics`]: counts and times requests.
+//! # Modules
+//! - `port`: the options, and the handle of an open port.
+//! - `router`: paths and middleware. `app`: the state that handlers share.
+//! - `auth`: authentication. `audit`: the audit log. `rights`: what users may do.
+//! - `console`: the web console. `origin`: refuses requests from other sites.
+//! - `route_table`: the `route`s of `/v1`. `api`: their handlers. `openapi`: the document generated from them.
+//! - `operation`: what a handler's signature says about its route. `parameter`: query parameters.
+//! - `request`: extractors. `response`: responses and errors. `cursor`: pagination.
+//! - `memory_budget`: limits on buffered requests. `transfer`: streamed uploads and downloads.
+//! - `events`: server-sent events.
+//! - `jobs`: background backup, restore and compaction. `archive_dir`: the directory of backups.
+//! - `validate`: rejects input that a route would ignore. `preconditions`: conditional requests.
+//! - `idempotency`: applies a retried write once.
+//! - `listener`: accepts and limits connections. `connection`: serves one, with timeouts.
+//! - `request_metrics`: counts and times requests.
 
 mod api;
 mod app;
@@ -45,6 +71,7 @@ mod openapi;
 mod operation;
 mod origin;
 mod parameter;
+mod port;
 mod preconditions;
 mod request;
 mod request_metrics;
@@ -61,65 +88,7 @@ mod tokens;
 mod transfer;
 mod validate;
 
-use std::io;
-use std::net::SocketAddr;
-use std::time::Duration;
-
-use kvs::env;
-use kvs_frontend::access::tls::Tls;
-use kvs_frontend::access::users::Users;
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
-use tokio::time::timeout;
-
-pub use app::App;
-pub use events::STREAMS_DEFAULT;
-
-/// How long requests in progress may take to finish during shutdown.
-const DRAIN_MAX: Duration = Duration::from_secs(5);
-
-/// A running HTTP server. Dropping it closes the port.
-pub struct Listening {
-    address: SocketAddr,
-    stop: watch::Sender<bool>,
-    task: JoinHandle<()>,
-}
-
-/// Starts serving on `address`. Port 0 selects a free port.
-///
-/// # Errors
-/// Fails if the address cannot be bound.
-pub fn listen(
-    address: SocketAddr,
-    app: App,
-    users: Users,
-    tls: Tls,
-    connections_max: usize,
-) -> io::Result<Listening> {
-    let listener = env::net::bind(address)?;
-    let address = listener.local_addr()?;
-    let (stop, stopping) = watch::channel(false);
-    let router = router::router(app, users);
-    let task = env::spawn(listener::serve(listener, router, tls, connections_max, stopping));
-    Ok(Listening { address, stop, task })
-}
-
-impl Listening {
-    /// Returns the bound address.
-    pub fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    /// Stops accepting connections and waits up to [`DRAIN_MAX`] for the requests in progress.
-    pub async fn stop(mut self) {
-        self.stop.send_replace(true);
-        // After the timeout, `drop` aborts the task and closes the remaining connections.
-        let _ = timeout(DRAIN_MAX, &mut self.task).await;
-    }
-}
-
-impl Drop for Listening {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
+#[doc(inline)]
+pub use kvs_frontend::{Security, ServeError};
+pub use port::{Listening, Options, serve, serve_shared};
+pub use telemetry::install_metrics;

@@ -1,15 +1,24 @@
-//! The Redis protocol (RESP2 and RESP3) server.
+//! The Redis port of kvs: serves a store over RESP2 and RESP3.
 //!
-//! Its layers, lowest first, each use only those before them:
+//! [`serve`] opens the port on an embedded store or a cluster node. `kvs-server` combines it with the HTTP port and
+//! scheduled backups. Hidden items serve the other crates of kvs, and may change in any release.
 //!
-//! - [`wire`] parses requests and encodes replies.
-//! - [`state`] has the parts of a server's state.
-//! - [`script`] runs Lua.
-//! - [`call`] defines a command, and the [`Server`], client and context that its handler gets.
-//! - [`commands`] has the handlers and their tables.
-//! - [`batch`] runs a transaction on the node that owns its keys.
-//! - [`connection`] accepts connections and dispatches their requests.
-//! - [`command_line`] runs the commands that are typed in the console.
+//! ```
+//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! use kvs_redis::{Options, Security};
+//!
+//! let kvs = kvs::Kvs::memory();
+//! let security = Security::default().password("secret");
+//! let port = kvs_redis::serve(kvs.clone(), "127.0.0.1:0".parse()?, security, Options::default()).await?;
+//!
+//! let client = redis::Client::open(format!("redis://:secret@{}", port.address()))?;
+//! let mut connection = client.get_multiplexed_async_connection().await?;
+//! redis::cmd("INCRBY").arg("visits").arg(41).exec_async(&mut connection).await?;
+//! assert_eq!(kvs.increment("visits", 1).await?, 42);
+//!
+//! port.stop().await;
+//! # Ok(()) }
+//! ```
 //!
 //! # Errors
 //! The prefix of an error reply tells the client whether to retry:
@@ -18,7 +27,7 @@
 //! |---|---|
 //! | `ERR` | rejected, and a retry would be too; nothing changed |
 //! | `UNAVAILABLE` | a temporary failure; nothing changed, so a retry is safe |
-//! | `CLUSTERDOWN` | with `--redis-cluster`, the node is cut off or has left; nothing changed |
+//! | `CLUSTERDOWN` | with [`Options::cluster`], the node is cut off or has left; nothing changed |
 //! | `PARTIAL` | a multi-key command changed some keys and was rejected for others |
 //! | `UNKNOWN` | a write may have been applied, or may be applied later; read the key to find out |
 //! | `WRONGTYPE` | as in Redis: the key holds another type |
@@ -27,18 +36,32 @@
 //!
 //! # Differences from Redis
 //! By default, strings are entities: the commands on one key are linearizable, and need a majority of the key's
-//! replicas. With `redis_strings = ring`, strings are leaderless records, and commands that need a total order (such as
+//! replicas. With [`RedisStrings::Ring`], strings are leaderless records, and commands that need a total order (such as
 //! `INCR` and `SET … NX`) are rejected. `RING.*` commands always use records. In database 0, `MSET` and `DEL` are not
 //! atomic across keys, and pipelined commands run in order only if they share a key. Databases 1 to 15 have neither limit.
 //!
 //! Strings and records are binary-safe. Feed entries, sorted set elements and leaderboard members are UTF-8, as in the
 //! CLI.
+//!
+//! # Layers
+//! The private modules, lowest first, each use only those before them:
+//!
+//! - `wire` parses requests and encodes replies.
+//! - `state` has the parts of a server's state.
+//! - `script` runs Lua.
+//! - `call` defines a command, and the server, client and context that its handler gets.
+//! - `commands` has the handlers and their tables.
+//! - `batch` runs a transaction on the node that owns its keys.
+//! - `connection` accepts connections and dispatches their requests.
+//! - `command_line` runs the commands that are typed in the console.
+//! - `port` creates a server from its options.
 
 mod batch;
 mod call;
 mod command_line;
 mod commands;
 mod connection;
+mod port;
 mod script;
 mod state;
 #[cfg(test)]
@@ -50,20 +73,23 @@ use std::sync::Arc;
 use kvs::Kvs;
 use kvs::env::Env;
 use kvs_frontend::access::users::Users;
-use kvs_frontend::port::RedisStrings;
 use kvs_frontend::status::Node;
 
+use call::Server;
 use state::Records;
 
-pub use call::Server;
 #[doc(hidden)]
 pub use connection::InMemoryPort;
-pub use connection::listen;
-pub use state::{Endpoint, Topology};
+pub use connection::listener::Listening;
+#[doc(inline)]
+pub use kvs_frontend::port::RedisStrings;
+#[doc(inline)]
+pub use kvs_frontend::{Security, ServeError};
+pub use port::{Options, serve, serve_shared};
 
 impl Server {
     /// Creates a server for the `records` and entities of `node`.
-    pub fn new(
+    pub(crate) fn new(
         records: Arc<dyn Records>,
         kvs: Kvs,
         strings: RedisStrings,

@@ -26,7 +26,7 @@
 //! | [`output`], [`signals`] | plain and JSON output; SIGTERM and SIGINT |
 //! | [`allocator`] | the global allocator |
 //!
-//! Without the `server` feature, [`serve`] is not built.
+//! Without the `server` feature, [`serve`] is not built. The modules that `lib.rs` declares belong to the library.
 
 mod allocator;
 mod cli;

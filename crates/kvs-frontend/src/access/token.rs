@@ -75,8 +75,10 @@ impl TokenKeys {
                 "has a key shorter than {KEY_BYTES_MIN} bytes; generate one with `openssl rand -hex 32`"
             ));
         }
-        // This fails only if it is installed already.
-        let _ = PROVIDER.install_default();
+        // The provider is global, so a backend that the program has enabled for its own tokens takes precedence.
+        if CryptoProvider::try_get_default().is_none() {
+            let _ = PROVIDER.install_default();
+        }
         Ok(Self(Arc::new(RwLock::new(keys))))
     }
 

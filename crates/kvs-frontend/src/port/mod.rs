@@ -1,5 +1,6 @@
 //! What serving a port takes, whatever its protocol.
 //!
+//! - [`Shared`]: the state that the ports of one node share.
 //! - [`command_line`]: runs Redis commands for the HTTP port. [`shutdown`]: the signal to stop serving.
 //! - [`reply_buffer`]: counts the bytes of replies while they are built.
 //! - [`file_gc`]: background cleanup of deleted files.
@@ -8,6 +9,8 @@ pub mod command_line;
 pub mod file_gc;
 mod redis_strings;
 pub mod reply_buffer;
+mod shared;
 pub mod shutdown;
 
 pub use redis_strings::RedisStrings;
+pub use shared::{Shared, id_window};

@@ -1,6 +1,6 @@
 //! What a node reports about itself and its cluster.
 //!
-//! - `Node`: the status of the local node. `ring_status` and `ring_plan`: reports that both ports return.
+//! - `Node`: the status of the local node, which `Startup` and `Member` implement. `ring_status` and `ring_plan`: reports that both ports return.
 //! - `backups`: the state of scheduled backups.
 //! - `diagnostics`: the slow log, the hottest and biggest keys, and the load of all nodes. `usage`: memory and CPU time.
 //! - [`top`]: the reports of `kvs top`. [`size_scan`]: finds the biggest keys. [`printable`]: binary keys as text.
@@ -9,6 +9,8 @@
 pub mod backups;
 #[cfg(feature = "server")]
 pub mod diagnostics;
+#[cfg(feature = "server")]
+mod member;
 #[cfg(feature = "server")]
 mod node;
 pub mod printable;
@@ -22,4 +24,7 @@ pub mod top;
 pub mod usage;
 
 #[cfg(feature = "server")]
-pub use node::Node;
+pub use {
+    member::{Member, Startup},
+    node::Node,
+};

@@ -41,3 +41,25 @@ impl Usage {
         None
     }
 }
+
+/// Returns the number of open file descriptors, if it is available.
+#[cfg(target_os = "linux")]
+pub fn open_files() -> Option<usize> {
+    procfs::process::Process::myself().and_then(|process| process.fd_count()).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+pub fn open_files() -> Option<usize> {
+    None
+}
+
+/// Returns a readiness problem if the process has used 95% of its open-file limit.
+pub fn open_files_warning() -> Option<String> {
+    let (open, max) = (open_files()?, kvs::env::open_files_max());
+    (open >= max - max / 20).then(|| {
+        format!(
+            "the process is using {open} of its {max} file descriptors; raise the open-file limit (ulimit -n, \
+             LimitNOFILE) or close client connections"
+        )
+    })
+}

@@ -37,7 +37,10 @@ struct CommandList {
 }
 
 fn command_line(app: &App) -> ApiResult<&dyn CommandLine> {
-    app.command_line.get().map(Box::as_ref).ok_or_else(ApiError::starting)
+    // A node has its command line before it has its store.
+    app.node.kvs().ok_or_else(ApiError::starting)?;
+    let missing = || ApiError::not_found("commands need a Redis port, and this server has none");
+    app.command_line.get().map(Box::as_ref).ok_or_else(missing)
 }
 
 async fn list(State(app): State<App>) -> ApiResult<Json<CommandList>> {

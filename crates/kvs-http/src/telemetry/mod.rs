@@ -8,19 +8,20 @@
 mod catalog;
 pub mod cgroup;
 mod node;
-pub mod process;
+mod process;
 
 use std::sync::{Arc, OnceLock};
+use std::thread;
 use std::time::Duration;
 
 use axum::body::Bytes;
-use kvs::env::{Background, blocking};
-use kvs_frontend::error::{Failure, Result};
+use kvs::env::blocking;
+use kvs_frontend::ServeError;
 use kvs_frontend::status::Node;
 use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
 use metrics_util::MetricKindMask;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// How often samples are folded into their histograms. Until then each sample takes 16 bytes, which is a few MiB at
 /// 100,000 commands per second.
@@ -44,39 +45,44 @@ const BYTES: &[f64] =
 /// The process-wide metrics recorder.
 static METRICS: OnceLock<Result<PrometheusHandle, String>> = OnceLock::new();
 
-/// A handle for scraping the metrics of this process. Clones share the same state.
-#[derive(Clone)]
-pub struct Telemetry {
-    metrics: PrometheusHandle,
-    /// The last scrape and its time, which concurrent scrapers share.
-    last: Arc<Mutex<Option<(Instant, Bytes)>>>,
-    _upkeep: Arc<Background>,
-}
-
-impl Telemetry {
-    /// Installs the metrics recorder. If `enabled` is false, nothing is recorded.
-    ///
-    /// # Errors
-    /// Fails if the process already has a different recorder.
-    pub fn start(enabled: bool) -> Result<Self> {
-        let metrics = METRICS.get_or_init(|| {
-            let metrics = recorder(enabled).map_err(|problem| problem.to_string())?;
-            catalog::describe();
-            Ok(metrics)
-        });
-        let metrics = metrics
-            .clone()
-            .map_err(|problem| Failure::Refused(format!("cannot set up metrics: {problem}")))?;
+/// Installs a Prometheus recorder as the global recorder of the `metrics` crate, so that `/metrics` and the console's charts
+/// have data. Call it before opening a store. Further calls have no effect.
+///
+/// The recorder, and a thread that maintains it, last until the process exits. All servers in the process share it. A
+/// program with a recorder of its own doesn't call this, and gets the metrics of kvs there.
+///
+/// ```
+/// kvs_http::install_metrics()?;
+/// # Ok::<(), kvs_http::ServeError>(())
+/// ```
+///
+/// # Errors
+/// Fails if the process already has a different recorder.
+pub fn install_metrics() -> Result<(), ServeError> {
+    let installed = METRICS.get_or_init(|| {
+        let metrics = install_recorder().map_err(|problem| problem.to_string())?;
+        catalog::describe();
         let handle = metrics.clone();
-        let upkeep = Background::run(async move {
+        // Samples accumulate whether or not a port is open, and the recorder outlives any runtime.
+        let upkeep = thread::Builder::new().name("kvs-metrics".to_owned()).spawn(move || {
             loop {
-                sleep(UPKEEP_INTERVAL).await;
+                thread::sleep(UPKEEP_INTERVAL);
                 handle.run_upkeep();
             }
         });
-        Ok(Self { metrics, last: Arc::default(), _upkeep: Arc::new(upkeep) })
-    }
+        upkeep.map(|_| metrics).map_err(|problem| problem.to_string())
+    });
+    installed.clone().map(drop).map_err(ServeError::Metrics)
+}
 
+/// A handle for scraping the metrics of this process. Clones share the same state.
+#[derive(Clone, Default)]
+pub(crate) struct Telemetry {
+    /// The last scrape and its time, which concurrent scrapers share.
+    last: Arc<Mutex<Option<(Instant, Bytes)>>>,
+}
+
+impl Telemetry {
     /// Returns all metrics in the Prometheus text format.
     pub(crate) async fn scrape(&self, local: &dyn Node) -> Bytes {
         let mut last = self.last.lock().await;
@@ -85,11 +91,11 @@ impl Telemetry {
             return metrics.clone();
         }
         node::update(local).await;
-        let metrics = self.metrics.clone();
         let metrics = Bytes::from(
             blocking(move || {
                 process::update();
-                metrics.render()
+                let installed = METRICS.get().and_then(|it| it.as_ref().ok());
+                installed.map(PrometheusHandle::render).unwrap_or_default()
             })
             .await,
         );
@@ -98,14 +104,13 @@ impl Telemetry {
     }
 }
 
-/// Builds the recorder. It is installed only if `enabled`, so disabled metrics cost nothing.
-fn recorder(enabled: bool) -> Result<PrometheusHandle, BuildError> {
+fn install_recorder() -> Result<PrometheusHandle, BuildError> {
     let stages = Matcher::Full("kvs_ring_joint_duration_seconds".to_owned());
-    let builder = PrometheusBuilder::new()
+    PrometheusBuilder::new()
         .set_buckets_for_metric(stages, STAGE_SECONDS)?
         .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), SECONDS)?
         .set_buckets_for_metric(Matcher::Suffix("_bytes".to_owned()), BYTES)?
         // Every scrape updates all live gauges, so an idle gauge describes something that no longer exists.
-        .idle_timeout(MetricKindMask::GAUGE, Some(GAUGE_IDLE_TIMEOUT));
-    if enabled { builder.install_recorder() } else { Ok(builder.build_recorder().handle()) }
+        .idle_timeout(MetricKindMask::GAUGE, Some(GAUGE_IDLE_TIMEOUT))
+        .install_recorder()
 }

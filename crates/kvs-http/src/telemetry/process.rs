@@ -10,6 +10,7 @@ pub(super) fn update() {
     use std::path::Path;
 
     use kvs::env::open_files_max;
+    use kvs_frontend::status::usage::open_files;
     use metrics::{counter, gauge};
     use procfs::process::Process;
     use procfs::{Current as _, CurrentSI as _, KernelStats, Meminfo, WithCurrentSystemInfo as _};
@@ -44,26 +45,4 @@ pub(super) fn update() {
     if let Some(wait) = processors.and_then(|total| total.iowait_duration()) {
         counter!("kvs_machine_io_wait_seconds_total").absolute(wait.as_secs());
     }
-}
-
-/// Returns the number of open file descriptors, if it is available.
-#[cfg(target_os = "linux")]
-fn open_files() -> Option<usize> {
-    procfs::process::Process::myself().and_then(|process| process.fd_count()).ok()
-}
-
-#[cfg(not(target_os = "linux"))]
-fn open_files() -> Option<usize> {
-    None
-}
-
-/// Returns a readiness problem if the process has used 95% of its open-file limit.
-pub fn open_files_warning() -> Option<String> {
-    let (open, max) = (open_files()?, kvs::env::open_files_max());
-    (open >= max - max / 20).then(|| {
-        format!(
-            "the process is using {open} of its {max} file descriptors; raise the open-file limit (ulimit -n, \
-             LimitNOFILE) or close client connections"
-        )
-    })
 }

@@ -1,14 +1,6 @@
 //! The `Idempotency-Key` header.
 
-use std::sync::Arc;
-
-use kvs::cluster::Level;
-use kvs::{ClusterConfig, Kvs};
-use kvs_frontend::access::auth::Passwords;
-use serde_json::json;
-
-use super::api::{SingleNode, ask, has_runnable_example, node};
-use super::listening;
+use super::api::{ask, has_runnable_example, node};
 use crate::route::{Needs, Route, resource};
 use crate::route_table::routes;
 
@@ -51,35 +43,6 @@ async fn every_write_route_remembers_its_key() {
             let (status, _, body) = ask(&at, "delete", &other_request(route), &key(id), "").await;
             assert_eq!(status, 422, "{id} has forgotten its key: {body}");
         }
-    }
-}
-
-#[tokio::test]
-async fn commands_are_applied_once() {
-    let (_directory, at) = node().await;
-    for (text, command, status, expected) in [
-        ("a", "INCRBY coins 50", 200, "(integer) 50"),
-        ("a", "INCRBY coins 50", 200, "(integer) 50"),
-        ("a", "INCRBY coins 60", 422, "already used"),
-        ("a", "STRLEN coins", 200, "(integer) 2"),
-        ("b", "INCRBY coins", 200, "wrong number of arguments"),
-        ("b", "EVAL \"return redis.call('INCR', KEYS[1])\" 1 coins", 200, "(integer) 51"),
-        ("b", "EVAL \"return redis.call('INCR', KEYS[1])\" 1 coins", 200, "(integer) 51"),
-        // These keys are in different buckets.
-        ("c", "DEL coins other", 200, "(integer) 1"),
-        ("d", "SET coins 7", 200, "OK"),
-        ("c", "DEL coins other", 200, "(integer) 1"),
-        ("c", "DEL coins another", 422, "already used"),
-        ("e", "INCR coins", 200, "(integer) 8"),
-        // These commands name no key.
-        ("f", "PUBLISH goals 1", 200, "(integer) 0"),
-        ("f", "PUBLISH goals 2", 422, "already used"),
-        ("g", "EVAL \"return redis.call('INCR', 'coins')\" 0", 200, "(integer) 9"),
-        ("g", "EVAL \"return redis.call('INCR', 'coins')\" 0", 200, "(integer) 9"),
-    ] {
-        let body = json!({ "command": command }).to_string();
-        let (found, _, response) = ask(&at, "post", "/v1/commands?db=1", &key(text), &body).await;
-        assert!(found == status && response.contains(expected), "{command}: {found} {response}");
     }
 }
 
@@ -133,41 +96,6 @@ async fn a_request_with_a_key_is_applied_once() {
         assert!(
             found == status && response.contains(expected),
             "{headers}{body}: {found} {response}"
-        );
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn below_feature_level_2_the_node_remembers_keys() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut config =
-        ClusterConfig::new(directory.path().join("data"), "127.0.0.1:0".parse().unwrap());
-    config.node.level = Level::BASE;
-    let node = Arc::new(SingleNode(Kvs::cluster(config).await.unwrap()));
-    let at = listening(node, directory.path().join("archives"), Passwords::default()).await;
-    let (feed, file, commands) = ("/v1/feeds/goals", "/v1/files/logs/a", "/v1/commands");
-    let prize = r#"{"command":"INCRBY coins 50"}"#;
-    for (method, url, text, body, status, expected) in [
-        ("post", feed, "a", "x", 201, r#"{"eid":1}"#),
-        ("post", feed, "a", "x", 201, r#"{"eid":1}"#),
-        ("post", feed, "a", "y", 422, "already used"),
-        ("delete", "/v1/feeds/goals/1", "a", "", 422, "already used"),
-        ("put", file, "a", "one", 201, r#"{"size":3}"#),
-        ("post", file, "b", " two", 200, r#"{"size":7}"#),
-        ("post", file, "b", " two", 200, r#"{"size":7}"#),
-        ("post", commands, "a", prize, 200, "(integer) 50"),
-        ("post", commands, "a", prize, 200, "(integer) 50"),
-        // The keys outlast the upgrade.
-        ("post", commands, "u", r#"{"command":"RING.UPGRADE"}"#, 200, r#""is_error":false"#),
-        ("post", feed, "a", "x", 201, r#"{"eid":1}"#),
-        ("post", commands, "a", prize, 200, "(integer) 50"),
-        ("post", feed, "b", "x", 201, r#"{"eid":2}"#),
-        ("post", commands, "b", prize, 200, "(integer) 100"),
-    ] {
-        let (found, _, response) = ask(&at, method, url, &key(text), body).await;
-        assert!(
-            found == status && response.contains(expected),
-            "{method} {url} {body}: {found} {response}"
         );
     }
 }

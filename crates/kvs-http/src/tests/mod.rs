@@ -17,24 +17,29 @@ mod timelines;
 mod tokens;
 mod users;
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt};
-use kvs::Kvs;
-use kvs::env::Env;
+use kvs::{Database, Kvs};
 use kvs_frontend::access::auth::Passwords;
+use kvs_frontend::access::tls::Tls;
+use kvs_frontend::access::users::{User, Users};
 use kvs_frontend::parse::secret::Secret;
-use kvs_frontend::port::RedisStrings;
-use kvs_frontend::port::command_line::CommandLineSlot;
+use kvs_frontend::port::command_line::{
+    CommandLine, CommandLineError, CommandLineSlot, CommandOutput, CommandUsage, Effect,
+};
 use kvs_frontend::status::Node;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
-use super::*;
-use crate::telemetry::Telemetry;
+use crate::app::App;
+use crate::port::{Listening, listen};
 
 const CONNECTIONS_MAX: usize = 8;
 
@@ -53,27 +58,42 @@ impl Node for Fake {
     }
 }
 
-/// Returns the state of an HTTP port on `node`, with a command line if the node has a store.
-fn app_with_commands(node: Arc<dyn Node>, archives: PathBuf, users: &Users) -> App {
-    let command_line = CommandLineSlot::default();
-    if let Some(kvs) = node.kvs() {
-        let (records, strings) = (Arc::new(kvs.records()), RedisStrings::Entity);
-        let server = kvs_redis::Server::new(
-            records,
-            kvs,
-            strings,
-            node.clone(),
-            users.clone(),
-            Env::system(),
-        );
-        command_line.get_or_init(|| Box::new(Arc::new(server)));
+/// Stands in for the Redis port, and replies 0 to every command. `kvs-server` tests the real one.
+struct FakeCommands;
+
+impl CommandLine for FakeCommands {
+    fn commands(&self) -> Vec<CommandUsage> {
+        vec![CommandUsage { name: "STRLEN", syntax: "key", summary: "Returns a length" }]
     }
-    App::new(node, Telemetry::start(true).unwrap(), archives).with_command_line(command_line)
+
+    fn effect(&self, _: &User, _: Database, _: &str) -> Effect {
+        Effect::None
+    }
+
+    fn run<'a>(
+        &'a self,
+        _: Arc<User>,
+        _: SocketAddr,
+        _: Database,
+        _: &'a str,
+        _: Option<&'a [u8]>,
+    ) -> BoxFuture<'a, Result<CommandOutput, CommandLineError>> {
+        let output = "(integer) 0".to_owned();
+        async { Ok(CommandOutput { output, is_error: false, is_truncated: false }) }.boxed()
+    }
+}
+
+/// Returns the state of an HTTP port on `node`, with a command line and metrics.
+fn app_with_commands(node: Arc<dyn Node>, archives: PathBuf) -> App {
+    crate::install_metrics().unwrap();
+    let command_line = CommandLineSlot::default();
+    command_line.get_or_init(|| Box::new(FakeCommands));
+    App::new(node, archives).with_command_line(command_line)
 }
 
 async fn listening(node: Arc<dyn Node>, archives: PathBuf, passwords: Passwords) -> Listening {
     let users = Users::from(passwords);
-    let app = app_with_commands(node, archives, &users);
+    let app = app_with_commands(node, archives);
     listen("127.0.0.1:0".parse().unwrap(), app, users, Tls::default(), CONNECTIONS_MAX).unwrap()
 }
 

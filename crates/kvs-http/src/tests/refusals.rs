@@ -133,20 +133,3 @@ async fn a_load_job_takes_a_name_or_a_prefix() {
     let error = job_ended(&at).await["error"].to_string();
     assert!(error.contains("has no key named") && error.contains("database 1"), "{error}");
 }
-
-#[tokio::test]
-async fn a_load_job_keeps_the_users_unless_it_is_asked_to_replace_them() {
-    let (_directory, at) = node().await;
-    let post = async |url: &str, body: &str| ask(&at, "post", url, "", body).await.0;
-    assert_eq!(post("/v1/commands", r#"{"command":"ACL SETUSER app on"}"#).await, 200);
-    assert_eq!(post("/v1/jobs", r#"{"job":"compact","replace_users":true}"#).await, 400);
-    for (job, users) in [
-        (r#""save""#, None),
-        (r#""load""#, Some("kept")),
-        (r#""load","replace_users":true"#, Some("replaced")),
-    ] {
-        assert_eq!(post("/v1/jobs", &format!(r#"{{"archive":"a.zip","job":{job}}}"#)).await, 202);
-        let ended = job_ended(&at).await;
-        assert_eq!((ended["state"].as_str(), ended["users"].as_str()), (Some("done"), users));
-    }
-}

@@ -14,8 +14,8 @@ pub(super) const LATER_S: u64 = 9_999_999_999;
 
 /// Returns an app that accepts the tokens of [`token`].
 pub(super) fn app(kvs: &Kvs) -> App {
-    let (node, telemetry) = (Arc::new(SingleNode(kvs.clone())), Telemetry::start(true).unwrap());
-    App::new(node, telemetry, PathBuf::new()).with_token_keys(TokenKeys::parse(KEY).unwrap())
+    app_with_commands(Arc::new(SingleNode(kvs.clone())), PathBuf::new())
+        .with_token_keys(TokenKeys::parse(KEY).unwrap())
 }
 
 pub(super) fn token(prefixes: &[&str], expires_s: u64) -> String {

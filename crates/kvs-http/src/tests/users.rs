@@ -27,7 +27,7 @@ const FOR_EVERY_USER: &[&str] = &[
 
 fn serve(kvs: &Kvs, passwords: Passwords) -> (Users, Listening) {
     let users = Users::from(passwords);
-    let app = app_with_commands(Arc::new(SingleNode(kvs.clone())), PathBuf::new(), &users);
+    let app = app_with_commands(Arc::new(SingleNode(kvs.clone())), PathBuf::new());
     let at =
         listen("127.0.0.1:0".parse().unwrap(), app, users.clone(), Tls::default(), 64).unwrap();
     (users, at)
@@ -241,7 +241,7 @@ async fn removing_a_password_ends_only_its_event_streams() {
 #[tokio::test]
 async fn a_guesser_does_not_keep_the_connection_that_a_client_needs() {
     let users = Users::from(Passwords::from(Some(Secret::from("pw"))));
-    let app = app_with_commands(Arc::new(SingleNode(Kvs::memory())), PathBuf::new(), &users);
+    let app = app_with_commands(Arc::new(SingleNode(Kvs::memory())), PathBuf::new());
     let at = listen("127.0.0.1:0".parse().unwrap(), app, users.clone(), Tls::default(), 1).unwrap();
     let wrong = login("default:guess");
     let attempts = || users.refusals().newest(1).first().map_or(0, |entry| entry.count);

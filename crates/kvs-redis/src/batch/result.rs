@@ -17,7 +17,7 @@ const SPLIT: &str = "SPLIT ";
 /// The reply to each pipelined command that is left for the next batch. A command's own error would split the batch.
 const POSTPONED: &[u8] = b"-POSTPONED\r\n";
 /// The reply of an earlier release to a batch with a command that it lacks. It has changed nothing.
-const UNKNOWN_TO_OWNER: &[u8] = b"-ERR another node has sent an unknown command\r\n";
+pub(super) const UNKNOWN_TO_OWNER: &[u8] = b"-ERR another node has sent an unknown command\r\n";
 
 /// The encoded array of a batch's replies, or why there are none.
 pub(crate) type BatchResult = Result<Vec<u8>, BatchError>;

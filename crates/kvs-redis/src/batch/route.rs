@@ -159,8 +159,8 @@ impl sharding::Handler for Receiver {
     /// The locks order the batches, so the next one needn't wait for this one's commit.
     async fn handle(&self, (): &mut (), batch: Batch, sent: &Sent) -> Handled<Raw> {
         let Some(server) = self.0.upgrade() else {
-            let error = ErrorReply::new("UNAVAILABLE not applied: the node is stopping");
-            return Handled::Now(Raw(encode(Err(error.into()))));
+            // The node has outlived its server. This reply makes the sender execute the batch itself.
+            return Handled::Now(Raw(super::result::UNKNOWN_TO_OWNER.to_vec()));
         };
         let options = sent.options();
         let execute = async move {

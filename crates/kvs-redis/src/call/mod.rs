@@ -30,7 +30,7 @@ pub(crate) use context::{Call, finish_reply};
 pub(crate) use key_spec::{BeginSearch, FindKeys, KeyFlag, KeySpec, key};
 pub(crate) use monitor::{redacted, show_to_monitors};
 pub(crate) use multi::{Queue, Watching};
-pub use server::Server;
+pub(crate) use server::Server;
 pub(crate) use spec::{
     AsyncHandler, Audit, Command, Flag, Group, Handler, Needs, ReplyFuture, run, run_atomic,
 };

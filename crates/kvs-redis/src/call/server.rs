@@ -42,7 +42,7 @@ pub(crate) type RunBatch = for<'a> fn(
 ) -> BoxFuture<'a, Result<Vec<u8>, ErrorReply>>;
 
 /// A store, served over the Redis protocol.
-pub struct Server {
+pub(crate) struct Server {
     pub(crate) commands: &'static Table,
     /// Lets a handler run commands in a transaction, which is the job of a higher layer.
     pub(crate) run_batch: RunBatch,
@@ -146,27 +146,27 @@ impl Server {
     }
 
     /// Enables TLS.
-    pub fn secured(self, tls: Tls) -> Self {
+    pub(crate) fn secured(self, tls: Tls) -> Self {
         Self { tls, ..self }
     }
 
     /// Sets the window of idempotency keys.
-    pub fn with_id_window(self, id_window: IdWindow) -> Self {
+    pub(crate) fn with_id_window(self, id_window: IdWindow) -> Self {
         Self { id_window, ..self }
     }
 
     /// Enables or disables the support for Redis Cluster clients.
-    pub fn with_topology(self, topology: Option<Topology>) -> Self {
+    pub(crate) fn with_topology(self, topology: Option<Topology>) -> Self {
         Self { topology: topology.map(Arc::new), ..self }
     }
 
     /// Shares the diagnostics with the HTTP port.
-    pub fn with_diagnostics(self, diagnostics: Arc<Diagnostics>) -> Self {
+    pub(crate) fn with_diagnostics(self, diagnostics: Arc<Diagnostics>) -> Self {
         Self { diagnostics, ..self }
     }
 
     /// Allows or refuses scripts.
-    pub fn with_scripts(mut self, is_enabled: bool) -> Self {
+    pub(crate) fn with_scripts(mut self, is_enabled: bool) -> Self {
         self.scripts.is_enabled = is_enabled;
         self
     }

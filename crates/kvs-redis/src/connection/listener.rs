@@ -31,13 +31,13 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How often the gauges and the command rate are set. A gauge that is not set regularly expires.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A running listener. Dropping it without calling [`stop`](Self::stop) aborts its connections.
+/// An open Redis port. Dropping it without calling [`stop`](Self::stop) closes the port and aborts its connections.
 pub struct Listening {
     address: SocketAddr,
     server: Arc<Server>,
     task: JoinHandle<()>,
-    _topology: Option<Background>,
-    _outage: Background,
+    /// Further tasks that run for as long as the port is open.
+    pub(crate) tasks: Vec<Background>,
     _diagnostics: Arc<PeerService>,
 }
 
@@ -45,22 +45,22 @@ pub struct Listening {
 ///
 /// # Errors
 /// Fails if the address can't be bound.
-pub async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Result<Listening> {
+pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Result<Listening> {
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
     batch::serve_peers(&server);
     server.pubsub.serve_peers();
     server.chunk_hints.serve_peers(&server.kvs);
     let _diagnostics = server.diagnostics.serve_peers(&server.kvs);
-    let _topology = match server.topology.clone() {
+    let topology = match server.topology.clone() {
         Some(topology) => {
             topology.start(server.kvs.clone(), address, server.stop.subscribe()).await
         }
         None => None,
     };
-    let _outage = outage::watch(server.clone());
+    let tasks = topology.into_iter().chain([outage::watch(server.clone())]).collect();
     let task = env::spawn(accept(listener, address, server.clone()));
-    Ok(Listening { address, server, task, _topology, _outage, _diagnostics })
+    Ok(Listening { address, server, task, tasks, _diagnostics })
 }
 
 impl Listening {

@@ -23,5 +23,4 @@ mod trace;
 pub(super) mod undelivered;
 
 pub use in_memory::InMemoryPort;
-pub use listener::listen;
 pub(crate) use serve::serve;

@@ -9,7 +9,7 @@ use kvs::{Dba, DbaError, Key};
 ///
 /// Each write is atomic. Its error says whether the write was not applied or its outcome is unknown. Dropping the
 /// future leaves the outcome unknown.
-pub trait Records: Send + Sync + 'static {
+pub(crate) trait Records: Send + Sync + 'static {
     /// Returns the record `key`, if it exists.
     fn get<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Option<Vec<u8>>, DbaError>>;
 

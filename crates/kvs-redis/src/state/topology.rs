@@ -33,7 +33,7 @@ const MISSES_MAX: u8 = 2;
 
 /// The address at which clients reach a server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Endpoint {
+pub(crate) struct Endpoint {
     /// `None` if the server listens on all interfaces and its ring is confined to one machine.
     host: Option<String>,
     port: u16,
@@ -41,7 +41,7 @@ pub struct Endpoint {
 
 impl Endpoint {
     /// Parses `host:port`. An IPv6 address loses its brackets, as in Redis' replies.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let (host, port) = text.rsplit_once(':')?;
         Some(Self {
             host: Some(host.trim_matches(['[', ']']).to_owned()),
@@ -58,7 +58,7 @@ impl Endpoint {
 }
 
 /// The servers of the ring that have `--redis-cluster` set.
-pub struct Topology {
+pub(crate) struct Topology {
     /// This server's configured endpoint.
     advertised: Option<Endpoint>,
     /// Each server's endpoint, and the polls that it has missed in a row.
@@ -76,7 +76,7 @@ pub(crate) struct ClusterNode {
 }
 
 impl Topology {
-    pub fn new(advertised: Option<Endpoint>) -> Self {
+    pub(crate) fn new(advertised: Option<Endpoint>) -> Self {
         Self { advertised, servers: Mutex::default() }
     }
 

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::flags::paths;
 
 /// The default data directory.
-pub(crate) const DATA_DIR: &str = "data";
+const DATA_DIR: &str = "data";
 
 /// The demo's default directory. It is separate because a data directory must contain only its store.
 const DEMO_DIR: &str = "demo-data";

@@ -4,10 +4,11 @@
 //! On SIGTERM or SIGINT the node stops accepting connections, finishes the requests in progress and exits with code 0.
 //! SIGHUP reloads its certificates, passwords, keys and log level.
 //!
-//! - [`options`]: the flags and the config file. [`values`]: their value types. [`settings`]: the validated result.
+//! The library's [`Builder`](kvs_server::Builder) starts the server. This module adds what concerns the whole process:
+//!
+//! - [`settings`]: the flags. [`values`]: their value types. [`options`]: merges them with the config file.
 //! - [`reload`]: SIGHUP. [`certificates`], [`cluster_keys`]: their files. [`certificate_expiry`]: expiry warnings.
-//! - [`memory`]: the memory budget. [`backups`]: scheduled backups.
-//! - [`logging`]: the log. [`status`]: the readiness and ring status that the front ends report.
+//! - [`memory`]: the memory budget. [`backups`]: the flags of scheduled backups. [`logging`]: the log.
 
 mod backups;
 mod certificate_expiry;
@@ -18,42 +19,32 @@ mod memory;
 mod options;
 mod reload;
 mod settings;
-mod status;
 #[cfg(test)]
 mod tests;
 mod values;
 
 use std::future::pending;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::cluster::{NodeError, Security};
-use kvs::env::{Background, Env};
+use kvs::env::Background;
 use kvs::{ClusterConfig, DbaError, Kvs};
-use kvs_frontend::access::users::Users;
 use kvs_frontend::error::{Failure, Result};
-use kvs_frontend::port::command_line::CommandLineSlot;
-use kvs_frontend::status::diagnostics::Diagnostics;
-use kvs_frontend::status::diagnostics::slow_log::SlowLog;
-use kvs_http as http;
-use kvs_http::telemetry::Telemetry;
-use kvs_redis as resp;
+use kvs_frontend::status::Startup;
+use kvs_server::ServeError;
 use serde::Serialize;
 use tokio::signal::unix::SignalKind;
 
 use crate::flags::store::StoreArgs;
 use crate::output::Output;
 use crate::signals::{self, Signals};
-use backups::{Schedule, Scheduler};
 use certificates::CertificateFiles;
 use logging::Logger;
 use reload::Reloader;
-use status::{Member, Startup};
 
 pub(crate) use logging::FILTER_QUIET;
 pub(crate) use options::ServeOptions;
-use settings::Settings;
 pub(crate) use values::Listen;
 
 /// The interval between attempts to start while the disk is full.
@@ -88,8 +79,7 @@ pub(crate) async fn run_with(
 ) -> Result {
     restrict_umask();
     let hangup = signals::listen(SignalKind::hangup())?;
-    let options = options.with_store(store);
-    let settings = Settings::new(options.clone().with_config_file()?)?;
+    let settings = options.settings(store)?;
     let logger = Logger::start(settings.log_format, settings.log_level.as_deref(), log_filter)?;
     // Everything below takes its sizes from the budget.
     let budget = memory::install(settings.memory);
@@ -99,47 +89,31 @@ pub(crate) async fn run_with(
         cluster.node.security = Security::Tls(tls);
     }
     let (passwords, tls) = (settings.passwords()?, certificates.load_client(&settings)?);
-    settings.backup.as_ref().map_or(Ok(()), Schedule::check_destination)?;
-    let data_dir = (!settings.is_in_memory()).then_some(settings.data_dir.as_path());
-    let users = Users::open(passwords.clone(), data_dir).await;
+    let token_keys = settings.token_keys()?;
+    let security =
+        kvs_server::Security { passwords: passwords.clone(), tls, token_keys: token_keys.clone() };
     let mut signals = Signals::new()?;
-    let bind_error = |flag: &str, address| {
-        let what = format!("{flag}: cannot listen on {address}");
-        move |source| Failure::input(what, source)
-    };
+    if settings.metrics {
+        kvs_server::install_metrics().map_err(|error| Failure::Refused(error.to_string()))?;
+    }
 
     // The HTTP port opens first, so that operators can check on a node that has not joined yet.
-    let startup = Arc::new(Startup::default());
-    let http_addr = settings.http_addr;
-    let telemetry = Telemetry::start(settings.metrics)?;
-    let token_keys = settings.token_keys()?;
+    let starting = settings.server().security(security).open().await;
+    let starting = starting.map_err(explain("--http-addr"))?;
+    // This also keeps the Redis port's state, so that it executes forwarded transactions until the node has shut down.
+    let shared = starting.shared.clone();
     let reloader = Reloader {
         settings: settings.clone(),
         options,
-        node: startup.clone(),
-        users: users.clone(),
-        passwords: passwords.clone(),
-        token_keys: token_keys.clone(),
+        node: shared.node.clone(),
+        users: shared.users.clone(),
+        passwords,
+        token_keys,
         logger,
     };
     let _reloading = Background::run(reloader.run(certificates, hangup));
-    let command_line = CommandLineSlot::default();
-    let slow_log = SlowLog::new(settings.slowlog_log_slower_than, settings.slowlog_max_len);
-    let diagnostics = Arc::new(Diagnostics::new(slow_log));
-    let app = http::App::new(startup.clone(), telemetry, settings.archive_dir.clone())
-        .with_diagnostics(diagnostics.clone())
-        .with_command_line(command_line.clone())
-        .with_streams_max(settings.http_streams_max())
-        .with_token_keys(token_keys);
-    let http = http::listen(
-        http_addr,
-        app.with_id_window(settings.id_window),
-        users.clone(),
-        tls.clone(),
-        settings.http_connections_max(),
-    );
-    let http = http.map_err(bind_error("--http-addr", http_addr))?;
-    tracing::info!(http = %http.address(), "starting");
+    let http_addr = starting.http_address().unwrap_or(settings.http_addr.0);
+    tracing::info!(http = %http_addr, "starting");
     budget.log();
     if settings.is_in_memory() {
         tracing::warn!(
@@ -149,44 +123,22 @@ pub(crate) async fn run_with(
     }
     let kvs = tokio::select! {
         biased;
-        kvs = start(cluster, &startup) => kvs?,
+        kvs = start(cluster, &shared.node) => kvs?,
         // A node that is still waiting to join has no requests to finish.
         signal = signals.next() => {
             tracing::info!(signal, "stopped before joining the cluster");
             return Ok(());
         }
     };
-    let following_users = users.follow(&kvs).await;
-    let (scheduler, backups) = Scheduler::start(&kvs, &settings);
-    let member = Member(kvs.clone(), backups);
-    let records = Arc::new(kvs.records());
-    let server = resp::Server::new(
-        records,
-        kvs.clone(),
-        settings.redis_strings,
-        Arc::new(member.clone()),
-        users.clone(),
-        Env::system(),
-    );
-
-    let resp_addr = settings.resp_addr;
-    let server = server.with_scripts(settings.scripts).with_diagnostics(diagnostics);
-    let server = server.secured(tls).with_id_window(settings.id_window);
-    let advertised = settings.advertise_resp_addr.as_deref().and_then(resp::Endpoint::parse);
-    let server =
-        server.with_topology(settings.redis_cluster.then(|| resp::Topology::new(advertised)));
-    let server = Arc::new(server);
-    let resp = resp::listen(resp_addr, server.clone()).await;
-    let resp = resp.map_err(bind_error("--resp-addr", resp_addr))?;
-    command_line.get_or_init(|| Box::new(server));
-    startup.set_member(member);
+    let server = starting.serve(kvs.clone(), settings.node_name.clone()).await;
+    let server = server.map_err(explain("--resp-addr"))?;
 
     if let Some(keys) = kvs.node().and_then(|node| node.cluster_keys()) {
         cluster_keys::log("loaded the cluster keys", &keys);
     }
-    let (resp_addr, http_addr) = (resp.address(), http.address());
-    // `kvs.node()` is always set here. Its address has the actual port if port 0 was requested.
-    let rpc_addr = kvs.node().map_or(settings.rpc_addr, |node| node.address());
+    // The bound addresses have the actual ports if port 0 was requested.
+    let resp_addr = server.redis_address().unwrap_or(settings.resp_addr.0);
+    let rpc_addr = kvs.node().map_or(settings.rpc_addr.0, |node| node.address());
     tracing::info!(
         settings = %settings.as_json(),
         rpc = %rpc_addr,
@@ -202,11 +154,21 @@ pub(crate) async fn run_with(
             Ok(())
         }
     };
-    tokio::join!(resp.stop(), http.stop(), scheduler.stop());
-    drop(following_users);
+    server.stop().await;
     kvs.shutdown().await;
     tracing::info!("stopped");
     outcome
+}
+
+/// Returns a converter for the errors of a step that binds the address in `flag`.
+fn explain(flag: &'static str) -> impl FnOnce(ServeError) -> Failure {
+    move |error| match error {
+        ServeError::Bind { address, source } => {
+            Failure::input(format!("{flag}: cannot listen on {address}"), source)
+        }
+        ServeError::BackupDestination(failure) => *failure,
+        error => Failure::Refused(error.to_string()),
+    }
 }
 
 /// Keeps other local accounts from reading the files whose modes kvs doesn't choose: those of the storage engine, and of a

@@ -24,7 +24,7 @@ use tokio::time::sleep;
 use super::certificates::CertificateFiles;
 use super::cluster_keys::{self, ClusterKeys};
 use super::logging::Logger;
-use super::options::ServeOptions;
+use super::options::{self, ServeOptions};
 use super::settings::Settings;
 
 /// The interval between checks of the certificate files.
@@ -82,7 +82,7 @@ impl Reloader {
     /// Reloads each configured item, except the certificates.
     async fn reload(&mut self) -> Vec<(&'static str, Result)> {
         let mut results = Vec::new();
-        if let Some(path) = self.options.config.clone() {
+        if let Some(path) = self.options.config().cloned() {
             results.push(("log-level", self.reload_log_level(path).await));
         }
         if let Some(path) = self.settings.password_file.clone() {
@@ -105,8 +105,8 @@ impl Reloader {
     }
 
     async fn reload_log_level(&mut self, config: PathBuf) -> Result {
-        let level = reread(config, ServeOptions::read).await?.log_level;
-        match &self.options.log_level {
+        let level = reread(config, options::read).await?.0.log_level;
+        match self.options.log_level() {
             None => self.logger.set_level(level.as_deref()),
             Some(fixed) => {
                 if level.is_some_and(|level| level != *fixed) {

@@ -1,155 +1,271 @@
-//! The validated settings of a node, with defaults applied.
+//! The settings of `kvs serve`: their flags, defaults and validation, and the node and server that they describe.
 
 use std::fmt::Display;
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::ToSocketAddrs as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::BoolishValueParser;
+use clap::{ArgAction, Args};
 use kvs::ClusterConfig;
 use kvs::cluster::{CLUSTER_NAME_MAX, Exposed, Hashing, Quorum};
-use kvs::env::open_files_max;
 use kvs_frontend::access::auth::Passwords;
 use kvs_frontend::access::token::TokenKeys;
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::id_window::IdWindow;
 use kvs_frontend::parse::period::Period;
 use kvs_frontend::parse::secret::{self, Secret};
-use kvs_frontend::port::RedisStrings;
 use kvs_frontend::status::diagnostics::slow_log;
-use kvs_http::STREAMS_DEFAULT;
-use serde::Serialize;
+use kvs_server::{BackupSchedule, Builder, HttpOptions, RedisOptions, RedisStrings};
+use serde::{Serialize, Serializer};
 
-use super::backups::Schedule;
+use super::backups::BackupOptions;
 use super::cluster_keys::{self, ClusterKeys};
 use super::logging::LogFormat;
 use super::memory::Memory;
-use super::options::ServeOptions;
-use super::values::{Lease, Listen};
-use crate::flags::store::{DATA_DIR, Durability, StoreArgs};
+use super::values::{Lease, Listen, redis_strings};
+use crate::flags::paths;
+use crate::flags::store::{Durability, StoreArgs};
 
-/// The settings of a node. See [`ServeOptions`] for their meaning.
-#[derive(Clone, Debug, Serialize)]
+/// The settings of a node.
+#[derive(Clone, Debug, Args, Serialize)]
 pub(super) struct Settings {
+    /// TOML config file; flags and environment variables override its settings
+    #[arg(long, env = "KVS_CONFIG", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
+    #[serde(skip)]
+    config: Option<PathBuf>,
+
+    // These three are global flags, copied in by `complete`.
+    #[arg(skip)]
     pub(super) data_dir: PathBuf,
-    pub(super) backend: Option<String>,
+    #[arg(skip)]
+    pub(super) backend: Option<&'static str>,
+    #[arg(skip)]
     pub(super) durability: Durability,
+
+    /// Memory budget for all caches and buffers, e.g. 512MiB or 2G [default: 3/4 of the cgroup limit, at most half of the
+    /// machine's memory]
+    #[arg(long, env = "KVS_MEMORY", hide_env_values = true, value_name = "SIZE")]
     pub(super) memory: Option<Memory>,
+    /// Display name of this node [default: the host name]
+    #[arg(long, env = "KVS_NODE_NAME", hide_env_values = true, value_name = "NAME")]
+    #[arg(default_value_t = host_name())]
     pub(super) node_name: String,
-    pub(super) rpc_addr: SocketAddr,
-    pub(super) resp_addr: SocketAddr,
-    pub(super) http_addr: SocketAddr,
+    /// Listen address for other nodes; uses both TCP and UDP [default: 127.0.0.1:4343]
+    #[arg(long, env = "KVS_RPC_ADDR", hide_env_values = true, value_name = "ADDRESS")]
+    #[arg(default_value = "127.0.0.1:4343")]
+    pub(super) rpc_addr: Listen,
+    /// Listen address for Redis clients [default: 127.0.0.1:6380]
+    #[arg(long, env = "KVS_RESP_ADDR", hide_env_values = true, value_name = "ADDRESS")]
+    #[arg(default_value = "127.0.0.1:6380")]
+    pub(super) resp_addr: Listen,
+    /// Listen address for the HTTP API, metrics and web console [default: 127.0.0.1:8343]
+    #[arg(long, env = "KVS_HTTP_ADDR", hide_env_values = true, value_name = "ADDRESS")]
+    #[arg(default_value = "127.0.0.1:8343")]
+    pub(super) http_addr: Listen,
+    /// Maximum number of HTTP connections, capped at an eighth of the open-file limit; further clients wait [default:
+    /// 4096]
+    #[arg(long, env = "KVS_HTTP_MAX_CONNECTIONS", hide_env_values = true, value_name = "N")]
+    #[arg(default_value_t = HttpOptions::default().max_connections)]
     pub(super) http_max_connections: u32,
+    /// Maximum number of event streams, which don't count as HTTP connections; capped at five eighths of the open-file
+    /// limit [default: 50000]
+    #[arg(long, env = "KVS_HTTP_MAX_STREAMS", hide_env_values = true, value_name = "N")]
+    #[arg(default_value_t = HttpOptions::default().max_streams)]
     pub(super) http_max_streams: u32,
+    /// Address that other nodes use to reach this node [default: the RPC address]
+    #[arg(long, env = "KVS_ADVERTISE_ADDR", hide_env_values = true, value_name = "HOST:PORT")]
     pub(super) advertise_addr: Option<String>,
+
+    /// RPC address of a member of the cluster to join; repeatable [default: start a new cluster]
+    #[arg(long, env = "KVS_JOIN", hide_env_values = true, value_name = "HOST:PORT")]
+    #[arg(value_delimiter = ',', action = ArgAction::Append)]
     pub(super) join: Vec<String>,
+    /// If no node in --join belongs to a cluster, let the first one start a new cluster once all have answered. All
+    /// nodes can then use the same command line [default: false]
+    #[arg(long, env = "KVS_BOOTSTRAP", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(action = ArgAction::Set, default_value = "false")]
     pub(super) bootstrap: bool,
+    /// On an empty data directory, replace the member with this node's name instead of the member at its address. For
+    /// containers, whose addresses change [default: false]
+    #[arg(long, env = "KVS_REPLACE_BY_NAME", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(action = ArgAction::Set, default_value = "false")]
     pub(super) replace_by_name: bool,
+    /// Replica count, write quorum and read quorum of a new cluster [default: 1,1,1]
+    #[arg(long, env = "KVS_QUORUM", hide_env_values = true, value_name = "N,W,R")]
     pub(super) quorum: Option<Quorum>,
+    /// Allow a quorum with R + W <= N or W <= N/2, in which reads or writes may miss an acknowledged write
+    #[arg(long, env = "KVS_ALLOW_WEAK_QUORUM", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(action = ArgAction::Set, default_value = "false")]
     pub(super) allow_weak_quorum: bool,
+    /// Number of buckets (shards) of a new cluster [default: 1024]
+    #[arg(long, env = "KVS_BUCKETS", hide_env_values = true, value_name = "N")]
     pub(super) buckets: Option<u32>,
+    /// Number of virtual nodes per node in a new cluster [default: 128]
+    #[arg(long, env = "KVS_VIRTUAL_NODES", hide_env_values = true, value_name = "N")]
     pub(super) virtual_nodes: Option<u32>,
+    /// Length in bits of the key hash in a new cluster [default: 32]
+    #[arg(long, env = "KVS_HASH_LENGTH", hide_env_values = true, value_name = "BITS")]
     pub(super) hash_length: Option<u8>,
+    /// Timeout for replies from other nodes, e.g. 3s or 500ms [default: 3s]
+    #[arg(long, env = "KVS_GATHER_TIMEOUT", hide_env_values = true, value_name = "TIME")]
+    #[arg(default_value = "3s")]
     pub(super) gather_timeout: Period,
+    /// Length of the lease during which a bucket's owner serves entity reads locally, e.g. 2s; failover takes that much
+    /// longer. Must be the same on all nodes; 0 disables leases [default: 0]
+    #[arg(long, env = "KVS_READ_LEASE", hide_env_values = true, value_name = "TIME")]
+    #[arg(default_value = "0")]
     pub(super) read_lease: Lease,
+    /// Rate limit in MiB/s for records received during rebalancing and anti-entropy; 0 for no limit [default: 64]
+    #[arg(long, env = "KVS_TRANSFER_RATE", hide_env_values = true, value_name = "MIB")]
     pub(super) transfer_rate: Option<u32>,
+    /// Disk space in MiB for the log entries that absent replicas have missed; 0 sends them whole buckets instead
+    /// [default: 8192]
+    #[arg(long, env = "KVS_LOG_RETENTION", hide_env_values = true, value_name = "MIB")]
     pub(super) log_retention: Option<u32>,
+    /// Failure domain of this node, e.g. a rack or an availability zone [default: none]
+    #[arg(long, env = "KVS_ZONE", hide_env_values = true, value_name = "ZONE")]
+    #[arg(default_value = "")]
     pub(super) zone: String,
+    /// This node's relative share of the data, from 1 to 1000 [default: 100]
+    #[arg(long, env = "KVS_WEIGHT", hide_env_values = true, value_name = "N")]
+    #[arg(default_value = "100")]
     pub(super) weight: u32,
+    /// Cluster name; must be the same on all nodes [default: kvs]
+    #[arg(long, env = "KVS_CLUSTER_NAME", hide_env_values = true, value_name = "NAME")]
+    #[arg(default_value = "kvs")]
     pub(super) cluster_name: String,
+
+    /// File that contains the shared secret with which nodes authenticate each other
+    #[arg(long, env = "KVS_CLUSTER_KEY_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
     pub(super) cluster_key_file: Option<PathBuf>,
+    /// File with a second cluster key that is accepted during a rotation; it need not exist [default: the path of
+    /// --cluster-key-file with .alt appended]
+    #[arg(long, env = "KVS_ALT_CLUSTER_KEY_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
     pub(super) alt_cluster_key_file: Option<PathBuf>,
+    /// File that contains the client password for the Redis and HTTP ports
+    #[arg(long, env = "KVS_PASSWORD_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
     pub(super) password_file: Option<PathBuf>,
+    /// File that contains a second client password, which grants read-only access
+    #[arg(long, env = "KVS_READ_PASSWORD_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
     pub(super) read_password_file: Option<PathBuf>,
+    /// File with the key of read tokens (see `kvs token`), or with two keys on separate lines during a rotation
+    #[arg(long, env = "KVS_TOKEN_KEY_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
     pub(super) token_key_file: Option<PathBuf>,
+    /// PEM certificate presented to clients; enables TLS on the Redis and HTTP ports
+    #[arg(long, env = "KVS_CLIENT_CERT", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
     pub(super) client_cert: Option<PathBuf>,
+    /// PEM private key for --client-cert
+    #[arg(long, env = "KVS_CLIENT_KEY", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
     pub(super) client_key: Option<PathBuf>,
-    pub(super) archive_dir: PathBuf,
-    pub(super) backup: Option<Schedule>,
+    /// Directory for backups that are saved and loaded over HTTP, and for a scheduled backup until it is stored [default:
+    /// archives in the data directory]
+    #[arg(long, env = "KVS_ARCHIVE_DIR", hide_env_values = true, value_name = "DIR")]
+    #[arg(value_parser = paths::parser())]
+    pub(super) archive_dir: Option<PathBuf>,
+    // `complete` derives this from `backup_flags`.
+    #[arg(skip)]
+    #[serde(serialize_with = "summarize")]
+    backup: Option<BackupSchedule>,
+    /// PEM certificate presented to other nodes; enables TLS between nodes
+    #[arg(long, env = "KVS_TLS_CERT", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
     pub(super) tls_cert: Option<PathBuf>,
+    /// PEM private key for --tls-cert
+    #[arg(long, env = "KVS_TLS_KEY", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
     pub(super) tls_key: Option<PathBuf>,
+    /// PEM certificate of the CA that signed all node certificates
+    #[arg(long, env = "KVS_TLS_CA", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
     pub(super) tls_ca: Option<PathBuf>,
+
+    /// Log level: off, error, warn, info, debug or trace, optionally per module, as in kvs_rng=debug,info. SIGHUP reloads it
+    /// from the config file [default: info]
+    #[arg(long, env = "KVS_LOG", hide_env_values = true, value_name = "LEVEL")]
     pub(super) log_level: Option<String>,
+    /// Format of the log on stderr: text or json [default: text]
+    #[arg(long, env = "KVS_LOG_FORMAT", hide_env_values = true, value_name = "FORMAT")]
+    #[arg(value_enum, ignore_case = true, hide_possible_values = true)]
+    #[arg(default_value = "text")]
     pub(super) log_format: LogFormat,
+    /// Collect metrics for Prometheus and the console's charts [default: true]
+    #[arg(long, env = "KVS_METRICS", hide_env_values = true, value_name = "BOOL")]
+    #[arg(value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(action = ArgAction::Set, default_value = "true")]
     pub(super) metrics: bool,
+    /// How Redis strings are stored: `entity` orders all commands on a key and needs a majority of its replicas; `ring`
+    /// accepts a write on any W replicas and refuses commands that need ordering [default: entity]
+    #[arg(long, env = "KVS_REDIS_STRINGS", hide_env_values = true, value_parser = redis_strings())]
+    #[arg(ignore_case = true, hide_possible_values = true)]
+    #[arg(default_value = "entity")]
     pub(super) redis_strings: RedisStrings,
+    /// Present the ring as a Redis Cluster with one shard, so that cluster clients can connect [default: false]
+    #[arg(long, env = "KVS_REDIS_CLUSTER", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(action = ArgAction::Set, default_value = "false")]
     pub(super) redis_cluster: bool,
+    /// Address that Redis Cluster clients use to reach this node [default: the Redis address; for 0.0.0.0, the IP address
+    /// that other nodes use]
+    #[arg(long, env = "KVS_ADVERTISE_RESP_ADDR", hide_env_values = true, value_name = "HOST:PORT")]
     pub(super) advertise_resp_addr: Option<String>,
+    /// Run Lua scripts (EVAL) on the Redis port [default: true]
+    #[arg(long, env = "KVS_SCRIPTS", hide_env_values = true, value_name = "BOOL")]
+    #[arg(value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(action = ArgAction::Set, default_value = "true")]
     pub(super) scripts: bool,
+    /// How long an idempotency key (ID on the Redis port, Idempotency-Key over HTTP) is remembered at least, up to 30d
+    /// [default: 1h]
+    #[arg(long, env = "KVS_ID_WINDOW", hide_env_values = true, value_name = "TIME")]
+    #[arg(default_value = "1h")]
     pub(super) id_window: IdWindow,
+    /// Add Redis commands that take at least this many microseconds to the slow log; -1 disables it [default: 10000]
+    #[arg(long, env = "KVS_SLOWLOG_LOG_SLOWER_THAN", hide_env_values = true, value_name = "N")]
+    #[arg(allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(-1..))]
+    #[arg(default_value_t = slow_log::THRESHOLD_US_DEFAULT)]
     pub(super) slowlog_log_slower_than: i64,
+    /// Number of commands that the slow log keeps [default: 128]
+    #[arg(long, env = "KVS_SLOWLOG_MAX_LEN", hide_env_values = true, value_name = "N")]
+    #[arg(default_value_t = slow_log::LENGTH_DEFAULT)]
     pub(super) slowlog_max_len: u64,
+
+    #[command(flatten)]
+    #[serde(skip)]
+    backup_flags: BackupOptions,
 }
 
 impl Settings {
-    /// Applies defaults to `options` and validates the result.
+    /// Copies in the `store` flags, applies the defaults that depend on other settings, and validates the result.
     ///
     /// # Errors
     /// Rejects invalid or conflicting values, and ports that would be exposed without authentication.
-    pub(super) fn new(options: ServeOptions) -> Result<Self> {
-        let address = |given: Option<Listen>, port| {
-            given.map_or(SocketAddr::from(([127, 0, 0, 1], port)), |Listen(address)| address)
-        };
-        let members = options.join.unwrap_or_default();
-        let data_dir = options.data_dir.unwrap_or_else(|| DATA_DIR.into());
-        let settings = Self {
-            archive_dir: options.archive_dir.unwrap_or_else(|| data_dir.join("archives")),
-            backup: options.backup.schedule().map_err(Failure::Refused)?,
-            data_dir,
-            backend: options.backend,
-            durability: options.durability.unwrap_or_default(),
-            memory: options.memory,
-            node_name: options.node_name.unwrap_or_else(host_name),
-            rpc_addr: address(options.rpc_addr, 4343),
-            resp_addr: address(options.resp_addr, 6380),
-            http_addr: address(options.http_addr, 8343),
-            http_max_connections: options.http_max_connections.unwrap_or(4_096),
-            http_max_streams: options.http_max_streams.unwrap_or(STREAMS_DEFAULT),
-            advertise_addr: options.advertise_addr,
-            join: members.iter().map(|member| member.trim().to_owned()).collect(),
-            bootstrap: options.bootstrap.unwrap_or(false),
-            replace_by_name: options.replace_by_name.unwrap_or(false),
-            quorum: options.quorum,
-            allow_weak_quorum: options.allow_weak_quorum.unwrap_or(false),
-            buckets: options.buckets,
-            virtual_nodes: options.virtual_nodes,
-            hash_length: options.hash_length,
-            gather_timeout: options.gather_timeout.unwrap_or(Period(Duration::from_secs(3))),
-            read_lease: options.read_lease.unwrap_or_default(),
-            transfer_rate: options.transfer_rate,
-            log_retention: options.log_retention,
-            zone: options.zone.unwrap_or_default(),
-            weight: options.weight.unwrap_or(100),
-            cluster_name: options.cluster_name.unwrap_or_else(|| "kvs".to_owned()),
-            alt_cluster_key_file: options
-                .alt_cluster_key_file
-                .or_else(|| options.cluster_key_file.as_deref().map(cluster_keys::alternate_path)),
-            cluster_key_file: options.cluster_key_file,
-            password_file: options.password_file,
-            read_password_file: options.read_password_file,
-            token_key_file: options.token_key_file,
-            client_cert: options.client_cert,
-            client_key: options.client_key,
-            tls_cert: options.tls_cert,
-            tls_key: options.tls_key,
-            tls_ca: options.tls_ca,
-            log_level: options.log_level,
-            log_format: options.log_format.unwrap_or_default(),
-            metrics: options.metrics.unwrap_or(true),
-            redis_strings: options.redis_strings.unwrap_or_default(),
-            redis_cluster: options.redis_cluster.unwrap_or(false),
-            advertise_resp_addr: options.advertise_resp_addr,
-            scripts: options.scripts.unwrap_or(true),
-            id_window: options.id_window.unwrap_or_default(),
-            slowlog_log_slower_than: options
-                .slowlog_log_slower_than
-                .unwrap_or(slow_log::THRESHOLD_US_DEFAULT),
-            slowlog_max_len: options.slowlog_max_len.unwrap_or(slow_log::LENGTH_DEFAULT),
-        };
-        settings
-            .check_values()
-            .and_then(|()| settings.check_listeners())
-            .map_err(Failure::Refused)?;
-        Ok(settings)
+    pub(super) fn complete(mut self, store: &StoreArgs) -> Result<Self, String> {
+        self.data_dir = store.dir().to_owned();
+        self.backend = store.backend.map(kvs::Backend::name);
+        self.durability = store.durability.unwrap_or_default();
+        let archive_dir = self.archive_dir.get_or_insert_with(|| store.dir().join("archives"));
+        self.backup = self.backup_flags.schedule(archive_dir)?;
+        self.join = self.join.iter().map(|member| member.trim().to_owned()).collect();
+        let alternate = self.cluster_key_file.as_deref().map(cluster_keys::alternate_path);
+        self.alt_cluster_key_file = self.alt_cluster_key_file.or(alternate);
+        self.check_values()?;
+        self.check_listeners()?;
+        Ok(self)
     }
 
     fn check_values(&self) -> Result<(), String> {
@@ -211,7 +327,7 @@ impl Settings {
         let password = (self.password_file.is_some(), "--password-file");
         // TLS protects only the TCP streams, so UDP gossip needs the cluster key in any case.
         let key = (self.cluster_key_file.is_some(), "--cluster-key-file");
-        for (flag, address, (protected, remedy)) in [
+        for (flag, Listen(address), (protected, remedy)) in [
             ("--resp-addr", self.resp_addr, password),
             ("--http-addr", self.http_addr, password),
             ("--rpc-addr", self.rpc_addr, key),
@@ -243,7 +359,7 @@ impl Settings {
     pub(super) fn cluster(&self) -> Result<ClusterConfig> {
         let refused =
             |flag: &str, problem: &dyn Display| Failure::Refused(format!("{flag}: {problem}"));
-        let mut cluster = ClusterConfig::new(&self.data_dir, self.rpc_addr);
+        let mut cluster = ClusterConfig::new(&self.data_dir, self.rpc_addr.0);
         cluster.storage = self.store().options().counts(true);
         let node = &mut cluster.node;
         node.name = self.node_name.clone();
@@ -284,14 +400,32 @@ impl Settings {
         Ok(cluster)
     }
 
-    /// Returns the HTTP connection limit, capped at an eighth of the open-file limit.
-    pub(super) fn http_connections_max(&self) -> usize {
-        share_of_open_files("HTTP connections", self.http_max_connections, 1)
-    }
-
-    /// Returns the limit of event streams, capped at the open files that the engine and HTTP connections leave.
-    pub(super) fn http_streams_max(&self) -> usize {
-        share_of_open_files("event streams", self.http_max_streams, 5)
+    /// Returns the builder of the node's server, which still lacks its passwords and keys.
+    pub(super) fn server(&self) -> Builder<()> {
+        let threshold_us = self.slowlog_log_slower_than.try_into().ok();
+        let redis = RedisOptions {
+            strings: self.redis_strings,
+            scripts: self.scripts,
+            cluster: self.redis_cluster,
+            advertised_address: self.advertise_resp_addr.clone(),
+            id_window: self.id_window.0,
+            slow_log_threshold: threshold_us.map(Duration::from_micros),
+            slow_log_max_len: self.slowlog_max_len,
+        };
+        let http = HttpOptions {
+            max_connections: self.http_max_connections,
+            max_streams: self.http_max_streams,
+            archive_dir: self.archive_dir.clone().unwrap_or_default(),
+            id_window: self.id_window.0,
+        };
+        let mut server = Builder::<()>::default().redis(self.resp_addr.0).http(self.http_addr.0);
+        if !self.is_in_memory() {
+            server = server.users_dir(&self.data_dir);
+        }
+        if let Some(schedule) = &self.backup {
+            server = server.backups(schedule.clone());
+        }
+        server.redis_options(redis).http_options(http)
     }
 
     /// Reads the client passwords, if any are configured.
@@ -322,7 +456,7 @@ impl Settings {
     pub(super) fn store(&self) -> StoreArgs {
         StoreArgs {
             data_dir: Some(self.data_dir.clone()),
-            backend: self.backend.as_deref().and_then(|name| name.parse().ok()),
+            backend: self.backend.and_then(|name| name.parse().ok()),
             durability: Some(self.durability),
         }
     }
@@ -336,16 +470,8 @@ impl Settings {
 /// The maximum length of a node name or a zone.
 const NAME_BYTES_MAX: usize = 255;
 
-/// Caps `wanted` at this many `eighths` of the open-file limit, and logs if that lowers it.
-fn share_of_open_files(what: &str, wanted: u32, eighths: usize) -> usize {
-    let (wanted, allowed) = (wanted as usize, (open_files_max() / 8).max(1) * eighths);
-    if wanted > allowed {
-        tracing::info!(
-            "{what} are limited to {allowed}, not {wanted}: raise the open files limit to {} (ulimit -n, LimitNOFILE)",
-            wanted.div_ceil(eighths) * 8
-        );
-    }
-    wanted.min(allowed)
+fn summarize<S: Serializer>(schedule: &Option<BackupSchedule>, to: S) -> Result<S::Ok, S::Error> {
+    schedule.as_ref().map(BackupSchedule::summary).serialize(to)
 }
 
 fn check_range(flag: &str, found: u32, min: u32, max: u32) -> Result<(), String> {

@@ -2,6 +2,7 @@
 
 use clap::{Args, Parser};
 
+use super::settings::Settings;
 use super::*;
 
 /// The arguments of `kvs serve`.
@@ -25,23 +26,23 @@ fn settings(args: &[&str], file: Option<&str>) -> Result<Settings, String> {
     }
     let ServeCommand { store, options } =
         ServeCommand::try_parse_from(all).map_err(|error| error.to_string())?;
-    let options =
-        options.with_store(store).with_config_file().map_err(|error| error.to_string())?;
-    Settings::new(options).map_err(|error| error.to_string())
+    options.settings(store).map_err(|error| error.to_string())
 }
 
 #[test]
 fn defaults_apply_without_options() {
     let settings = settings(&[], None).unwrap();
-    assert_eq!(settings.rpc_addr.to_string(), "127.0.0.1:4343");
-    assert_eq!(settings.resp_addr.to_string(), "127.0.0.1:6380");
-    assert_eq!(settings.http_addr.to_string(), "127.0.0.1:8343");
+    assert_eq!(settings.rpc_addr.0.to_string(), "127.0.0.1:4343");
+    assert_eq!(settings.resp_addr.0.to_string(), "127.0.0.1:6380");
+    assert_eq!(settings.http_addr.0.to_string(), "127.0.0.1:8343");
     assert_eq!((settings.advertise_addr, settings.quorum), (None, None));
     assert_eq!(
         (settings.buckets, settings.virtual_nodes, settings.hash_length),
         (None, None, None)
     );
     assert_eq!(settings.gather_timeout.to_string(), "3000ms");
+    assert_eq!(settings.id_window, Default::default());
+    assert!(settings.scripts && settings.metrics && !settings.bootstrap);
     assert!(!settings.node_name.is_empty());
 }
 
@@ -62,8 +63,8 @@ fn flags_override_the_file() {
     let args = ["--resp-addr", "127.0.0.1:8000", "--data-dir", "here", "--join", "c:3,d:4"];
     let settings = settings(&args, Some(file)).unwrap();
     assert_eq!(settings.data_dir.to_str(), Some("here"));
-    assert_eq!(settings.resp_addr.port(), 8000);
-    assert_eq!(settings.http_addr.port(), 7001);
+    assert_eq!(settings.resp_addr.0.port(), 8000);
+    assert_eq!(settings.http_addr.0.port(), 7001);
     assert_eq!(settings.join, ["c:3", "d:4"]);
     assert_eq!(settings.quorum.unwrap().to_string(), "3,2,2");
     assert_eq!(settings.gather_timeout.to_string(), "500ms");
@@ -81,7 +82,7 @@ fn common_spellings_are_accepted() {
     let settings = settings(&[&args[..], &["--tls-cert=~/c", "--tls-key=k"]].concat(), Some(file));
     let settings = settings.unwrap();
     assert_eq!(settings.join, ["a:1", "b:2"]);
-    assert_eq!((settings.resp_addr.port(), settings.http_addr.port()), (1, 2));
+    assert_eq!((settings.resp_addr.0.port(), settings.http_addr.0.port()), (1, 2));
     assert_eq!(settings.data_dir, home.join("x"));
     assert_eq!((settings.tls_ca, settings.tls_cert), (Some(home.join("ca")), Some(home.join("c"))));
 }

@@ -23,7 +23,7 @@ pub(super) fn redis_strings() -> impl TypedValueParser<Value = RedisStrings> {
 }
 
 /// A listen address: an IP address or `localhost`, and a port.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Listen(pub(crate) SocketAddr);
 
 impl FromStr for Listen {

@@ -33,6 +33,7 @@ mod contention;
 mod corruption;
 mod demo;
 mod disk_full;
+mod embedded;
 mod entities;
 mod events;
 mod failures;

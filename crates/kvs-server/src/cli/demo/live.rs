@@ -54,7 +54,7 @@ pub(super) async fn run(args: DemoArgs, file: Matches, target: Target, out: &mut
         let kvs = target.open().await?;
         return replay.repeat(&kvs, "/demo on the HTTP port of any node", out).await;
     }
-    let options = serve::ServeOptions::for_demo(args.http_addr);
+    let options = serve::ServeOptions::for_demo(args.http_addr)?;
     let store = target.store.for_demo("live-");
     serve::run_with(options, store, serve::FILTER_QUIET, async |kvs, addresses| {
         replay.repeat(kvs, &format!("http://{}/demo", addresses.http), out).await

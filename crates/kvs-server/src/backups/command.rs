@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn the_container_image_has_a_shell() {
-        let dockerfile = include_str!("../../../../../deploy/Dockerfile");
+        let dockerfile = include_str!("../../../../deploy/Dockerfile");
         let base = dockerfile.lines().rfind(|line| line.starts_with("FROM ")).unwrap();
         assert!(base.starts_with("FROM debian:"), "{base}");
     }

@@ -4,13 +4,13 @@
 //! the node that claims it first writes the archive to a local file, verifies it, stores it, records it, and applies
 //! retention. It renews its claim during that work. Another node takes over a claim that is no longer renewed.
 //!
-//! - [`options`]: the settings. [`runner`]: claims and attempts. [`retention`]: which archives to delete.
+//! - [`schedule`]: the settings. [`runner`]: claims and attempts. [`retention`]: which archives to delete.
 //! - [`command`]: a shell command as the destination.
 
 mod command;
-mod options;
 mod retention;
 mod runner;
+mod schedule;
 
 use std::time::Duration;
 
@@ -21,10 +21,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::settings::Settings;
-pub(crate) use options::BackupOptions;
-pub(super) use options::Schedule;
 use runner::Runner;
+pub use schedule::{BackupSchedule, ScheduleError};
 
 /// How long a shutdown waits for a running backup to abort its upload and release its claim.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -32,25 +30,23 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The background task of scheduled backups. Dropping it cancels the task.
-pub(super) struct Scheduler {
+pub(crate) struct Scheduler {
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
 }
 
 impl Scheduler {
     /// Starts the task, and returns it with the handle through which the front ends read the state.
-    pub(super) fn start(kvs: &Kvs, settings: &Settings) -> (Self, Backups) {
-        let backups = Backups::new(kvs.clone(), settings.backup.as_ref().map(Schedule::summary));
+    pub(crate) fn start(
+        kvs: &Kvs,
+        schedule: Option<BackupSchedule>,
+        node: String,
+    ) -> (Self, Backups) {
+        let backups = Backups::new(kvs.clone(), schedule.as_ref().map(BackupSchedule::summary));
         let (stop, stopping) = watch::channel(false);
-        let task = match settings.backup.clone() {
+        let task = match schedule {
             Some(schedule) => {
-                let runner = Runner {
-                    kvs: kvs.clone(),
-                    backups: backups.clone(),
-                    schedule,
-                    node: settings.node_name.clone(),
-                    archive_dir: settings.archive_dir.clone(),
-                };
+                let runner = Runner { kvs: kvs.clone(), backups: backups.clone(), schedule, node };
                 let backups = backups.clone();
                 env::spawn(async move {
                     tokio::select! {
@@ -66,7 +62,7 @@ impl Scheduler {
     }
 
     /// Stops a running backup, and lets another node start one at once.
-    pub(super) async fn stop(mut self) {
+    pub(crate) async fn stop(mut self) {
         self.stop.send_replace(true);
         let _ = timeout(STOP_TIMEOUT, &mut self.task).await;
     }

@@ -8,19 +8,20 @@ use futures_util::future::{BoxFuture, FutureExt, join3};
 use kvs::Kvs;
 use kvs::cluster::{self, Condition, NodeId, Release, State, Status, StopBlocker};
 use kvs::env::blocking;
-use kvs_frontend::status::Node;
-use kvs_frontend::status::backups::Backups;
-use kvs_frontend::status::ring_status::{
-    EntityStatus, MemberRole, MemberState, MemberStatus, MovingStatus, QuorumStatus, RingState,
-    RingStatus,
-};
-use kvs_http::telemetry::process;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
+use super::Node;
+use super::backups::Backups;
+use super::ring_status::{
+    EntityStatus, MemberRole, MemberState, MemberStatus, MovingStatus, QuorumStatus, RingState,
+    RingStatus,
+};
+use super::usage::open_files_warning;
+
 /// A node during startup. It delegates to a [`Member`] once it has opened its store and joined the cluster.
 #[derive(Default)]
-pub(super) struct Startup {
+pub struct Startup {
     member: OnceLock<Member>,
     /// The persistent problem that prevents startup, if any.
     obstacle: Mutex<Option<String>>,
@@ -28,13 +29,13 @@ pub(super) struct Startup {
 
 impl Startup {
     /// Records that the node has joined and is serving.
-    pub(super) fn set_member(&self, member: Member) {
+    pub fn set_member(&self, member: Member) {
         // This is called only once.
         let _ = self.member.set(member);
     }
 
     /// Records why startup is blocked. Returns whether it was not blocked before.
-    pub(super) fn set_obstacle(&self, obstacle: String) -> bool {
+    pub fn set_obstacle(&self, obstacle: String) -> bool {
         let mut known = self.obstacle.lock();
         known.replace(obstacle).is_none()
     }
@@ -70,17 +71,25 @@ impl Node for Startup {
     }
 }
 
-/// A node that has joined a ring.
+/// A node that has joined a ring, or an embedded store.
 #[derive(Clone)]
-pub(super) struct Member(pub(super) Kvs, pub(super) Backups);
+pub struct Member(pub Kvs, pub Backups);
+
+impl Member {
+    /// Creates a member that runs no scheduled backups.
+    pub fn without_schedule(kvs: Kvs) -> Self {
+        Self(kvs.clone(), Backups::new(kvs, None))
+    }
+}
 
 impl Node for Member {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
         async {
-            let Some(node) = self.0.node() else { return Ok(()) };
+            let Some(node) = self.0.node() else {
+                return self.0.ready().await.map_err(|error| error.to_string());
+            };
             let problems = node.problems().await.into_iter().map(|problem| problem.to_string());
-            let problems: Vec<_> =
-                problems.chain(blocking(process::open_files_warning).await).collect();
+            let problems: Vec<_> = problems.chain(blocking(open_files_warning).await).collect();
             if problems.is_empty() { Ok(()) } else { Err(problems.join(". Also: ")) }
         }
         .boxed()
@@ -90,7 +99,7 @@ impl Node for Member {
         async {
             let Some(node) = self.0.node() else { return Ok(()) };
             node.can_serve().await.map_err(|problem| problem.to_string())?;
-            blocking(process::open_files_warning).await.map_or(Ok(()), Err)
+            blocking(open_files_warning).await.map_or(Ok(()), Err)
         }
         .boxed()
     }

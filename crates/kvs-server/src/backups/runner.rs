@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
+use kvs::cluster::ClusterId;
 use kvs::env::{Env, blocking};
 use kvs::{DbaError, Kvs};
 use kvs_frontend::cluster::has_level_3;
@@ -19,9 +20,11 @@ use metrics::counter;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::options::{Destination, Schedule};
+use super::schedule::{BackupSchedule, Destination};
 use super::{command, retention};
 
+/// The log target, which operators' filters may name.
+const TARGET: &str = "kvs::serve::backups::runner";
 /// How often a running backup renews its claim.
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 /// A claim lapses once another node has seen it unchanged for this long, so clocks need not agree.
@@ -39,11 +42,9 @@ const POLLS_PER_WARNING: u64 = 600;
 pub(super) struct Runner {
     pub(super) kvs: Kvs,
     pub(super) backups: Backups,
-    pub(super) schedule: Schedule,
+    pub(super) schedule: BackupSchedule,
     /// This node's name.
     pub(super) node: String,
-    /// The directory in which archives are written before they are stored.
-    pub(super) archive_dir: PathBuf,
 }
 
 /// Why an attempt was stopped.
@@ -80,6 +81,7 @@ impl Runner {
     pub(super) async fn run(self, mut stop: watch::Receiver<bool>) {
         if self.kvs.node().is_some_and(|it| matches!(it.store().engine_name(), "fs" | "leveldb")) {
             tracing::warn!(
+                target: TARGET,
                 "this backend has no snapshots, so scheduled backups are not point-in-time"
             );
         }
@@ -101,10 +103,10 @@ impl Runner {
             match claimed {
                 Ok(Some(claim)) => Box::pin(self.back_up(&claim, &mut stop)).await,
                 Err(DbaError::Unsupported { .. }) if errors % POLLS_PER_WARNING == 5 => {
-                    tracing::warn!("{NEEDS_UPGRADE}");
+                    tracing::warn!(target: TARGET, "{NEEDS_UPGRADE}");
                 }
                 Err(error) if errors % POLLS_PER_WARNING == 5 => {
-                    tracing::warn!(%error, "scheduled backups are waiting for the cluster");
+                    tracing::warn!(target: TARGET, %error, "scheduled backups are waiting for the cluster");
                 }
                 _ => {}
             }
@@ -143,8 +145,7 @@ impl Runner {
 
     /// Runs a claimed backup, records its result, and applies retention.
     async fn back_up(&self, claim: &Claim, stop: &mut watch::Receiver<bool>) {
-        let Some(layout) = self.kvs.node().and_then(|node| node.layout()) else { return };
-        let name = BackupName::new(layout.name(), layout.cluster(), claim.backup.started_ms);
+        let Some(name) = self.name(claim.backup.started_ms) else { return };
         let mut interruption = None;
         let interrupted = async {
             interruption = Some(tokio::select! {
@@ -158,6 +159,7 @@ impl Runner {
         let error = match (attempt, interruption) {
             (Ok(good), _) => {
                 tracing::info!(
+                    target: TARGET,
                     archive = good.location,
                     bytes = good.size,
                     rows = good.rows,
@@ -168,15 +170,15 @@ impl Runner {
             }
             (Err(_), Some(Interruption::Shutdown)) => return self.release(claim.id, |_| ()).await,
             (Err(_), Some(Interruption::TakenOver)) => {
-                tracing::warn!("backup stopped, because another node has taken it over");
+                tracing::warn!(target: TARGET, "backup stopped, because another node has taken it over");
                 return;
             }
             (Err(_), Some(Interruption::Timeout)) => {
-                "the backup took longer than --backup-timeout".to_owned()
+                format!("the backup took longer than {}", self.schedule.timeout_name)
             }
             (Err(error), None) => one_line(&error),
         };
-        tracing::error!(%error, "backup failed; it will be retried");
+        tracing::error!(target: TARGET, %error, "backup failed; it will be retried");
         counter!("kvs_backup_failures_total").increment(1);
         let failure = FailedBackup { node: self.node.clone(), at_ms: self.backups.now_ms(), error };
         let record = |state: &mut BackupState| {
@@ -186,6 +188,20 @@ impl Runner {
             }
         };
         self.release(claim.id, record).await;
+    }
+
+    /// Names the backup that starts at `started_ms`. Returns `None` if this node doesn't know its cluster yet.
+    fn name(&self, started_ms: u64) -> Option<BackupName> {
+        if let Some(node) = self.kvs.node() {
+            let layout = node.layout()?;
+            return Some(BackupName::new(layout.name(), layout.cluster(), started_ms));
+        }
+        // Retention needs an id to tell stores apart. An embedded store draws one for its first backup, and then keeps it.
+        let id = u128::from(Env::system().random.next_u64()).to_le_bytes();
+        let first = BackupName::new("embedded", ClusterId::from_bytes(id), started_ms);
+        let last = self.backups.last_seen().last_good;
+        let last = last.and_then(|good| BackupName::parse(good.location.rsplit('/').next()?));
+        Some(BackupName { time: first.time, ..last.unwrap_or(first) })
     }
 
     /// Writes, verifies and stores one archive, unless `stop` completes first.
@@ -215,17 +231,21 @@ impl Runner {
         Ok(GoodBackup { location, node, started_ms, finished_ms, size, rows })
     }
 
-    /// Returns the file in which this node writes an archive. Several nodes may share the directory.
+    /// Returns the file in which this node writes an archive. Several nodes and embedded stores may share the directory.
     fn staging_path(&self) -> PathBuf {
-        let node = self.kvs.node().map(|node| node.id().to_string()).unwrap_or_default();
-        self.archive_dir.join(format!(".scheduled-{node}.zip"))
+        let random = || format!("{:016x}", Env::system().random.next_u64());
+        let node = self.kvs.node().map_or_else(random, |node| node.id().to_string());
+        self.schedule.staging_dir.join(format!(".scheduled-{node}.zip"))
     }
 
     /// Writes and verifies the archive, without ever blocking writes. Returns its numbers of rows and bytes.
     async fn write(&self, StagedFile(path): &StagedFile) -> io::Result<(u64, u64)> {
-        let dir = self.archive_dir.clone();
+        let dir = self.schedule.staging_dir.clone();
         blocking(move || kvs::env::private::create_dir_all(&dir)).await.map_err(|error| {
-            io::Error::other(format!("cannot create {}: {error}", self.archive_dir.display()))
+            io::Error::other(format!(
+                "cannot create {}: {error}",
+                self.schedule.staging_dir.display()
+            ))
         })?;
         let rows = self.kvs.save_online(path.clone(), |_| {}).await.map_err(io::Error::other)?;
         local::verify(path.clone()).await?;
@@ -255,7 +275,7 @@ impl Runner {
             }
             sleep(Duration::from_secs(1)).await;
         }
-        tracing::warn!("cannot record the result of the backup; it will be repeated");
+        tracing::warn!(target: TARGET, "cannot record the result of the backup; it will be repeated");
     }
 
     /// Deletes the backups that `new` has made obsolete. A failure leaves `new` a good backup.
@@ -271,7 +291,7 @@ impl Runner {
             Err(_elapsed) => Some(format!("{location} did not respond in time")),
         };
         if let Some(error) = &error {
-            tracing::error!(%error, "cannot delete old backups; the next backup will try again");
+            tracing::error!(target: TARGET, %error, "cannot delete old backups; the next backup will try again");
             counter!("kvs_backup_retention_failures_total").increment(1);
         }
         self.record_retention(error).await;
@@ -286,7 +306,7 @@ impl Runner {
         let failure = error.map(|error| FailedBackup { node: self.node.clone(), at_ms, error });
         let recorded = self.backups.update(|state| state.retention_failure.clone_from(&failure));
         if let Err(error) = recorded.await {
-            tracing::warn!(%error, "cannot record the result of retention");
+            tracing::warn!(target: TARGET, %error, "cannot record the result of retention");
         }
     }
 

@@ -1,0 +1,111 @@
+//! Opens a Redis port with its options.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs::env::Env;
+use kvs::{IdempotencyKey, Kvs};
+use kvs_frontend::port::{RedisStrings, Shared, id_window};
+use kvs_frontend::status::Member;
+use kvs_frontend::status::diagnostics::slow_log;
+use kvs_frontend::{Security, ServeError};
+
+use crate::call::Server;
+use crate::connection::listener::{Listening, listen};
+use crate::state::{Endpoint, Topology};
+
+/// The options of a Redis port.
+///
+/// ```
+/// let options = kvs_redis::Options { scripts: false, ..Default::default() };
+/// assert_eq!(options.slow_log_max_len, 128);
+/// ```
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// How strings are stored. The default is as entities.
+    pub strings: RedisStrings,
+    /// Whether clients may run Lua scripts. The default is `true`.
+    pub scripts: bool,
+    /// Whether the ring appears as a Redis Cluster with one shard, so that cluster clients can connect. The default is
+    /// `false`. Only a cluster node can enable it.
+    pub cluster: bool,
+    /// The `host:port` at which cluster clients reach this node. The default is the listen address.
+    pub advertised_address: Option<String>,
+    /// How long an idempotency key is remembered at least, up to 30 days. The default is one hour.
+    pub id_window: Duration,
+    /// The duration from which a command enters the slow log, or `None` to disable the log. The default is 10 ms.
+    pub slow_log_threshold: Option<Duration>,
+    /// The number of commands that the slow log keeps. The default is 128.
+    pub slow_log_max_len: u64,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            strings: RedisStrings::default(),
+            scripts: true,
+            cluster: false,
+            advertised_address: None,
+            id_window: IdempotencyKey::WINDOW_DEFAULT,
+            slow_log_threshold: slow_log::SlowLog::default().threshold(),
+            slow_log_max_len: slow_log::LENGTH_DEFAULT,
+        }
+    }
+}
+
+/// Serves `kvs`, an embedded store or a cluster node, at `address`. Port 0 selects a free port.
+///
+/// See the [crate](crate) for an example.
+///
+/// # Errors
+/// Fails if an option is invalid, if the address can't be bound, or if it is not a loopback address and `security` has no
+/// password.
+pub async fn serve(
+    kvs: Kvs,
+    address: SocketAddr,
+    security: Security,
+    options: Options,
+) -> Result<Listening, ServeError> {
+    let shared = Shared::new(security, &[address], None).await?;
+    let users = shared.follow_users(&kvs).await?;
+    let mut listening =
+        serve_shared(Member::without_schedule(kvs), address, &shared, options).await?;
+    listening.tasks.push(users);
+    Ok(listening)
+}
+
+/// Like [`serve`], but shares its state with an HTTP port, and runs that port's commands.
+#[doc(hidden)]
+pub async fn serve_shared(
+    member: Member,
+    address: SocketAddr,
+    shared: &Shared,
+    options: Options,
+) -> Result<Listening, ServeError> {
+    let (kvs, users) = (member.0.clone(), shared.users.clone());
+    ServeError::ensure(
+        !options.cluster || kvs.node().is_some(),
+        "cluster",
+        "needs a cluster node",
+    )?;
+    let advertised = options.advertised_address.as_deref().map(Endpoint::parse);
+    ServeError::ensure(advertised != Some(None), "advertised_address", "must be host:port")?;
+    let threshold = options.slow_log_threshold;
+    let threshold_us = threshold.map_or(-1, |it| it.as_micros().try_into().unwrap_or(i64::MAX));
+    shared.diagnostics.slow_log.set_threshold_us(threshold_us);
+    shared.diagnostics.slow_log.set_length_max(options.slow_log_max_len);
+
+    let records = Arc::new(kvs.records());
+    let server = Server::new(records, kvs, options.strings, Arc::new(member), users, Env::system())
+        .with_scripts(options.scripts)
+        .with_diagnostics(shared.diagnostics.clone())
+        .secured(shared.security.tls.clone())
+        .with_id_window(id_window(options.id_window)?)
+        .with_topology(options.cluster.then(|| Topology::new(advertised.flatten())));
+    let server = Arc::new(server);
+    let listening = listen(address, server.clone()).await;
+    let listening = listening.map_err(|source| ServeError::Bind { address, source })?;
+    shared.command_line.get_or_init(|| Box::new(server));
+    Ok(listening)
+}

@@ -1,0 +1,164 @@
+//! The settings of scheduled backups.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use kvs_frontend::ServeError;
+use kvs_frontend::status::backups;
+use kvs_transfer::location::{Location, S3Options};
+
+/// Where and how often a server backs up its store.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use kvs_server::{BackupSchedule, ScheduleError};
+///
+/// let hourly = BackupSchedule::to("backups")?.every(Duration::from_secs(3_600))?.keep(48)?;
+/// assert_eq!(hourly.keep(0).err(), Some(ScheduleError::KeepsNothing));
+/// # Ok::<(), ScheduleError>(())
+/// ```
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct BackupSchedule {
+    pub(super) to: Destination,
+    pub(super) every_ms: u64,
+    pub(super) timeout: Duration,
+    pub(super) s3: S3Options,
+    pub(super) staging_dir: PathBuf,
+    /// What an error message calls the timeout.
+    pub(super) timeout_name: &'static str,
+}
+
+/// Where scheduled backups go.
+#[derive(Clone, Debug)]
+pub(super) enum Destination {
+    /// A directory or an S3 prefix, and the number of archives to keep there.
+    Directory { location: Location, keep: u32 },
+    /// A shell command that reads the archive on stdin.
+    Command(String),
+}
+
+/// Why a setting of a [`BackupSchedule`] was rejected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ScheduleError {
+    /// The destination is empty, a file, or an invalid URL.
+    #[error("the destination must be a directory or s3://BUCKET/PREFIX")]
+    Destination,
+    /// The command is blank.
+    #[error("the command is empty")]
+    EmptyCommand,
+    /// The interval is zero, or has a fraction of a second. Archive names have a resolution of one second.
+    #[error("the interval must be a whole number of seconds")]
+    Interval,
+    /// The number of backups to keep is zero.
+    #[error("keep at least 1 backup")]
+    KeepsNothing,
+    /// The number of backups to keep was set for a command.
+    #[error("old backups cannot be deleted, because only the command knows where they are")]
+    KeepWithCommand,
+}
+
+impl BackupSchedule {
+    /// Creates a daily schedule that keeps seven archives in a directory, which need not exist yet, or under
+    /// `s3://BUCKET/PREFIX`.
+    ///
+    /// # Errors
+    /// [`ScheduleError::Destination`].
+    pub fn to(destination: impl Into<PathBuf>) -> Result<Self, ScheduleError> {
+        let location = Location::parse(destination.into()).ok().filter(|it| match it {
+            Location::Path(path) => {
+                !path.as_os_str().is_empty() && (path.is_dir() || !path.exists())
+            }
+            Location::S3 { .. } => true,
+            Location::Stdio => false,
+        });
+        let location = location.ok_or(ScheduleError::Destination)?;
+        Ok(Self::daily(Destination::Directory { location, keep: 7 }))
+    }
+
+    /// Creates a daily schedule that passes each archive to a shell command, on stdin. `KVS_BACKUP_NAME` has its name.
+    ///
+    /// # Errors
+    /// [`ScheduleError::EmptyCommand`].
+    pub fn to_command(command: &str) -> Result<Self, ScheduleError> {
+        if command.trim().is_empty() {
+            return Err(ScheduleError::EmptyCommand);
+        }
+        Ok(Self::daily(Destination::Command(command.to_owned())))
+    }
+
+    fn daily(to: Destination) -> Self {
+        Self {
+            to,
+            every_ms: 24 * 3_600_000,
+            timeout: Duration::from_secs(12 * 3_600),
+            s3: S3Options::default(),
+            staging_dir: "archives".into(),
+            timeout_name: "its timeout",
+        }
+    }
+
+    /// Sets the interval between backups.
+    ///
+    /// # Errors
+    /// [`ScheduleError::Interval`].
+    pub fn every(self, interval: Duration) -> Result<Self, ScheduleError> {
+        if interval.is_zero() || interval.subsec_nanos() != 0 {
+            return Err(ScheduleError::Interval);
+        }
+        Ok(Self { every_ms: interval.as_secs().saturating_mul(1_000), ..self })
+    }
+
+    /// Sets the number of this store's backups to keep. Older ones are deleted after each good backup.
+    ///
+    /// # Errors
+    /// [`ScheduleError::KeepsNothing`] and [`ScheduleError::KeepWithCommand`].
+    pub fn keep(mut self, count: u32) -> Result<Self, ScheduleError> {
+        match &mut self.to {
+            Destination::Command(_) => return Err(ScheduleError::KeepWithCommand),
+            Destination::Directory { .. } if count == 0 => return Err(ScheduleError::KeepsNothing),
+            Destination::Directory { keep, .. } => *keep = count,
+        }
+        Ok(self)
+    }
+
+    /// Sets the time after which a backup is stopped and counts as failed. The default is 12 hours.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Sets how an `s3://` destination is reached.
+    pub fn s3(self, s3: S3Options) -> Self {
+        Self { s3, ..self }
+    }
+
+    /// Sets the directory in which an archive is written and verified before it is stored. The default is `archives` in
+    /// the working directory.
+    pub fn staging_dir(self, dir: impl Into<PathBuf>) -> Self {
+        Self { staging_dir: dir.into(), ..self }
+    }
+
+    /// Names `flag` in the error of a backup that has timed out.
+    #[doc(hidden)]
+    pub fn timeout_flag(self, flag: &'static str) -> Self {
+        Self { timeout_name: flag, ..self }
+    }
+
+    /// Describes the schedule. A command is left out, because it might contain a secret.
+    #[doc(hidden)]
+    pub fn summary(&self) -> backups::BackupSchedule {
+        let (to, keep) = match &self.to {
+            Destination::Directory { location, keep } => (location.to_string(), Some(*keep)),
+            Destination::Command(_) => ("pipe".to_owned(), None),
+        };
+        backups::BackupSchedule { to, every_ms: self.every_ms, keep }
+    }
+
+    /// Checks the S3 settings and the presence of credentials. An unreachable server doesn't stop a node from starting.
+    pub(crate) fn check_destination(&self) -> Result<(), ServeError> {
+        let Destination::Directory { location, .. } = &self.to else { return Ok(()) };
+        location.check_settings(&self.s3).map_err(|it| ServeError::BackupDestination(Box::new(it)))
+    }
+}

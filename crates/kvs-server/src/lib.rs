@@ -1,0 +1,43 @@
+//! Runs the server of kvs inside your program: the Redis port, the HTTP port, users and scheduled backups.
+#![cfg(feature = "server")]
+//!
+//! A [`Server`] serves a [`Kvs`](kvs::Kvs) that is an embedded store or a cluster node. The program keeps using its own
+//! handle, and sees the same data as the clients.
+//!
+//! ```
+//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! use kvs_server::{Security, Server};
+//!
+//! let kvs = kvs::Kvs::memory();
+//! let server = Server::builder(kvs.clone())
+//!     .redis("127.0.0.1:0".parse()?)
+//!     .http("127.0.0.1:0".parse()?)
+//!     .security(Security::default().password("secret"))
+//!     .start()
+//!     .await?;
+//!
+//! let url = format!("redis://:secret@{}", server.redis_address().ok_or("no Redis port")?);
+//! let mut client = redis::Client::open(url)?.get_multiplexed_async_connection().await?;
+//! redis::cmd("INCRBY").arg("visits").arg(41).exec_async(&mut client).await?;
+//! assert_eq!(kvs.increment("visits", 1).await?, 42);
+//!
+//! server.stop().await;
+//! # Ok(()) }
+//! ```
+//!
+//! The library leaves the process alone. It installs no allocator, signal handler, log subscriber or memory budget, and
+//! changes neither the umask nor the open-file limit. It logs with `tracing` and records with `metrics`; `/metrics` is empty
+//! unless the program calls [`install_metrics`]. A process may run several servers, each on its own store.
+//!
+//! The crates `kvs-redis` and `kvs-http` each provide one port without the other. This package also has the `kvs` binary,
+//! whose `kvs serve` uses the same [`Builder`]. Hidden items serve that binary, and may change in any release.
+
+mod backups;
+mod builder;
+
+pub use backups::{BackupSchedule, ScheduleError};
+pub use builder::{Builder, Server, Starting};
+pub use kvs_http::{Options as HttpOptions, install_metrics};
+pub use kvs_redis::{Options as RedisOptions, RedisStrings, Security, ServeError};
+#[doc(inline)]
+pub use kvs_transfer::location::S3Options;
