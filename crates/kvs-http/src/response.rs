@@ -16,7 +16,6 @@ use kvs::{
     BoxStream, CallOptions, DbaError, Kvs, LeaderboardError, Outcome, RegisterError, TableError,
 };
 use kvs_frontend::error::{Failure, not_strings, one_line};
-use kvs_frontend::types::tree::Tree;
 use kvs_frontend::types::typed_values;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
@@ -372,7 +371,7 @@ impl<D: Describe> Describe for Streamed<D> {
 pub(super) struct JsonObject(pub(super) Box<RawValue>);
 
 /// A body that is built for all front ends, and has the schema of `S`. The route test compares the two, field by field.
-pub(super) struct Shaped<S, T = Tree>(T, PhantomData<S>);
+pub(super) struct Shaped<S, T>(T, PhantomData<S>);
 
 impl<S, T> From<T> for Shaped<S, T> {
     fn from(body: T) -> Self {

@@ -1,6 +1,6 @@
 //! The arguments and replies of the data types' commands, independent of the protocol.
 //!
-//! - [`board`], [`feed`], [`timeline`]: their arguments and replies. [`tree`]: the form of a reply.
+//! - [`board`], [`feed`], [`timeline`]: their arguments and replies. [`reply`]: the parts that replies share.
 //! - [`codec`]: the values of any Rust type as text. [`leaderboard`], [`sorted`]: handles that use it.
 //! - [`limits`]: size limit errors for strings.
 
@@ -9,10 +9,10 @@ pub mod codec;
 pub mod feed;
 pub mod leaderboard;
 pub mod limits;
+pub mod reply;
 #[cfg(feature = "search")]
 pub mod search_request;
 pub mod sorted;
 pub mod timeline;
-pub mod tree;
 #[cfg(feature = "server")]
 pub mod typed_values;

@@ -4,21 +4,59 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
 use kvs::entities::Executor;
-use kvs::timeline::{Merge, TimelineCursor, TimelineEntry, TimelinePage};
+use kvs::timeline::{self, Merge, TimelineCursor};
 use kvs::{CallOptions, DbaError, Raw};
+use serde::Serialize;
+#[cfg(feature = "server")]
+use serde_json::Value;
 
+#[cfg(feature = "server")]
+use crate::types::board::parse::JsonData;
 use crate::types::feed::FeedHandle;
-use crate::types::feed::reply::{Fields, Renderer};
-use crate::types::tree::{Tree, text};
+use crate::types::feed::reply::{FeedEntry, Renderer};
+use crate::types::reply::{Content, Lazy};
 
 /// The default number of entries on a page.
 pub const COUNT_DEFAULT: usize = 20;
 /// The number of feeds whose types are fetched concurrently.
 const TYPES_AT_ONCE: usize = 32;
 
+/// An entry of a feed, with its position in a timeline.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct TimelineEntry {
+    pub cursor: String,
+    #[cfg_attr(feature = "server", schema(value_type = JsonData))]
+    pub feed: Content,
+    pub eid: u64,
+    #[cfg_attr(feature = "server", schema(required))]
+    pub time_ms: Option<u64>,
+    #[cfg_attr(feature = "server", schema(required))]
+    pub key: Option<String>,
+    pub revision: u64,
+    /// A string, or the JSON of a Rust type. It is null if it can't be decoded.
+    #[cfg_attr(feature = "server", schema(value_type = Value))]
+    pub value: Option<Content>,
+    /// The printable parts of a value that can't be decoded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub readable: Option<String>,
+}
+
+/// A page of a timeline.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct TimelinePage {
+    #[cfg_attr(feature = "server", schema(value_type = Vec<TimelineEntry>))]
+    pub entries: Lazy<TimelineEntry>,
+    /// The `cursor` of the next page.
+    #[cfg_attr(feature = "server", schema(required))]
+    pub next: Option<String>,
+}
+
 /// A page, with the renderers of its feeds.
 pub struct Page {
-    page: TimelinePage<Raw>,
+    page: timeline::TimelinePage<Raw>,
     /// The renderer of the feeds that aren't in `typed`.
     default: Renderer,
     typed: BTreeMap<Vec<u8>, Renderer>,
@@ -54,26 +92,19 @@ impl Page {
     }
 
     /// Wraps a page whose values keep their stored encoding.
-    pub fn raw(page: TimelinePage<Raw>) -> Self {
+    pub fn raw(page: timeline::TimelinePage<Raw>) -> Self {
         Self { page, default: Renderer::raw(), typed: BTreeMap::new() }
     }
 
-    /// Describes each entry: its cursor, its feed, and its fields in that feed.
-    pub fn entries(&self) -> Vec<Fields> {
-        self.page.entries.iter().map(|entry| self.describe(entry)).collect()
-    }
-
-    fn describe(&self, entry: &TimelineEntry<Raw>) -> Fields {
-        let renderer = self.typed.get(&entry.feed).unwrap_or(&self.default);
-        let place = [("cursor", text(entry.cursor())), ("feed", Tree::Bytes(entry.feed.clone()))];
-        place.into_iter().chain(renderer.item(&entry.item)).collect()
-    }
-
-    /// Describes the page: its entries, and the cursor of the next page.
-    pub fn into_tree(mut self) -> Tree {
-        let next = self.page.next.take().map_or(Tree::Null, text);
-        let entries = std::mem::take(&mut self.page.entries);
-        let entries = super::tree::lazy_list(entries, move |it| Tree::Map(self.describe(it)));
-        Tree::Map(vec![("entries", entries), ("next", next)])
+    /// Describes the page.
+    pub fn render(self) -> TimelinePage {
+        let Self { page, default, typed } = self;
+        let entries = Lazy::new(page.entries, move |entry| {
+            let FeedEntry { eid, time_ms, key, revision, value, readable } =
+                typed.get(&entry.feed).unwrap_or(&default).item(&entry.item);
+            let (cursor, feed) = (entry.cursor().to_string(), Content::Bytes(entry.feed.clone()));
+            TimelineEntry { cursor, feed, eid, time_ms, key, revision, value, readable }
+        });
+        TimelinePage { entries, next: page.next.map(|cursor| cursor.to_string()) }
     }
 }

@@ -3,26 +3,27 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
+use axum::http::StatusCode;
 use kvs::Kvs;
 use kvs::board::{BoardError, Column, Page, Rules};
 use kvs_frontend::access::check_closings;
 use kvs_frontend::access::users::Right;
+use kvs_frontend::types::board::keywords::{
+    BoardColumnType, BoardCycle, BoardOrder, BoardTies, SubmitMode,
+};
 use kvs_frontend::types::board::parse::{self, JsonData, JsonScore, JsonSubmission};
 use kvs_frontend::types::board::query::{self, PageQuery, ScoreRange, View};
-use kvs_frontend::types::board::reply;
+use kvs_frontend::types::board::reply::{
+    self, BoardInfo, BoardPage, BoardPeriod, Rewound, SubmitResult,
+};
 use kvs_frontend::types::board::{Board, Score};
-use kvs_frontend::types::tree::{Tree, list};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::schemas::{
-    BoardColumnType, BoardCycle, BoardInfo, BoardOrder, BoardPage, BoardPeriod, BoardTies, Rewound,
-    SubmitMode, SubmitResult, SubmitResults,
-};
 use crate::auth::Caller;
 use crate::request::{JsonBody, Parameters, Path, Store, WriteOptions};
-use crate::response::{ApiError, ApiResult, Json, NoContent, Shaped, Upserted};
+use crate::response::{ApiError, ApiResult, Json, NoContent, Upserted};
 use crate::rights::forbidden;
 use crate::route::{Needs, Parameter, Route};
 
@@ -108,9 +109,9 @@ async fn declare(
 }
 
 /// Returns the rules and the readable periods.
-async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Shaped<BoardInfo>>> {
+async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<BoardInfo>> {
     match query::board(kvs.entities(), &*name, None).raw().info().await? {
-        Some(info) => Ok(Json(reply::info(info).into())),
+        Some(info) => Ok(Json(reply::info(info))),
         None => Err(ApiError::not_found(format!("the board {name:?} is not declared"))),
     }
 }
@@ -132,11 +133,20 @@ async fn submit(
     mut parameters: Parameters,
     WriteOptions(options): WriteOptions,
     JsonBody(Submit { mode, score, data }): JsonBody<Submit>,
-) -> ApiResult<Json<Shaped<SubmitResult>>> {
+) -> ApiResult<Json<SubmitResult>> {
     let Target { board, quoted, .. } = Target::new(&kvs, name, &mut parameters)?;
     let submissions = [JsonSubmission { member, score, data }.into()];
     let results = board.with(options).submit(parsed(&mode)?, &submissions).await?;
-    respond(results.first().map_or(Tree::Null, reply::submitted), quoted)
+    let result = results.first().ok_or_else(|| {
+        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "the board sent no result")
+    })?;
+    Ok(Json(reply::submitted(result, quoted)))
+}
+
+/// The results of several submits, in the order of the request.
+#[derive(Serialize, ToSchema)]
+struct SubmitResults {
+    results: Vec<SubmitResult>,
 }
 
 /// The body of a request that submits several scores.
@@ -155,11 +165,12 @@ async fn submit_all(
     mut parameters: Parameters,
     WriteOptions(options): WriteOptions,
     JsonBody(SubmitAll { mode, entries }): JsonBody<SubmitAll>,
-) -> ApiResult<Json<Shaped<SubmitResults>>> {
+) -> ApiResult<Json<SubmitResults>> {
     let Target { board, quoted, .. } = Target::new(&kvs, name, &mut parameters)?;
     let submissions: Vec<_> = entries.into_iter().map(Into::into).collect();
     let results = board.with(options).submit(parsed(&mode)?, &submissions).await?;
-    respond(Tree::Map(vec![("results", list(&results, reply::submitted))]), quoted)
+    let results = results.iter().map(|result| reply::submitted(result, quoted)).collect();
+    Ok(Json(SubmitResults { results }))
 }
 
 /// Returns a page of the ranking.
@@ -167,7 +178,7 @@ async fn page(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult<Json<Shaped<BoardPage>>> {
+) -> ApiResult<Json<BoardPage>> {
     let target = Target::new(&kvs, name, &mut parameters)?;
     let (range, percent) = (range(&mut parameters)?, parameters.parse("percent")?);
     let (from, limit) = (parameters.parse("from")?.unwrap_or(1), parameters.limit()?);
@@ -181,7 +192,7 @@ async fn get(
     Store(kvs): Store,
     Path((name, member)): Path<(String, String)>,
     mut parameters: Parameters,
-) -> ApiResult<Json<Shaped<BoardPage>>> {
+) -> ApiResult<Json<BoardPage>> {
     let target = Target::new(&kvs, name, &mut parameters)?;
     let n = parameters.parse("around")?.unwrap_or(query::AROUND);
     let page = target.board.around(&member, n, parameters.flag("fill")?).await;
@@ -197,7 +208,7 @@ async fn among(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult<Json<Shaped<BoardPage>>> {
+) -> ApiResult<Json<BoardPage>> {
     let members: Vec<_> = std::iter::from_fn(|| parameters.take("member")).collect();
     Target::new(&kvs, name, &mut parameters)?.among(&members).await
 }
@@ -215,7 +226,7 @@ async fn among_in_body(
     Path(name): Path<String>,
     mut parameters: Parameters,
     JsonBody(Members { members }): JsonBody<Members>,
-) -> ApiResult<Json<Shaped<BoardPage>>> {
+) -> ApiResult<Json<BoardPage>> {
     Target::new(&kvs, name, &mut parameters)?.among(&members).await
 }
 
@@ -257,11 +268,11 @@ async fn close(
     Store(kvs): Store,
     WriteOptions(options): WriteOptions,
     Path((name, season)): Path<(String, String)>,
-) -> ApiResult<Json<Shaped<BoardPeriod>>> {
+) -> ApiResult<Json<BoardPeriod>> {
     let season = parse::season(&season).map_err(ApiError::bad_request)?;
     let closed =
         query::board(kvs.entities(), name, Some(season)).with(options).raw().close_season().await?;
-    Ok(Json(reply::period(&closed).into()))
+    Ok(Json(reply::period(&closed)))
 }
 
 /// Brings a board back from future periods.
@@ -270,11 +281,11 @@ async fn rewind(
     WriteOptions(options): WriteOptions,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult<Json<Shaped<Rewound>>> {
+) -> ApiResult<Json<Rewound>> {
     let discard = parameters.flag("discard")?;
     let board = query::board(kvs.entities(), name, None).with(options);
     let reopened = board.raw().rewind(discard).await?;
-    Ok(Json(reply::rewound(&reopened).into()))
+    Ok(Json(reply::rewound(&reopened)))
 }
 
 /// A board, with the parameters that submits and reads share.
@@ -292,17 +303,13 @@ impl Target {
         Ok(Self { name, board, quoted: parameters.flag("strings")? })
     }
 
-    async fn among(self, members: &[String]) -> ApiResult<Json<Shaped<BoardPage>>> {
+    async fn among(self, members: &[String]) -> ApiResult<Json<BoardPage>> {
         let page = self.board.among(members).await.map_err(|error| self.error(error))?;
         self.respond(page, None)
     }
 
-    fn respond(
-        &self,
-        page: Page<Value, Score>,
-        next: Option<u64>,
-    ) -> ApiResult<Json<Shaped<BoardPage>>> {
-        respond(reply::page(page, next), self.quoted)
+    fn respond(&self, page: Page<Value, Score>, next: Option<u64>) -> ApiResult<Json<BoardPage>> {
+        Ok(Json(reply::page(page, next, self.quoted)))
     }
 
     /// Converts the error of a read, which may have met members of another type.
@@ -312,13 +319,6 @@ impl Target {
             error => error.into(),
         }
     }
-}
-
-fn respond<S>(mut tree: Tree, quoted: bool) -> ApiResult<Json<Shaped<S>>> {
-    if quoted {
-        tree.quote_scores();
-    }
-    Ok(Json(tree.into()))
 }
 
 fn range(parameters: &mut Parameters) -> Result<ScoreRange, ApiError> {

@@ -3,17 +3,15 @@
 use std::time::Duration;
 
 use kvs::{AddOptions, Added, Condition, Eid, EntryRef, Feed, FeedItem, Raw, Retention, Written};
-use kvs_frontend::types::feed::reply;
+use kvs_frontend::types::feed::reply::{self, FeedEntry, FeedEntryPage, FeedInfo, WrittenEntry};
 use kvs_frontend::types::feed::{FeedHandle, query};
-use kvs_frontend::types::tree::Tree;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::feeds::{missing, reader};
-use super::schemas::{FeedEntry, FeedEntryPage, FeedInfo, WrittenEntry};
 use crate::preconditions::{self, Preconditions};
 use crate::request::{FullBody, JsonBody, Parameters, Path, Store, WriteOptions};
-use crate::response::{ApiResult, Json, NoContent, Shaped, Upserted, page};
+use crate::response::{ApiResult, Json, NoContent, Upserted, page};
 use crate::route::{Parameter, Route};
 
 /// The result of setting a retention.
@@ -35,25 +33,25 @@ async fn list(
     Store(kvs): Store,
     Path(feed): Path<String>,
     mut parameters: Parameters,
-) -> ApiResult<Json<Shaped<FeedEntryPage>>> {
+) -> ApiResult<Json<FeedEntryPage>> {
     let (since, until) = (parameters.parse("since")?, parameters.parse("until")?);
     let (from, limit) = (parameters.parse("from")?, parameters.limit()?);
     let (range, warning) = query::range(since, until, from, parameters.flag("oldest_first")?);
     let size = |item: &FeedItem<Raw>| item.value.0.len();
     let query = |feed: Feed<Raw>| page(feed.items(range), limit, size);
     let ((items, next), renderer) = reader(&kvs, &feed).read(query).await?;
-    Ok(Json(renderer.page(items, next.map(|item| item.eid), warning).into()))
+    Ok(Json(renderer.page(items, next.map(|item| item.eid), warning)))
 }
 
 /// Returns an entry. `K` is its ID or its key.
 async fn get<K: Into<EntryRef>>(
     Store(kvs): Store,
     Path((name, entry)): Path<(String, K)>,
-) -> ApiResult<Json<Shaped<FeedEntry>>> {
+) -> ApiResult<Json<FeedEntry>> {
     let entry: &EntryRef = &entry.into();
     let item = |feed: Feed<Raw>| async move { feed.item(entry.clone()).await };
     let (item, renderer) = reader(&kvs, &name).read(item).await?;
-    Ok(Json(Tree::Map(renderer.item(&item.ok_or_else(|| missing(&name, entry))?)).into()))
+    Ok(Json(renderer.item(&item.ok_or_else(|| missing(&name, entry))?)))
 }
 
 async fn put(
@@ -62,7 +60,7 @@ async fn put(
     WriteOptions(options): WriteOptions,
     preconditions: Preconditions,
     body: FullBody,
-) -> ApiResult<Upserted<Shaped<WrittenEntry>>> {
+) -> ApiResult<Upserted<WrittenEntry>> {
     let condition = preconditions.on_existence().ok_or_else(|| preconditions.unsupported())?;
     let (key, value) = (&key, body.text("an entry")?);
     let write = |feed: Feed<Raw>, value: Raw| async move {
@@ -82,7 +80,7 @@ async fn put(
     let written =
         FeedHandle::new(kvs.entities(), name.as_bytes(), options).write(&value, write).await?;
     let written = written.ok_or_else(preconditions::failed)?;
-    Ok(Upserted { is_created: written.revision == 1, body: reply::written(written).into() })
+    Ok(Upserted { is_created: written.revision == 1, body: reply::written(written) })
 }
 
 async fn edit(
@@ -90,13 +88,13 @@ async fn edit(
     Path((name, eid)): Path<(String, Eid)>,
     WriteOptions(options): WriteOptions,
     body: FullBody,
-) -> ApiResult<Json<Shaped<WrittenEntry>>> {
+) -> ApiResult<Json<WrittenEntry>> {
     let value = body.text("an entry")?;
     let edit =
         |feed: Feed<Raw>, value: Raw| async move { feed.edit(EntryRef::from(eid), &value).await };
     let written =
         FeedHandle::new(kvs.entities(), name.as_bytes(), options).write(&value, edit).await?;
-    Ok(Json(reply::written(written.ok_or_else(|| missing(&name, &eid.into()))?).into()))
+    Ok(Json(reply::written(written.ok_or_else(|| missing(&name, &eid.into()))?)))
 }
 
 async fn remove(
@@ -109,8 +107,8 @@ async fn remove(
     Ok(NoContent)
 }
 
-async fn info(Store(kvs): Store, Path(feed): Path<String>) -> ApiResult<Json<Shaped<FeedInfo>>> {
-    Ok(Json(Tree::Map(reply::info(kvs.feed::<Raw>(&*feed).info().await?)).into()))
+async fn info(Store(kvs): Store, Path(feed): Path<String>) -> ApiResult<Json<FeedInfo>> {
+    Ok(Json(reply::info(kvs.feed::<Raw>(&*feed).info().await?)))
 }
 
 async fn retain(

@@ -4,15 +4,15 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::{AddOptions, Added, CallOptions, DbaError, Eid, Entry, EntryRef, Feed, Kvs, Raw};
+use kvs_frontend::types::feed::reply::FeedValue;
 use kvs_frontend::types::feed::{self, FeedHandle};
-use kvs_frontend::types::tree::{Tree, lazy_list};
+use kvs_frontend::types::reply::Lazy;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::schemas::FeedValue;
 use crate::operation::{Content, Describe, Operation};
 use crate::request::{FullBody, Parameters, Path, Store, WriteOptions};
-use crate::response::{ApiError, ApiResult, Json, NoContent, Shaped, Streamed, Upserted, page};
+use crate::response::{ApiError, ApiResult, Json, NoContent, Streamed, Upserted, page};
 use crate::route::{Parameter, Route};
 use crate::transfer::Transfer;
 
@@ -20,7 +20,7 @@ use crate::transfer::Transfer;
 #[derive(Serialize, ToSchema)]
 struct FeedPage {
     #[schema(value_type = Vec<FeedValue>)]
-    entries: Tree,
+    entries: Lazy<FeedValue>,
     /// The `from` of the next page.
     #[schema(required)]
     next: Option<u64>,
@@ -54,7 +54,7 @@ async fn list(
     let size = |entry: &Entry<Raw>| entry.value.0.len();
     let query = |feed: Feed<Raw>| page(feed.all(from), limit, size);
     let ((entries, next), renderer) = reader(&kvs, &feed).read(query).await?;
-    let entries = lazy_list(entries, move |entry| Tree::Map(renderer.entry(entry)));
+    let entries = Lazy::new(entries, move |entry| renderer.entry(entry));
     Ok(Json(FeedPage { entries, next: next.map(|entry| entry.eid.0) }))
 }
 
@@ -107,11 +107,11 @@ async fn add(
 async fn get(
     Store(kvs): Store,
     Path((feed, eid)): Path<(String, u64)>,
-) -> ApiResult<Json<Shaped<FeedValue>>> {
+) -> ApiResult<Json<FeedValue>> {
     let get = |feed: Feed<Raw>| async move { feed.get(Eid(eid)).await };
     let (entry, renderer) = reader(&kvs, &feed).read(get).await?;
     match entry {
-        Some(entry) => Ok(Json(Tree::Map(renderer.entry(&entry)).into())),
+        Some(entry) => Ok(Json(renderer.entry(&entry))),
         None => Err(missing(&feed, &Eid(eid).into())),
     }
 }

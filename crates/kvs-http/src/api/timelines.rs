@@ -5,15 +5,14 @@ use std::iter;
 use kvs::timeline::{Merge, TimelineCursor, UNREAD_MAX, redact_marker};
 use kvs::{Kvs, Raw};
 use kvs_frontend::types::board::parse::JsonData;
-use kvs_frontend::types::timeline::Page;
-use kvs_frontend::types::tree::{Tree, list};
+use kvs_frontend::types::reply::Content;
+use kvs_frontend::types::timeline::{Page, TimelinePage};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::replies::{AddedCount, AddedOne};
-use super::schemas::TimelinePage;
 use crate::request::{JsonBody, Parameters, Path, Store, WriteOptions};
-use crate::response::{ApiError, ApiResult, Json, NoContent, Shaped};
+use crate::response::{ApiError, ApiResult, Json, NoContent};
 use crate::route::{Needs, Parameter, Route};
 use crate::tokens::Scope;
 
@@ -38,7 +37,7 @@ struct Mark {
 #[derive(Serialize, ToSchema)]
 struct Following {
     #[schema(value_type = Vec<JsonData>)]
-    feeds: Tree,
+    feeds: Vec<Content>,
 }
 
 /// The result of moving the read marker.
@@ -74,7 +73,7 @@ async fn page(
     scope: Scope,
     Path(name): Path<String>,
     parameters: Parameters,
-) -> ApiResult<Json<Shaped<TimelinePage>>> {
+) -> ApiResult<Json<TimelinePage>> {
     page_of(&kvs, &followed(&kvs, &scope, &name).await?, parameters).await
 }
 
@@ -82,7 +81,7 @@ async fn merge(
     Store(kvs): Store,
     scope: Scope,
     mut parameters: Parameters,
-) -> ApiResult<Json<Shaped<TimelinePage>>> {
+) -> ApiResult<Json<TimelinePage>> {
     let merge = kvs.merge(iter::from_fn(|| parameters.take("feed")));
     if merge.feeds().len() == 0 {
         return Err(ApiError::bad_request("name at least one feed, as in ?feed=a&feed=b"));
@@ -95,9 +94,9 @@ async fn page_of(
     kvs: &Kvs,
     merge: &Merge<Raw>,
     mut parameters: Parameters,
-) -> ApiResult<Json<Shaped<TimelinePage>>> {
+) -> ApiResult<Json<TimelinePage>> {
     let (cursor, limit) = (parameters.parse::<TimelineCursor>("cursor")?, parameters.limit()?);
-    Ok(Json(Page::read(kvs.entities(), merge, cursor.as_ref(), limit).await?.into_tree().into()))
+    Ok(Json(Page::read(kvs.entities(), merge, cursor.as_ref(), limit).await?.render()))
 }
 
 async fn following(
@@ -106,7 +105,7 @@ async fn following(
     Path(name): Path<String>,
 ) -> ApiResult<Json<Following>> {
     let merge = followed(&kvs, &scope, &name).await?;
-    Ok(Json(Following { feeds: list(merge.feeds(), |feed| Tree::Bytes(feed.to_vec())) }))
+    Ok(Json(Following { feeds: merge.feeds().map(|feed| Content::Bytes(feed.to_vec())).collect() }))
 }
 
 async fn follow_all(

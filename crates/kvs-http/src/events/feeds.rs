@@ -6,13 +6,22 @@ use axum::body::Bytes;
 use futures_util::stream::{self, Stream, StreamExt};
 use kvs::live::{Encoder, Hub, SharedEvent, Source, Start, Subscription, Update};
 use kvs::{DbaError, FeedChange, Raw};
-use kvs_frontend::types::tree::Tree;
+use kvs_frontend::types::feed::reply::Event;
+use kvs_frontend::types::reply::Content;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::renderers::Renderers;
 use super::sse::{self, Message};
 use crate::response::ApiError;
 use crate::tokens::Scope;
+
+#[derive(Serialize)]
+struct Data {
+    feed: Content,
+    #[serde(flatten)]
+    fields: Event,
+}
 
 /// Encodes a change as the `event` and `data` lines of a server-sent event.
 pub(super) struct FeedEncoder(pub(super) Renderers);
@@ -27,9 +36,8 @@ impl Encoder for FeedEncoder {
     ) -> Result<Vec<(Box<str>, usize)>, DbaError> {
         let renderer = self.0.get(feed, &changes).await?;
         let encode = |change: FeedChange<Raw>| {
-            let (name, mut fields) = renderer.event(&change.event);
-            fields.insert(0, ("feed", Tree::Bytes(feed.to_vec())));
-            let lines = sse::fields(name, Tree::Map(fields));
+            let (name, fields) = renderer.event(&change.event);
+            let lines = sse::fields(name, Data { feed: Content::Bytes(feed.to_vec()), fields });
             let size = lines.len();
             (lines.into(), size)
         };

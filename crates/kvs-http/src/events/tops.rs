@@ -12,7 +12,7 @@ use kvs::{Database, Kvs, Order, env};
 use kvs_frontend::types::board::query;
 use kvs_frontend::types::codec::Codec;
 use kvs_frontend::types::leaderboard::Leaderboard;
-use kvs_frontend::types::tree::{self, Tree};
+use kvs_frontend::types::reply::{Content, ScoreColumn};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -77,10 +77,10 @@ impl TopQuery {
                 let page =
                     handle.read(|board, _| async move { board.top(top as usize).await }).await?;
                 let page = page.entries.into_iter().map(|it| {
-                    let score = tree::list(it.score, Tree::Number);
+                    let score = Vec::from_iter(it.score.into_iter().map(ScoreColumn::Number));
                     let mut entry = entry(it.rank, it.member, json!(score));
                     if let Some(fields) = entry.as_object_mut().filter(|_| !it.data.is_empty()) {
-                        fields.insert("data".to_owned(), json!(Tree::Bytes(it.data)));
+                        fields.insert("data".to_owned(), json!(Content::Bytes(it.data)));
                     }
                     entry
                 });

@@ -9,7 +9,6 @@ use kvs::board::{BoardError, Column, Period, Rules, Submission};
 use kvs_frontend::access::check_closings;
 use kvs_frontend::types::board::query::{self, PageQuery, ScoreRange, View};
 use kvs_frontend::types::board::{Board, Score, parse, reply};
-use kvs_frontend::types::tree::{Tree, list};
 
 use super::util::args::{Options, args, args_and_options, number, text};
 use crate::call::Flag::*;
@@ -60,7 +59,7 @@ async fn declare(call: &mut Call, request: Request) -> CommandResult {
 async fn info(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "board.info")?;
     let info = handle(call, key, None).raw().info().await?;
-    call.reply.tree(info.map_or(Tree::Null, reply::info));
+    call.reply.shared(&info.map(reply::info));
     Ok(())
 }
 
@@ -78,7 +77,7 @@ async fn submit(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let results = handle_with(call, key, view).submit(mode, &[submission]).await?;
-    call.reply.tree(results.first().map_or(Tree::Null, reply::submitted));
+    call.reply.shared(&results.first().map(|it| reply::submitted(it, false)));
     Ok(())
 }
 
@@ -101,7 +100,7 @@ async fn submit_all(call: &mut Call, request: Request) -> CommandResult {
         submissions.push(submission);
     }
     let results = handle_with(call, key, view).submit(mode, &submissions).await?;
-    call.reply.tree(list(&results, reply::submitted));
+    call.reply.shared(&Vec::from_iter(results.iter().map(|it| reply::submitted(it, false))));
     Ok(())
 }
 
@@ -127,7 +126,7 @@ async fn close(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "board.close")?;
     let season = options.parse_with(parse::season)?;
     let closed = handle(call, key, Some(season)).raw().close_season().await?;
-    call.reply.tree(reply::period(&closed));
+    call.reply.shared(&reply::period(&closed));
     Ok(())
 }
 
@@ -137,7 +136,7 @@ async fn rewind(call: &mut Call, request: Request) -> CommandResult {
     let discard = options.next_is("DISCARD");
     options.end()?;
     let reopened = handle(call, key, None).raw().rewind(discard).await?;
-    call.reply.tree(list(&reopened, reply::period));
+    call.reply.shared(&reply::rewound(&reopened).reopened);
     Ok(())
 }
 
@@ -152,7 +151,7 @@ async fn get(call: &mut Call, request: Request) -> CommandResult {
     if let Some(entry) = &mut entry {
         entry.list_rank = entry.rank;
     }
-    call.reply.tree(entry.map_or(Tree::Null, reply::entry));
+    call.reply.shared(&entry.map(|it| reply::entry(it, false)));
     Ok(())
 }
 
@@ -174,7 +173,7 @@ async fn page(call: &mut Call, request: Request) -> CommandResult {
     }
     let query = PageQuery::new(range, percent, from, limit).map_err(invalid)?;
     let (page, next) = query.read(&handle_with(call, key, view)).await?;
-    call.reply.tree(reply::page(page, next));
+    call.reply.shared(&reply::page(page, next, false));
     Ok(())
 }
 
@@ -209,7 +208,7 @@ async fn around(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let page = handle_with(call, key, view).around(&member, n, fill).await?;
-    call.reply.tree(reply::page(page, None));
+    call.reply.shared(&reply::page(page, None, false));
     Ok(())
 }
 
@@ -224,7 +223,7 @@ async fn among(call: &mut Call, request: Request) -> CommandResult {
         members.push(text(options.value()?, "a member")?);
     }
     let page = handle_with(call, key, view).among(&members).await?;
-    call.reply.tree(reply::page(page, None));
+    call.reply.shared(&reply::page(page, None, false));
     Ok(())
 }
 

@@ -14,7 +14,7 @@ use kvs::{AddOptions, Added, DbaError, Eid, Entry, EntryRef, Feed, Raw};
 use kvs_frontend::types::feed::reply::Renderer;
 use kvs_frontend::types::feed::{self, FeedHandle};
 use kvs_frontend::types::limits;
-use kvs_frontend::types::tree::Tree;
+use kvs_frontend::types::reply::Content;
 use tokio::time::timeout;
 
 use super::util::args::{LIMIT_MAX, Options, args, args_and_options, number, text};
@@ -225,7 +225,7 @@ async fn get(call: &mut Call, request: Request) -> CommandResult {
     let entry = &next_entry(&mut options)?;
     let get = |feed: Feed<Raw>| async move { feed::get(&feed, entry.clone()).await };
     let (entry, renderer) = read(call, id, is_raw(options)?, get).await?;
-    call.reply.tree(entry.map_or(Ok(Tree::Null), |entry| value(&entry, &renderer))?);
+    call.reply.shared(&entry.map(|entry| value(&entry, &renderer)).transpose()?);
     Ok(())
 }
 
@@ -313,7 +313,7 @@ pub(super) fn is_raw(mut options: Options) -> Result<bool, ErrorReply> {
     Ok(is_raw)
 }
 
-fn value(Entry { eid, value }: &Entry<Raw>, renderer: &Renderer) -> Result<Tree, ErrorReply> {
+fn value(Entry { eid, value }: &Entry<Raw>, renderer: &Renderer) -> Result<Content, ErrorReply> {
     renderer.value(value).map_err(|_other| {
         ErrorReply::new(format!(
             "ERR entry {eid} is not a string; use RAW to read its stored encoding"
@@ -324,7 +324,7 @@ fn value(Entry { eid, value }: &Entry<Raw>, renderer: &Renderer) -> Result<Tree,
 fn reply_entry(reply: &mut Reply, entry: Entry<Raw>, renderer: &Renderer) -> CommandResult {
     reply.array(2);
     reply.count(entry.eid.0);
-    reply.tree(value(&entry, renderer)?);
+    reply.shared(&value(&entry, renderer)?);
     Ok(reply.check()?)
 }
 

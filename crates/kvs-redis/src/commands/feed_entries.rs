@@ -7,7 +7,8 @@ use futures_util::{FutureExt, TryStreamExt};
 use kvs::{ChangePage, DbaError, Feed, FeedStart, Raw, Retention};
 use kvs_frontend::parse::period::Period;
 use kvs_frontend::types::feed::{query, reply};
-use kvs_frontend::types::tree::{self, Tree, lazy_list};
+use kvs_frontend::types::reply::Lazy;
+use serde::Serialize;
 
 use super::feed::{WATCH_MAX, WriteOptions, feed, is_raw, next_entry, read, read_blocking};
 use super::util::args::{args, args_and_options, number, text};
@@ -26,7 +27,7 @@ async fn put(call: &mut Call, request: Request) -> CommandResult {
     let options = WriteOptions::parse(call, options, false)?;
     let put = |feed: Feed<Raw>, value: Raw| async move { feed.put(key, &value).await };
     let written = options.write(call, id, value, put).await?;
-    call.reply.tree(reply::written(written));
+    call.reply.shared(&reply::written(written));
     Ok(())
 }
 
@@ -37,7 +38,7 @@ async fn edit(call: &mut Call, request: Request) -> CommandResult {
     let (entry, options) = (&entry, WriteOptions::parse(call, options, false)?);
     let edit = |feed: Feed<Raw>, value: Raw| async move { feed.edit(entry.clone(), &value).await };
     let written = options.write(call, id, value, edit).await?;
-    call.reply.tree(written.map_or(Tree::Null, reply::written));
+    call.reply.shared(&written.map(reply::written));
     Ok(())
 }
 
@@ -47,7 +48,7 @@ async fn entry(call: &mut Call, request: Request) -> CommandResult {
     let entry = &next_entry(&mut options)?;
     let item = |feed: Feed<Raw>| async move { feed.item(entry.clone()).await };
     let (item, renderer) = read(call, id, is_raw(options)?, item).await?;
-    call.reply.tree(item.map_or(Tree::Null, |item| Tree::Map(renderer.item(&item))));
+    call.reply.shared(&item.map(|item| renderer.item(&item)));
     Ok(())
 }
 
@@ -76,7 +77,7 @@ async fn range(call: &mut Call, request: Request) -> CommandResult {
     let (range, warning) = query::range(since, until, from, is_oldest_first);
     let page = |feed: Feed<Raw>| async move { feed.range(range, limit).await };
     let (page, renderer) = read(call, id, is_raw, page).await?;
-    call.reply.tree(renderer.page(page.items, page.next, warning));
+    call.reply.shared(&renderer.page(page.items, page.next, warning));
     Ok(())
 }
 
@@ -107,8 +108,14 @@ async fn retain(call: &mut Call, request: Request) -> CommandResult {
 async fn info(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "feed.info")?;
     let info = feed(call, id).info().await?;
-    call.reply.tree(Tree::Map(reply::info(info)));
+    call.reply.shared(&reply::info(info));
     Ok(())
+}
+
+#[derive(Serialize)]
+struct Changes {
+    changes: Lazy<reply::Change>,
+    position: String,
 }
 
 /// `FEED.CHANGES fid [AFTER position] [TIMEOUT milliseconds] [RAW]`
@@ -130,9 +137,9 @@ async fn changes(call: &mut Call, request: Request) -> CommandResult {
         next_changes(call, feed, start, wait).boxed()
     })
     .await?;
-    call.reply.tree(page.map_or(Tree::Null, |page| {
-        let changes = lazy_list(page.changes, move |change| Tree::Map(renderer.change(change)));
-        Tree::Map(vec![("changes", changes), ("position", tree::text(page.position))])
+    call.reply.shared(&page.map(|page| {
+        let changes = Lazy::new(page.changes, move |change| renderer.change(change));
+        Changes { changes, position: page.position.to_string() }
     }));
     Ok(())
 }

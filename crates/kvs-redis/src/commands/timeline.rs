@@ -86,7 +86,7 @@ async fn reply_page(call: &mut Call, merge: &Merge<Raw>, mut options: Options) -
         true => Page::raw(merge.page(from, count).await?),
         false => Page::read(call.entities(), merge, from, count).await?,
     };
-    call.reply.tree(page.into_tree());
+    call.reply.shared(&page.render());
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! The bytes of the Redis protocol.
 //!
-//! [`request`] parses requests, [`reply`] encodes replies, and [`decode`] reads encoded ones. [`error`] turns errors into
+//! [`request`] parses requests, [`reply`] and [`serializer`] encode replies, and [`decode`] reads encoded ones. [`error`] turns errors into
 //! replies. [`argument`] and [`float`] interpret the words of a request.
 
 mod argument;
@@ -9,6 +9,7 @@ mod error;
 pub(crate) mod float;
 mod reply;
 mod request;
+mod serializer;
 
 pub(crate) use argument::{QUOTED_BYTES_MAX, is, shown};
 pub(crate) use decode::{

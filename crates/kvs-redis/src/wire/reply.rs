@@ -13,8 +13,6 @@
 
 use kvs::memory::Pool;
 use kvs_frontend::port::reply_buffer::{Overflow, ReplyBuffer};
-use kvs_frontend::types::codec::to_text;
-use kvs_frontend::types::tree::Tree;
 
 use super::error::ErrorReply;
 use super::request::RESERVED_BYTES;
@@ -203,35 +201,12 @@ impl Reply {
         }
     }
 
-    /// Writes a reply that the front ends share.
-    pub(crate) fn tree(&mut self, tree: Tree) {
-        match tree {
-            Tree::Null => self.null(),
-            Tree::Flag(flag) => self.count(flag.into()),
-            Tree::Count(count) => self.count(count),
-            Tree::Percent(percent) => self.bulk(percent.to_string()),
-            Tree::Number(number) => self.bulk(number.to_string()),
-            Tree::Bytes(bytes) => self.bulk(bytes),
-            Tree::Json(json) => self.bulk(to_text(json)),
-            Tree::List(items) => {
-                self.array(items.len());
-                items.into_iter().for_each(|item| self.tree(item));
-            }
-            Tree::Lazy(length, item) => {
-                self.array(length);
-                for index in 0..length {
-                    if self.check().is_ok() {
-                        self.tree(item(index));
-                    }
-                }
-            }
-            Tree::Map(fields) => {
-                self.map(fields.len());
-                for (name, value) in fields {
-                    self.bulk(name);
-                    self.tree(value);
-                }
-            }
+    /// Inserts a map header before the `length` pairs that were written from the offset `start` on.
+    pub(super) fn map_from(&mut self, start: usize, length: usize) {
+        let end = self.len();
+        self.map(length);
+        if let Some(map) = self.buffer.reserve(0).and_then(|bytes| bytes.get_mut(start..)) {
+            map.rotate_left(end - start);
         }
     }
 

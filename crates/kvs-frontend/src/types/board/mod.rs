@@ -4,6 +4,8 @@
 //! - [`Board`]: the handle. [`reply`]: the fields of each reply, independent of the protocol.
 
 mod handle;
+#[cfg(feature = "server")]
+pub mod keywords;
 pub mod parse;
 pub mod query;
 pub mod reply;

@@ -1,90 +1,196 @@
 //! The replies of board commands.
 
-use kvs::board::{BoardInfo, Column, Entry, PeriodInfo, Submitted};
+use kvs::board::{self, Column, Entry, PeriodInfo, Submitted};
+use serde::Serialize;
 use serde_json::Value;
 
 use super::Score;
-use crate::types::tree::{Tree, count, list, text};
+#[cfg(feature = "server")]
+use super::keywords::{BoardColumnType, BoardCycle, BoardOrder, BoardTies};
+#[cfg(feature = "server")]
+use super::parse::JsonData;
+use crate::types::reply::{Content, ScoreColumn};
+
+/// A column of a board.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct BoardColumn {
+    pub name: String,
+    #[serde(rename = "type")]
+    #[cfg_attr(feature = "server", schema(value_type = BoardColumnType))]
+    pub kind: String,
+    #[cfg_attr(feature = "server", schema(value_type = BoardOrder))]
+    pub order: String,
+}
+
+/// The rules of a board.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct BoardRules {
+    pub columns: Vec<BoardColumn>,
+    #[cfg_attr(feature = "server", schema(value_type = BoardTies))]
+    pub ties: String,
+    #[cfg_attr(feature = "server", schema(value_type = Vec<BoardCycle>))]
+    pub periods: Vec<String>,
+    pub zone: String,
+    pub keep: u32,
+    #[cfg_attr(feature = "server", schema(required))]
+    pub limit: Option<u64>,
+}
+
+/// A period of a board.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct BoardPeriod {
+    pub id: String,
+    pub members: u64,
+    pub starts_ms: u64,
+    #[cfg_attr(feature = "server", schema(required))]
+    pub ends_ms: Option<u64>,
+    pub closed: bool,
+}
+
+/// A board's rules and readable periods.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct BoardInfo {
+    pub rules: BoardRules,
+    pub periods: Vec<BoardPeriod>,
+    /// The name of the feed of closings.
+    #[cfg_attr(feature = "server", schema(value_type = JsonData))]
+    pub closings: Content,
+}
+
+/// An entry of a board.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct BoardEntry {
+    pub rank: u64,
+    /// A string, or the JSON of a Rust type.
+    #[cfg_attr(feature = "server", schema(value_type = Value))]
+    pub member: Content,
+    pub score: Vec<ScoreColumn>,
+    #[cfg_attr(feature = "server", schema(value_type = Option<JsonData>, required))]
+    pub data: Option<Content>,
+    /// The rank among the selected members.
+    pub list_rank: u64,
+    pub top_percent: f64,
+}
+
+/// A page of a board.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct BoardPage {
+    pub period: BoardPeriod,
+    pub columns: Vec<String>,
+    pub total: u64,
+    /// The `from` of the next page.
+    #[cfg_attr(feature = "server", schema(required))]
+    pub next: Option<u64>,
+    pub entries: Vec<BoardEntry>,
+}
+
+/// The result of a submit in one period.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct SubmitResult {
+    pub changed: bool,
+    #[cfg_attr(feature = "server", schema(required))]
+    pub score: Option<Vec<ScoreColumn>>,
+    #[cfg_attr(feature = "server", schema(required))]
+    pub rank_before: Option<u64>,
+    #[cfg_attr(feature = "server", schema(required))]
+    pub rank: Option<u64>,
+    pub period: BoardPeriod,
+    /// The results in the other open periods. Those results don't have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(no_recursion, nullable = false))]
+    pub other_periods: Option<Vec<SubmitResult>>,
+}
+
+/// The result of a rewind.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct Rewound {
+    /// The periods that are open again. Empty if the board was on time.
+    pub reopened: Vec<BoardPeriod>,
+}
 
 /// Describes a board: its rules, its readable periods, and the feed of its closings.
-pub fn info(BoardInfo { rules, periods, closings, .. }: BoardInfo) -> Tree {
-    let column = |column: &Column| {
-        Tree::Map(vec![
-            ("name", text(&column.name)),
-            ("type", text(column.kind)),
-            ("order", text(column.order)),
-        ])
+pub fn info(board::BoardInfo { rules, periods, closings, .. }: board::BoardInfo) -> BoardInfo {
+    let column = |Column { name, kind, order, .. }| BoardColumn {
+        name,
+        kind: kind.to_string(),
+        order: order.to_string(),
     };
-    let rules = Tree::Map(vec![
-        ("columns", list(&rules.columns, column)),
-        ("ties", text(rules.ties)),
-        ("periods", list(&rules.periods, text)),
-        ("zone", text(&rules.zone)),
-        ("keep", Tree::Count(rules.keep.into())),
-        ("limit", count(rules.limit)),
-    ]);
-    Tree::Map(vec![
-        ("rules", rules),
-        ("periods", list(&periods, period)),
-        ("closings", Tree::Bytes(closings)),
-    ])
+    let rules = BoardRules {
+        columns: rules.columns.into_iter().map(column).collect(),
+        ties: rules.ties.to_string(),
+        periods: rules.periods.iter().map(ToString::to_string).collect(),
+        zone: rules.zone,
+        keep: rules.keep,
+        limit: rules.limit,
+    };
+    BoardInfo {
+        rules,
+        periods: periods.iter().map(period).collect(),
+        closings: Content::Bytes(closings),
+    }
 }
 
 /// Describes a period.
-pub fn period(period: &PeriodInfo) -> Tree {
-    Tree::Map(vec![
-        ("id", text(period.id)),
-        ("members", Tree::Count(period.members)),
-        ("starts_ms", Tree::Count(period.starts_ms)),
-        ("ends_ms", count(period.ends_ms)),
-        ("closed", Tree::Flag(period.is_closed)),
-    ])
+pub fn period(period: &PeriodInfo) -> BoardPeriod {
+    let PeriodInfo { id, members, starts_ms, ends_ms, is_closed: closed, .. } = *period;
+    BoardPeriod { id: id.to_string(), members, starts_ms, ends_ms, closed }
 }
 
 /// Describes the result of a rewind.
-pub fn rewound(reopened: &[PeriodInfo]) -> Tree {
-    Tree::Map(vec![("reopened", list(reopened, period))])
+pub fn rewound(reopened: &[PeriodInfo]) -> Rewound {
+    Rewound { reopened: reopened.iter().map(period).collect() }
 }
 
-/// Describes the result of a submit in the selected period, followed by the results in the other periods.
-pub fn submitted(result: &Submitted<Score>) -> Tree {
-    let fields = |result: &Submitted<Score>| {
-        vec![
-            ("changed", Tree::Flag(result.is_changed)),
-            ("score", result.score.clone().map_or(Tree::Null, score)),
-            ("rank_before", count(result.rank_before)),
-            ("rank", count(result.rank)),
-            ("period", period(&result.period)),
-        ]
+/// Describes the result of a submit. With `quoted`, scores are strings, which no JSON library rounds.
+pub fn submitted(result: &Submitted<Score>, quoted: bool) -> SubmitResult {
+    let in_period = |result: &Submitted<Score>| SubmitResult {
+        changed: result.is_changed,
+        score: result.score.clone().map(|columns| score(columns, quoted)),
+        rank_before: result.rank_before,
+        rank: result.rank,
+        period: period(&result.period),
+        other_periods: None,
     };
-    let mut all = fields(result);
-    all.push(("other_periods", list(&result.other_periods, |other| Tree::Map(fields(other)))));
-    Tree::Map(all)
+    let other_periods = Some(result.other_periods.iter().map(in_period).collect());
+    SubmitResult { other_periods, ..in_period(result) }
 }
 
 /// Describes a page. `next` is the position at which the next page starts.
-pub fn page(page: kvs::board::Page<Value, Score>, next: Option<u64>) -> Tree {
-    Tree::Map(vec![
-        ("period", period(&page.period)),
-        ("columns", list(&page.columns, text)),
-        ("total", Tree::Count(page.total)),
-        ("next", count(next)),
-        ("entries", list(page.entries, entry)),
-    ])
+pub fn page(page: board::Page<Value, Score>, next: Option<u64>, quoted: bool) -> BoardPage {
+    let entries = page.entries.into_iter().map(|it| entry(it, quoted)).collect();
+    BoardPage {
+        period: period(&page.period),
+        columns: page.columns,
+        total: page.total,
+        next,
+        entries,
+    }
 }
 
-/// Describes an entry.
-pub fn entry(entry: Entry<Value, Score>) -> Tree {
-    Tree::Map(vec![
-        ("rank", Tree::Count(entry.rank)),
-        ("member", Tree::Json(entry.member)),
-        ("score", score(entry.score)),
-        ("data", if entry.data.is_empty() { Tree::Null } else { Tree::Bytes(entry.data) }),
-        ("list_rank", Tree::Count(entry.list_rank)),
-        ("top_percent", Tree::Percent(entry.top_percent)),
-    ])
+/// Describes an entry. With `quoted`, its member and score are strings.
+pub fn entry(entry: Entry<Value, Score>, quoted: bool) -> BoardEntry {
+    let member = Content::Json(entry.member);
+    BoardEntry {
+        rank: entry.rank,
+        member: if quoted { Content::Bytes(member.to_string().into()) } else { member },
+        score: score(entry.score, quoted),
+        data: (!entry.data.is_empty()).then_some(Content::Bytes(entry.data)),
+        list_rank: entry.list_rank,
+        top_percent: entry.top_percent,
+    }
 }
 
-fn score(score: Score) -> Tree {
-    list(score, Tree::Number)
+fn score(score: Score, quoted: bool) -> Vec<ScoreColumn> {
+    let column = |it: board::Number| {
+        if quoted { ScoreColumn::Text(it.to_string()) } else { ScoreColumn::Number(it) }
+    };
+    score.into_iter().map(column).collect()
 }

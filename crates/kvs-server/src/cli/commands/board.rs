@@ -120,7 +120,7 @@ async fn submit(
     let members: Vec<_> = submissions.iter().map(|entry| entry.member.clone()).collect();
     let results = board.submit(mode, &submissions).await?;
     if out.is_json() {
-        return results.iter().try_for_each(|result| out.json(&reply::submitted(result)));
+        return results.iter().try_for_each(|result| out.json(&reply::submitted(result, false)));
     }
     let rows = members.into_iter().zip(&results).map(|(member, result)| {
         let rank = result.rank.map_or("-".to_owned(), |rank| rank.to_string());
@@ -167,7 +167,10 @@ fn reading(name: &str) -> impl FnOnce(BoardError) -> Failure {
 /// Prints entries under the names of their columns. `with_list_rank` adds each entry's rank within the page's list.
 fn print_page(page: Page<Value, Score>, with_list_rank: bool, out: &mut Output) -> Result {
     if out.is_json() {
-        return page.entries.into_iter().try_for_each(|entry| out.json(&reply::entry(entry)));
+        return page
+            .entries
+            .into_iter()
+            .try_for_each(|entry| out.json(&reply::entry(entry, false)));
     }
     let with_data = page.entries.iter().any(|entry| !entry.data.is_empty());
     let mut columns = Vec::from_iter(with_list_rank.then_some(("list", Right)));

@@ -1,5 +1,7 @@
 //! `kvs feed`: numbered entries, newest first.
 
+use std::fmt::Display;
+
 use futures_util::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use kvs::{
@@ -7,9 +9,8 @@ use kvs::{
     Kvs, Raw, Retention, Written,
 };
 use kvs_frontend::error::{self, Failure, Result};
-use kvs_frontend::types::feed::reply::{self, Fields, Renderer};
+use kvs_frontend::types::feed::reply::{self, Change, Event, FeedEntry, FeedValue, Renderer};
 use kvs_frontend::types::feed::{self, FeedHandle, query, without_metadata};
-use kvs_frontend::types::tree::Tree;
 use serde_json::json;
 
 use crate::cli::args::FeedCommand;
@@ -83,8 +84,12 @@ pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output)
         }
         FeedCommand::Info { id } => {
             let info = reply::info(feed(target.open().await?, &id).info().await?);
-            let lines = info.iter().map(|field| format!("{}\t{}", field.0, plain(field)));
-            out.line(lines.collect::<Vec<_>>().join("\n"), &Tree::Map(info))
+            let reply::FeedInfo { len, head, position, .. } = &info;
+            let (entries, age) = (or_dash(info.max_entries), or_dash(info.max_age_ms));
+            let lines = format_args!(
+                "len\t{len}\nhead\t{head}\nmax_entries\t{entries}\nmax_age_ms\t{age}\nposition\t{position}"
+            );
+            out.line(lines, &info)
         }
         FeedCommand::Retain { id, max_entries, max_age, all: _ } => {
             let retention = Retention { max_entries, max_age: max_age.map(|age| age.0) };
@@ -180,7 +185,8 @@ impl<'a> Reader<'a> {
                 FeedEvent::Reset(_) => self.renderer = Renderer::default(),
                 _ => {}
             }
-            print_fields(self.renderer.change(&change), self.out)?;
+            let change = self.renderer.change(&change);
+            self.out.line(change_line(&change), &change)?;
             self.out.flush()?;
         }
         Ok(())
@@ -191,7 +197,8 @@ impl<'a> Reader<'a> {
         self.feed.refresh(&mut self.renderer, &entry.value).await?;
         let value = self.renderer.value(&entry.value);
         let value = value.map_err(Failure::reading("feed", self.name))?;
-        print_fields(vec![("eid", Tree::Count(entry.eid.0)), ("value", value)], self.out)
+        let line = format!("{}\t{value}", entry.eid);
+        self.out.line(line, &FeedValue { eid: entry.eid.0, value: Some(value), readable: None })
     }
 
     /// Prints an entry, or fails because the feed has no such `what`.
@@ -205,7 +212,8 @@ impl<'a> Reader<'a> {
     /// Prints an entry with its time, key and revision.
     async fn print_item(&mut self, item: &kvs::FeedItem<Raw>) -> Result {
         self.feed.refresh(&mut self.renderer, &item.value).await?;
-        print_fields(self.renderer.item(item), self.out)
+        let entry = self.renderer.item(item);
+        self.out.line(entry_line(&entry), &entry)
     }
 }
 
@@ -235,21 +243,29 @@ fn print_written(written: Written, out: &mut Output) -> Result {
     out.line(format_args!("{}\t{}", written.eid, written.revision), &reply::written(written))
 }
 
-/// Prints fields as a JSON object, or their values separated by tabs.
-pub(super) fn print_fields(fields: Fields, out: &mut Output) -> Result {
-    match out.is_json() {
-        true => out.json(&Tree::Map(fields)),
-        false => out.plain(fields.iter().map(plain).collect::<Vec<_>>().join("\t")),
-    }
+/// Formats an entry's fields, separated by tabs. The time is in UTC.
+pub(super) fn entry_line(
+    FeedEntry { eid, time_ms, key, revision, value, readable }: &FeedEntry,
+) -> String {
+    let time = or_dash(time_ms.map(|ms| {
+        let time = i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
+        time.map_or_else(|| ms.to_string(), |time| format!("{time:.3}"))
+    }));
+    let (key, value) = (or_dash(key.as_ref()), or_dash(value.as_ref()));
+    let preview = readable.as_ref().map(|text| format!("\t{text}")).unwrap_or_default();
+    format!("{eid}\t{time}\t{key}\t{revision}\t{value}{preview}")
 }
 
-/// Formats the value of a field. Times are in UTC.
-fn plain((name, value): &(&str, Tree)) -> String {
-    match value {
-        Tree::Count(ms) if *name == "time_ms" => {
-            let time = i64::try_from(*ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
-            time.map_or_else(|| ms.to_string(), |time| format!("{time:.3}"))
-        }
-        value => value.to_string(),
-    }
+fn change_line(Change { position, event, fields }: &Change) -> String {
+    let fields = match fields {
+        Event::Entry(entry) => entry_line(entry),
+        Event::Removed { eid, key } => format!("{eid}\t{}", or_dash(key.as_ref())),
+        Event::Trimmed { through } => through.to_string(),
+        Event::Reset { reason } => (*reason).to_owned(),
+    };
+    format!("{position}\t{event}\t{fields}")
+}
+
+fn or_dash(value: Option<impl Display>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }

@@ -3,11 +3,12 @@
 use kvs::timeline::{Merge, Timeline, UNREAD_MAX};
 use kvs::{Kvs, Raw};
 use kvs_frontend::error::{Failure, Result};
-use kvs_frontend::types::timeline::Page;
-use kvs_frontend::types::tree::Tree;
+use kvs_frontend::types::feed::reply::FeedEntry;
+use kvs_frontend::types::reply::Content;
+use kvs_frontend::types::timeline::{Page, TimelineEntry};
 use serde_json::json;
 
-use super::feed::print_fields;
+use super::feed::entry_line;
 use crate::cli::args::timeline::{PageArgs, TimelineCommand};
 use crate::cli::target::Target;
 use crate::output::Output;
@@ -24,7 +25,8 @@ pub(crate) async fn run(command: TimelineCommand, target: &Target, out: &mut Out
         }
         TimelineCommand::Following { name } => {
             for feed in open(target, &name).await?.following().await? {
-                print_fields(vec![("feed", Tree::Bytes(feed))], out)?;
+                let feed = Content::Bytes(feed);
+                out.line(&feed, &json!({ "feed": feed }))?;
             }
             Ok(())
         }
@@ -61,5 +63,12 @@ async fn open(target: &Target, name: &str) -> Result<Timeline<Raw>> {
 
 async fn print_page(kvs: &Kvs, merge: Merge<Raw>, page: PageArgs, out: &mut Output) -> Result {
     let page = Page::read(kvs.entities(), &merge, page.cursor.as_ref(), page.limit).await?;
-    page.entries().into_iter().try_for_each(|entry| print_fields(entry, out))
+    page.render().entries.iter().try_for_each(|entry| {
+        if out.is_json() {
+            return out.json(&entry);
+        }
+        let TimelineEntry { cursor, feed, eid, time_ms, key, revision, value, readable } = entry;
+        let line = entry_line(&FeedEntry { eid, time_ms, key, revision, value, readable });
+        out.plain(format_args!("{cursor}\t{feed}\t{line}"))
+    })
 }

@@ -4,16 +4,13 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
+use jiff::civil;
 use serde::{Deserialize, Serialize};
 
 /// A Gregorian date, formatted as 2016-05-02.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct Date {
-    year: u16,
-    month: u8,
-    day: u8,
-}
+pub(crate) struct Date(civil::Date);
 
 /// A season that spans two years (2015/16) or one calendar year (2016).
 ///
@@ -74,46 +71,27 @@ impl PartialOrd for Season {
 impl Date {
     /// Returns the date, if it is valid.
     pub(crate) fn new(year: u16, month: u8, day: u8) -> Option<Self> {
-        let is_day = (1..=9_999).contains(&year) && (1..=days_in(year, month)).contains(&day);
-        is_day.then_some(Self { year, month, day })
+        let date =
+            civil::Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?);
+        date.ok().filter(|_| year > 0).map(Self)
     }
 
     pub(crate) fn year(self) -> u16 {
-        self.year
+        self.0.year().unsigned_abs()
     }
 
     pub(crate) fn month(self) -> u8 {
-        self.month
+        self.0.month().unsigned_abs()
     }
 
     /// Returns the season of this date, assuming that seasons start in July.
     pub(crate) fn season(self) -> Season {
-        let has_begun = self.month >= FIRST_MONTH;
-        Season::from_year(if has_begun { self.year } else { self.year.saturating_sub(1) })
+        Season::from_year(self.year() - u16::from(self.month() < FIRST_MONTH))
     }
 
     /// Returns the number of days after `earlier`.
     pub(crate) fn days_since(self, earlier: Self) -> i32 {
-        self.number() - earlier.number()
-    }
-
-    /// Returns the day number, where 0001-01-01 is day 1.
-    fn number(self) -> i32 {
-        let years = i32::from(self.year) - 1;
-        let months = (1..self.month).map(|month| i32::from(days_in(self.year, month))).sum::<i32>();
-        365 * years + years / 4 - years / 100 + years / 400 + months + i32::from(self.day)
-    }
-}
-
-fn days_in(year: u16, month: u8) -> u8 {
-    let is_century = year.is_multiple_of(100);
-    let is_leap = year.is_multiple_of(if is_century { 400 } else { 4 });
-    match month {
-        2 if is_leap => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        1..=12 => 31,
-        _ => 0,
+        (self.0 - earlier.0).get_days()
     }
 }
 
@@ -157,7 +135,7 @@ impl From<Date> for String {
 
 impl fmt::Display for Date {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:04}-{:02}-{:02}", self.year, self.month, self.day)
+        self.0.fmt(f)
     }
 }
 

@@ -1,0 +1,86 @@
+//! The parts of replies that all front ends share.
+//!
+//! A reply is a struct that derives `Serialize` and `ToSchema`. JSON is the human-readable format. RESP is not, and has text in
+//! place of JSON values and fractions.
+
+use std::fmt::{self, Display};
+
+use kvs::board::Number;
+use serde::{Serialize, Serializer};
+use serde_json::Value;
+
+/// A name, a value or a member.
+pub enum Content {
+    /// Text, or binary data. In JSON, binary data is an array of bytes.
+    Bytes(Vec<u8>),
+    /// A value of any type. In RESP and plain text, it is text.
+    Json(Value),
+}
+
+impl Serialize for Content {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Bytes(bytes) if !serializer.is_human_readable() => {
+                serializer.serialize_bytes(bytes)
+            }
+            Self::Bytes(bytes) => match str::from_utf8(bytes) {
+                Ok(text) => serializer.serialize_str(text),
+                Err(_) => serializer.serialize_bytes(bytes),
+            },
+            Self::Json(json) if serializer.is_human_readable() => json.serialize(serializer),
+            Self::Json(_) => serializer.collect_str(self),
+        }
+    }
+}
+
+/// Plain text: strings have no quotes, and everything else is JSON.
+impl Display for Content {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Bytes(bytes) => f.write_str(&String::from_utf8_lossy(bytes)),
+            Self::Json(Value::String(text)) => f.write_str(text),
+            Self::Json(json) => json.fmt(f),
+        }
+    }
+}
+
+/// A column of a score. With `strings`, it is a string.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[serde(untagged)]
+pub enum ScoreColumn {
+    #[cfg_attr(feature = "server", schema(value_type = f64))]
+    Number(#[serde(serialize_with = "number")] Number),
+    Text(String),
+}
+
+fn number<S: Serializer>(number: &Number, serializer: S) -> Result<S::Ok, S::Error> {
+    match number {
+        _ if !serializer.is_human_readable() => serializer.collect_str(number),
+        Number::Int(integer) => integer.serialize(serializer),
+        Number::Float(float) => float.serialize(serializer),
+    }
+}
+
+/// A list that renders each item as it is written, because a rendered value can be far larger than the stored one.
+pub struct Lazy<T>(Box<dyn Fn(usize) -> Option<T> + Send + Sync>, usize);
+
+impl<T> Lazy<T> {
+    pub fn new<I: Send + Sync + 'static>(
+        items: Vec<I>,
+        render: impl Fn(&I) -> T + Send + Sync + 'static,
+    ) -> Self {
+        let length = items.len();
+        Self(Box::new(move |index| items.get(index).map(&render)), length)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = T> {
+        (0..self.1).map_while(&self.0)
+    }
+}
+
+impl<T: Serialize> Serialize for Lazy<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq((0..self.1).map(&self.0))
+    }
+}
