@@ -73,7 +73,7 @@ struct Scheduled(Arc<WriteGroup>);
 
 impl Drop for Scheduled {
     fn drop(&mut self) {
-        self.0.lock().is_scheduled = false;
+        self.0.0.lock().is_scheduled = false;
     }
 }
 
