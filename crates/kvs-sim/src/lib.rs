@@ -27,7 +27,8 @@
 //! For [leaderboards](boards): every rank equals that of a sort, every idempotency key counts once, and every period closes
 //! once, and only when a majority of the clocks has reached its end.
 //!
-//! Each seed also selects a few [workloads]: a model of each data type, transactions, job queues and waiters.
+//! Each seed also selects a few [workloads]: a model of each data type, transactions, job queues and waiters. Three more
+//! use pipelines, transactions, scripts and blocking pops through real Redis servers, over in-memory streams.
 //!
 //! A key with a TTL survives a compaction under a wrong clock. A large bucket becomes
 //! available again even if its only majority first needs a slow snapshot transfer.

@@ -92,6 +92,35 @@ fn a_seed_with_upgrades_a_snapshot_and_a_restore_replays_exactly() {
     assert_eq!(first.world.history.operations(), second.world.history.operations());
 }
 
+/// Scripts run on other threads, and a crash interrupts them.
+#[test]
+fn the_redis_workloads_replay_exactly() {
+    let faults = vec![
+        (1_000, Fault::Kill(0)),
+        (1_500, Fault::Start(0)),
+        (2_000, Fault::HangUp(1)),
+        (3_000, Fault::Pause(2)),
+    ];
+    let scenario = Scenario {
+        nodes: 3,
+        late: 0,
+        level: Level::LATEST,
+        clients: 0,
+        lasts_ms: 5_000,
+        short_logs: false,
+        drill: None,
+        workloads: vec!["redis-pipelines", "redis-transfers", "redis-queues"],
+        faults,
+        ..Scenario::new(1, Some(3))
+    };
+    let (first, second) = (run(scenario.clone()), run(scenario));
+    assert!(first.violations.is_empty(), "{}", report(&first));
+    let history = first.world.workloads.history();
+    assert!(history.iter().any(|call| call.contains(" EVAL ") && call.contains("-> Integer")));
+    assert_eq!(history, second.world.workloads.history());
+    assert_eq!(first.hash, second.hash);
+}
+
 #[test]
 fn a_ring_survives_a_lost_zone_a_frozen_owner_and_hang_ups() {
     let scenario = first_with(4, |it| {

@@ -3,11 +3,10 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
 use kvs::Kvs;
 use kvs::env::{Background, Env};
 use kvs_frontend::port::RedisStrings;
-use kvs_frontend::status::Node;
+use kvs_frontend::status::Member;
 use tokio::io::DuplexStream;
 
 use super::serve::serve;
@@ -27,7 +26,8 @@ pub struct InMemoryPort {
 impl InMemoryPort {
     /// Starts a server without users, which exchanges batches and messages with the servers of other nodes.
     pub fn start(kvs: Kvs, env: Env) -> Self {
-        let (records, node) = (Arc::new(kvs.records()), Arc::new(NoStatus));
+        let records = Arc::new(kvs.records());
+        let node = Arc::new(Member::without_schedule(kvs.clone()));
         let mut server = Server::new(records, kvs, RedisStrings::Entity, node, None, env);
         server.scripts.run_in_lockstep();
         let server = Arc::new(server);
@@ -44,18 +44,5 @@ impl InMemoryPort {
         let (pops, stop) = (Arc::default(), self.server.stop.subscribe());
         let is_broken = serve(stream, client, None, Arc::clone(&pops), stop).await.is_err();
         undelivered::undo(&self.server, &pops, is_broken || is_reset()).await;
-    }
-}
-
-/// A node that reports no status.
-struct NoStatus;
-
-impl Node for NoStatus {
-    fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async { Ok(()) })
-    }
-
-    fn ring(&self) -> BoxFuture<'_, serde_json::Value> {
-        Box::pin(async { serde_json::Value::Null })
     }
 }

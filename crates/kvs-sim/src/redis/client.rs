@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use kvs_core::env::spawn;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
-use tokio::time::timeout;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
 
 use super::log::{Exchange, Log};
 use super::port::Port;
@@ -142,17 +143,26 @@ impl Client {
                 (Duration::from_millis(ms), world.scenario.without == Some(Rule::AbandonedPops))
             }
         };
-        if let Ok(replies) = timeout(limit, connection.receive(index, count)).await {
-            return Some((connection, replies?));
-        }
-        self.log.update(index, |exchange| exchange.has_hung_up = true);
-        if !is_hidden {
-            connection.is_reset.store(true, Ordering::SeqCst);
-            connection.stream.shutdown().await.ok()?;
-        }
-        // The checks need the replies that the client has missed.
-        drop(spawn(async move { connection.receive(index, count).await }));
-        None
+        // A fault may drop this future, which is a hang-up too.
+        let (mut caller, result) = oneshot::channel();
+        drop(spawn(async move {
+            let is_hidden = tokio::select! {
+                biased;
+                replies = connection.receive(index, count) => {
+                    if let Some(replies) = replies {
+                        drop(caller.send((connection, replies)));
+                    }
+                    return;
+                }
+                () = sleep(limit) => is_hidden,
+                () = caller.closed() => false,
+            };
+            drop(caller);
+            connection.hang_up(index, is_hidden).await;
+            // The checks need the replies that the client has missed.
+            connection.receive(index, count).await;
+        }));
+        result.await.ok()
     }
 }
 
@@ -170,6 +180,16 @@ struct Connection {
 }
 
 impl Connection {
+    /// Gives up on the exchange at `index`. The server notices that, unless it `is_hidden`.
+    async fn hang_up(&mut self, index: usize, is_hidden: bool) {
+        self.log.update(index, |exchange| exchange.has_hung_up = true);
+        if !is_hidden {
+            self.is_reset.store(true, Ordering::SeqCst);
+            // An in-memory stream can't fail here.
+            drop(self.stream.shutdown().await);
+        }
+    }
+
     /// Reads and logs the `count` replies of the exchange at `index`. Returns `None` if the server closes the connection
     /// first. Cancel-safe.
     async fn receive(&mut self, index: usize, count: usize) -> Option<Vec<Reply>> {
