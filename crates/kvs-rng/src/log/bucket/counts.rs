@@ -23,7 +23,7 @@ pub(super) struct OwnerCounts {
 impl OwnerCounts {
     /// Drops the counts. Call it after the role has changed.
     pub(super) fn clear(&self) {
-        let mut counts = self.counts.counts.lock();
+        let mut counts = self.counts.lock();
         self.exists.store(false, Ordering::Release);
         *counts = None;
     }
