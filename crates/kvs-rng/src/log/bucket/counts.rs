@@ -32,7 +32,7 @@ impl OwnerCounts {
 impl BucketLog {
     /// Returns the counts for a query, or `None` unless this node serves the bucket.
     pub(crate) fn counts_to_query(&self, cache: &Arc<RankCache>) -> Option<Arc<Counts>> {
-        let mut counts = self.counts.lock();
+        let mut counts = self.counts.counts.lock();
         self.now().serving()?;
         self.counts.exists.store(true, Ordering::Release);
         Some(counts.get_or_insert_with(|| Counts::new(cache.clone())).clone())
@@ -40,6 +40,6 @@ impl BucketLog {
 
     /// Returns the counts that a write must update, if there are any.
     pub(crate) fn counts_to_update(&self) -> Option<Arc<Counts>> {
-        self.counts.exists.load(Ordering::Acquire).then(|| self.counts.lock().clone())?
+        self.counts.exists.load(Ordering::Acquire).then(|| self.counts.counts.lock().clone())?
     }
 }
