@@ -3,6 +3,11 @@
 //! Programs use `kvs-server`, `kvs-redis`, `kvs-http` and `kvs-transfer`, which re-export what they need from here. The hidden
 //! modules serve those crates, and may change in any release.
 
+#![cfg_attr(
+    feature = "server",
+    expect(clippy::len_without_is_empty, reason = "no caller needs it")
+)]
+
 #[cfg(feature = "server")]
 #[doc(hidden)]
 pub mod access;

@@ -47,11 +47,13 @@ struct Found {
     is_finished: bool,
 }
 
-impl SizeScan {
-    pub fn new() -> Self {
+impl Default for SizeScan {
+    fn default() -> Self {
         Self { started: Instant::now(), found: Mutex::default() }
     }
+}
 
+impl SizeScan {
     /// Measures the entities and records in all databases. A throttled scan works a fifth of the time.
     pub async fn run(&self, kvs: &Kvs, is_throttled: bool) {
         let mut throttle = Throttle { resumed: is_throttled.then(|| Instant::now() + BURST) };
@@ -195,7 +197,7 @@ mod tests {
         for n in 0..KEYS_MAX {
             kvs.put(format!("small/{n}").as_str(), &text(1)).await.unwrap();
         }
-        let scan = SizeScan::new();
+        let scan = SizeScan::default();
         assert!(!scan.report(1, |_, _| true).complete);
         scan.run(&kvs, false).await;
 

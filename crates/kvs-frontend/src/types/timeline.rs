@@ -7,8 +7,6 @@ use kvs::entities::Executor;
 use kvs::timeline::{self, Merge, TimelineCursor};
 use kvs::{CallOptions, DbaError, Raw};
 use serde::Serialize;
-#[cfg(feature = "server")]
-use serde_json::Value;
 
 #[cfg(feature = "server")]
 use crate::types::board::parse::JsonData;

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 
 /// Decides which other keys an export may name, and an import may use.
+#[doc(hidden)]
 pub trait KeyRights: Debug + Send + Sync {
     fn may_read(&self, key: &[u8]) -> bool;
 

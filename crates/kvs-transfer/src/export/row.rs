@@ -16,7 +16,7 @@ pub(super) const BASE64: &str = "_base64";
 ///
 /// The methods that take a field return a message for the user if it is missing or malformed.
 #[derive(Debug, Default)]
-pub struct Row(pub(super) Vec<(String, Box<RawValue>)>);
+pub(crate) struct Row(pub(super) Vec<(String, Box<RawValue>)>);
 
 impl Row {
     /// Appends a field.

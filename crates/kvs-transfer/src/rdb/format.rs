@@ -27,13 +27,13 @@ impl Dialect {
 
 /// The codes that say how a value is encoded.
 pub(super) mod types {
-    pub const STRING: u8 = 0;
-    pub const LIST: u8 = 1;
-    pub const SET: u8 = 2;
+    pub(crate) const STRING: u8 = 0;
+    pub(crate) const LIST: u8 = 1;
+    pub(crate) const SET: u8 = 2;
     pub(crate) const ZSET_TEXT: u8 = 3;
-    pub const HASH: u8 = 4;
-    pub const ZSET: u8 = 5;
-    pub const MODULE: u8 = 7;
+    pub(crate) const HASH: u8 = 4;
+    pub(crate) const ZSET: u8 = 5;
+    pub(crate) const MODULE: u8 = 7;
     pub(crate) const HASH_ZIPMAP: u8 = 9;
     pub(crate) const LIST_ZIPLIST: u8 = 10;
     pub(crate) const SET_INTSET: u8 = 11;
@@ -74,16 +74,16 @@ pub(super) mod opcodes {
     /// Valkey only.
     pub(crate) const SLOT_IMPORT: u8 = 243;
     pub(crate) const SLOT_INFO: u8 = 244;
-    pub const FUNCTION: u8 = 245;
+    pub(crate) const FUNCTION: u8 = 245;
     pub(crate) const MODULE_AUX: u8 = 247;
-    pub const IDLE: u8 = 248;
+    pub(crate) const IDLE: u8 = 248;
     pub(crate) const FREQUENCY: u8 = 249;
     pub(crate) const AUX: u8 = 250;
     pub(crate) const RESIZE: u8 = 251;
     pub(crate) const EXPIRY_MS: u8 = 252;
     pub(crate) const EXPIRY_SECONDS: u8 = 253;
-    pub const SELECT: u8 = 254;
-    pub const END: u8 = 255;
+    pub(crate) const SELECT: u8 = 254;
+    pub(crate) const END: u8 = 255;
 }
 
 /// The flag of a stream entry that has been deleted.

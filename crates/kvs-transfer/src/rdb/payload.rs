@@ -34,8 +34,10 @@ pub enum PayloadError {
 
 /// A validated value.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct Payload(pub(super) Vec<Part>);
 
+#[doc(hidden)]
 impl Payload {
     pub fn decode(payload: &[u8], now_ms: u64) -> std::result::Result<Self, PayloadError> {
         let (value, dialect) = split_footer(payload).ok_or(PayloadError::Footer)?;

@@ -107,7 +107,7 @@ impl Source {
     }
 }
 
-pub type Reader = BufReader<Cursor>;
+pub(crate) type Reader = BufReader<Cursor>;
 
 /// The unread rest of a [`Source`].
 pub struct Cursor(Source);

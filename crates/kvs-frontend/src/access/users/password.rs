@@ -168,12 +168,14 @@ pub(super) mod unsalted_only {
 
     use super::{Digest, PasswordHash};
 
-    pub fn serialize<S: Serializer>(all: &[PasswordHash], to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(all: &[PasswordHash], to: S) -> Result<S::Ok, S::Error> {
         let unsalted = all.iter().filter(|hash| !hash.is_salted());
         Vec::from_iter(unsalted.filter_map(PasswordHash::digest)).serialize(to)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<PasswordHash>, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Vec<PasswordHash>, D::Error> {
         Ok(Vec::<Digest>::deserialize(from)?.into_iter().map(PasswordHash::Unsalted).collect())
     }
 }

@@ -51,7 +51,7 @@ impl ScanCache {
 
 impl Run {
     fn start(kvs: &Kvs, previous: Option<Arc<SizeScan>>) -> Self {
-        let (scan, started) = (Arc::new(SizeScan::new()), Instant::now());
+        let (scan, started) = (Arc::new(SizeScan::default()), Instant::now());
         let (finished, due) = watch::channel(None);
         let (kvs, running) = (kvs.clone(), scan.clone());
         let _task = Background::run(async move {

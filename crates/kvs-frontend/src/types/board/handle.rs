@@ -12,7 +12,7 @@ use crate::types::limits;
 type Result<T> = std::result::Result<T, BoardError>;
 
 /// A handle that leaves members encoded.
-pub type RawBoard = kvs::Board<OrderedBytes>;
+pub(crate) type RawBoard = kvs::Board<OrderedBytes>;
 
 /// A board of any member type. Its methods are those of [`kvs::Board`].
 pub struct Board {

@@ -2,8 +2,6 @@
 
 use kvs::{DbaError, Eid, FeedChange, FeedEvent, FeedItem, Raw, ResetReason, Value as _, Written};
 use serde::Serialize;
-#[cfg(feature = "server")]
-use serde_json::Value;
 
 use crate::types::codec::Codec;
 use crate::types::reply::{Content, Lazy};

@@ -19,7 +19,7 @@ const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
 
 pub(crate) async fn run(args: TopArgs, target: &Target, out: &mut Output) -> Result {
     if target.connect.is_empty() {
-        let (kvs, scan) = (target.open().await?, SizeScan::new());
+        let (kvs, scan) = (target.open().await?, SizeScan::default());
         let spinner = progress::spinner(out.is_json(), "measuring keys");
         scan.run(&kvs, false).await;
         drop(spinner);

@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use axum::http::{Method, StatusCode};
 use futures_util::TryStreamExt;
+use http::{Method, StatusCode};
 use kvs_frontend::error::one_line;
 use object_store::ClientOptions;
 use object_store::client::{
