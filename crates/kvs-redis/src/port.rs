@@ -12,6 +12,7 @@ use kvs_frontend::status::diagnostics::slow_log;
 use kvs_frontend::{Security, ServeError};
 
 use crate::call::Server;
+use crate::command_line::Console;
 use crate::connection::listener::{Listening, listen};
 use crate::state::{Endpoint, Topology};
 
@@ -106,6 +107,6 @@ pub async fn serve_shared(
     let server = Arc::new(server);
     let listening = listen(address, server.clone()).await;
     let listening = listening.map_err(|source| ServeError::Bind { address, source })?;
-    shared.command_line.get_or_init(|| Box::new(server));
+    shared.command_line.get_or_init(|| Box::new(Console(server)));
     Ok(listening)
 }

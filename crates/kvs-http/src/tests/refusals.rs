@@ -4,6 +4,7 @@ use futures_util::future::join_all;
 
 use super::api::{ask, job_ended, node};
 use super::*;
+use crate::route_table;
 
 const FILE: &str = "/v1/files/replays/final";
 const ARCHIVE: &str = "/v1/archives/a.zip";

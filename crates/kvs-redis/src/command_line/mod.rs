@@ -43,7 +43,10 @@ const CLIENT_SETTINGS: &[&str] = &["NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO", "
 const RETURN_TEXT: &[&str] =
     &["CLIENT", "CLUSTER", "INFO", "RING.BACKUPS", "RING.PLAN", "RING.STATUS", "RING.TOP"];
 
-impl CommandLine for Arc<Server> {
+/// The command line of a server.
+pub(crate) struct Console(pub(crate) Arc<Server>);
+
+impl CommandLine for Console {
     fn commands(&self) -> Vec<CommandUsage> {
         let usage =
             |it: &Command| CommandUsage { name: it.name, syntax: it.syntax, summary: it.summary };
@@ -51,7 +54,7 @@ impl CommandLine for Arc<Server> {
     }
 
     fn effect(&self, user: &User, database: Database, line: &str) -> Effect {
-        idempotent::effect(self, user, database, line)
+        idempotent::effect(&self.0, user, database, line)
     }
 
     fn run<'a>(
@@ -62,7 +65,7 @@ impl CommandLine for Arc<Server> {
         line: &'a str,
         idempotency_key: Option<&'a [u8]>,
     ) -> BoxFuture<'a, Result<CommandOutput, CommandLineError>> {
-        run(self, user, from, database, line, idempotency_key).boxed()
+        run(&self.0, user, from, database, line, idempotency_key).boxed()
     }
 }
 

@@ -5,7 +5,7 @@ use tokio::time::{Instant, sleep};
 
 use super::nodes::start_two_nodes;
 use super::*;
-use crate::Topology;
+use crate::state::Topology;
 
 #[tokio::test]
 async fn a_standalone_server_has_no_cluster_support_and_no_replicas() {

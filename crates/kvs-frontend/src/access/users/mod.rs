@@ -19,6 +19,8 @@ mod password;
 pub mod refusals;
 mod replication;
 mod rules;
+#[cfg(any(test, feature = "testing"))]
+mod testing;
 #[cfg(test)]
 mod tests;
 mod user;

@@ -1,4 +1,4 @@
-//! Tests of the rules, the stored list and a node's copy, and helpers for the tests of the front ends.
+//! Tests of the rules, the stored list and a node's copy.
 
 mod logins;
 mod salted;
@@ -34,42 +34,6 @@ const CATALOG: &[CommandInfo<'static>] = &[GET, SET, KEYS, LEAVE, PING, CLIENT_L
 
 fn set(list: &mut UserList, name: &str, rules: &str) -> Result<(), ChangeError> {
     list.set(name.as_bytes(), &Vec::from_iter(rules.split_whitespace()), CATALOG)
-}
-
-/// Like [`set`], but the rules may name any command, which then counts as one of both `@read` and `@write`.
-fn set_any(list: &mut UserList, name: &str, rules: &str) {
-    let rules = Vec::from_iter(rules.split_whitespace());
-    let named = rules.iter().filter_map(|rule| rule.strip_prefix(['+', '-']));
-    let catalog = named.map(|text| {
-        let (name, subcommand) =
-            text.split_once('|').map_or((text, None), |(name, rest)| (name, Some(rest.as_bytes())));
-        let categories = Categories::READ | Categories::WRITE;
-        CommandInfo { name, subcommand, categories, is_basic: false }
-    });
-    list.set(name.as_bytes(), &rules, &Vec::from_iter(catalog)).unwrap();
-}
-
-impl User {
-    pub(crate) fn with_rules(name: &str, rules: &str) -> Arc<Self> {
-        let mut list = UserList::default();
-        set_any(&mut list, name, rules);
-        list.users[name].clone()
-    }
-}
-
-impl Users {
-    /// Changes a user on this node only.
-    pub(crate) fn set_for_test(&self, name: &str, rules: &str) {
-        let mut list = UserList::clone(&self.list());
-        set_any(&mut list, name, rules);
-        self.set_list(Some(list));
-    }
-
-    pub(crate) fn remove_for_test(&self, name: &str) {
-        let mut list = UserList::clone(&self.list());
-        list.remove(&[name]).unwrap();
-        self.set_list(Some(list));
-    }
 }
 
 fn user(rules: &str) -> Arc<User> {
