@@ -22,9 +22,8 @@ pub struct BackupName {
 }
 
 impl BackupName {
-    /// Names the backup that a cluster starts at `now_ms`.
-    #[cfg(feature = "s3")]
-    pub fn new(cluster: &str, id: kvs::cluster::ClusterId, now_ms: u64) -> Self {
+    /// Names the backup that a cluster starts at `now_ms`. `id` is the cluster's UUID.
+    pub fn new(cluster: &str, id: impl fmt::Display, now_ms: u64) -> Self {
         let safe = |c: char| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' };
         Self {
             cluster: cluster.chars().map(safe).collect(),
@@ -55,7 +54,7 @@ pub fn timestamp(ms: u64) -> Timestamp {
     Timestamp::from_second((ms / 1_000).cast_signed()).unwrap_or(Timestamp::MAX)
 }
 
-#[cfg(all(test, feature = "s3"))]
+#[cfg(test)]
 mod tests {
     use kvs::cluster::ClusterId;
 
