@@ -192,31 +192,22 @@ pub(super) const COMMANDS: &[Layer] = &[
 
 /// The modules of `kvs-server`, in the same order.
 pub(super) const SERVER: &[Layer] = &[
+    module("backups", "in the library: scheduled backups", &[]),
+    module(
+        "builder",
+        "in the library: starts and stops the ports. **API boundary:** `Server`",
+        &["backups"],
+    ),
     module("allocator", "the global allocator", &[]),
-    module("common", "errors, output and input parsers, for the command line and the server", &[]),
-    module(
-        "frontend",
-        "what both front ends share: users, TLS, diagnostics, the status of the node and its backups",
-        &["common"],
-    ),
-    module("telemetry", "Prometheus metrics", &["common", "frontend"]),
-    module("resp", "the Redis front end", &["common", "frontend"]),
-    module(
-        "http",
-        "the HTTP front end: `/v1`, health checks, the console",
-        &["common", "frontend", "telemetry"],
-    ),
-    module("flags", "the flags that `kvs serve` shares with the other commands", &["common"]),
+    module("output", "plain and JSON output", &[]),
+    module("signals", "SIGTERM and SIGINT", &[]),
+    module("flags", "the flags that `kvs serve` shares with the other commands", &[]),
     module(
         "serve",
-        "`kvs serve`: configuration, startup and shutdown of a node",
-        &["allocator", "common", "frontend", "telemetry", "resp", "http", "flags"],
+        "`kvs serve`: settings, logging and reloading",
+        &["allocator", "output", "signals", "flags"],
     ),
-    module(
-        "cli",
-        "argument parsing and the subcommands",
-        &["common", "frontend", "flags", "serve"],
-    ),
+    module("cli", "argument parsing and the subcommands", &["output", "signals", "flags", "serve"]),
 ];
 
 /// The modules of the Redis front end, in the same order.
