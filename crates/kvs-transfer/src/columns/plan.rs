@@ -42,7 +42,7 @@ pub struct Known {
     /// The fields of all indexes.
     pub indexed: BTreeSet<String>,
     /// Whether columns without a known type are read cell by cell, instead of getting a type.
-    pub(crate) is_untyped: bool,
+    pub is_untyped: bool,
     /// Whether stored records fix the format of date-times.
     pub has_records: bool,
 }
