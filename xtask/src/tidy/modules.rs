@@ -240,6 +240,11 @@ pub(super) const REDIS: &[Layer] = &[
         "the console's commands, over an in-memory connection",
         &["wire", "call", "commands", "connection"],
     ),
+    module(
+        "port",
+        "opens a port. **API boundary:** `serve`, `Options`",
+        &["state", "call", "connection", "command_line"],
+    ),
 ];
 
 /// The modules of `kvs-core`, in the same order.

@@ -58,7 +58,7 @@ impl Shared {
 
     /// Keeps the users up to date until the result is dropped. Call this before clients can reach `kvs`.
     pub async fn follow_users(&self, kvs: &Kvs) -> Result<Background, ServeError> {
-        if kvs.node().is_none() && kvs.backend_name() == "cluster" {
+        if kvs.is_client() {
             return Err(ServeError::RemoteStore);
         }
         Ok(self.users.follow(kvs).await)
