@@ -35,6 +35,15 @@ fn parse(servers: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Vec<Addre
 }
 
 impl Kvs {
+    /// Returns whether this is a connection to a cluster, and not an embedded store or a node.
+    ///
+    /// ```
+    /// assert!(!kvs::Kvs::memory().is_client());
+    /// ```
+    pub fn is_client(&self) -> bool {
+        matches!(self.mode, crate::kvs::Mode::Client(_))
+    }
+
     /// Connects to a running cluster, given the Redis addresses of some of its nodes, such as `127.0.0.1:6380`.
     ///
     /// # Errors

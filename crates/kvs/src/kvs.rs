@@ -680,18 +680,6 @@ impl Kvs {
         }
     }
 
-    /// Returns whether this is a connection to a cluster, and not an embedded store or a node.
-    ///
-    /// ```
-    /// assert!(!kvs::Kvs::memory().is_client());
-    /// ```
-    pub fn is_client(&self) -> bool {
-        #[cfg(feature = "client")]
-        return matches!(self.mode, Mode::Client(_));
-        #[cfg(not(feature = "client"))]
-        false
-    }
-
     /// Returns the name of the storage backend, such as `rocksdb`, or `cluster` for a cluster node or a client
     /// connection.
     pub fn backend_name(&self) -> &'static str {
