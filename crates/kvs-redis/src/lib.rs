@@ -13,8 +13,8 @@
 //!
 //! let client = redis::Client::open(format!("redis://:secret@{}", port.address()))?;
 //! let mut connection = client.get_multiplexed_async_connection().await?;
-//! redis::cmd("INCRBY").arg("visits").arg(41).exec_async(&mut connection).await?;
-//! assert_eq!(kvs.increment("visits", 1).await?, 42);
+//! redis::cmd("FEED.ADD").arg("goals").arg("12' Saka").exec_async(&mut connection).await?;
+//! assert_eq!(kvs.feed::<String>("goals").len().await?, 1);
 //!
 //! port.stop().await;
 //! # Ok(()) }

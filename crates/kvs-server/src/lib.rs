@@ -18,8 +18,8 @@
 //!
 //! let url = format!("redis://:secret@{}", server.redis_address().ok_or("no Redis port")?);
 //! let mut client = redis::Client::open(url)?.get_multiplexed_async_connection().await?;
-//! redis::cmd("INCRBY").arg("visits").arg(41).exec_async(&mut client).await?;
-//! assert_eq!(kvs.increment("visits", 1).await?, 42);
+//! redis::cmd("FEED.ADD").arg("goals").arg("12' Saka").exec_async(&mut client).await?;
+//! assert_eq!(kvs.feed::<String>("goals").len().await?, 1);
 //!
 //! server.stop().await;
 //! # Ok(()) }

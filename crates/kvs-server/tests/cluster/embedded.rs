@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use kvs::cluster::{Hashing, Level};
-use kvs::{ClusterConfig, Kvs};
+use kvs::{ClusterConfig, Kvs, Raw};
 use kvs_server::{
     BackupSchedule, Builder, HttpOptions, RedisOptions, Security, ServeError, Server,
 };
@@ -72,7 +72,7 @@ async fn two_servers_have_their_own_data_and_passwords() {
 
     let mut admin = connect(&guarded, ":all@").await.unwrap();
     assert_eq!(run::<i64>(&mut admin, "INCRBY visits 41").await.unwrap(), 41);
-    assert_eq!(one.increment("visits", 1).await.unwrap(), 42);
+    assert_eq!(one.register::<Raw>("visits").increment_decimal(1).await.unwrap(), 42);
     let mut reader = connect(&guarded, ":some@").await.unwrap();
     assert_eq!(run::<()>(&mut reader, "DEL visits").await.unwrap_err().code(), Some("NOPERM"));
     assert_eq!(send(&guarded, "GET /v1/names", "", "").await.0, 401);
@@ -182,7 +182,7 @@ async fn transactions_reach_the_keys_of_a_node_whose_server_has_stopped() {
     let mut client = connect(&server, "").await.unwrap();
     for key in 0..20 {
         // The second node becomes the owner of the buckets that it holds.
-        second.increment(key.to_string(), 1).await.unwrap();
+        second.register::<Raw>(key.to_string()).increment_decimal(1).await.unwrap();
         let mut transaction = redis::pipe();
         transaction.atomic().incr(key, 1).incr(key, 1);
         assert_eq!(transaction.query_async::<(i64, i64)>(&mut client).await.unwrap(), (2, 3));
