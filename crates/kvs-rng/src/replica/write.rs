@@ -153,6 +153,8 @@ pub(super) struct Change {
     pub(super) is_changed: bool,
     /// Whether this replica had versions that the sender lacked.
     has_more: bool,
+    /// Whether the sender had only tombstones. A local sibling that it missed may remain.
+    is_delete: bool,
 }
 
 impl Change {
@@ -197,7 +199,14 @@ impl Changes {
             versions = Versions::default();
         }
         let item = Item { key, versions };
-        self.changes.push(Change { stored, before, item, is_changed: false, has_more: false });
+        self.changes.push(Change {
+            stored,
+            before,
+            item,
+            is_changed: false,
+            has_more: false,
+            is_delete: false,
+        });
         Ok(next)
     }
 }
@@ -264,6 +273,8 @@ impl Inner {
             let index = changes.read(&self, bucket, key).await?;
             if let Some(change) = changes.changes.get_mut(index) {
                 change.has_more |= !versions.descends(&change.item.versions);
+                change.is_delete =
+                    versions.is_deleted() && (change.is_delete || !change.is_changed);
                 let held = change.item.versions.context().counter(self.node);
                 if !is_stray && known > held && !self.joining.may_lack(known) {
                     self.start.found_loss(bucket).await?;
@@ -396,8 +407,8 @@ pub(super) fn write_set<'a>(
         .clone()
         .fold((0, 0), |(count, bytes), change| (count + 1, bytes + change.stored_len()));
     let is_gone = |versions: &Versions| versions.is_empty() || versions.is_deleted();
-    let may_use_reserve = changes.clone().all(|Change { item, .. }| {
-        is_gone(&item.versions) || item.key.partition() == ESSENTIAL_PARTITION
+    let may_use_reserve = changes.clone().all(|Change { item, is_delete, .. }| {
+        *is_delete || is_gone(&item.versions) || item.key.partition() == ESSENTIAL_PARTITION
     });
     let mut writes = WriteSet::with_capacity(count + sums.len(), bytes + sums.len() * leaf_bytes);
     let mut value = Vec::new();

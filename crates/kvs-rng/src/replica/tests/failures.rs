@@ -41,6 +41,21 @@ async fn a_write_that_is_refused_leaves_nothing_behind() {
     assert_eq!(before, (all(&replica, BUCKET).await, replica.digests(BUCKET).await.unwrap()));
 }
 
+/// The coordinator learns of the value from the reply, and then supersedes it.
+#[tokio::test]
+async fn a_full_disk_accepts_a_delete_that_missed_a_value() {
+    let disk = Disk::default();
+    let (full, coordinator) = (open(&disk.store(), 1).await, open(&Store::memory(), 2).await);
+    full.mint(BUCKET, b"p", vec![Write::put("a", "missed")]).await.unwrap();
+    disk.gauge.is_full.store(true, Ordering::SeqCst);
+
+    let put = coordinator.mint(BUCKET, b"p", vec![Write::put("a", "new")]).await.unwrap();
+    assert_eq!(full.store(BUCKET, put).await.unwrap_err().outcome(), Outcome::NotApplied);
+    let delete = coordinator.mint(BUCKET, b"p", vec![Write::delete("a")]).await.unwrap();
+    let stored = full.store_and_tell(BUCKET, delete).await.unwrap();
+    assert_eq!(values(&stored.more[0].versions), [Some(&b"missed"[..]), None]);
+}
+
 #[tokio::test]
 async fn dots_that_can_not_be_reserved_are_not_given() {
     let disk = Disk::default();
