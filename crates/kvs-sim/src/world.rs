@@ -39,6 +39,8 @@ pub enum Phase {
     Healing,
     /// Every node reads every key, in the given round.
     Reading(u64),
+    /// The histories are complete, and the scenario's drill runs.
+    Drilling,
 }
 
 /// The number of read rounds. The last one reads all replicas of each key.

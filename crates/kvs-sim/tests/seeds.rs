@@ -209,11 +209,43 @@ fn a_weak_quorum_is_detected() {
     assert!(found, "twenty seeds with a weak quorum, and no read missed a write");
 }
 
+/// Returns an ordinary seed with three nodes that fails without `rule`, for the rules that only few seeds depend on.
+fn pinned_seed(rule: Rule) -> Option<u64> {
+    match rule {
+        Rule::ConfirmedTime => Some(130),
+        Rule::SteadyTime => Some(110),
+        Rule::LogReserve => Some(29),
+        _ => None,
+    }
+}
+
+fn assert_fails_without(rule: Rule, check: &str) {
+    let run = run(Scenario::new(pinned_seed(rule).unwrap_or(1), None).without(Some(rule)));
+    let is_found = run.violations.iter().any(|violation| violation.check == check);
+    assert!(is_found, "without {rule:?}, {check:?} holds: {}", report(&run));
+}
+
+#[test]
+fn a_board_that_follows_a_clock_ahead_is_detected() {
+    assert_fails_without(Rule::ConfirmedTime, "periods close on time");
+}
+
+#[test]
+fn time_that_goes_back_is_detected() {
+    assert_fails_without(Rule::SteadyTime, "expired records are absent");
+}
+
+#[test]
+fn full_disks_that_stop_reads_are_detected() {
+    assert_fails_without(Rule::LogReserve, "reads continue on full disks");
+}
+
 #[test]
 #[ignore = "takes minutes: cargo xtask test --thorough"]
 fn each_rule_is_needed() {
     for rule in Rule::value_variants() {
-        let mut scenarios = (1..=10).map(|seed| Scenario::new(seed, None).without(Some(*rule)));
+        let seeds = pinned_seed(*rule).into_iter().chain(1..=10);
+        let mut scenarios = seeds.map(|seed| Scenario::new(seed, None).without(Some(*rule)));
         let failed = scenarios.find(|scenario| !run(scenario.clone()).violations.is_empty());
         let failed = failed.unwrap_or_else(|| panic!("no violation without {rule:?}"));
         // The same scenario passes with the rule enabled.

@@ -9,6 +9,9 @@ use kvs_core::{CallOptions, RecordPlace, Result};
 
 use crate::clock::SKEW_MAX_MS;
 
+/// The types that change their header when they are restored, so that clients notice that their history has diverged.
+const NEW_HEADER: [&str; 2] = ["feed", "table"];
+
 /// The entities of all databases and the records, by a readable name.
 pub(crate) struct Contents(BTreeMap<String, Stored>);
 
@@ -25,10 +28,13 @@ impl Contents {
         let (mut all, entities) = (BTreeMap::new(), kvs.entities().all_databases());
         let names: Vec<EntityName> = entities.names("").try_collect().await?;
         for EntityName { name, kind } in names {
-            let rows = entities.rows_of(name.clone()).try_concat().await?;
+            let mut rows = entities.rows_of(name.clone()).try_concat().await?;
             // An entity without rows has just expired.
-            let Some((_, first)) = rows.first() else { continue };
+            let Some((_, first)) = rows.first_mut() else { continue };
             let expires_at_ms = header::expires_at_ms(first);
+            if NEW_HEADER.contains(&kind.as_str()) {
+                first.clear();
+            }
             all.insert(format!("{kind} {}", name.escape_ascii()), Stored { rows, expires_at_ms });
         }
         let mut next = Some(RecordPlace::default());

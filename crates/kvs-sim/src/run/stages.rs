@@ -44,6 +44,7 @@ impl Driver<'_> {
             self.probe(Probe::on_keys(expiry::read), "keys last until they expire")?;
         }
         let observed = Observed::of(&self.world);
+        self.world.enter(Phase::Drilling);
         self.drill()?;
         Ok(observed)
     }

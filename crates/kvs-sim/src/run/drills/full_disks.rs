@@ -44,6 +44,10 @@ impl Driver<'_> {
         self.wait(SETTLING_MS)?;
 
         self.probe(Probe::on_keys(read), "reads continue on full disks")?;
+        if !self.violations.is_empty() {
+            // The rest would only wait for more timeouts.
+            return Ok(());
+        }
         self.probe(Probe::on_keys(delete).at(last), "deletes continue on full disks")?;
         self.heal();
         self.until_healthy()
