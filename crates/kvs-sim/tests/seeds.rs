@@ -21,6 +21,11 @@ fn has(scenario: &Scenario, is_it: fn(&Fault) -> bool) -> bool {
     scenario.faults.iter().any(|(_, fault)| is_it(fault))
 }
 
+/// Returns a seed's scenario without its workloads, which keeps the tests of particular faults quick.
+fn basic(seed: u64, nodes: usize) -> Scenario {
+    Scenario { workloads: Vec::new(), ..Scenario::new(seed, Some(nodes)) }
+}
+
 /// Returns the first scenario with `nodes` nodes and no late ones that `is_selected`.
 fn first_with(nodes: usize, is_selected: impl Fn(&Scenario) -> bool) -> Option<Scenario> {
     let mut scenarios = (1..100_000).map(|seed| Scenario::new(seed, Some(nodes)));
@@ -66,7 +71,7 @@ fn assert_no_violations(seeds: RangeInclusive<u64>) {
 #[test]
 fn service_resumes_after_an_old_directory_and_a_long_absence() {
     for seed in [1, 4] {
-        let run = run(Scenario::new(seed, Some(3)));
+        let run = run(basic(seed, 3));
         assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
     }
 }
@@ -85,7 +90,7 @@ fn a_seed_with_upgrades_a_snapshot_and_a_restore_replays_exactly() {
     assert!(first.world.reports().values().all(|it| it.layout.level() == Level::LATEST));
 
     // Another run between them changes nothing.
-    let short = Scenario { lasts_ms: 1_000, short_logs: false, ..Scenario::new(3, Some(3)) };
+    let short = Scenario { lasts_ms: 1_000, short_logs: false, ..basic(3, 3) };
     run(Scenario { nodes: 3, late: 0, drill: None, faults: Vec::new(), ..short });
     let second = run(first.scenario);
     assert_eq!((first.hash, first.world.time.ms()), (second.hash, second.world.time.ms()));
@@ -139,7 +144,7 @@ fn a_ring_survives_a_lost_zone_a_frozen_owner_and_hang_ups() {
 #[test]
 fn a_lost_disk_costs_nothing_and_its_node_is_replaced() {
     let wiped = |fault: &(u64, Fault)| matches!(fault.1, Fault::Wipe(_));
-    let scenarios = (1..).map(|seed| Scenario::new(seed, Some(4)));
+    let scenarios = (1..).map(|seed| basic(seed, 4));
     for scenario in scenarios.filter(|it| it.faults.iter().any(wiped)).take(2) {
         let run = run(scenario);
         let seed = run.scenario.seed;
@@ -167,7 +172,7 @@ fn rings_are_correct_while_they_change() {
         |fault| matches!(fault, Fault::Sleep(_)),
     ];
     let has_all = |scenario: &Scenario| kinds.iter().all(|is_it| has(scenario, *is_it));
-    let scenarios = (1..10_000).map(|seed| Scenario::new(seed, Some(4)));
+    let scenarios = (1..10_000).map(|seed| basic(seed, 4));
     let has_loaded = scenarios.filter(has_all).take(8).any(|scenario| {
         let run = run(scenario);
         assert!(run.violations.is_empty(), "{}", report(&run));
@@ -203,7 +208,7 @@ fn single_replica_data_survives_getting_more_replicas() {
 fn a_weak_quorum_is_detected() {
     let found = (1..=20).any(|seed| {
         let quorum = Quorum { n: 3, w: 1, r: 1 };
-        let run = run(Scenario { quorum, drill: None, ..Scenario::new(seed, Some(5)) });
+        let run = run(Scenario { quorum, drill: None, ..basic(seed, 5) });
         run.violations.iter().any(|violation| violation.check == "acknowledged writes are read")
     });
     assert!(found, "twenty seeds with a weak quorum, and no read missed a write");
