@@ -236,6 +236,11 @@ fn a_board_that_follows_a_clock_ahead_is_detected() {
 }
 
 #[test]
+fn a_job_that_a_departed_client_pops_is_detected() {
+    assert_fails_without(Rule::AbandonedPops, "redis-queues");
+}
+
+#[test]
 fn time_that_goes_back_is_detected() {
     assert_fails_without(Rule::SteadyTime, "expired records are absent");
 }
