@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(cell("kvs-feed"), "`kvs-core`");
         assert_eq!(cell("kvs-sharding"), "`kvs-core`, `kvs-rng` behind the feature `cluster`");
         assert_eq!(cell("kvs-store"), "all above");
-        assert_eq!(cell("kvs-server"), "`kvs-store`");
+        assert_eq!(cell("kvs-frontend"), "`kvs-store`");
         assert_eq!(table.lines().count(), LAYERS.len() + 2);
     }
 
