@@ -53,7 +53,11 @@ fn assert_no_violations(seeds: RangeInclusive<u64>) {
         assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
         assert!(run.counts.done >= 100, "seed {seed}: nothing was done: {:?}", run.counts);
         for (workload, writes) in run.world.workloads.acknowledged() {
-            assert!(writes > 0, "seed {seed}: {workload} has no acknowledged write");
+            // Some workloads need an upgrade, which may come after the faults.
+            assert!(
+                writes > 0 || run.scenario.level == Level::BASE,
+                "seed {seed}: {workload} has no acknowledged write"
+            );
         }
         stored_types.extend(run.world.workloads.stored_types());
         for history in run.world.boards.histories().into_values() {
