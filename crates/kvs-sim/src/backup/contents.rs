@@ -9,9 +9,6 @@ use kvs_core::{CallOptions, RecordPlace, Result};
 
 use crate::clock::SKEW_MAX_MS;
 
-/// The types that change their header when they are restored, so that clients notice that their history has diverged.
-const NEW_HEADER: [&str; 2] = ["feed", "table"];
-
 /// The entities of all databases and the records, by a readable name.
 pub(crate) struct Contents(BTreeMap<String, Stored>);
 
@@ -32,7 +29,8 @@ impl Contents {
             // An entity without rows has just expired.
             let Some((_, first)) = rows.first_mut() else { continue };
             let expires_at_ms = header::expires_at_ms(first);
-            if NEW_HEADER.contains(&kind.as_str()) {
+            // A restored feed gets a new epoch in its header.
+            if kind == "feed" {
                 first.clear();
             }
             all.insert(format!("{kind} {}", name.escape_ascii()), Stored { rows, expires_at_ms });
