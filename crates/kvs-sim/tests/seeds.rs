@@ -52,6 +52,7 @@ fn assert_no_violations(seeds: RangeInclusive<u64>) {
         have_collected += usize::from(reports.values().any(|it| it.layout.has_collected()));
         assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
         assert!(run.counts.done >= 100, "seed {seed}: nothing was done: {:?}", run.counts);
+        assert!(reports.values().all(|it| it.layout.level() == Level::LATEST), "seed {seed}");
         for (workload, writes) in run.world.workloads.acknowledged() {
             // Some workloads need an upgrade, which may come after the faults.
             assert!(
@@ -81,16 +82,11 @@ fn service_resumes_after_an_old_directory_and_a_long_absence() {
 }
 
 #[test]
-fn a_ring_is_upgraded_saved_under_load_and_restored() {
-    let scenario = first_with(3, |it| {
-        it.drill == Some(Drill::Restore)
-            && has(it, |fault| *fault == Fault::Upgrade(Level::V2))
-            && has(it, |fault| matches!(fault, Fault::Snapshot(_)))
-    });
-    let run = run(scenario.unwrap());
+fn a_ring_is_saved_under_load_and_restored() {
+    let run = run(Scenario::new(134, None));
+    assert_eq!(run.scenario.drill, Some(Drill::Restore));
     assert!(run.violations.is_empty(), "{}", report(&run));
     assert!(!run.world.backups.snapshots().is_empty(), "no snapshot was taken");
-    assert!(run.world.reports().values().all(|it| it.layout.level() == Level::LATEST));
 }
 
 #[test]
