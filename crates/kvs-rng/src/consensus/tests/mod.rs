@@ -17,7 +17,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use kvs_core::Store;
 use kvs_core::env::Env;
-use kvs_testkit::until;
 use tokio::time::{Instant, sleep};
 
 use super::config::Peer;
@@ -205,5 +204,14 @@ impl Cluster {
 
     fn heal(&self) {
         self.net.cut.lock().unwrap().clear();
+    }
+}
+
+/// Polls at a fixed interval. The test kit's first polls are quicker, and would see the joint step of a change of voters.
+async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
+    let start = Instant::now();
+    while !done().await {
+        assert!(start.elapsed() < Duration::from_secs(300), "timed out waiting for {what}");
+        sleep(Duration::from_millis(20)).await;
     }
 }
