@@ -1,9 +1,9 @@
 //! Prometheus metrics, served at `/metrics` on the HTTP port.
 //!
 //! Each component records its own events with the `metrics` crate. Gauges, and counters that a component keeps anyway,
-//! are read at scrape time by [`node`] and [`process`], which takes the limits of a container from [`cgroup`].
+//! are read at scrape time by `node` and `process`, which takes the limits of a container from [`cgroup`].
 //!
-//! [`catalog`] lists all metrics. No label contains a key, an entity name or any other client-chosen value.
+//! `catalog` lists all metrics. No label contains a key, an entity name or any other client-chosen value.
 
 mod catalog;
 pub mod cgroup;

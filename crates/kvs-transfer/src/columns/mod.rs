@@ -1,9 +1,9 @@
 //! Column types: inferring them from a file, and converting values to them.
 //!
 //! - [`number`] and [`date`] parse the spellings of values.
-//! - [`evidence`] sums up the values of a column, and [`plan`] decides on the types of a file.
+//! - `evidence` sums up the values of a column, and `plan` decides on the types of a file.
 //! - [`untyped`] reads CSV for tables that have records but no types.
-//! - [`query`] converts the values in queries, and [`range_warning`] detects ranges that are compared as strings.
+//! - [`query`] converts the values in queries, and `range_warning` detects ranges that are compared as strings.
 
 mod evidence;
 pub mod number;

@@ -3,7 +3,7 @@
 //! Writing and verifying an archive need a seekable file. So an archive for a pipe or for S3 is completed in a local
 //! file and then [stored](Location::store), and one that comes from there is first [fetched](Location::fetch).
 //!
-//! - [`local`]: files and pipes. [`s3`]: object storage. [`name`]: the names of scheduled backups.
+//! - [`local`]: files and pipes. `s3`: object storage. [`name`]: the names of scheduled backups.
 
 pub mod local;
 pub mod name;

@@ -57,7 +57,7 @@ struct Group<'a> {
     consumers: BTreeMap<&'a [u8], (u64, Vec<StreamId>)>,
 }
 
-/// Encodes the items of a stream's dump. The [`stream`](super::stream) module shows the layout.
+/// Encodes the items of a stream's dump. The `stream` module shows the layout.
 pub fn stream(items: &[StreamItem]) -> Vec<u8> {
     let zero = StreamId { ms: 0, seq: 0 };
     let (mut entries, mut groups, mut counters) =

@@ -1,8 +1,8 @@
 //! Streams records from JSON, JSON Lines and CSV, as written by editors, spreadsheets and public data sources.
 //!
 //! A [`Source`] is text that can be read several times. [`RecordFile`] detects its format, and iterates over its
-//! records while holding only one of them in memory. The parsers are [`json`] and [`delimited`], with [`quotes`].
-//! [`totals`] recognizes rows that sum up the others.
+//! records while holding only one of them in memory. The parsers are `json` and `delimited`, with `quotes`.
+//! `totals` recognizes rows that sum up the others.
 
 mod delimited;
 mod json;

@@ -1,10 +1,10 @@
 //! Users and their rights, modelled on Redis' ACLs.
 //!
-//! - [`user`]: what one user may do. [`commands`]: its command rules. [`rules`]: the syntax of `ACL SETUSER`.
-//! - [`absent_commands`]: the other commands that rules may name.
-//! - [`list`]: all stored users, and their format. [`password`]: hashing and generating passwords.
-//! - [`cache`]: a node's copy of that list, which authenticates clients. [`replication`]: how the copy follows the ring.
-//! - [`login`]: checks a client's password. [`guesses`] and [`hash_queue`]: its limits. [`refusals`]: the log of what was refused.
+//! - `user`: what one user may do. `commands`: its command rules. `rules`: the syntax of `ACL SETUSER`.
+//! - `absent_commands`: the other commands that rules may name.
+//! - `list`: all stored users, and their format. `password`: hashing and generating passwords.
+//! - `cache`: a node's copy of that list, which authenticates clients. `replication`: how the copy follows the ring.
+//! - `login`: checks a client's password. `guesses` and `hash_queue`: its limits. [`refusals`]: the log of what was refused.
 //!
 //! The two password files and unauthenticated access are built-in users, so the front ends see only a [`User`].
 

@@ -1,8 +1,8 @@
 //! What operators use to find slow commands, hot keys, big keys and busy nodes.
 //!
-//! - [`slow_log`] and [`hot_keys`] record the requests of this node's clients, and [`load`] its resource usage.
-//! - [`peers`] collects those from all nodes.
-//! - [`big_keys`] caches a scan of the whole cluster.
+//! - [`slow_log`] and `hot_keys` record the requests of this node's clients, and `load` its resource usage.
+//! - `peers` collects those from all nodes.
+//! - `big_keys` caches a scan of the whole cluster.
 
 mod big_keys;
 mod hot_keys;
