@@ -91,9 +91,7 @@ fn a_ring_is_saved_under_load_and_restored() {
 
 #[test]
 fn a_seed_replays_exactly() {
-    let mut scenario = Scenario { lasts_ms: 8_000, short_logs: false, drill: None, ..basic(2, 3) };
-    // A snapshot is read by a real thread.
-    scenario.faults.retain(|(_, fault)| !matches!(fault, Fault::Snapshot(_)));
+    let scenario = Scenario { lasts_ms: 8_000, short_logs: false, drill: None, ..basic(2, 3) };
     let first = run(scenario.clone());
     // Another run between them changes nothing.
     let short = Scenario { lasts_ms: 1_000, short_logs: false, ..basic(3, 3) };

@@ -2,6 +2,8 @@
 
 use std::task::Poll;
 
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
 use super::{Pause, spawn};
 
 /// Runs `work` on the runtime's blocking pool. It runs inline if there is no runtime, and in a [simulated process](Pause),
@@ -60,6 +62,20 @@ where
     }
 }
 
+/// Waits for another thread's reply, and returns `None` if it sends none. A simulated process doesn't yield, because the
+/// simulation would continue for as long as that thread happens to take.
+pub(crate) async fn from_thread<T>(mut reply: oneshot::Receiver<T>) -> Option<T> {
+    if Pause::current().is_none() {
+        return reply.await.ok();
+    }
+    loop {
+        match reply.try_recv() {
+            Err(TryRecvError::Empty) => std::thread::yield_now(),
+            received => return received.ok(),
+        }
+    }
+}
+
 async fn joined<T>(task: tokio::task::JoinHandle<T>) -> T {
     match task.await {
         Ok(done) => done,
@@ -82,6 +98,14 @@ mod tests {
         let (here, work) = (thread::current().id(), || thread::current().id());
         assert_eq!(Pause::default().over(blocking(work)).await, here);
         assert_ne!(blocking(work).await, here);
+    }
+
+    #[test]
+    fn a_simulated_process_waits_for_a_thread_without_yielding() {
+        let (sender, reply) = oneshot::channel();
+        thread::spawn(move || sender.send(7));
+        let waiting = Pause::default().over(from_thread(reply));
+        assert_eq!(futures_util::FutureExt::now_or_never(waiting), Some(Some(7)));
     }
 
     #[test]

@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 pub use admission::{Place, WaitingRoom};
 pub use backoff::Backoff;
+pub(crate) use blocking::from_thread;
 pub use blocking::{blocking, in_background, quick, uncancelled};
 pub use boot::boot_id;
 pub use clock::{Clock, ManualClock, SystemClock};

@@ -10,6 +10,7 @@ use super::stored_rows::StoredPage;
 use super::{Store, engine_error};
 use crate::dba::StoredRow;
 use crate::engine::{Engine, EngineError, EngineResult, SnapshotScan};
+use crate::env::from_thread;
 use crate::error::{DbaError, Result};
 use crate::scan::{Order, Range, is_empty};
 
@@ -54,7 +55,7 @@ impl Store {
         let thread = Builder::new().name(format!("{name}-snapshot"));
         let started = thread.spawn(move || serve(&*engine, report, &received));
         started.map_err(|error| failed(name, EngineError::read(error)))?;
-        let is_taken = taken.await.unwrap_or_else(|_| Err(panicked()));
+        let is_taken = from_thread(taken).await.unwrap_or_else(|| Err(panicked()));
         let is_taken = is_taken.map_err(|error| failed(name, error))?;
         Ok(is_taken.then_some(EngineSnapshot { engine: name, requests }))
     }
@@ -75,7 +76,7 @@ impl EngineSnapshot {
         let (reply, found) = oneshot::channel();
         // If the thread is gone, the request is dropped, and `found` reports that.
         let _ = self.requests.send(Request { range, order, rows, bytes, reply });
-        let found = found.await.unwrap_or_else(|_| Err(panicked()));
+        let found = from_thread(found).await.unwrap_or_else(|| Err(panicked()));
         found.map_err(|error| failed(self.engine, error))
     }
 
