@@ -33,7 +33,7 @@ pub enum Phase {
     Forming,
     /// Clients run, and faults are injected.
     Working,
-    /// The faults have ended. Every entity must be served again through every node.
+    /// The faults have stopped. Every entity must be served again through every node.
     Serving,
     /// Nodes catch up.
     Healing,
@@ -100,7 +100,7 @@ pub struct Report {
     pub layout: Arc<Layout>,
     /// The node's view of the ring's status.
     pub status: Status,
-    /// The reason why the node is not ready, if any. Only checked after the faults have ended.
+    /// The reason why the node is not ready, if any. Only checked after the faults have stopped.
     pub unready: Option<String>,
     /// Whether the node considers itself the owner of each of the [`ENTITIES`].
     pub owns: [bool; ENTITIES.len()],

@@ -39,7 +39,7 @@ impl Operator<'_> {
         }
     }
 
-    /// No backup starts after the faults have ended, so that it doesn't block the final checks.
+    /// No backup starts after the faults have stopped, so that it doesn't block the final checks.
     fn is_wanted(&self) -> bool {
         self.machine.saves.load(Ordering::SeqCst) && self.world.phase() == Phase::Working
     }

@@ -1,4 +1,4 @@
-//! After the faults have ended, every node reads every key on the first attempt.
+//! After the faults have stopped, every node reads every key on the first attempt.
 
 use super::Violation;
 use crate::history::{Operation, Outcome};

@@ -1,4 +1,4 @@
-//! After the faults have ended, each batch is visible completely or not at all.
+//! After the faults have stopped, each batch is visible completely or not at all.
 
 use super::{Order, Violation};
 use crate::history::{Action, Operation, Outcome};

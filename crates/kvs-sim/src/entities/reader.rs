@@ -1,4 +1,4 @@
-//! The final entity reads, after all faults have ended.
+//! The final entity reads, after all faults have stopped.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::client::PAGE;
 use super::{Answer, Command, ENTITIES, EntityClient, Kind};
 
-/// The number of attempts for a call after all faults have ended.
+/// The number of attempts for a call after all faults have stopped.
 pub(super) const LAST_TRIES: usize = 20;
 pub(super) const RETRY: Duration = Duration::from_millis(500);
 /// The pause between attempts while waiting for an entity to be served again.

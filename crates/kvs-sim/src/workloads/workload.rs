@@ -16,7 +16,7 @@ use crate::random::Draw;
 use crate::redis::Port;
 use crate::world::{Phase, World};
 
-/// The number of attempts for a call after all faults have ended, and the pause between them.
+/// The number of attempts for a call after all faults have stopped, and the pause between them.
 const LAST_TRIES: usize = 20;
 const RETRY: Duration = Duration::from_millis(500);
 
@@ -113,7 +113,7 @@ impl Context {
     }
 }
 
-/// Repeats a call until it succeeds, as it soon must once the faults have ended. Otherwise returns the last error.
+/// Repeats a call until it succeeds, as it soon must once the faults have stopped. Otherwise returns the last error.
 pub(crate) async fn eventually<T, E, F>(mut call: impl FnMut() -> F) -> Result<T, E>
 where
     F: Future<Output = Result<T, E>>,
