@@ -1,6 +1,6 @@
 //! Test nodes that can be killed and restarted.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,6 +53,10 @@ impl Machine {
 
     /// Restarts the node at its previous address.
     pub(crate) async fn restart(&mut self) {
+        // The previous run closes its sockets in the background, and a failed start would use up an incarnation.
+        let address = self.config.listen;
+        let is_free = async || TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok();
+        until("the port is free", is_free).await;
         let node = started(&self.store, &self.config).await.unwrap();
         self.config.listen = node.address();
         self.node = Some(node);
