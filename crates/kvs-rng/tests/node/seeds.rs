@@ -84,11 +84,14 @@ async fn a_seed_may_start_later() {
     founder.kill().await;
     let network = Arc::new(Names::default());
     config.network = network.clone();
-    let joiner = kvs_core::env::spawn(Machine::start(config));
-    until("it is looked for again", async || network.connects.load(Ordering::SeqCst) > 1).await;
-    assert!(!joiner.is_finished());
-    founder.restart().await;
-    all_up(&[founder, joiner.await.unwrap()]).await;
+    let mut joining = Box::pin(Machine::start(config));
+    let has_retried = async || network.connects.load(Ordering::SeqCst) > 1;
+    tokio::select! {
+        _ = &mut joining => panic!("the node started without its seed"),
+        () = until("it is looked for again", has_retried) => {}
+    }
+    let (joiner, ()) = tokio::join!(joining, founder.restart());
+    all_up(&[founder, joiner]).await;
 }
 
 /// In a ring of the first release, every member is asked for its release. While one is down, the newcomer waits and the ring keeps serving.

@@ -55,7 +55,8 @@ impl Machine {
     pub(crate) async fn restart(&mut self) {
         // The previous run closes its sockets in the background, and a failed start would use up an incarnation.
         let address = self.config.listen;
-        let is_free = async || TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok();
+        let is_free =
+            async || TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok();
         until("the port is free", is_free).await;
         let node = started(&self.store, &self.config).await.unwrap();
         self.config.listen = node.address();
