@@ -198,6 +198,18 @@ impl Database {
         }
     }
 
+    /// Deletes the obsolete tables that no snapshot reads.
+    ///
+    /// fjall does so only on a flush or a compaction. An idle store would keep the tables that were in use at the last one.
+    pub(super) fn delete_obsolete_tables(&self) -> EngineResult<()> {
+        self.release();
+        let watermark = self.database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
+        self.each_keyspace().try_for_each(|keyspace| {
+            let mut versions = keyspace.tree.get_version_history_lock();
+            versions.maintenance(keyspace.path(), watermark).map_err(EngineError::read)
+        })
+    }
+
     /// Compacts one keyspace after another while `proceed` returns true. Calls `check_space` first with the bytes to be
     /// written.
     pub(super) fn compact(

@@ -459,7 +459,11 @@ impl Engine for Fjall {
             let checked = database.check().map_err(database::write_error);
             checked.inspect_err(|error| self.count_poisoning(database, error))
         });
-        is_healthy.map_or(Ok(()), |()| self.reclaimer.pass(self, proceed))
+        if is_healthy.is_err() {
+            return Ok(());
+        }
+        self.with(Wait::Allowed, Database::delete_obsolete_tables)?;
+        self.reclaimer.pass(self, proceed)
     }
 
     fn compact(&self) -> EngineResult<()> {

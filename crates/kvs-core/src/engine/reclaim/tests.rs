@@ -128,6 +128,25 @@ fn deleted_rows_are_dropped_without_a_full_buffer<E: Lsm>(open: fn(&Path) -> E) 
     assert_eq!(all(&engine).unwrap().len(), 10);
 }
 
+#[cfg(feature = "fjall")]
+#[test]
+fn fjall_deletes_tables_that_were_read_during_their_compaction() {
+    use crate::engine::fjall::{Fjall, Tuning};
+
+    let dir = tempdir().unwrap();
+    let tuning = Tuning { write_buffer_bytes: 2 * WRITE_BUFFER_BYTES as u64, ..Tuning::default() };
+    let engine = Fjall::open(dir.path(), tuning).unwrap();
+    fill(&engine, |_| false);
+    (10..ROWS).for_each(|n| delete(&engine, &key(n)).unwrap());
+    engine.flush_all().unwrap();
+    let mut compact = |_: &[u8], _: &[u8]| {
+        run_passes(&engine);
+        ControlFlow::Break(())
+    };
+    engine.scan_all(&mut compact).unwrap();
+    shrinks_below(&engine, ROWS / 10);
+}
+
 fn a_few_expired_rows_cause_no_compaction<E: Lsm>(open: fn(&Path) -> E) {
     let dir = tempdir().unwrap();
     let engine = open(dir.path());
