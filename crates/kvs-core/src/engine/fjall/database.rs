@@ -198,7 +198,7 @@ impl Database {
         }
     }
 
-    /// Deletes the obsolete tables that no snapshot reads.
+    /// Deletes the tables that became obsolete before the last write, unless a snapshot reads them.
     ///
     /// fjall does so only on a flush or a compaction. An idle store would keep the tables that were in use at the last one.
     pub(super) fn delete_obsolete_tables(&self) -> EngineResult<()> {
