@@ -19,6 +19,14 @@ struct Stored {
     expires_at_ms: Option<u64>,
 }
 
+impl Stored {
+    fn rows_not_in(&self, other: &Self) -> Vec<String> {
+        let rows = self.rows.iter().filter(|row| !other.rows.contains(row));
+        rows.map(|(key, value)| format!("{}={}", key.escape_ascii(), value.escape_ascii()))
+            .collect()
+    }
+}
+
 impl Contents {
     /// Reads an idle cluster.
     pub(crate) async fn read(kvs: &Kvs) -> Result<Self> {
@@ -57,7 +65,11 @@ impl Contents {
             Some(found) if found.expires_at_ms.is_some() != saved.expires_at_ms.is_some() => {
                 Some(format!("{name} has gained or lost a TTL"))
             }
-            Some(found) => (found.rows != saved.rows).then(|| format!("{name} differs")),
+            Some(found) => {
+                let (lost, new) = (saved.rows_not_in(found), found.rows_not_in(saved));
+                (found.rows != saved.rows)
+                    .then(|| format!("{name} lost {lost:?}, and gained {new:?}"))
+            }
         });
         let added =
             found.0.iter().filter(|(name, it)| !self.0.contains_key(*name) && !has_expired(it));
