@@ -11,7 +11,7 @@ use crate::{setup, test, tidy};
 pub(crate) fn run(no_test: bool) -> Result {
     let metadata = Metadata::load()?;
     env::set_current_dir(&metadata.workspace_root)
-        .map_err(|e| Error::Message(format!("{}: {e}", metadata.workspace_root.display())))?;
+        .map_err(|e| Error::at(&metadata.workspace_root, e))?;
 
     step("format", || sh::run(&mut cargo(["fmt", "--all", "--check"])))?;
     step("tidy", || tidy::run(false))?;

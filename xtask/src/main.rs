@@ -26,14 +26,13 @@ use clap::{Parser, Subcommand};
 mod backend;
 mod bench;
 mod cargo;
-mod check_model;
+mod checker;
 mod ci;
 mod cluster;
 mod demo;
 mod releases;
 mod setup;
 mod sh;
-mod sim;
 mod test;
 mod tidy;
 
@@ -74,11 +73,11 @@ enum Task {
     },
     /// Run deterministic cluster simulations with faults: `--seeds 1..200`, or `--seed 42` to replay one.
     ///
-    /// `--nodes 5` fixes the number of nodes, and `--verbose` prints every operation.
+    /// `--nodes 5` fixes the number of nodes, `--workload NAME` selects a workload, and `--verbose` prints every operation.
     Sim(PassThrough),
     /// Model-check the replication protocols. `--without RULE` shows what breaks without a rule.
     CheckModel(PassThrough),
-    /// Run benchmarks.
+    /// Run benchmarks. Every suite takes `--json`, and lists its other flags with `-- --help`.
     Bench {
         #[command(subcommand)]
         suite: bench::Suite,
@@ -106,8 +105,8 @@ fn main() -> ExitCode {
         Task::Cluster { cluster } => cluster::run(cluster),
         Task::Test(PassThrough { args }) => test::run(&args),
         Task::Tidy { write } => tidy::run(write),
-        Task::Sim(PassThrough { args }) => sim::run(args),
-        Task::CheckModel(PassThrough { args }) => check_model::run(args),
+        Task::Sim(PassThrough { args }) => checker::run("kvs-sim", args),
+        Task::CheckModel(PassThrough { args }) => checker::run("kvs-model", args),
         Task::Bench { suite } => bench::run(suite),
         Task::Ci { no_test } => ci::run(no_test),
     };

@@ -1,6 +1,6 @@
 //! Runs other programs. Each command is printed before it runs, and named in its error.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
@@ -11,6 +11,13 @@ pub(crate) enum Error {
     Message(String),
     /// A child process has already reported the error, so only its exit code is passed on.
     Exit(u8),
+}
+
+impl Error {
+    /// Returns an error about the file or directory at `path`.
+    pub(crate) fn at(path: &Path, why: impl Display) -> Self {
+        Self::Message(format!("{}: {why}", path.display()))
+    }
 }
 
 impl From<String> for Error {

@@ -129,8 +129,8 @@ impl Plan {
         let json = serde_json::to_string_pretty(&self.settings)
             .map_err(|e| Error::Message(format!("{FILE}: {e}")))?;
         let path = self.dir.join(FILE);
-        fs::create_dir_all(&self.dir).map_err(|e| io_error(&self.dir, &e))?;
-        fs::write(&path, json + "\n").map_err(|e| io_error(&path, &e))
+        fs::create_dir_all(&self.dir).map_err(|e| Error::at(&self.dir, e))?;
+        fs::write(&path, json + "\n").map_err(|e| Error::at(&path, e))
     }
 
     /// Returns all nodes.
@@ -187,23 +187,17 @@ impl Plan {
 fn read(dir: &Path) -> Result<Option<Settings>> {
     let path = dir.join(FILE);
     match fs::read_to_string(&path) {
-        Ok(json) => serde_json::from_str(&json)
-            .map(Some)
-            .map_err(|e| Error::Message(format!("{}: {e}", path.display()))),
+        Ok(json) => serde_json::from_str(&json).map(Some).map_err(|e| Error::at(&path, e)),
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(io_error(&path, &e)),
+        Err(e) => Err(Error::at(&path, e)),
     }
 }
 
 fn ignore_missing(path: &Path, removed: std::io::Result<()>) -> Result {
     match removed {
-        Err(e) if e.kind() != ErrorKind::NotFound => Err(io_error(path, &e)),
+        Err(e) if e.kind() != ErrorKind::NotFound => Err(Error::at(path, e)),
         _ => Ok(()),
     }
-}
-
-fn io_error(path: &Path, error: &std::io::Error) -> Error {
-    Error::Message(format!("{}: {error}", path.display()))
 }
 
 #[cfg(test)]

@@ -16,8 +16,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// Starts a node.
 pub(super) fn start(program: &Path, plan: &Plan, node: &Node) -> Result {
     let log = File::options().create(true).append(true).open(&node.log);
-    let log = log.map_err(|e| io_error(&node.log, &e))?;
-    let err = log.try_clone().map_err(|e| io_error(&node.log, &e))?;
+    let log = log.map_err(|e| Error::at(&node.log, e))?;
+    let err = log.try_clone().map_err(|e| Error::at(&node.log, e))?;
     let mut command = Command::new(program);
     // Don't inherit `KVS_*` settings from the environment, except the log level.
     for (name, _) in env::vars_os() {
@@ -40,9 +40,9 @@ pub(super) fn start(program: &Path, plan: &Plan, node: &Node) -> Result {
     // Use a separate process group, so that Ctrl-C doesn't reach the node.
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
-    let mut child = command.spawn().map_err(|e| io_error(program, &e))?;
+    let mut child = command.spawn().map_err(|e| Error::at(program, e))?;
     eprintln!("{}: process {}, {}", node.name, child.id(), node.log.display());
-    fs::write(&node.pid, format!("{}\n", child.id())).map_err(|e| io_error(&node.pid, &e))?;
+    fs::write(&node.pid, format!("{}\n", child.id())).map_err(|e| Error::at(&node.pid, e))?;
     // The command line of a new process, by which `running` identifies it, is briefly unreadable.
     let has_exited = |child: &mut Child| !matches!(child.try_wait(), Ok(None));
     ready::until(START_TIMEOUT, || running(node).is_some() || has_exited(&mut child));
@@ -95,8 +95,4 @@ pub(super) fn tail(node: &Node) -> String {
     let log = String::from_utf8_lossy(&log);
     let lines: Vec<_> = log.lines().collect();
     lines.get(lines.len().saturating_sub(LINES)..).unwrap_or_default().join("\n")
-}
-
-fn io_error(path: &Path, error: &std::io::Error) -> Error {
-    Error::Message(format!("{}: {error}", path.display()))
 }

@@ -20,7 +20,7 @@ const LISTS: [&str; 3] = ["requirements.txt", "package.json", "package-lock.json
 /// Installs the libraries if needed, and returns their directory.
 pub(crate) fn ready(metadata: &Metadata) -> Result<PathBuf> {
     let dir = metadata.target_directory.join("libraries");
-    let failed = |e: io::Error| Error::Message(format!("{}: {e}", dir.display()));
+    let failed = |e: io::Error| Error::at(&dir, e);
     // Lock out concurrent installations.
     fs::create_dir_all(&dir).map_err(failed)?;
     let lock = File::create(dir.with_added_extension("lock")).map_err(failed)?;

@@ -30,7 +30,7 @@ pub(crate) fn ready(metadata: &Metadata) -> Result<PathBuf> {
 
     let server = metadata.target_directory.join("redis-server");
     if sh::ask(Command::new(&server).arg("--version")).is_none() {
-        let failed = |e: io::Error| Error::Message(format!("{}: {e}", server.display()));
+        let failed = |e: io::Error| Error::at(&server, e);
         fs::create_dir_all(&metadata.target_directory).map_err(failed)?;
         fs::copy(binary, &server).map_err(failed)?;
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::{fs, io, process};
+use std::{fs, process};
 
 use crate::sh::{Error, Result};
 
@@ -16,7 +16,7 @@ impl SkipLog {
     pub(super) fn create(directory: &Path) -> Result<Self> {
         let log = Self(directory.join(format!("skipped-{}.tsv", process::id())));
         let created = fs::create_dir_all(directory).and_then(|()| fs::write(&log.0, ""));
-        created.map_err(|e| log.error(&e))?;
+        created.map_err(|e| Error::at(&log.0, e))?;
         Ok(log)
     }
 
@@ -26,7 +26,7 @@ impl SkipLog {
 
     /// Prints the skipped tests. If needs are `expected`, fails if any other was missing.
     pub(super) fn report(&self, expected: Option<&[String]>) -> Result {
-        let log = fs::read_to_string(&self.0).map_err(|e| self.error(&e))?;
+        let log = fs::read_to_string(&self.0).map_err(|e| Error::at(&self.0, e))?;
         let skips = by_need(&log);
         for (need, tests) in &skips {
             eprintln!("\nskipped for lack of {need}, but counted as passed above:");
@@ -35,10 +35,6 @@ impl SkipLog {
             }
         }
         expected.map_or(Ok(()), |expected| check(&skips, expected))
-    }
-
-    fn error(&self, error: &io::Error) -> Error {
-        Error::Message(format!("{}: {error}", self.0.display()))
     }
 }
 

@@ -112,6 +112,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn rows_use_only_earlier_rows() {
+        for table in &TABLES {
+            let mut above = Vec::new();
+            for layer in table.layers {
+                for name in layer.below() {
+                    assert!(above.contains(&name), "{} may not use {name}", layer.name);
+                }
+                assert!(!above.contains(&layer.name), "{} is there twice", layer.name);
+                above.push(layer.name);
+            }
+        }
+    }
+
+    #[test]
     fn the_table_names_each_crate_and_what_it_may_use() {
         let table = TABLES[0].text();
         let cell = |name: &str| {

@@ -17,73 +17,50 @@ pub(super) const PATH: &str = "xtask/src/tidy/layers.rs";
 
 /// The crates, lowest layer first. A row may use only earlier rows.
 pub(super) const LAYERS: &[Layer] = &[
-    Layer {
-        name: "kvs-core",
-        holds: "keys and limits, the `Dba` contract and its conformance suite, the backends, \
+    row(
+        "kvs-core",
+        "keys and limits, the `Dba` contract and its conformance suite, the backends, \
                 codec and schema versions, entities, chunked files, injectable clock and randomness",
-        may_use: &[],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-rng",
-        holds: "the ring: placement, membership, transport, replica store, quorums, repair, \
+        &[],
+    ),
+    row(
+        "kvs-rng",
+        "the ring: placement, membership, transport, replica store, quorums, repair, \
                 rebalancing, backup, the replicated logs of entities",
-        may_use: &["kvs-core"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-feed",
-        holds: "typed feeds over any store",
-        may_use: &["kvs-core"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-sort",
-        holds: "typed sorted sets and leaderboards, and tables with indexes, over any store",
-        may_use: &["kvs-core"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-collections",
-        holds: "registers, and Redis hashes, lists, sets, sorted sets and streams, over any store",
-        may_use: &["kvs-core"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-search",
-        holds: "full-text indexes and queries over typed records, kept in any store",
-        may_use: &["kvs-core"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-sharding",
-        holds: "one owner per entity: routing, mailboxes, handoff",
-        may_use: &["kvs-core"],
-        behind: &[("kvs-rng", "cluster")],
-    },
-    Layer {
-        name: "kvs-consistency",
-        holds: "orders and routes the commands of all data types; transactions, garbage collection, typed handles",
-        may_use: &[
-            "kvs-core",
-            "kvs-feed",
-            "kvs-sort",
-            "kvs-collections",
-            "kvs-search",
-            "kvs-sharding",
-        ],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-client",
-        holds: "the client for a running cluster, over its Redis ports",
-        may_use: &["kvs-core", "kvs-consistency"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-store",
-        holds: "the facade: opening a store, typed handles, backup and restore",
-        may_use: &[
+        &["kvs-core"],
+    ),
+    row("kvs-feed", "typed feeds over any store", &["kvs-core"]),
+    row(
+        "kvs-sort",
+        "typed sorted sets and leaderboards, and tables with indexes, over any store",
+        &["kvs-core"],
+    ),
+    row(
+        "kvs-collections",
+        "registers, and Redis hashes, lists, sets, sorted sets and streams, over any store",
+        &["kvs-core"],
+    ),
+    row(
+        "kvs-search",
+        "full-text indexes and queries over typed records, kept in any store",
+        &["kvs-core"],
+    ),
+    row("kvs-sharding", "one owner per entity: routing, mailboxes, handoff", &["kvs-core"])
+        .behind(&[("kvs-rng", "cluster")]),
+    row(
+        "kvs-consistency",
+        "orders and routes the commands of all data types; transactions, garbage collection, typed handles",
+        &["kvs-core", "kvs-feed", "kvs-sort", "kvs-collections", "kvs-search", "kvs-sharding"],
+    ),
+    row(
+        "kvs-client",
+        "the client for a running cluster, over its Redis ports",
+        &["kvs-core", "kvs-consistency"],
+    ),
+    row(
+        "kvs-store",
+        "the facade: opening a store, typed handles, backup and restore",
+        &[
             "kvs-core",
             "kvs-rng",
             "kvs-feed",
@@ -94,12 +71,11 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-consistency",
             "kvs-client",
         ],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-bench",
-        holds: "benchmarks",
-        may_use: &[
+    ),
+    row(
+        "kvs-bench",
+        "benchmarks",
+        &[
             "kvs-core",
             "kvs-rng",
             "kvs-feed",
@@ -110,54 +86,43 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-consistency",
             "kvs-store",
         ],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-frontend",
-        holds: "what the front ends share: parsers, replies, users, TLS and status reports",
-        may_use: &["kvs-store"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-transfer",
-        holds: "import and export: RDB, CSV and JSON files, and archives in S3",
-        may_use: &["kvs-store", "kvs-frontend"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-redis",
-        holds: "the Redis port",
-        may_use: &["kvs-store", "kvs-frontend", "kvs-transfer"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-http",
-        holds: "the HTTP port: `/v1`, health checks, the console, metrics",
-        may_use: &["kvs-store", "kvs-frontend", "kvs-transfer"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-server",
-        holds: "a builder that starts both ports, users and scheduled backups; the `kvs` binary",
-        may_use: &["kvs-store", "kvs-frontend", "kvs-transfer"],
-        behind: &[("kvs-redis", "server"), ("kvs-http", "server")],
-    },
-    Layer {
-        name: "kvs-testkit",
-        holds: "what tests share: skipping, polling, small disks; only a dev-dependency",
-        may_use: &[],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-check",
-        holds: "checkers for recorded histories: linearizability, session order and leaderboards",
-        may_use: &[],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-sim",
-        holds: "deterministic simulation of clusters with seeded faults; the `kvs-sim` binary",
-        may_use: &[
+    ),
+    row(
+        "kvs-frontend",
+        "what the front ends share: parsers, replies, users, TLS and status reports",
+        &["kvs-store"],
+    ),
+    row(
+        "kvs-transfer",
+        "import and export: RDB, CSV and JSON files, and archives in S3",
+        &["kvs-store", "kvs-frontend"],
+    ),
+    row("kvs-redis", "the Redis port", &["kvs-store", "kvs-frontend", "kvs-transfer"]),
+    row(
+        "kvs-http",
+        "the HTTP port: `/v1`, health checks, the console, metrics",
+        &["kvs-store", "kvs-frontend", "kvs-transfer"],
+    ),
+    row(
+        "kvs-server",
+        "a builder that starts both ports, users and scheduled backups; the `kvs` binary",
+        &["kvs-store", "kvs-frontend", "kvs-transfer"],
+    )
+    .behind(&[("kvs-redis", "server"), ("kvs-http", "server")]),
+    row(
+        "kvs-testkit",
+        "what tests share: skipping, polling, small disks and child processes; only a dev-dependency",
+        &[],
+    ),
+    row(
+        "kvs-check",
+        "checkers for recorded histories: linearizability, session order and leaderboards",
+        &[],
+    ),
+    row(
+        "kvs-sim",
+        "deterministic simulation of clusters with seeded faults; the `kvs-sim` binary",
+        &[
             "kvs-core",
             "kvs-rng",
             "kvs-feed",
@@ -169,18 +134,16 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-redis",
             "kvs-check",
         ],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-model",
-        holds: "model checking of the log and record protocols; the `kvs-model` binary",
-        may_use: &["kvs-rng"],
-        behind: &[],
-    },
-    Layer {
-        name: "kvs-tests",
-        holds: "tests across crates and processes",
-        may_use: &[
+    ),
+    row(
+        "kvs-model",
+        "model checking of the log and record protocols; the `kvs-model` binary",
+        &["kvs-rng"],
+    ),
+    row(
+        "kvs-tests",
+        "tests across crates and processes",
+        &[
             "kvs-core",
             "kvs-rng",
             "kvs-feed",
@@ -196,17 +159,24 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-sim",
             "kvs-model",
         ],
-        behind: &[],
-    },
-    Layer {
-        name: "xtask",
-        holds: "development tasks: setup, tests, tidy, benchmarks",
-        may_use: &[],
-        behind: &[],
-    },
+    ),
+    row("xtask", "development tasks: setup, tests, tidy, benchmarks", &[]),
 ];
 
+/// Returns a layer without optional dependencies.
+pub(super) const fn row(
+    name: &'static str,
+    holds: &'static str,
+    may_use: &'static [&'static str],
+) -> Layer {
+    Layer { name, holds, may_use, behind: &[] }
+}
+
 impl Layer {
+    const fn behind(self, behind: &'static [(&'static str, &'static str)]) -> Self {
+        Self { behind, ..self }
+    }
+
     pub(super) fn of(name: &str) -> Option<&'static Self> {
         LAYERS.iter().find(|layer| layer.name == name)
     }
@@ -225,17 +195,6 @@ impl Layer {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn rows_use_only_earlier_rows() {
-        for (index, layer) in LAYERS.iter().enumerate() {
-            let above: Vec<_> = LAYERS.iter().take(index).map(|layer| layer.name).collect();
-            for name in layer.below() {
-                assert!(above.contains(&name), "{} may not use {name}", layer.name);
-            }
-            assert!(!above.contains(&layer.name), "{} is there twice", layer.name);
-        }
-    }
 
     #[test]
     fn levels_rise_with_use() {

@@ -1,6 +1,6 @@
 //! Rule: a module uses only the modules that its row names. Its tests may use any earlier row.
 
-use super::layers::Layer;
+use super::layers::{Layer, row as module};
 use super::workspace::{File, Workspace};
 use super::{Violation, imports};
 
@@ -353,14 +353,6 @@ pub(super) const CORE: &[Layer] = &[
     ),
 ];
 
-const fn module(
-    name: &'static str,
-    holds: &'static str,
-    may_use: &'static [&'static str],
-) -> Layer {
-    Layer { name, holds, may_use, behind: &[] }
-}
-
 /// Checks the imports of every file against the table.
 pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
     let files = workspace.files.iter().filter(|file| file.is_rust());
@@ -405,18 +397,6 @@ fn check_file(root: &str, modules: &[Layer], file: &File) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn rows_use_only_earlier_rows() {
-        for (_, modules) in CRATES {
-            for (index, module) in modules.iter().enumerate() {
-                let above = modules.get(..index).unwrap();
-                let is_above = |name: &str| above.iter().any(|module| module.name == name);
-                assert!(module.may_use.iter().all(|name| is_above(name)), "{}", module.name);
-                assert!(!is_above(module.name), "{} is there twice", module.name);
-            }
-        }
-    }
 
     #[test]
     fn use_follows_the_table() {

@@ -56,7 +56,7 @@ pub(super) fn ready(metadata: &Metadata) -> Result<Option<PathBuf>> {
     let dir = cache(metadata).join(name(&source));
     compile(&source, &dir)?;
     let config = metadata.workspace_root.join(CONFIG);
-    configure(&config, &dir).map_err(|e| Error::Message(format!("{}: {e}", config.display())))?;
+    configure(&config, &dir).map_err(|e| Error::at(&config, e))?;
     Ok(Some(dir))
 }
 
@@ -92,7 +92,7 @@ fn compile(source: &Source, dir: &Path) -> Result {
     if dir.join(ARCHIVE).is_file() {
         return Ok(());
     }
-    let failed = |e: io::Error| Error::Message(format!("{}: {e}", dir.display()));
+    let failed = |e: io::Error| Error::at(dir, e);
     let part = dir.with_added_extension("part");
     fs::create_dir_all(dir.parent().unwrap_or(dir)).map_err(failed)?;
     let lock = File::create(dir.with_added_extension("lock")).map_err(failed)?;
