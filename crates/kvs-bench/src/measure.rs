@@ -66,6 +66,27 @@ pub(crate) fn interleaved(
     Ok(speeds)
 }
 
+/// Returns a percentile of `times`, in microseconds.
+pub(crate) fn percentile(times: &mut [Duration], percent: usize) -> f64 {
+    times.sort_unstable();
+    times.get(times.len() * percent / 100).map_or(f64::NAN, |time| 1e6 * time.as_secs_f64())
+}
+
+/// Repeats `attempt` until it succeeds. Returns its error once `limit` has passed.
+pub(crate) async fn retry<T>(
+    limit: Duration,
+    pause: Duration,
+    mut attempt: impl AsyncFnMut() -> Result<T>,
+) -> Result<T> {
+    let start = now();
+    loop {
+        match attempt().await {
+            Err(_) if start.elapsed() <= limit => tokio::time::sleep(pause).await,
+            outcome => return outcome,
+        }
+    }
+}
+
 #[expect(clippy::disallowed_methods, reason = "a benchmark reads the real clock")]
 pub(crate) fn now() -> Instant {
     Instant::now()

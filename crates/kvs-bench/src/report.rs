@@ -3,7 +3,7 @@
 
 use comfy_table::{CellAlignment, Table};
 use serde::Serialize;
-use tokio::runtime::Runtime;
+use tokio::runtime::Builder;
 
 use crate::Result;
 use crate::measure::Speed;
@@ -52,6 +52,11 @@ impl Report {
         self.add(what, "MiB", Some(("raw".to_owned(), mib(raw))), mib(ours), None);
     }
 
+    /// Records a value that should not exceed `limit`.
+    pub(crate) fn bounded(&mut self, what: &str, unit: &'static str, limit: f64, ours: f64) {
+        self.add(what, unit, Some(("at most".to_owned(), limit)), ours, None);
+    }
+
     /// Records a value in any unit.
     pub(crate) fn add(
         &mut self,
@@ -76,11 +81,24 @@ impl Report {
     }
 
     /// Runs `measure` and prints its results, including those recorded before a failure.
-    pub(crate) fn fill(
-        mut self,
-        runtime: &Runtime,
+    pub(crate) fn fill(self, measure: impl AsyncFnOnce(&mut Self) -> Result) -> Result {
+        self.fill_on(Builder::new_multi_thread(), measure)
+    }
+
+    /// Like [`fill`](Self::fill), with one thread for all clients, which leaves the other cores to the servers.
+    pub(crate) fn fill_on_one_thread(
+        self,
         measure: impl AsyncFnOnce(&mut Self) -> Result,
     ) -> Result {
+        self.fill_on(Builder::new_current_thread(), measure)
+    }
+
+    fn fill_on(
+        mut self,
+        mut runtime: Builder,
+        measure: impl AsyncFnOnce(&mut Self) -> Result,
+    ) -> Result {
+        let runtime = runtime.enable_all().build()?;
         let measured = runtime.block_on(measure(&mut self));
         self.print();
         measured

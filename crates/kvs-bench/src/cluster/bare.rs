@@ -12,34 +12,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 use tokio::task::yield_now;
 
-use super::process::{Server, free_address};
+use super::peers::Peer;
 use crate::Result;
 use crate::raw::{self, Engine, Pair, Synced};
 
-/// The minimal server as a child process, killed on drop.
-pub(super) struct BareServer {
-    pub(super) address: SocketAddr,
-    _server: Server,
-    _directory: TempDir,
-}
-
-impl BareServer {
-    pub(super) async fn start() -> Result<Self> {
-        let (directory, address) = (tempfile::tempdir()?, free_address()?);
-        let mut command = Command::new(std::env::current_exe()?);
-        command.arg("bare-server").arg(address.to_string()).arg(directory.path());
-        Ok(Self {
-            address,
-            _server: Server::start(&mut command, address).await?,
-            _directory: directory,
-        })
-    }
+/// Starts the minimal server as a child process.
+pub(super) async fn start() -> Result<Peer> {
+    let mut command = Command::new(std::env::current_exe()?);
+    Peer::start(move |address| {
+        command.arg("bare-server").arg(address.to_string());
+        command
+    })
+    .await
 }
 
 /// Serves `SET` and `FEED.ADD` at `address` until the process is killed.

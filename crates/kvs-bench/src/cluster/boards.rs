@@ -10,14 +10,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
-use tokio::runtime::Builder;
 use tokio::time::sleep;
 
-use super::kvs::{Durability, Processes};
+use super::kvs::Processes;
 use super::peers;
 use super::pipeline::{self, KEY, NUMBER, RANDOM_NUMBER, mix, scattered};
 use crate::Result;
-use crate::measure::{Speed, now};
+use crate::measure::{Speed, now, retry};
 use crate::report::Report;
 
 /// Options of the benchmark.
@@ -91,6 +90,10 @@ struct Board {
 }
 
 impl Board {
+    fn new(address: SocketAddr, commands: Commands) -> Self {
+        Self { address, commands, members: 0 }
+    }
+
     async fn grow_to(&mut self, members: u64) -> Result {
         let added = self.members..members;
         pipeline::send(self.address, &self.commands.score, added, scattered).await?;
@@ -136,10 +139,8 @@ struct Costs {
 
 /// Runs the benchmark.
 pub(crate) fn run(settings: &Settings) -> Result {
-    // One thread for all clients, which leaves the other cores to the servers.
-    let runtime = Builder::new_current_thread().enable_all().build()?;
     let report = Report::new("boards", settings.json);
-    report.fill(&runtime, async |report| measure(settings, report).await)
+    report.fill_on_one_thread(async |report| measure(settings, report).await)
 }
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
@@ -156,11 +157,11 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     // Earlier releases have no sorted sets, so both types are compared with their leaderboards.
     let mut baseline = None;
     if let Some(program) = &settings.baseline {
-        let nodes = Processes::of_program(program, 3).await?;
+        let nodes = Processes::start_program(program, 3, &[]).await?;
         baseline = Some(cluster_rate(&nodes, leaderboard, settings).await?.per_second());
     }
     for commands in [leaderboard, sorted_set] {
-        let mut nodes = Processes::start(Durability::Interval).await?;
+        let mut nodes = Processes::start(3, &[]).await?;
         let rate = cluster_rate(&nodes, commands, settings).await?.per_second();
         let [score, ..] = commands.score;
         let reference = baseline.map(|rate| ("baseline".to_owned(), rate));
@@ -178,14 +179,14 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
 async fn peer_costs(sizes: &[u64], commands: Commands, count: u64) -> Result<Costs> {
     let (mut costs, sizes) = (Costs::default(), sizes.iter().filter(|it| **it <= PEER_MEMBERS_MAX));
     if let Some(kvrocks) = peers::kvrocks().await? {
-        let mut board = Board { address: kvrocks.address()?, commands, members: 0 };
+        let mut board = Board::new(kvrocks.address, commands);
         for size in sizes.clone() {
             board.grow_to(*size).await?;
             costs.scores.insert(*size, board.score_cost(count, || kvrocks.cpu_seconds()).await?);
         }
     }
     if let Some(valkey) = peers::valkey().await? {
-        let mut board = Board { address: valkey.address()?, commands, members: 0 };
+        let mut board = Board::new(valkey.address, commands);
         for size in sizes {
             board.grow_to(*size).await?;
             costs.ranks.insert(*size, board.rank_cost(count, || valkey.cpu_seconds()).await?);
@@ -202,7 +203,7 @@ async fn one_node(
     report: &mut Report,
 ) -> Result {
     let node = Processes::single().await?;
-    let (mut board, mut ours) = (open(&node, commands).await?, Costs::default());
+    let (mut board, mut ours) = (Board::new(node.address()?, commands), Costs::default());
     let ([score, ..], [rank, ..]) = (commands.score, commands.rank);
     for &size in sizes {
         board.grow_to(size).await?;
@@ -225,19 +226,14 @@ async fn one_node(
         }
         let what = format!("{rank}, {size} members, memory per member");
         let bytes = rank_bytes(&node).await? / size as f64;
-        report.add(&what, "bytes", Some(("at most".to_owned(), 4.0)), bytes, None);
+        report.bounded(&what, "bytes", 4.0, bytes);
     }
     Ok(())
 }
 
-async fn open(nodes: &Processes, commands: Commands) -> Result<Board> {
-    nodes.wait_until_ready().await?;
-    Ok(Board { address: *nodes.addresses().first().ok_or("no address")?, commands, members: 0 })
-}
-
 /// Fills a board, and measures the rate of new scores at its owner.
 async fn cluster_rate(nodes: &Processes, commands: Commands, settings: &Settings) -> Result<Speed> {
-    let mut board = open(nodes, commands).await?;
+    let mut board = Board::new(nodes.address()?, commands);
     board.grow_to(settings.cluster_members).await?;
     board.address = *nodes.addresses().get(owner(nodes).await?).ok_or("no address")?;
     board.send(&commands.score, settings.commands, 0).await
@@ -260,14 +256,11 @@ async fn fail_over(nodes: &mut Processes, commands: Commands, report: &mut Repor
     let owner = owner(nodes).await?;
     let survivor = *nodes.kill(owner).first().ok_or("no address")?;
     let client = redis::Client::open(format!("redis://{survivor}/"))?;
-    let (mut connection, killed) = (client.get_multiplexed_async_connection().await?, now());
-    let members: u64 = loop {
-        match redis::cmd(commands.len).arg(BOARD).query_async(&mut connection).await {
-            Ok(members) => break members,
-            Err(error) if killed.elapsed() > FAILOVER_MAX => return Err(error.into()),
-            Err(_) => sleep(Duration::from_millis(10)).await,
-        }
-    };
+    let mut connection = client.get_multiplexed_async_connection().await?;
+    let mut len = redis::cmd(commands.len);
+    len.arg(BOARD);
+    let count = async || Result::Ok(len.query_async::<u64>(&mut connection).await?);
+    let members = retry(FAILOVER_MAX, Duration::from_millis(10), count).await?;
     let ([command, ..], start) = (commands.rank, now());
     let mut rank = redis::cmd(command);
     rank.arg(BOARD).arg(pipeline::key_text(scattered(members / 2)));
@@ -275,7 +268,7 @@ async fn fail_over(nodes: &mut Processes, commands: Commands, report: &mut Repor
     let took_ms = 1e3 * start.elapsed().as_secs_f64();
     rank.ok_or("a member is missing after the failover")?;
     let what = format!("first {command} after a failover, {members} members");
-    report.add(&what, "ms", Some(("at most".to_owned(), 100.0)), took_ms, None);
+    report.bounded(&what, "ms", 100.0, took_ms);
     Ok(())
 }
 

@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use super::kvs::Processes;
 use super::load::{self, Keys, Load, Operation};
+use super::resp::connect_to;
 use crate::Result;
 use crate::report::Report;
 
@@ -46,8 +47,7 @@ fn increase(name: &str, before: &Counters, after: &Counters) -> Result<f64> {
 async fn read_counters(addresses: &[SocketAddr]) -> Result<Counters> {
     let mut counters = Counters::new();
     for address in addresses {
-        let client = redis::Client::open(format!("redis://{address}/"))?;
-        let mut connection = client.get_multiplexed_async_connection().await?;
+        let mut connection = connect_to(*address, 0).await?;
         let info: String = redis::cmd("INFO").arg("entities").query_async(&mut connection).await?;
         for (name, count) in info.lines().filter_map(|line| line.split_once(':')) {
             if let Ok(count) = count.trim().parse::<f64>() {

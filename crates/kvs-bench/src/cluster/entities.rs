@@ -7,13 +7,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::Args;
-use tokio::runtime::Builder;
+use futures_util::future::try_join_all;
 
 use super::load::{Keys, Load, Operation, Target};
 use super::resp::Resp;
 use super::{CLIENTS, compare, counters, kvs, peers, results, wakeup};
 use crate::Result;
-use crate::measure::now;
+use crate::measure::{now, retry};
 use crate::report::Report;
 
 /// Options of the benchmark.
@@ -45,19 +45,18 @@ pub(crate) fn run(settings: &Settings) -> Result {
     if settings.install_peers {
         peers::install()?;
     }
-    let runtime = Builder::new_multi_thread().enable_all().build()?;
     let report = Report::new("entities on three nodes", settings.json);
-    report.fill(&runtime, async |report| measure(settings, report).await)
+    report.fill(async |report| measure(settings, report).await)
 }
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
-    let interval = kvs::Processes::start(kvs::Durability::Interval).await?;
+    let interval = kvs::Processes::start(3, &[]).await?;
     wakeup::measure(&interval, &wakeup::FEED, report).await?;
     if settings.only_wakeup {
         return Ok(());
     }
-    let always = kvs::Processes::start(kvs::Durability::Always).await?;
-    let leased = kvs::Processes::leased().await?;
+    let always = kvs::Processes::start(3, kvs::SYNCED).await?;
+    let leased = kvs::Processes::start(3, kvs::LEASED).await?;
     let mut sides: Vec<(&'static str, Box<dyn Target>)> = vec![
         ("kvs", Box::new(interval.feeds())),
         ("kvs, always", Box::new(always.feeds())),
@@ -69,7 +68,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     }
     let redis = peers::redis().await?;
     if let Some(redis) = &redis {
-        sides.push(("redis stream", Box::new(redis.streams())));
+        sides.push(("redis stream", Box::new(Resp::streams(vec![redis.address]))));
     }
     let time = Duration::from_secs(settings.seconds);
     for (keys, where_to) in [(Keys::Among(1), "one feed"), (Keys::Among(FEEDS), "1000 feeds")] {
@@ -106,18 +105,10 @@ async fn fail_over(mut processes: kvs::Processes, report: &mut Report) -> Result
     }
     let others = processes.kill(0);
     let start = now();
-    let mut tasks = Vec::new();
-    for n in 0..FEEDS_TO_FAIL_OVER {
-        let others = others.clone();
-        tasks.push(first_add(others, n, start));
-    }
-    let mut longest = Duration::ZERO;
-    for task in futures_util::future::join_all(tasks).await {
-        longest = longest.max(task?);
-    }
+    let adds = (0..FEEDS_TO_FAIL_OVER).map(|n| first_add(others.clone(), n, start));
+    let longest = try_join_all(adds).await?.into_iter().max().unwrap_or_default();
     let what = format!("slowest failover of {FEEDS_TO_FAIL_OVER} feeds");
-    let most = Some(("at most".to_owned(), 2_000.0));
-    report.add(&what, "ms", most, longest.as_secs_f64() * 1e3, None);
+    report.bounded(&what, "ms", 2_000.0, longest.as_secs_f64() * 1e3);
     Ok(())
 }
 
@@ -132,11 +123,7 @@ async fn first_add(
     start: std::time::Instant,
 ) -> Result<Duration> {
     let mut client = Resp::feeds(others).client(n).await?;
-    loop {
-        match client.put(&feed(n), b"after").await {
-            Ok(()) => return Ok(start.elapsed()),
-            Err(error) if start.elapsed() > FAIL_OVER_MAX => return Err(error),
-            Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
-        }
-    }
+    let add = async || client.put(&feed(n), b"after").await;
+    retry(FAIL_OVER_MAX, Duration::from_millis(20), add).await?;
+    Ok(start.elapsed())
 }

@@ -5,10 +5,9 @@ use std::time::Duration;
 use kvs::cluster::Hashing;
 use kvs::{ClusterConfig, Key, Kvs};
 
-use super::kvs::{Durability, Processes};
+use super::kvs::Processes;
 use super::load::{self, Keys, Load, Operation};
 use super::process::free_address;
-use super::results::Results;
 use crate::Result;
 use crate::measure::now;
 use crate::report::Report;
@@ -18,53 +17,43 @@ const PUTS: u64 = 20_000;
 
 /// Measures one node with increasing numbers of buckets and keys, and then clusters of increasing size.
 pub(super) async fn measure(report: &mut Report) -> Result {
-    let mut first = None;
+    let mut series = Series::new("1 bucket", None);
     for buckets in [1, 1_024, 65_536] {
-        let speed = puts(buckets, 0).await?;
-        let reference = first.map(|first| ("1 bucket".to_owned(), first));
-        report.add(
-            &format!("put on one node, {buckets} buckets"),
-            "operations/s",
-            reference,
-            speed,
-            None,
-        );
-        first = first.or(Some(speed));
+        series.add(&format!("put on one node, {buckets} buckets"), puts(buckets, 0).await?, report);
     }
-    let mut first = None;
+    let mut series = Series::new("10 keys", Some(0.8));
     for keys in [10, 10_000, 1_000_000] {
-        let speed = puts(1, keys).await?;
-        let reference = first.map(|first| ("10 keys".to_owned(), first));
-        let goal = first.map(|_| 0.8);
-        report.add(
-            &format!("put into a bucket of {keys} keys"),
-            "operations/s",
-            reference,
-            speed,
-            goal,
-        );
-        first = first.or(Some(speed));
+        series.add(&format!("put into a bucket of {keys} keys"), puts(1, keys).await?, report);
     }
-    let mut first: Option<f64> = None;
+    let mut series = Series::new("3 nodes", None);
     for nodes in [3, 5] {
-        let (processes, _) = Processes::of(nodes, Durability::Interval).await?;
-        processes.wait_until_ready().await?;
-        let clients = processes.clients();
+        let processes = Processes::start(nodes, &[]).await?;
         let (operation, keys, time) = (Operation::Put, Keys::Own, Duration::from_secs(4));
         let load = Load { operation, keys, clients: 16, time };
-        let results: Results = load::run(&clients, load).await?;
-        let speed = results.per_second();
-        let reference = first.map(|first| ("3 nodes".to_owned(), first));
-        report.add(
-            &format!("put, 16 clients, {nodes} nodes"),
-            "operations/s",
-            reference,
-            speed,
-            None,
-        );
-        first = first.or(Some(speed));
+        let speed = load::run(&processes.clients(), load).await?.per_second();
+        series.add(&format!("put, 16 clients, {nodes} nodes"), speed, report);
     }
     Ok(())
+}
+
+/// Rates that are compared with the first one.
+struct Series {
+    /// The name of the first rate.
+    baseline: &'static str,
+    first: Option<f64>,
+    goal: Option<f64>,
+}
+
+impl Series {
+    fn new(baseline: &'static str, goal: Option<f64>) -> Self {
+        Self { baseline, first: None, goal }
+    }
+
+    fn add(&mut self, what: &str, speed: f64, report: &mut Report) {
+        let reference = self.first.map(|first| (self.baseline.to_owned(), first));
+        report.add(what, "operations/s", reference, speed, self.first.and(self.goal));
+        self.first.get_or_insert(speed);
+    }
 }
 
 /// Returns the sequential puts per second on one node with `buckets` buckets and `keys` existing keys.

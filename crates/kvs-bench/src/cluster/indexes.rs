@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kvs::Kvs;
 
-use super::kvs::{Durability, Processes};
+use super::kvs::Processes;
 use crate::Result;
 use crate::measure::now;
 
@@ -19,8 +19,7 @@ pub(crate) struct Nodes {
 
 impl Nodes {
     pub(crate) async fn start() -> Result<Self> {
-        let processes = Processes::start(Durability::Interval).await?;
-        processes.wait_until_ready().await?;
+        let processes = Processes::start(3, &[]).await?;
         let addresses = processes.addresses().iter().map(ToString::to_string);
         Ok(Self { kvs: Kvs::connect(addresses, None).await?, processes })
     }

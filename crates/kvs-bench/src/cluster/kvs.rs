@@ -15,19 +15,14 @@ use super::node::{Addresses, Node, SINGLE_NODE, THREE_REPLICAS};
 use super::process::{self, free_address};
 use super::resp::Resp;
 use crate::Result;
-use crate::measure::now;
+use crate::measure::retry;
 
-/// The read lease of clusters that use one.
-const READ_LEASE: &str = "2s";
+/// The flags of nodes that sync each write before they acknowledge it. By default, nodes sync once a second.
+pub(super) const SYNCED: &[&str] = &["--durability", "always"];
+/// The flags for read leases, with which owners serve reads without contacting other replicas.
+pub(super) const LEASED: &[&str] = &["--read-lease", "2s"];
 /// Maximum time for a new cluster to accept writes.
 const READY_MAX: Duration = Duration::from_secs(60);
-
-/// The value of `--durability`.
-#[derive(Clone, Copy)]
-pub(super) enum Durability {
-    Interval,
-    Always,
-}
 
 /// A cluster of server processes.
 pub(super) struct Processes {
@@ -36,86 +31,45 @@ pub(super) struct Processes {
 }
 
 impl Processes {
-    pub(super) async fn start(durability: Durability) -> Result<Self> {
-        Self::of(3, durability).await.map(|(processes, _)| processes)
-    }
-
     /// Starts a single node, which may use all cores.
     pub(super) async fn single() -> Result<Self> {
-        Self::of(1, Durability::Interval).await.map(|(processes, _)| processes)
+        Self::start(1, &[]).await
     }
 
-    /// Starts a single node with metrics disabled.
-    pub(super) async fn without_metrics() -> Result<Self> {
-        let flags = ["--metrics", "false"];
-        Self::with(1, Durability::Interval, &flags).await.map(|(processes, _)| processes)
+    /// Starts `nodes` servers, and waits until each accepts writes, which are refused while nodes join.
+    pub(super) async fn start(nodes: usize, flags: &[&str]) -> Result<Self> {
+        Self::start_program(&process::kvs()?, nodes, flags).await
     }
 
-    /// Starts a single node on this backend.
-    pub(super) async fn single_on(backend: &str) -> Result<Self> {
-        let flags = ["--backend", backend];
-        Self::with(1, Durability::Interval, &flags).await.map(|(processes, _)| processes)
-    }
-
-    /// Starts three nodes with read leases, so that owners serve reads without contacting other replicas.
-    pub(super) async fn leased() -> Result<Self> {
-        let flags = ["--read-lease", READ_LEASE];
-        Self::with(3, Durability::Interval, &flags).await.map(|(processes, _)| processes)
-    }
-
-    /// Starts `nodes` servers. Also returns the address at which another node can join.
-    pub(super) async fn of(nodes: usize, durability: Durability) -> Result<(Self, String)> {
-        Self::with(nodes, durability, &[]).await
-    }
-
-    /// Starts `nodes` servers from another `kvs` binary.
-    pub(super) async fn of_program(program: &Path, nodes: usize) -> Result<Self> {
-        Ok(Self::with_program(program, nodes, Durability::Interval, &[]).await?.0)
-    }
-
-    async fn with(nodes: usize, durability: Durability, flags: &[&str]) -> Result<(Self, String)> {
-        Self::with_program(&process::kvs()?, nodes, durability, flags).await
-    }
-
-    async fn with_program(
+    /// Like [`start`](Self::start), with this `kvs` binary.
+    pub(super) async fn start_program(
         program: &Path,
         nodes: usize,
-        durability: Durability,
         flags: &[&str],
-    ) -> Result<(Self, String)> {
-        let durability = match durability {
-            Durability::Interval => "interval",
-            Durability::Always => "always",
-        };
+    ) -> Result<Self> {
+        let processes = Self::spawn(program, nodes, flags).await?;
+        for n in 0..nodes {
+            let mut client = processes.clients().client(n).await?;
+            let put = async || client.put(b"settled", b"").await;
+            retry(READY_MAX, Duration::from_millis(50), put).await?;
+        }
+        Ok(processes)
+    }
+
+    /// Starts the servers without writing to them.
+    async fn spawn(program: &Path, nodes: usize, flags: &[&str]) -> Result<Self> {
         let quorum = if nodes == 1 { SINGLE_NODE } else { THREE_REPLICAS };
         let founding = ["--quorum", quorum];
         let mut processes = Self { nodes: vec![], resp: vec![] };
-        let mut founder = None;
         for _ in 0..nodes {
+            let founder = processes.nodes.first().map(|node| node.addresses.rpc);
             let given: &[&str] = if founder.is_none() { &founding } else { &[] };
-            let flags = [&["--durability", durability], flags, given].concat();
+            let flags = [flags, given].concat();
             let node = Node::start_program(program, Addresses::free()?, founder, &flags).await?;
-            founder = founder.or(Some(node.addresses.rpc));
             processes.resp.push(node.addresses.resp);
             processes.nodes.push(node);
         }
-        Ok((processes, founder.map(|rpc| rpc.to_string()).unwrap_or_default()))
-    }
-
-    /// Waits until every server accepts writes, which are refused while nodes join.
-    pub(super) async fn wait_until_ready(&self) -> Result {
-        let clients = self.clients();
-        for n in 0..self.nodes.len() {
-            let mut client = clients.client(n).await?;
-            let until = now() + READY_MAX;
-            while let Err(error) = client.put(b"settled", b"").await {
-                if now() > until {
-                    return Err(error);
-                }
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        }
-        Ok(())
+        Ok(processes)
     }
 
     /// Returns the total CPU time of all servers.
@@ -138,6 +92,11 @@ impl Processes {
 
     pub(super) fn first(&self) -> Result<&Node> {
         Ok(self.nodes.first().ok_or("no node is running")?)
+    }
+
+    /// Returns the first server's Redis address.
+    pub(super) fn address(&self) -> Result<SocketAddr> {
+        Ok(self.first()?.addresses.resp)
     }
 
     pub(super) fn clients(&self) -> Resp {
@@ -171,10 +130,11 @@ pub(super) struct Library {
 
 impl Library {
     pub(super) async fn start() -> Result<Self> {
-        let (others, join) = Processes::of(2, Durability::Interval).await?;
+        // The ring must still be empty when the third node joins, or it would rebalance.
+        let others = Processes::spawn(&process::kvs()?, 2, &[]).await?;
         let directory = tempfile::tempdir()?;
         let mut config = ClusterConfig::new(directory.path(), free_address()?);
-        config.node.join = vec![join];
+        config.node.join = vec![others.first()?.addresses.rpc.to_string()];
         Ok(Self { kvs: Kvs::cluster(config).await?, _others: others, _directory: directory })
     }
 

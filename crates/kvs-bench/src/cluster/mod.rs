@@ -34,11 +34,11 @@ mod wakeup;
 use std::time::Duration;
 
 use clap::Args;
-use tokio::runtime::Builder;
 
 use crate::Result;
 use crate::report::Report;
 use load::{Keys, Load, Operation, Target};
+use resp::Resp;
 use results::Results;
 
 /// Options of the benchmark.
@@ -68,17 +68,16 @@ pub(crate) fn run(settings: &Settings) -> Result {
     if settings.install_peers {
         peers::install()?;
     }
-    let runtime = Builder::new_multi_thread().enable_all().build()?;
     let report = Report::new("three-node cluster", settings.json);
-    report.fill(&runtime, async |report| measure(settings, report).await)
+    report.fill(async |report| measure(settings, report).await)
 }
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
-    let interval = kvs::Processes::start(kvs::Durability::Interval).await?;
+    let interval = kvs::Processes::start(3, &[]).await?;
     if !settings.quick {
         idle::measure(&interval, report).await?;
     }
-    let always = kvs::Processes::start(kvs::Durability::Always).await?;
+    let always = kvs::Processes::start(3, kvs::SYNCED).await?;
     let library = kvs::Library::start().await?;
     let mut sides: Vec<(&'static str, Box<dyn Target>)> = vec![
         ("kvs", Box::new(interval.clients())),
@@ -91,7 +90,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     }
     let redis = peers::redis().await?;
     if let Some(redis) = &redis {
-        sides.push(("redis", Box::new(redis.clients())));
+        sides.push(("redis", Box::new(Resp::redis(vec![redis.address]))));
     }
     let time = Duration::from_secs(settings.seconds);
     for clients in CLIENTS {

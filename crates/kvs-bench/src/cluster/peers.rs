@@ -7,7 +7,6 @@ use tempfile::TempDir;
 
 use super::etcd::Etcd;
 use super::process::{self, Server, free_address};
-use super::resp::Resp;
 use crate::Result;
 
 /// Installs etcd and Redis from Debian's packages.
@@ -22,60 +21,36 @@ fn is_installed(program: &str) -> bool {
     Command::new(program).arg("--version").output().is_ok_and(|output| output.status.success())
 }
 
-/// The running processes of another system.
+/// A single server other than kvs. Dropping it kills the process and deletes its directory.
 pub(super) struct Peer {
-    servers: Vec<Server>,
+    pub(super) address: SocketAddr,
+    server: Server,
     _directory: TempDir,
-    addresses: Vec<SocketAddr>,
 }
 
 impl Peer {
-    fn cpu_seconds(&self) -> Result<f64> {
-        self.servers.iter().map(Server::cpu_seconds).sum()
+    /// Starts the command that `command` returns for a free address, with a new directory as its last argument.
+    pub(super) async fn start(command: impl FnOnce(SocketAddr) -> Command) -> Result<Self> {
+        let (directory, address) = (tempfile::tempdir()?, free_address()?);
+        let server = Server::start(command(address).arg(directory.path()), address).await?;
+        Ok(Self { address, server, _directory: directory })
+    }
+
+    pub(super) fn cpu_seconds(&self) -> Result<f64> {
+        self.server.cpu_seconds()
     }
 }
 
 /// A three-node etcd cluster, which syncs each put.
-pub(super) struct EtcdCluster(Peer);
-
-/// A Redis or Valkey server that syncs once a second.
-pub(super) struct RedisServer(Peer);
-
-/// A Kvrocks server.
-pub(super) struct Kvrocks(Peer);
-
-impl Kvrocks {
-    pub(super) fn cpu_seconds(&self) -> Result<f64> {
-        self.0.cpu_seconds()
-    }
-
-    pub(super) fn address(&self) -> Result<SocketAddr> {
-        Ok(*self.0.addresses.first().ok_or("no address")?)
-    }
+pub(super) struct EtcdCluster {
+    addresses: Vec<SocketAddr>,
+    _servers: Vec<Server>,
+    _directory: TempDir,
 }
 
 impl EtcdCluster {
     pub(super) fn clients(&self) -> Etcd {
-        Etcd(self.0.addresses.clone())
-    }
-}
-
-impl RedisServer {
-    pub(super) fn cpu_seconds(&self) -> Result<f64> {
-        self.0.cpu_seconds()
-    }
-
-    pub(super) fn clients(&self) -> Resp {
-        Resp::redis(self.0.addresses.clone())
-    }
-
-    pub(super) fn address(&self) -> Result<SocketAddr> {
-        Ok(*self.0.addresses.first().ok_or("no address")?)
-    }
-
-    /// Returns clients that use streams.
-    pub(super) fn streams(&self) -> Resp {
-        Resp::streams(self.0.addresses.clone())
+        Etcd(self.addresses.clone())
     }
 }
 
@@ -106,45 +81,41 @@ pub(super) async fn etcd() -> Result<Option<EtcdCluster>> {
     let starts = starts.map(|(command, (_, client, _))| Server::start(command, *client));
     let servers = futures_util::future::try_join_all(starts).await?;
     let addresses = nodes.iter().map(|(_, client, _)| *client).collect();
-    Ok(Some(EtcdCluster(Peer { servers, _directory: directory, addresses })))
+    Ok(Some(EtcdCluster { addresses, _servers: servers, _directory: directory }))
 }
 
+/// The flags with which Redis and Valkey sync once a second.
+const SYNC_EVERY_SECOND: &[&str] =
+    &["--appendonly", "yes", "--appendfsync", "everysec", "--save", ""];
+
 /// Starts Redis, if it is installed.
-pub(super) async fn redis() -> Result<Option<RedisServer>> {
-    redis_server("redis-server").await
+pub(super) async fn redis() -> Result<Option<Peer>> {
+    start_if_installed("redis-server", SYNC_EVERY_SECOND).await
 }
 
 /// Starts Valkey, if it is installed.
-pub(super) async fn valkey() -> Result<Option<RedisServer>> {
-    redis_server("valkey-server").await
-}
-
-async fn redis_server(program: &str) -> Result<Option<RedisServer>> {
-    if !is_installed(program) {
-        return Ok(None);
-    }
-    let (directory, address) = (tempfile::tempdir()?, free_address()?);
-    let mut command = Command::new(program);
-    command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
-    command.args(["--appendonly", "yes", "--appendfsync", "everysec", "--save", ""]);
-    command.arg("--dir").arg(directory.path());
-    let server = Server::start(&mut command, address).await?;
-    let (servers, addresses) = (vec![server], vec![address]);
-    Ok(Some(RedisServer(Peer { servers, _directory: directory, addresses })))
+pub(super) async fn valkey() -> Result<Option<Peer>> {
+    start_if_installed("valkey-server", SYNC_EVERY_SECOND).await
 }
 
 /// Starts Kvrocks, if it is installed, with the cache size, compression and number of threads that kvs has.
-pub(super) async fn kvrocks() -> Result<Option<Kvrocks>> {
-    if !is_installed("kvrocks") {
+pub(super) async fn kvrocks() -> Result<Option<Peer>> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from).to_string();
+    let mut flags = vec!["--rocksdb.block_cache_size", "256", "--rocksdb.compression", "lz4"];
+    flags.extend(["--workers", cores.as_str()]);
+    start_if_installed("kvrocks", &flags).await
+}
+
+/// Starts a server that takes Redis' flags for its address and directory.
+async fn start_if_installed(program: &str, flags: &[&str]) -> Result<Option<Peer>> {
+    if !is_installed(program) {
         return Ok(None);
     }
-    let (directory, address) = (tempfile::tempdir()?, free_address()?);
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let mut command = Command::new("kvrocks");
-    command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
-    command.args(["--rocksdb.block_cache_size", "256", "--rocksdb.compression", "lz4"]);
-    command.args(["--workers", &cores.to_string(), "--dir"]).arg(directory.path());
-    let server = Server::start(&mut command, address).await?;
-    let (servers, addresses) = (vec![server], vec![address]);
-    Ok(Some(Kvrocks(Peer { servers, _directory: directory, addresses })))
+    let command = |address: SocketAddr| {
+        let mut command = Command::new(program);
+        command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
+        command.args(flags).arg("--dir");
+        command
+    };
+    Peer::start(command).await.map(Some)
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::measure::percentile;
 use crate::report::Report;
 
 /// The latency of each request, and the total duration.
@@ -20,12 +21,6 @@ impl Results {
     pub(super) fn per_second(&self) -> f64 {
         self.latencies.len() as f64 / self.took.as_secs_f64()
     }
-
-    /// Returns the latency at a quantile between 0 and 1, in milliseconds.
-    pub(super) fn percentile(sorted: &[Duration], part: f64) -> f64 {
-        let index = ((sorted.len() as f64 * part) as usize).min(sorted.len().saturating_sub(1));
-        sorted.get(index).map_or(f64::NAN, |latency| latency.as_secs_f64() * 1e3)
-    }
 }
 
 /// Reports the results of all systems under one load, relative to etcd if it was measured.
@@ -35,23 +30,20 @@ pub(super) fn report<'a>(
     goal: impl Fn(&str) -> Option<f64>,
     sides: impl Iterator<Item = (&'a str, Results)>,
 ) {
-    let mut sides: Vec<_> = sides.collect();
-    for (_, results) in &mut sides {
-        results.latencies.sort_unstable();
-    }
-    let etcd = sides.iter().find(|(name, _)| *name == ETCD).map(|(_, results)| results.clone());
-    for (name, results) in &sides {
+    let summarize = |mut results: Results| {
+        let [p50, p99] = [50, 99].map(|percent| percentile(&mut results.latencies, percent) / 1e3);
+        [results.per_second(), p50, p99]
+    };
+    let sides: Vec<_> = sides.map(|(name, results)| (name, summarize(results))).collect();
+    let etcd = sides.iter().find(|(name, _)| *name == ETCD).map(|(_, figures)| *figures);
+    for (name, [speed, p50, p99]) in sides {
         let what = format!("{what}, {name}");
-        let reference = |value: fn(&Results) -> f64| {
-            let etcd = etcd.as_ref().filter(|_| *name != ETCD)?;
-            Some((ETCD.to_owned(), value(etcd)))
-        };
-        let speed = reference(Results::per_second);
-        report.add(&what, "operations/s", speed, results.per_second(), goal(name));
-        let p50 = |it: &Results| Results::percentile(&it.latencies, 0.5);
-        let p99 = |it: &Results| Results::percentile(&it.latencies, 0.99);
-        report.add(&format!("{what}, p50"), "ms", reference(p50), p50(results), None);
-        report.add(&format!("{what}, p99"), "ms", reference(p99), p99(results), None);
+        let references =
+            etcd.filter(|_| name != ETCD).map(|it| it.map(|it| Some((ETCD.to_owned(), it))));
+        let [etcd_speed, etcd_p50, etcd_p99] = references.unwrap_or_default();
+        report.add(&what, "operations/s", etcd_speed, speed, goal(name));
+        report.add(&format!("{what}, p50"), "ms", etcd_p50, p50, None);
+        report.add(&format!("{what}, p99"), "ms", etcd_p99, p99, None);
     }
 }
 

@@ -7,7 +7,6 @@
 use std::net::SocketAddr;
 
 use clap::{Args, ValueEnum, value_parser};
-use tokio::runtime::Builder;
 
 use super::pipeline::{KEY, KEY_SPACE, RANDOM_VALUE, VALUE, VALUE_BYTES, mix, scattered, send};
 use super::{kvs, peers};
@@ -67,10 +66,8 @@ struct Rates {
 
 /// Runs the benchmark.
 pub(crate) fn run(settings: &Settings) -> Result {
-    // One thread for all clients, which leaves the other cores to the server.
-    let runtime = Builder::new_current_thread().enable_all().build()?;
     let report = Report::new("scale", settings.json);
-    report.fill(&runtime, async |report| measure(settings, report).await)
+    report.fill_on_one_thread(async |report| measure(settings, report).await)
 }
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
@@ -81,15 +78,14 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
         let (name, value) = values.name_and_word();
         let mut theirs = Vec::new();
         if let Some(kvrocks) = peers::kvrocks().await? {
-            let mut server = Server { address: kvrocks.address()?, value, keys: 0 };
+            let mut server = Server { address: kvrocks.address, value, keys: 0 };
             for size in &sizes {
                 theirs.push(server.grow_to(*size, settings.gets).await?);
             }
         }
         for backend in &settings.backend {
-            let node = kvs::Processes::single_on(backend).await?;
-            node.wait_until_ready().await?;
-            let address = *node.addresses().first().ok_or("no address")?;
+            let node = kvs::Processes::start(1, &["--backend", backend.as_str()]).await?;
+            let address = node.address()?;
             let mut server = Server { address, value, keys: 0 };
             for (index, size) in sizes.iter().enumerate() {
                 let (ours, theirs) =

@@ -3,18 +3,18 @@
 //! Redis keeps all data in memory. The clients share the cores with the server under test, as they do in a typical
 //! local trial.
 
+use std::iter::once;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, value_parser};
-use tokio::runtime::Builder;
 
-use super::bare::BareServer;
+use super::peers::Peer;
 use super::pipeline::{self, Connection, KEY, KEYS, Load, NUMBER, VALUE, Words};
 use super::queues::churn::{self, Queue};
 use super::queues::{bullmq, collections};
-use super::{kvs, memory_budget, peers, process, redis_benchmark, wakeup};
+use super::{bare, kvs, memory_budget, peers, process, redis_benchmark, wakeup};
 use crate::Result;
 use crate::measure::Speed;
 use crate::report::Report;
@@ -141,10 +141,8 @@ pub(crate) fn run(settings: &Settings) -> Result {
     if settings.install_peers {
         peers::install()?;
     }
-    // One thread for all clients, which leaves the other cores to the servers.
-    let runtime = Builder::new_current_thread().enable_all().build()?;
     let report = Report::new("one server", settings.json);
-    report.fill(&runtime, async |report| measure(settings, report).await)
+    report.fill_on_one_thread(async |report| measure(settings, report).await)
 }
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
@@ -155,7 +153,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
             Part::Collections => collections::measure(report).await,
             Part::Bullmq => bullmq::measure(report).await,
             Part::Pop => {
-                let nodes = kvs::Processes::start(kvs::Durability::Interval).await?;
+                let nodes = kvs::Processes::start(3, &[]).await?;
                 wakeup::measure(&nodes, &wakeup::LIST, report).await
             }
             Part::List => churn::measure(Queue::List, settings.jobs, report).await,
@@ -179,7 +177,7 @@ async fn commands(settings: &Settings, report: &mut Report) -> Result {
             servers.fill().await?;
         }
         if [SET, ADD].contains(&case.ours) {
-            servers.bare = Some(BareServer::start().await?);
+            servers.bare = Some(bare::start().await?);
         }
         for (depth, goal) in DEPTHS.into_iter().zip(case.goals) {
             let load = |words| Load { words, clients: CLIENTS, depth, time };
@@ -199,9 +197,9 @@ async fn commands(settings: &Settings, report: &mut Report) -> Result {
 
     metrics(time, report).await?;
 
-    let three = kvs::Processes::start(kvs::Durability::Interval).await?;
+    let three = kvs::Processes::start(3, &[]).await?;
     mget("three nodes", three, settings, report).await?;
-    let leased = kvs::Processes::leased().await?;
+    let leased = kvs::Processes::start(3, kvs::LEASED).await?;
     mget("three nodes with read leases", leased, settings, report).await
 }
 
@@ -210,12 +208,12 @@ async fn mget(of: &str, nodes: kvs::Processes, settings: &Settings, report: &mut
     let time = Duration::from_secs(settings.seconds);
     let servers = Servers::start(nodes).await?;
     servers.fill().await?;
-    let words: Vec<_> = std::iter::once("MGET").chain([KEY; MGET_KEYS]).collect();
+    let words: Vec<_> = once("MGET").chain([KEY; MGET_KEYS]).collect();
     let load = Load { words: &words, clients: 1, depth: 1, time };
     let Speeds { ours, theirs, .. } = servers.compare(settings.client, load, load).await?;
     let ms = |speed: Speed| 1e3 / speed.per_second();
     let what = format!("MGET of {MGET_KEYS} keys, {of}");
-    report.add(&what, "ms", Some(("at most".to_owned(), 20.0)), ms(ours), None);
+    report.bounded(&what, "ms", 20.0, ms(ours));
     if let Some(theirs) = theirs {
         report.add(&what, "ms", Some(("redis".to_owned(), ms(theirs))), ms(ours), None);
     }
@@ -224,10 +222,10 @@ async fn mget(of: &str, nodes: kvs::Processes, settings: &Settings, report: &mut
 
 /// Measures the overhead of metrics, as CPU time per command with and without them.
 async fn metrics(time: Duration, report: &mut Report) -> Result {
-    let sides = [kvs::Processes::without_metrics().await?, kvs::Processes::single().await?];
+    let sides =
+        [kvs::Processes::start(1, &["--metrics", "false"]).await?, kvs::Processes::single().await?];
     for side in &sides {
-        side.wait_until_ready().await?;
-        fill(*side.addresses().first().ok_or("no address")?).await?;
+        fill(side.address()?).await?;
     }
     for (name, words) in [("GET", GET), ("SET", SET)] {
         let load = Load { words, clients: CLIENTS, depth: 16, time };
@@ -240,7 +238,7 @@ async fn metrics(time: Duration, report: &mut Report) -> Result {
             }
             for (side, (seconds, commands)) in order {
                 let before = side.cpu_seconds()?;
-                let address = *side.addresses().first().ok_or("no address")?;
+                let address = side.address()?;
                 *commands += pipeline::run(address, load).await?.operations();
                 *seconds += side.cpu_seconds()? - before;
             }
@@ -264,27 +262,18 @@ struct Speeds {
 /// The servers in a comparison: kvs, Redis if it is installed, and the minimal server for writes.
 struct Servers {
     kvs: kvs::Processes,
-    redis: Option<peers::RedisServer>,
-    bare: Option<BareServer>,
+    redis: Option<Peer>,
+    bare: Option<Peer>,
 }
 
 impl Servers {
     async fn start(kvs: kvs::Processes) -> Result<Self> {
-        kvs.wait_until_ready().await?;
         Ok(Self { kvs, redis: peers::redis().await?, bare: None })
-    }
-
-    fn ours(&self) -> Result<SocketAddr> {
-        Ok(*self.kvs.addresses().first().ok_or("no address")?)
-    }
-
-    fn theirs(&self) -> Result<Option<SocketAddr>> {
-        self.redis.as_ref().map(peers::RedisServer::address).transpose()
     }
 
     /// Sets every key once, on kvs and on Redis.
     async fn fill(&self) -> Result {
-        for address in [Some(self.ours()?), self.theirs()?].into_iter().flatten() {
+        for address in once(self.kvs.address()?).chain(self.redis.as_ref().map(|it| it.address)) {
             fill(address).await?;
         }
         Ok(())
@@ -294,9 +283,10 @@ impl Servers {
     async fn compare(&self, client: Client, ours: Load<'_>, theirs: Load<'_>) -> Result<Speeds> {
         let mut speeds = Speeds::default();
         for _ in 0..ROUNDS {
-            speeds.ours.join(client.run(self.ours()?, ours).await?);
-            if let Some(address) = self.theirs()? {
-                speeds.theirs.get_or_insert_default().join(client.run(address, theirs).await?);
+            speeds.ours.join(client.run(self.kvs.address()?, ours).await?);
+            if let Some(redis) = &self.redis {
+                let speed = client.run(redis.address, theirs).await?;
+                speeds.theirs.get_or_insert_default().join(speed);
             }
             if let Some(bare) = &self.bare {
                 speeds.bare.get_or_insert_default().join(client.run(bare.address, ours).await?);

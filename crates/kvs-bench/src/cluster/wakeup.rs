@@ -9,9 +9,8 @@ use tokio::time::sleep;
 
 use super::kvs::Processes;
 use super::resp::connect_to;
-use super::results::Results;
 use crate::Result;
-use crate::measure::now;
+use crate::measure::{now, percentile};
 use crate::report::Report;
 
 /// The highest acceptable ratio of the reader's latency to the write's.
@@ -59,7 +58,6 @@ pub(super) const LIST: Case = Case {
 
 /// Reports the median latencies of the reader and of the write. Both count from the start of the write.
 pub(super) async fn measure(processes: &Processes, case: &Case, report: &mut Report) -> Result {
-    processes.wait_until_ready().await?;
     let addresses = processes.addresses().iter();
     let nodes = try_join_all(addresses.map(|address| connect_to(*address, case.database))).await?;
     let (mut writes, mut wakeups) = (Vec::new(), Vec::new());
@@ -70,10 +68,7 @@ pub(super) async fn measure(processes: &Processes, case: &Case, report: &mut Rep
         writes.push(write);
         wakeups.push(wakeup);
     }
-    let [write, wakeup] = [writes, wakeups].map(|mut latencies| {
-        latencies.sort();
-        Results::percentile(&latencies, 0.5) * 1e3
-    });
+    let (write, wakeup) = (percentile(&mut writes, 50), percentile(&mut wakeups, 50));
     report.add(case.what, "µs", Some((case.baseline.to_owned(), write)), wakeup, Some(GOAL));
     Ok(())
 }

@@ -11,11 +11,10 @@ use std::time::Duration;
 use clap::Args;
 use kvs::search::{Fields, Index};
 use kvs::{Backend, Kvs};
-use tokio::runtime::Builder;
 
 use crate::Result;
 use crate::cluster::indexes::Nodes;
-use crate::measure::{Speed, now};
+use crate::measure::{Speed, now, percentile};
 use crate::report::Report;
 use baseline::Bare;
 use corpus::Document;
@@ -52,13 +51,12 @@ const BASELINE: &str = "tantivy";
 
 /// Runs the benchmark.
 pub(crate) fn run(settings: &Settings) -> Result {
-    let runtime = Builder::new_multi_thread().enable_all().build()?;
     if !settings.text_only {
         let report = Report::new(&format!("{} documents", settings.documents), settings.json);
-        report.fill(&runtime, async |report| measure(settings, report).await)?;
+        report.fill(async |report| measure(settings, report).await)?;
     }
     let report = Report::new("text search", settings.json);
-    report.fill(&runtime, async |report| text::measure(settings.titles, report).await)
+    report.fill(async |report| text::measure(settings.titles, report).await)
 }
 
 fn fields() -> Fields {
@@ -159,8 +157,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
         let baseline = Some((BASELINE.to_owned(), bare_speed));
         report.add("documents indexed, three nodes", "operations/s", baseline, speed, Some(0.5));
         let seconds = nodes.found("bench", settings.documents).await?.as_secs_f64();
-        let goal = Some(("at most".to_owned(), 2_000.0));
-        report.add("time until searchable on all nodes", "ms", goal, 1e3 * seconds, None);
+        report.bounded("time until searchable on all nodes", "ms", 2_000.0, 1e3 * seconds);
     }
     Ok(())
 }
@@ -176,10 +173,4 @@ fn compare(
 ) {
     let theirs = Some((BASELINE.to_owned(), percentile(theirs, percent)));
     report.add(what, "µs", theirs, percentile(ours, percent), Some(goal));
-}
-
-/// Returns a percentile of `times`, in microseconds.
-fn percentile(times: &mut [Duration], percent: usize) -> f64 {
-    times.sort_unstable();
-    1e6 * times.get(times.len() * percent / 100).copied().unwrap_or_default().as_secs_f64()
 }

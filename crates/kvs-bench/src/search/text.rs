@@ -4,10 +4,10 @@ use kvs::search::{Fields, Index};
 use kvs::{Backend, Kvs};
 use serde_json::{Value, json};
 
+use super::BATCH;
 use super::catalog::{Rng, TYPINGS, titles};
-use super::{BATCH, percentile};
 use crate::Result;
-use crate::measure::now;
+use crate::measure::{now, percentile};
 use crate::report::Report;
 
 /// The number of titles on which quality is measured.

@@ -22,12 +22,11 @@ const ENTRIES_MAX: u64 = 1_000;
 pub(super) async fn plain(baseline: Option<&Path>, report: &mut Report) -> Result {
     let mut sides = vec![(Processes::single().await?, Speed::default())];
     if let Some(program) = baseline {
-        sides.push((Processes::of_program(program, 1).await?, Speed::default()));
+        sides.push((Processes::start_program(program, 1, &[]).await?, Speed::default()));
     }
     for _ in 0..ROUNDS {
         for (node, speed) in &mut sides {
-            node.wait_until_ready().await?;
-            let (address, add) = (node.first()?.addresses.resp, ["FEED.ADD", KEY, VALUE]);
+            let (address, add) = (node.address()?, ["FEED.ADD", KEY, VALUE]);
             speed.join(pipeline::send(address, &add, 0..ADDS_PER_ROUND, |n| n % FEEDS).await?.0);
         }
     }
@@ -41,7 +40,6 @@ pub(super) async fn plain(baseline: Option<&Path>, report: &mut Report) -> Resul
 /// Reports the rate and the disk space of a capped feed, at the end of `adds` adds and near their start.
 pub(super) async fn capped(adds: u64, report: &mut Report) -> Result {
     let nodes = Processes::single().await?;
-    nodes.wait_until_ready().await?;
     let node = nodes.first()?;
     let mut connection = connect(node.addresses.resp).await?;
     let (feed, mut retain) = (pipeline::key_text(0), cmd("FEED.RETAIN"));

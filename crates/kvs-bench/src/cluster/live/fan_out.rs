@@ -9,10 +9,11 @@ use redis::{Cmd, cmd};
 use tokio::time::interval;
 
 use super::reader::{MESSAGE, Reader};
-use super::{connect, quantile, time};
+use super::{connect, time};
 use crate::Result;
 use crate::cluster::kvs::Processes;
 use crate::cluster::peers;
+use crate::measure::percentile;
 use crate::report::Report;
 
 const NAME: &str = "final";
@@ -25,7 +26,6 @@ const CONNECTING_MAX: usize = 64;
 /// Reports the cost of an event and of a reader, and how much the readers slow the writer.
 pub(super) async fn measure(count: u32, report: &mut Report) -> Result {
     let nodes = Processes::single().await?;
-    nodes.wait_until_ready().await?;
     let node = nodes.first()?;
     let (mut writer, mut add) = (connect(node.addresses.resp).await?, cmd("FEED.ADD"));
     add.arg(NAME).arg(MESSAGE);
@@ -41,8 +41,7 @@ pub(super) async fn measure(count: u32, report: &mut Report) -> Result {
     let redis = redis_cost(count).await?.map(|cost| ("redis PUBLISH".to_owned(), 1e3 * cost));
     let goal = redis.as_ref().map(|_| 2.0);
     report.add(&format!("{count} readers, CPU per event"), "ns", redis, 1e3 * event_us, goal);
-    let limit = Some(("at most".to_owned(), 30.0));
-    report.add(&format!("{count} readers, memory per reader"), "KiB", limit, kib, None);
+    report.bounded(&format!("{count} readers, memory per reader"), "KiB", 30.0, kib);
     let alone = Some(("no readers".to_owned(), alone_us));
     report.add(&format!("{count} readers, p50 of the add"), "µs", alone, add_us, None);
     Ok(())
@@ -51,7 +50,7 @@ pub(super) async fn measure(count: u32, report: &mut Report) -> Result {
 /// Returns the CPU time of Redis per delivered message in microseconds, if Redis is installed.
 async fn redis_cost(count: u32) -> Result<Option<f64>> {
     let Some(redis) = peers::redis().await? else { return Ok(None) };
-    let address = redis.address()?;
+    let address = redis.address;
     let (mut writer, mut publish) = (connect(address).await?, cmd("PUBLISH"));
     publish.arg(NAME).arg(MESSAGE);
     cmd("CONFIG").arg("SET").arg("maxclients").arg(count + 10).exec_async(&mut writer).await?;
@@ -87,5 +86,5 @@ async fn send(command: &Cmd, writer: &mut MultiplexedConnection) -> Result<f64> 
         ticks.tick().await;
         latencies.push(time(command, writer).await?);
     }
-    Ok(quantile(&mut latencies, 0.5))
+    Ok(percentile(&mut latencies, 50))
 }

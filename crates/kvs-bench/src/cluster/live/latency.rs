@@ -6,10 +6,10 @@ use futures_util::future::try_join;
 use tokio::time::sleep;
 
 use super::reader::{MESSAGE, Reader};
-use super::{connect, quantile, time};
+use super::{connect, time};
 use crate::Result;
 use crate::cluster::kvs::Processes;
-use crate::measure::now;
+use crate::measure::{now, percentile};
 use crate::report::Report;
 
 /// Each feed has a random owner.
@@ -37,10 +37,10 @@ pub(super) async fn measure(nodes: &Processes, report: &mut Report) -> Result {
             events.push(received);
         }
     }
-    let reference = Some(("p50 of the add".to_owned(), quantile(&mut adds, 0.5)));
-    for (name, part, goal) in [("p50", 0.5, 3.0), ("p99", 0.99, 10.0)] {
-        let what = format!("add to event on another node, {name}");
-        report.add(&what, "µs", reference.clone(), quantile(&mut events, part), Some(goal));
+    let reference = Some(("p50 of the add".to_owned(), percentile(&mut adds, 50)));
+    for (percent, goal) in [(50, 3.0), (99, 10.0)] {
+        let what = format!("add to event on another node, p{percent}");
+        report.add(&what, "µs", reference.clone(), percentile(&mut events, percent), Some(goal));
     }
     Ok(())
 }

@@ -13,11 +13,9 @@ use std::time::Duration;
 use clap::{Args, ValueEnum, value_parser};
 use redis::Cmd;
 use redis::aio::MultiplexedConnection;
-use tokio::runtime::Builder;
 
-use super::kvs::{Durability, Processes};
+use super::kvs::Processes;
 use super::resp::connect_to;
-use super::results::Results;
 use crate::Result;
 use crate::measure::now;
 use crate::report::Report;
@@ -57,13 +55,13 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 /// Runs the benchmark.
 pub(crate) fn run(settings: &Settings) -> Result {
     kvs::env::raise_open_files_max();
-    // One thread for all clients, which leaves the other cores to the servers.
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    Report::new("live feeds", settings.json).fill(&runtime, async |report| {
+    Report::new("live feeds", settings.json).fill_on_one_thread(async |report| {
         for part in &settings.only {
             match part {
-                Part::Latency => latency::measure(&three_nodes().await?, report).await?,
-                Part::Timeline => timeline::measure(&three_nodes().await?, report).await?,
+                Part::Latency => latency::measure(&Processes::start(3, &[]).await?, report).await?,
+                Part::Timeline => {
+                    timeline::measure(&Processes::start(3, &[]).await?, report).await?
+                }
                 Part::FanOut => fan_out::measure(settings.readers, report).await?,
                 Part::Add => adds::plain(settings.baseline.as_deref(), report).await?,
                 Part::Capped => adds::capped(settings.adds, report).await?,
@@ -71,12 +69,6 @@ pub(crate) fn run(settings: &Settings) -> Result {
         }
         Ok(())
     })
-}
-
-async fn three_nodes() -> Result<Processes> {
-    let nodes = Processes::start(Durability::Interval).await?;
-    nodes.wait_until_ready().await?;
-    Ok(nodes)
 }
 
 async fn connect(address: SocketAddr) -> Result<MultiplexedConnection> {
@@ -88,10 +80,4 @@ async fn time(command: &Cmd, connection: &mut MultiplexedConnection) -> Result<D
     let start = now();
     command.exec_async(connection).await?;
     Ok(start.elapsed())
-}
-
-/// Returns the latency at a quantile between 0 and 1, in microseconds.
-fn quantile(latencies: &mut [Duration], part: f64) -> f64 {
-    latencies.sort_unstable();
-    Results::percentile(latencies, part) * 1e3
 }

@@ -3,10 +3,11 @@
 use redis::cmd;
 
 use super::reader::MESSAGE;
-use super::{connect, quantile, time};
+use super::{connect, time};
 use crate::Result;
 use crate::cluster::kvs::Processes;
 use crate::cluster::pipeline::mix;
+use crate::measure::percentile;
 use crate::report::Report;
 
 const TIMELINE: &str = "fan";
@@ -17,7 +18,7 @@ const ROUNDS: usize = 300;
 
 /// Reports the median latency of the first page.
 pub(super) async fn measure(nodes: &Processes, report: &mut Report) -> Result {
-    let mut node = connect(nodes.first()?.addresses.resp).await?;
+    let mut node = connect(nodes.address()?).await?;
     let feed = |n: u64| format!("team/{n}");
     let (mut follow, mut get) = (cmd("TIMELINE.FOLLOW"), cmd("MGET"));
     follow.arg(TIMELINE);
@@ -40,7 +41,7 @@ pub(super) async fn measure(nodes: &Processes, report: &mut Report) -> Result {
         gets.push(time(&get, &mut node).await?);
     }
     let what = format!("page of {PAGE} from {FEEDS} feeds, three nodes, p50");
-    let reference = Some((format!("MGET of {FEEDS}"), quantile(&mut gets, 0.5)));
-    report.add(&what, "µs", reference, quantile(&mut pages, 0.5), Some(3.0));
+    let reference = Some((format!("MGET of {FEEDS}"), percentile(&mut gets, 50)));
+    report.add(&what, "µs", reference, percentile(&mut pages, 50), Some(3.0));
     Ok(())
 }

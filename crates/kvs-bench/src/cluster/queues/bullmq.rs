@@ -22,12 +22,11 @@ pub(in crate::cluster) async fn measure(report: &mut Report) -> Result {
     let libraries = std::env::var_os("TEST_LIBRARIES");
     let libraries = libraries.ok_or("BullMQ is missing: `cargo xtask bench server` installs it")?;
     let (node, redis) = (Processes::single().await?, peers::redis().await?);
-    node.wait_until_ready().await?;
     let (mut ours, mut theirs) = (Speed::default(), Speed::default());
     for _ in 0..ROUNDS {
-        ours.join(run(libraries.as_ref(), node.first()?.addresses.resp)?);
+        ours.join(run(libraries.as_ref(), node.address()?)?);
         if let Some(redis) = &redis {
-            theirs.join(run(libraries.as_ref(), redis.address()?)?);
+            theirs.join(run(libraries.as_ref(), redis.address)?);
         }
     }
     let reference = redis.map(|_| ("redis".to_owned(), theirs.per_second()));

@@ -78,7 +78,6 @@ type Entries = Vec<(String, Value)>;
 
 pub(in crate::cluster) async fn measure(queue: Queue, jobs: u64, report: &mut Report) -> Result {
     let nodes = Processes::single().await?;
-    nodes.wait_until_ready().await?;
     let node = nodes.first()?;
     let connect = || connect_to(node.addresses.resp, DATABASE);
     let mut connections = try_join_all((0..CLIENTS).map(|_| connect())).await?;

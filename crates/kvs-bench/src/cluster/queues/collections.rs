@@ -29,14 +29,13 @@ const CASES: [Case; 5] = [
 
 pub(in crate::cluster) async fn measure(report: &mut Report) -> Result {
     let (node, kvrocks) = (Processes::single().await?, peers::kvrocks().await?);
-    node.wait_until_ready().await?;
-    let address = node.first()?.addresses.resp;
+    let address = node.address()?;
     for case @ (words, _) in CASES {
         let (mut ours, mut theirs) = (0.0, None);
         for round in 0..ROUNDS {
             ours += cost(address, case, round, || node.cpu_seconds()).await?;
             if let Some(kvrocks) = &kvrocks {
-                let cost = cost(kvrocks.address()?, case, round, || kvrocks.cpu_seconds()).await?;
+                let cost = cost(kvrocks.address, case, round, || kvrocks.cpu_seconds()).await?;
                 *theirs.get_or_insert(0.0) += cost;
             }
         }

@@ -37,8 +37,7 @@ pub(super) async fn measure(mut ring: Ring, rows: &Rows, report: &mut Report) ->
     // Skip the first round, which loads the digests from disk.
     round(other).await?;
     let equal = traffic_of_round(other, last).await?;
-    let reference = Some(("at most".to_owned(), EQUAL_MAX));
-    report.add("anti-entropy of identical replicas, per pair", "KiB", reference, equal, None);
+    report.bounded("anti-entropy of identical replicas, per pair", "KiB", EQUAL_MAX, equal);
 
     diverge(last, rows).await?;
     let different = traffic_of_round(other, last).await? - equal;

@@ -21,8 +21,7 @@ pub(super) async fn measure(report: &mut Report) -> Result {
     }
     let ring = Ring(try_join_all(starts).await?);
     ring.wait_until_ready().await?;
-    let reference = Some(("at most".to_owned(), MAX));
     let took = began.elapsed().as_secs_f64();
-    report.add("seven empty nodes form a ring", "ms", reference, took * 1e3, None);
+    report.bounded("seven empty nodes form a ring", "ms", MAX, took * 1e3);
     Ok(())
 }

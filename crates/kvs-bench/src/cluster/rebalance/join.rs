@@ -41,7 +41,7 @@ pub(super) async fn unthrottled(ring: &mut Ring, rows: &Rows, report: &mut Repor
     let received = third.sum("kvs_peer_received_bytes_total", "");
     let reference = Some(("row data".to_owned(), mib(rows.bytes() as f64)));
     report.add("received by the new node", "MiB", reference, mib(received), Some(1.1));
-    report_memory("memory growth per node", memory, report);
+    report.bounded("memory growth per node", "MiB", MEMORY_MAX, memory);
     ring.leave().await
 }
 
@@ -59,15 +59,14 @@ pub(super) async fn under_load(ring: &mut Ring, rows: &Rows, report: &mut Report
         report.add(&format!("{name} during the join, p99"), "ms", reference, ms, Some(3.0));
     }
     let joint = longest(&metrics_of_last(ring).await?)?;
-    let reference = Some(("at most".to_owned(), JOINT_MAX));
-    report.add("longest joint configuration", "ms", reference, joint * 1e3, None);
+    report.bounded("longest joint configuration", "ms", JOINT_MAX, joint * 1e3);
     Ok(())
 }
 
 /// Measures the memory of a join when all rows are in one bucket.
 pub(super) async fn single_bucket(ring: &mut Ring, report: &mut Report) -> Result {
     let (_, memory) = join(ring).await?;
-    report_memory("memory growth per node, one bucket", memory, report);
+    report.bounded("memory growth per node, one bucket", "MiB", MEMORY_MAX, memory);
     Ok(())
 }
 
@@ -85,10 +84,6 @@ async fn empty_node_memory() -> Result<f64> {
     let node = Node::start(Addresses::free()?, None, &[]).await?;
     sleep(METRICS_AGE).await;
     memory_outside_engine(node.addresses.http).await
-}
-
-fn report_memory(what: &str, mib: f64, report: &mut Report) {
-    report.add(what, "MiB", Some(("at most".to_owned(), MEMORY_MAX)), mib, None);
 }
 
 /// Returns the up-to-date metrics of the newest node.

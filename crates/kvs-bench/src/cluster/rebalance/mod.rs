@@ -12,7 +12,6 @@ mod ring;
 mod rows;
 
 use clap::Args;
-use tokio::runtime::Builder;
 
 use crate::Result;
 use crate::report::Report;
@@ -38,9 +37,8 @@ const LARGE_BUCKET_PART: u64 = 4;
 
 /// Runs the benchmark.
 pub(crate) fn run(settings: &Settings) -> Result {
-    let runtime = Builder::new_multi_thread().enable_all().build()?;
     let report = Report::new(&format!("rebalance of {} keys", settings.keys), settings.json);
-    report.fill(&runtime, async |report| {
+    report.fill(async |report| {
         // On Ctrl-C, dropping the future kills the nodes and deletes their directories.
         tokio::select! {
             biased;

@@ -11,8 +11,7 @@ use super::ring::Ring;
 use super::rows::{Numbers, Rows};
 use crate::Result;
 use crate::cluster::load::{Client, Target};
-use crate::cluster::results::Results;
-use crate::measure::now;
+use crate::measure::{now, percentile};
 
 /// The number of clients, each with one request in flight.
 const CLIENTS: usize = 16;
@@ -47,7 +46,7 @@ impl Requests {
         Ok(Self { stop, clients })
     }
 
-    /// Stops the clients and returns their sorted latencies.
+    /// Stops the clients and returns their latencies.
     pub(super) async fn end(self) -> Result<Latencies> {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = Latencies::default();
@@ -56,17 +55,15 @@ impl Requests {
             all.gets.extend(gets);
             all.puts.extend(puts);
         }
-        all.gets.sort_unstable();
-        all.puts.sort_unstable();
         Ok(all)
     }
 }
 
 impl Latencies {
     /// Returns the p99 latency of gets and of puts, in milliseconds.
-    pub(super) fn p99(&self) -> [(&'static str, f64); 2] {
-        [("get", &self.gets), ("put", &self.puts)]
-            .map(|(name, sorted)| (name, Results::percentile(sorted, 0.99)))
+    pub(super) fn p99(self) -> [(&'static str, f64); 2] {
+        [("get", self.gets), ("put", self.puts)]
+            .map(|(name, mut times)| (name, percentile(&mut times, 99) / 1e3))
     }
 }
 

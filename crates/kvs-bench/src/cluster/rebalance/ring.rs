@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::Result;
 use crate::cluster::metrics::Metrics;
 use crate::cluster::node::{Addresses, Node, THREE_REPLICAS};
-use crate::cluster::resp::Resp;
+use crate::cluster::resp::{Resp, connect_to};
 use crate::measure::now;
 
 /// The polling interval for the rebalance status.
@@ -94,9 +94,7 @@ impl Ring {
 }
 
 async fn query<T: redis::FromRedisValue>(node: &Node, command: &redis::Cmd) -> Result<T> {
-    let client = redis::Client::open(format!("redis://{}/", node.addresses.resp))?;
-    let mut connection = client.get_multiplexed_async_connection().await?;
-    Ok(command.query_async(&mut connection).await?)
+    Ok(command.query_async(&mut connect_to(node.addresses.resp, 0).await?).await?)
 }
 
 /// The relevant fields of `RING.STATUS`.
