@@ -311,11 +311,7 @@ impl Connection {
     /// # Errors
     /// See [`ClientError`].
     pub async fn ring_writes(&self, words: &[impl AsRef<str>]) -> Result<()> {
-        let mut request = cmd("RING.WRITES");
-        for word in words {
-            request.arg(word.as_ref());
-        }
-        self.write(&request).await
+        self.write(cmd("RING.WRITES").arg(args(words))).await
     }
 
     /// Returns what a ring change would move, as JSON. `change` is `["LEAVE", member]`, `["QUORUM", "3,2,2"]` or
@@ -324,11 +320,7 @@ impl Connection {
     /// # Errors
     /// See [`ClientError`].
     pub async fn ring_plan(&self, change: &[impl AsRef<str>]) -> Result<String> {
-        let mut request = cmd("RING.PLAN");
-        for word in change {
-            request.arg(word.as_ref());
-        }
-        self.query(&request, false).await
+        self.query(cmd("RING.PLAN").arg(args(change)), false).await
     }
 
     /// Sets the ring's quorum, such as `3,2,2`.
@@ -449,6 +441,11 @@ impl Connection {
 
 /// A row's clustering key and value.
 type Row = (Vec<u8>, Vec<u8>);
+
+/// Converts `words` to one argument each.
+pub(crate) fn args(words: &[impl AsRef<str>]) -> Vec<&str> {
+    words.iter().map(|word| word.as_ref()).collect()
+}
 
 /// Appends the TTL option, if there is a TTL.
 fn add_expiry(command: &mut Cmd, lasting: Option<Duration>) -> &mut Cmd {

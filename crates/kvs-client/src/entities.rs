@@ -145,9 +145,6 @@ impl Entities for RemoteEntities {
                 _ => Ok(answer),
             }
         };
-        match holds_locks {
-            true => self.servers.retry_holding_locks(options, policy, attempt).await,
-            false => self.servers.retry(options, policy, attempt).await,
-        }
+        self.servers.retry_with_slot(holds_locks, options, policy, attempt).await
     }
 }

@@ -86,6 +86,15 @@ pub enum ClientError {
     },
 }
 
+/// The reason of a [`ClientError::Refused`].
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    UnknownCommand,
+    /// The user lacks a permission.
+    DeniedToUser,
+    Other,
+}
+
 impl ClientError {
     /// Converts an error that occurred while connecting.
     pub(crate) fn from_connect(address: &Address, error: RedisError) -> Self {
@@ -127,15 +136,20 @@ impl ClientError {
 
     /// Returns whether the server doesn't know the command, probably because it runs an older release.
     pub fn is_unknown_command(&self) -> bool {
-        // The Redis protocol has no error code for this.
-        matches!(self, Self::Refused { reply, .. } if reply.starts_with("unknown command"))
+        self.refusal() == Some(Refusal::UnknownCommand)
     }
 
-    /// Returns whether the server refused a user who lacks a permission, as opposed to a login with the read-only password.
-    pub(crate) fn is_denied_to_user(&self) -> bool {
-        // Both have the same error code.
-        matches!(self, Self::Refused { reply, .. }
-            if reply.starts_with("NOPERM") && !reply.contains("password is read-only"))
+    /// Decodes the reason of a refusal. No other code reads the text of a reply.
+    pub(crate) fn refusal(&self) -> Option<Refusal> {
+        let Self::Refused { reply, .. } = self else { return None };
+        // The Redis protocol has no error code for an unknown command, and `NOPERM` also covers the read-only password.
+        Some(if reply.starts_with("unknown command") {
+            Refusal::UnknownCommand
+        } else if reply.starts_with("NOPERM") && !reply.contains("password is read-only") {
+            Refusal::DeniedToUser
+        } else {
+            Refusal::Other
+        })
     }
 
     /// Returns whether the request may have been applied.
@@ -168,17 +182,16 @@ mod tests {
     #[test]
     fn refusals_are_classified() {
         for (reply, expected) in [
-            ("unknown command 'ACL'", (true, false)),
-            ("NOPERM User ada has no permissions to run the 'ring.writes' command", (false, true)),
-            ("NOPERM this password is read-only; nothing was changed", (false, false)),
+            ("unknown command 'ACL'", Refusal::UnknownCommand),
+            (
+                "NOPERM User ada has no permissions to run the 'ring.writes' command",
+                Refusal::DeniedToUser,
+            ),
+            ("NOPERM this password is read-only; nothing was changed", Refusal::Other),
         ] {
             let address = "127.0.0.1:6380".parse().unwrap();
             let error = ClientError::Refused { address, reply: reply.to_owned() };
-            assert_eq!(
-                (error.is_unknown_command(), error.is_denied_to_user()),
-                expected,
-                "{reply}"
-            );
+            assert_eq!(error.refusal(), Some(expected), "{reply}");
         }
     }
 }

@@ -13,6 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use crate::clock::ServerClock;
+use crate::error::Refusal;
 use crate::link::REPLY_TIMEOUT;
 use crate::{Address, ClientError, Connection, Link};
 
@@ -196,7 +197,7 @@ impl Servers {
     pub async fn stop_writes(&self, id: &str, who: &str) -> Result<Option<ClientError>, DbaError> {
         let attempt = |server: Connection| async move {
             match server.ring_writes(&["STOP", id, who]).await {
-                Err(denied) if denied.is_denied_to_user() => Ok(Some(denied)),
+                Err(denied) if denied.refusal() == Some(Refusal::DeniedToUser) => Ok(Some(denied)),
                 stopped => Ok(stopped.map(|()| None)?),
             }
         };
@@ -297,12 +298,13 @@ impl Servers {
     where
         F: Future<Output = Result<T, AttemptError>>,
     {
-        self.retry_with_slot(&self.slots, options, policy, attempt).await
+        self.retry_with_slot(false, options, policy, attempt).await
     }
 
-    /// Like [`retry`](Self::retry), for a step of a transaction that holds locks.
-    pub(crate) async fn retry_holding_locks<T, F>(
+    /// Like [`retry`](Self::retry), but a step of a transaction that `holds_locks` waits for a slot in a separate pool.
+    pub(crate) async fn retry_with_slot<T, F>(
         &self,
+        holds_locks: bool,
         options: &CallOptions,
         policy: RetryPolicy,
         attempt: impl Fn(Connection) -> F,
@@ -310,19 +312,7 @@ impl Servers {
     where
         F: Future<Output = Result<T, AttemptError>>,
     {
-        self.retry_with_slot(&self.lock_holders, options, policy, attempt).await
-    }
-
-    async fn retry_with_slot<T, F>(
-        &self,
-        slots: &Semaphore,
-        options: &CallOptions,
-        policy: RetryPolicy,
-        attempt: impl Fn(Connection) -> F,
-    ) -> Result<T, DbaError>
-    where
-        F: Future<Output = Result<T, AttemptError>>,
-    {
+        let slots = if holds_locks { &self.lock_holders } else { &self.slots };
         // `None` if the deadline overflows the clock.
         let deadline = Instant::now().checked_add(options.deadline.unwrap_or(RETRY_TIMEOUT));
         let slot = match deadline {

@@ -3,6 +3,7 @@
 use kvs_core::Database;
 use redis::cmd;
 
+use crate::connection::args;
 use crate::{ClientError, Connection};
 
 type Result<T> = std::result::Result<T, ClientError>;
@@ -39,12 +40,7 @@ impl Connection {
     /// # Errors
     /// See [`ClientError`]. If the server refuses a rule, it applies none.
     pub async fn set_user(&self, name: &str, rules: &[impl AsRef<str>]) -> Result<()> {
-        let mut request = cmd("ACL");
-        request.arg("SETUSER").arg(name);
-        for rule in rules {
-            request.arg(rule.as_ref());
-        }
-        self.write(&request).await
+        self.write(cmd("ACL").arg("SETUSER").arg(name).arg(args(rules))).await
     }
 
     /// Removes a user, and returns whether it existed.
