@@ -99,6 +99,11 @@ const _: fn() = || {
     fn unwind_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
     unwind_safe::<kvs_core::Session>();
     unwind_safe::<kvs_core::engine::memory::Memory>();
+    unwind_safe::<kvs_core::entity::Changes>();
+    unwind_safe::<kvs_core::entity::Locks>();
+    unwind_safe::<kvs_core::entity::RankCache>();
+    unwind_safe::<kvs_core::entity::RemoteSubscription>();
+    unwind_safe::<kvs_core::entity::Watches>();
     unwind_safe::<kvs_core::env::Pause>();
     unwind_safe::<kvs_sharding::LocalSharding>();
 };

@@ -28,6 +28,7 @@ pub struct Memory {
     horizon: ExpiryHorizon,
 }
 
+// A writer that panics leaves the rows and the horizon consistent.
 impl UnwindSafe for Memory {}
 impl RefUnwindSafe for Memory {}
 

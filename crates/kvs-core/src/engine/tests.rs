@@ -44,6 +44,11 @@ fn retry_blocking<T>(work: impl Fn(Wait) -> EngineResult<T>) -> EngineResult<T> 
     }
 }
 
+/// Returns the stored key of a plain row. The keys sort like their numbers.
+pub(super) fn key(n: u32) -> Vec<u8> {
+    [&[RowKind::Plain as u8], &n.to_be_bytes()[..]].concat()
+}
+
 pub(super) fn write_set(writes: &[(Vec<u8>, Option<Vec<u8>>)]) -> WriteSet {
     let mut set = WriteSet::default();
     writes.iter().for_each(|(key, value)| set.stored(key, value.as_deref()));
@@ -117,7 +122,7 @@ pub(super) enum Step {
 
 /// Generates histories over few keys, so that steps collide.
 pub(super) fn history(steps: usize) -> impl Strategy<Value = Vec<Step>> {
-    let writes = vec((key(), prop::option::of(vec(any::<u8>(), 0..50))), 1..6);
+    let writes = vec((any_key(), prop::option::of(vec(any::<u8>(), 0..50))), 1..6);
     let rows =
         (kind(), btree_map(suffix(), vec(any::<u8>(), 0..50), 0..6)).prop_map(|(kind, rows)| {
             rows.into_iter().map(|(suffix, value)| ([vec![kind], suffix].concat(), value)).collect()
@@ -126,7 +131,7 @@ pub(super) fn history(steps: usize) -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         12 => (writes, any::<bool>()).prop_map(|(writes, sync)| Step::Write(writes, sync)),
         2 => rows.prop_map(Step::BulkLoad),
-        4 => key().prop_map(Step::Get),
+        4 => any_key().prop_map(Step::Get),
         12 => (range(), order, 1..20_usize).prop_map(|(r, o, limit)| Step::Scan(r, o, limit)),
         1 => Just(Step::ScanAll),
         1 => Just(Step::Sync),
@@ -144,7 +149,7 @@ fn suffix() -> impl Strategy<Value = Vec<u8>> {
     vec(prop_oneof![Just(0), Just(1), Just(b'a'), Just(0xFF)], 0..4)
 }
 
-fn key() -> impl Strategy<Value = Vec<u8>> {
+fn any_key() -> impl Strategy<Value = Vec<u8>> {
     (kind(), suffix()).prop_map(|(kind, suffix)| [vec![kind], suffix].concat())
 }
 
@@ -265,9 +270,7 @@ fn large_batches_and_values_are_kept() {
     for open in engines() {
         let dir = tempdir().unwrap();
         let large = (b"\x02large".to_vec(), vec![7; 5 << 20]);
-        let many: Rows = (0..1000_u32)
-            .map(|n| ([&[1], &n.to_be_bytes()[..]].concat(), vec![n as u8; 9]))
-            .collect();
+        let many: Rows = (0..1000_u32).map(|n| (key(n), vec![n as u8; 9])).collect();
         let engine = open(dir.path()).unwrap();
         put(&*engine, &large.0, &large.1).unwrap();
         let writes: Vec<_> = many.iter().cloned().map(|(key, value)| (key, Some(value))).collect();

@@ -126,9 +126,13 @@ mod tests {
     use super::*;
     use crate::dba::Compact;
     use crate::engine::WriteSet;
+    use crate::engine::memory::Memory;
+    use crate::env::Env;
     use crate::format::stored_key::RowKind;
+    use crate::store::Durability;
 
-    async fn check_snapshot_isolation(store: Store) {
+    async fn check_snapshot_isolation(engine: impl Engine) {
+        let store = Store::new(engine, Durability::Os, Env::system());
         let key = |kind: RowKind, last: u8| vec![kind as u8, last];
         let write = async |rows: &[(u8, Option<&[u8]>)]| {
             let mut writes = WriteSet::default();
@@ -154,7 +158,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_snapshot_in_memory_outlasts_writes_and_compaction() {
-        check_snapshot_isolation(Store::memory()).await;
+        check_snapshot_isolation(Memory::default()).await;
     }
 
     #[cfg(feature = "rocksdb")]
@@ -163,12 +167,7 @@ mod tests {
         use crate::engine::rocksdb::{RocksDb, Tuning};
         let directory = tempfile::tempdir().unwrap();
         let engine = RocksDb::open(directory.path(), Tuning::default()).unwrap();
-        check_snapshot_isolation(Store::new(
-            engine,
-            crate::store::Durability::Os,
-            crate::env::Env::system(),
-        ))
-        .await;
+        check_snapshot_isolation(engine).await;
     }
 
     #[cfg(feature = "fjall")]
@@ -177,11 +176,6 @@ mod tests {
         use crate::engine::fjall::{Fjall, Tuning};
         let directory = tempfile::tempdir().unwrap();
         let engine = Fjall::open(directory.path(), Tuning::default()).unwrap();
-        check_snapshot_isolation(Store::new(
-            engine,
-            crate::store::Durability::Os,
-            crate::env::Env::system(),
-        ))
-        .await;
+        check_snapshot_isolation(engine).await;
     }
 }

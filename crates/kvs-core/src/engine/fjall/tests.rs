@@ -12,14 +12,10 @@ use super::database::SEALED_MEMTABLES_MAX;
 use super::reopen::REOPENED_MAX;
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
-use crate::engine::tests::{all, delete, get, put, scan, write_set};
+use crate::engine::tests::{all, delete, get, key, put, scan, write_set};
 
 fn open(path: &Path) -> Result<Fjall> {
     Fjall::open(path, Tuning::default())
-}
-
-fn key(n: u32) -> Vec<u8> {
-    [&[RowKind::Plain as u8], &n.to_be_bytes()[..]].concat()
 }
 
 /// Returns a closed store with `rows` rows in tables and one more in the journal.

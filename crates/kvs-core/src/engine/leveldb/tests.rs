@@ -10,7 +10,7 @@ use tempfile::{TempDir, tempdir};
 
 use super::*;
 use crate::engine::tests::{
-    Rows, agrees_with_a_map, all, delete, get, history, message, put, scan, write_set,
+    Rows, agrees_with_a_map, all, delete, get, history, key, message, put, scan, write_set,
 };
 use crate::error::Outcome;
 
@@ -21,8 +21,12 @@ fn small(path: &Path) -> Result<LevelDb> {
     LevelDb::open_with(path, SMALL)
 }
 
-fn key(n: u32) -> Vec<u8> {
-    [&[1], &n.to_be_bytes()[..]].concat()
+/// Returns a store whose `rows` rows spread over several tables.
+fn filled(rows: u32) -> (TempDir, LevelDb) {
+    let dir = tempdir().unwrap();
+    let engine = small(dir.path()).unwrap();
+    (0..rows).for_each(|n| put(&engine, &key(n), &[n as u8; 50]).unwrap());
+    (dir, engine)
 }
 
 fn tables(data: &Path) -> Vec<PathBuf> {
@@ -171,16 +175,12 @@ fn scans_see_a_snapshot() {
 
 #[test]
 fn compaction_drops_deleted_rows() {
-    let dir = tempdir().unwrap();
-    let engine = small(dir.path()).unwrap();
-    for n in 0..3_000 {
-        put(&engine, &key(n), &[7; 50]).unwrap();
-    }
+    let (dir, engine) = filled(3_000);
     for n in 1..3_000 {
         delete(&engine, &key(n)).unwrap();
     }
     engine.compact().unwrap();
-    assert_eq!(all(&engine).unwrap(), vec![(key(0), vec![7; 50])]);
+    assert_eq!(all(&engine).unwrap(), vec![(key(0), vec![0; 50])]);
     let tables = tables(&dir.path().join("leveldb"));
     assert_eq!(tables.len(), 1);
     assert!(fs::metadata(&tables[0]).unwrap().len() < 500);
@@ -237,11 +237,7 @@ fn damage_is_noticed(dir: &Path, file: &Path, at: usize, expected: &Rows) -> boo
 
 #[test]
 fn damaged_tables_are_noticed() {
-    let dir = tempdir().unwrap();
-    let engine = small(dir.path()).unwrap();
-    for n in 0..200 {
-        put(&engine, &key(n), &[n as u8; 50]).unwrap();
-    }
+    let (dir, engine) = filled(200);
     engine.compact().unwrap();
     let expected = all(&engine).unwrap();
     drop(engine);
@@ -273,11 +269,7 @@ fn damaged_tables_are_noticed() {
 /// Compaction must not turn a corrupt table into a valid one with missing rows.
 #[test]
 fn damage_is_not_compacted_away() {
-    let dir = tempdir().unwrap();
-    let engine = small(dir.path()).unwrap();
-    for n in 0..500 {
-        put(&engine, &key(n), &[n as u8; 50]).unwrap();
-    }
+    let (dir, engine) = filled(500);
     drop(engine);
     let data = dir.path().join("leveldb");
     let damaged = &tables(&data)[0];
@@ -327,11 +319,7 @@ fn damaged_logs_and_manifests_are_refused() {
 
 #[test]
 fn missing_files_are_refused() {
-    let dir = tempdir().unwrap();
-    let engine = small(dir.path()).unwrap();
-    for n in 0..500 {
-        put(&engine, &key(n), &[n as u8; 50]).unwrap();
-    }
+    let (dir, engine) = filled(500);
     drop(engine);
     for part_of_name in [".ldb", ".log", "MANIFEST", "CURRENT"] {
         let copy = killed(dir.path());

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
 use crate::engine::reclaim::Lsm;
-use crate::engine::tests::{get, put};
+use crate::engine::tests::{get, key, put};
 use crate::error::DbaError;
 
 #[test]
@@ -44,10 +44,6 @@ fn scan_once_does_not_fill_the_cache() {
     db.scan(&range, order, Wait::Allowed, &mut visit).unwrap();
     assert!(cached() > before + 900_000);
     assert_eq!(rows, 200);
-}
-
-fn key(n: u32) -> Vec<u8> {
-    [&[RowKind::Plain as u8], &n.to_be_bytes()[..]].concat()
 }
 
 /// Rows with the even keys below `end`.

@@ -309,31 +309,28 @@ proptest! {
 }
 
 /// Rows that are loaded without counts get them over several writes, none of which scans them all.
-#[test]
-fn missing_counts_are_built_in_steps() {
+#[tokio::test]
+async fn missing_counts_are_built_in_steps() {
     const LEN: u32 = 100_000;
-    block_on(async {
-        let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), NAME);
-        let row = |n: u32| [PREFIX, &n.to_be_bytes()].concat();
-        for first in (0..LEN).step_by(10_000) {
-            let batch = (first..first + 10_000).fold(Batch::new(), |it, n| it.put(row(n), []));
-            rows.write(batch).await.unwrap();
-        }
-        let options = CallOptions::default();
-        let part = Part { counts: Some(&[0x10]), ..part(&options) };
-        let mut largest = Vec::new();
-        for len in (LEN..).step_by(40).take(4) {
-            let (mut ranking, mut batch) =
-                (Ranking::new(&rows, vec![0x10], len.into()), Batch::new());
-            (len..len + 40).for_each(|n| ranking.insert(&n.to_be_bytes()));
-            let len = ranking.finish(&mut batch).await.unwrap();
-            rows.write(batch).await.unwrap();
-            let blocks = stored::blocks(rows.dba(), part).await.unwrap();
-            assert_eq!(blocks.iter().map(|block| block.count).sum::<u64>(), len);
-            largest.extend(blocks.iter().map(|block| block.count).max());
-        }
-        assert!(largest[0] > 60_000 && largest[3] <= 4_096, "{largest:?}");
-    });
+    let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), NAME);
+    let row = |n: u32| [PREFIX, &n.to_be_bytes()].concat();
+    for first in (0..LEN).step_by(10_000) {
+        let batch = (first..first + 10_000).fold(Batch::new(), |it, n| it.put(row(n), []));
+        rows.write(batch).await.unwrap();
+    }
+    let options = CallOptions::default();
+    let part = Part { counts: Some(&[0x10]), ..part(&options) };
+    let mut largest = Vec::new();
+    for len in (LEN..).step_by(40).take(4) {
+        let (mut ranking, mut batch) = (Ranking::new(&rows, vec![0x10], len.into()), Batch::new());
+        (len..len + 40).for_each(|n| ranking.insert(&n.to_be_bytes()));
+        let len = ranking.finish(&mut batch).await.unwrap();
+        rows.write(batch).await.unwrap();
+        let blocks = stored::blocks(rows.dba(), part).await.unwrap();
+        assert_eq!(blocks.iter().map(|block| block.count).sum::<u64>(), len);
+        largest.extend(blocks.iter().map(|block| block.count).max());
+    }
+    assert!(largest[0] > 60_000 && largest[3] <= 4_096, "{largest:?}");
 }
 
 #[test]

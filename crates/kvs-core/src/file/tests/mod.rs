@@ -62,12 +62,8 @@ impl Fixture {
 }
 
 /// Collects a stream.
-async fn all<T, E>(mut stream: BoxStream<'_, T, E>) -> Result<Vec<T>, E> {
-    let mut items = Vec::new();
-    while let Some(item) = stream::next(&mut stream).await {
-        items.push(item?);
-    }
-    Ok(items)
+async fn all<T, E>(stream: BoxStream<'_, T, E>) -> Result<Vec<T>, E> {
+    futures_util::TryStreamExt::try_collect(stream).await
 }
 
 /// Reads a whole file.

@@ -1,8 +1,10 @@
 //! An engine that counts calls and injects failures.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread::{self, ThreadId};
+
+use parking_lot::{Condvar, Mutex};
 
 use crate::engine::memory::Memory;
 use crate::engine::{Engine, EngineError, EngineResult, Visit, Wait, WriteSet};
@@ -17,8 +19,10 @@ pub(super) struct Counts {
     pub(super) written_on: Option<ThreadId>,
     /// Writes that a power loss would lose.
     pub(super) unsynced: u64,
-    /// Explicit syncs, excluding synced writes.
+    /// Started syncs, excluding synced writes.
     pub(super) syncs: u64,
+    /// The number of syncs that a [gated](Faulty::gated) engine may finish.
+    pub(super) syncs_allowed: u64,
     /// Finished compactions.
     pub(super) compactions: u64,
     /// Started reclaim passes.
@@ -35,19 +39,27 @@ pub(super) struct Counts {
 pub(super) struct Faulty {
     memory: Arc<Memory>,
     counts: Arc<Mutex<Counts>>,
+    changed: Arc<Condvar>,
+    is_gated: bool,
 }
 
 impl Faulty {
+    /// Returns an engine whose syncs block until they are allowed. It has no directory, so only callers start syncs.
+    pub(super) fn gated() -> Self {
+        Self { is_gated: true, ..Self::default() }
+    }
+
     pub(super) fn store(&self, durability: Durability) -> Store {
         Store::new(self.clone(), durability, Env::system())
     }
 
     pub(super) fn counts(&self) -> Counts {
-        *self.counts.lock().unwrap()
+        *self.counts.lock()
     }
 
     pub(super) fn set(&self, change: impl FnOnce(&mut Counts)) {
-        change(&mut self.counts.lock().unwrap());
+        change(&mut self.counts.lock());
+        self.changed.notify_all();
     }
 }
 
@@ -57,7 +69,7 @@ impl Engine for Faulty {
     }
 
     fn folder(&self) -> Option<&Path> {
-        Some(Path::new("no such directory"))
+        (!self.is_gated).then_some(Path::new("no such directory"))
     }
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
@@ -65,7 +77,8 @@ impl Engine for Faulty {
     }
 
     fn write(&self, writes: &WriteSet, sync: bool, wait: Wait) -> EngineResult<()> {
-        let mut counts = self.counts.lock().unwrap();
+        assert!(!(self.is_gated && sync), "the write bypassed group commit");
+        let mut counts = self.counts.lock();
         counts.writes += 1;
         counts.written_on = Some(thread::current().id());
         if counts.fail_write == Some(counts.writes) {
@@ -86,10 +99,15 @@ impl Engine for Faulty {
         Ok(())
     }
 
-    fn sync(&self, _: Wait) -> EngineResult<()> {
-        assert!(!self.counts().panic_in_syncs, "injected panic");
-        let mut counts = self.counts.lock().unwrap();
+    fn sync(&self, wait: Wait) -> EngineResult<()> {
+        if self.is_gated && wait == Wait::Never {
+            return Err(EngineError::WouldBlock);
+        }
+        let mut counts = self.counts.lock();
         counts.syncs += 1;
+        let number = counts.syncs;
+        self.changed.wait_while(&mut counts, |it| self.is_gated && it.syncs_allowed < number);
+        assert!(!counts.panic_in_syncs, "injected panic");
         if counts.fail_syncs {
             return Err(EngineError::write("injected sync failure"));
         }

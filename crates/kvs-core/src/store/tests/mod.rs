@@ -1,7 +1,8 @@
-//! Tests of how a store handles engine failures.
+//! Tests of how a store drives its engine and handles its failures.
 
 mod compaction;
 mod durability;
 mod faulty;
+mod group_commit;
 mod long_writes;
 mod partial_failure;

@@ -4,9 +4,6 @@
 //! sync. Each writer therefore waits for at most two syncs, however many writers there are. (DeWitt et al.,
 //! *Implementation Techniques for Main Memory Database Systems*, 1984.)
 
-#[cfg(test)]
-mod tests;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
