@@ -168,31 +168,27 @@ fn all(insert: bool) -> Vec<(bool, u16)> {
     (1..200).map(|number| (insert, number)).collect()
 }
 
-#[test]
-fn an_emptied_list_has_no_rows() {
-    block_on(async {
-        let rows = rows();
-        let changes = [all(true), all(false)].concat();
-        let (end, _) = build(&rows, shape(7, 1), &changes, 1).await;
-        assert_eq!(end, shape(7, 1));
-        assert_eq!(stored(&rows).await, Stored::new());
-    });
+#[tokio::test]
+async fn an_emptied_list_has_no_rows() {
+    let rows = rows();
+    let changes = [all(true), all(false)].concat();
+    let (end, _) = build(&rows, shape(7, 1), &changes, 1).await;
+    assert_eq!(end, shape(7, 1));
+    assert_eq!(stored(&rows).await, Stored::new());
 }
 
 /// Moving a key within a leaf doesn't change the levels above.
-#[test]
-fn unchanged_nodes_are_not_written() {
-    block_on(async {
-        let rows = rows();
-        let (shape, model) = build(&rows, shape(3, 2), &all(true), 1).await;
-        assert!(shape.top >= 2);
-        let moving = model.iter().find(|key| shape.height(key) == 0).unwrap();
-        let mut near = (0..=u8::MAX).map(|last| [moving.as_slice(), &[last]].concat());
-        let near = near.find(|key| shape.height(key) == 0).unwrap();
-        let mut list = list(&rows, shape);
-        assert!(list.remove(moving).await.unwrap() && list.insert(&near).await.unwrap());
-        assert_eq!(list.finish().unwrap().0.len(), 1);
-    });
+#[tokio::test]
+async fn unchanged_nodes_are_not_written() {
+    let rows = rows();
+    let (shape, model) = build(&rows, shape(3, 2), &all(true), 1).await;
+    assert!(shape.top >= 2);
+    let moving = model.iter().find(|key| shape.height(key) == 0).unwrap();
+    let mut near = (0..=u8::MAX).map(|last| [moving.as_slice(), &[last]].concat());
+    let near = near.find(|key| shape.height(key) == 0).unwrap();
+    let mut list = list(&rows, shape);
+    assert!(list.remove(moving).await.unwrap() && list.insert(&near).await.unwrap());
+    assert_eq!(list.finish().unwrap().0.len(), 1);
 }
 
 #[test]
@@ -213,80 +209,74 @@ fn heights_depend_on_the_seed() {
 }
 
 /// A search detects any change to a node below the top.
-#[test]
-fn a_walk_notices_that_a_node_has_changed() {
-    block_on(async {
-        let rows = rows();
-        let (shape, model) = build(&rows, shape(3, 2), &all(true), 1).await;
-        assert!(shape.top >= 2);
-        let last = model.last().unwrap();
-        let mut walk = list(&rows, shape).walk_to(last).await.unwrap().unwrap();
-        let leaf = walk.steps.pop().unwrap();
-        let row = list(&rows, shape).row(0, &leaf.node);
-        let node = rows.get(row.clone()).await.unwrap().unwrap();
+#[tokio::test]
+async fn a_walk_notices_that_a_node_has_changed() {
+    let rows = rows();
+    let (shape, model) = build(&rows, shape(3, 2), &all(true), 1).await;
+    assert!(shape.top >= 2);
+    let last = model.last().unwrap();
+    let mut walk = list(&rows, shape).walk_to(last).await.unwrap().unwrap();
+    let leaf = walk.steps.pop().unwrap();
+    let row = list(&rows, shape).row(0, &leaf.node);
+    let node = rows.get(row.clone()).await.unwrap().unwrap();
 
-        let mut smaller = Node::read(&node).unwrap();
-        smaller.shrink(0).unwrap();
-        for change in
-            [Batch::new().delete(row.clone()), Batch::new().put(row, smaller.to_bytes().unwrap())]
-        {
-            rows.write(change).await.unwrap();
-            let mut list = list(&rows, shape);
-            assert_eq!(list.rank(last).await.unwrap(), None);
-            assert_eq!(list.select(shape.len() - 1).await.unwrap(), None);
-            assert_eq!(list.beyond(last, Order::Descending, 1).await.unwrap(), None);
-            // A writer holds the lock, so it reports the mismatch as corruption.
-            list.insert(&key(200)).await.unwrap_err();
-            list.remove(last).await.unwrap_err();
-        }
-    });
+    let mut smaller = Node::read(&node).unwrap();
+    smaller.shrink(0).unwrap();
+    for change in
+        [Batch::new().delete(row.clone()), Batch::new().put(row, smaller.to_bytes().unwrap())]
+    {
+        rows.write(change).await.unwrap();
+        let mut list = list(&rows, shape);
+        assert_eq!(list.rank(last).await.unwrap(), None);
+        assert_eq!(list.select(shape.len() - 1).await.unwrap(), None);
+        assert_eq!(list.beyond(last, Order::Descending, 1).await.unwrap(), None);
+        // A writer holds the lock, so it reports the mismatch as corruption.
+        list.insert(&key(200)).await.unwrap_err();
+        list.remove(last).await.unwrap_err();
+    }
 }
 
 /// The leaf is deleted between the search and the scan.
-#[test]
-fn a_scan_notices_that_its_node_is_gone() {
-    block_on(async {
-        let rows = rows();
-        let (shape, model) = build(&rows, shape(3, 2), &all(true), 1).await;
-        let boundary = model.iter().rfind(|key| shape.height(key) > 0).unwrap();
-        let probe = [boundary.as_slice(), &[0]].concat();
-        let mut reader = list(&rows, shape);
-        assert!(reader.rank(&probe).await.unwrap().is_some());
+#[tokio::test]
+async fn a_scan_notices_that_its_node_is_gone() {
+    let rows = rows();
+    let (shape, model) = build(&rows, shape(3, 2), &all(true), 1).await;
+    let boundary = model.iter().rfind(|key| shape.height(key) > 0).unwrap();
+    let probe = [boundary.as_slice(), &[0]].concat();
+    let mut reader = list(&rows, shape);
+    assert!(reader.rank(&probe).await.unwrap().is_some());
 
-        let mut writer = list(&rows, shape);
-        assert!(writer.remove(boundary).await.unwrap());
-        rows.write(writer.finish().unwrap().0).await.unwrap();
-        for order in [Order::Ascending, Order::Descending] {
-            assert_eq!(reader.beyond(&probe, order, 1).await.unwrap(), None);
-        }
-    });
+    let mut writer = list(&rows, shape);
+    assert!(writer.remove(boundary).await.unwrap());
+    rows.write(writer.finish().unwrap().0).await.unwrap();
+    for order in [Order::Ascending, Order::Descending] {
+        assert_eq!(reader.beyond(&probe, order, 1).await.unwrap(), None);
+    }
 }
 
 /// Between two pages of a scan, a writer splits the last node of the first page.
-#[test]
-fn a_scan_gives_each_key_once() {
-    block_on(async {
-        let memory: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
-        let rows = Rows::new(memory.clone(), NAME);
-        let (shape, model) = build(&rows, shape(3, 2), &all(true), 1).await;
-        let wanted = model.len() / 2;
-        let nodes = wanted / FAN_OUT + 2;
-        let first_page = Scan::prefix(list(&rows, shape).row(0, &[])).limit(nodes);
-        let first_page = rows.scan(&first_page).await.unwrap();
-        let last_node = &first_page.last().unwrap().clustering[PREFIX.len() + LEVEL_BYTES..];
-        let mut between = (0..=u8::MAX).map(|last| [last_node, &[last]].concat());
-        let between = between.find(|key| shape.height(key) > 0).unwrap();
+#[tokio::test]
+async fn a_scan_gives_each_key_once() {
+    let memory: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
+    let rows = Rows::new(memory.clone(), NAME);
+    let (shape, model) = build(&rows, shape(3, 2), &all(true), 1).await;
+    let wanted = model.len() / 2;
+    let nodes = wanted / FAN_OUT + 2;
+    let first_page = Scan::prefix(list(&rows, shape).row(0, &[])).limit(nodes);
+    let first_page = rows.scan(&first_page).await.unwrap();
+    let last_node = &first_page.last().unwrap().clustering[PREFIX.len() + LEVEL_BYTES..];
+    let mut between = (0..=u8::MAX).map(|last| [last_node, &[last]].concat());
+    let between = between.find(|key| shape.height(key) > 0).unwrap();
 
-        let mut writer = list(&rows, shape);
-        assert!(writer.insert(&between).await.unwrap());
-        let split = writer.finish().unwrap().0;
-        let interrupted = Probe::new(memory);
-        interrupted.write_after_next_scan(split);
-        let rows = Rows::new(interrupted, NAME);
-        let found = list(&rows, shape).beyond(&[], Order::Ascending, wanted).await.unwrap();
-        assert_eq!(found.unwrap(), model.iter().take(wanted).cloned().collect::<Vec<_>>());
-        assert!(rows.get(list(&rows, shape).row(0, &between)).await.unwrap().is_some());
-    });
+    let mut writer = list(&rows, shape);
+    assert!(writer.insert(&between).await.unwrap());
+    let split = writer.finish().unwrap().0;
+    let interrupted = Probe::new(memory);
+    interrupted.write_after_next_scan(split);
+    let rows = Rows::new(interrupted, NAME);
+    let found = list(&rows, shape).beyond(&[], Order::Ascending, wanted).await.unwrap();
+    assert_eq!(found.unwrap(), model.iter().take(wanted).cloned().collect::<Vec<_>>());
+    assert!(rows.get(list(&rows, shape).row(0, &between)).await.unwrap().is_some());
 }
 
 #[test]

@@ -7,7 +7,7 @@ use kvs_core::env::{Random, SeededRandom};
 use kvs_core::testing::Probe;
 use kvs_sort::Leaderboard;
 
-use crate::{all, block_on, rows};
+use crate::{all, rows};
 
 /// Members 0 to 399 change their scores, and the others keep theirs.
 const MOVING: u32 = 400;
@@ -51,49 +51,45 @@ impl Match {
     }
 }
 
-#[test]
-fn a_rank_is_off_by_at_most_the_concurrent_changes() {
-    block_on(async {
-        let game = Match::begin().await;
-        let exact = u64::from(MEMBERS / 2 + 1);
-        let read = async {
-            let (mut beside_changes, mut inexact) = (0, 0);
-            for _ in 0..1_000 {
-                let before = game.changes();
-                let rank = game.board.rank(&ME).await.unwrap().unwrap();
-                let changes = game.changes() - before;
-                assert!(rank.abs_diff(exact) <= changes, "rank {rank} beside {changes} changes");
-                beside_changes += u64::from(changes > 0);
-                inexact += u64::from(rank != exact);
+#[tokio::test]
+async fn a_rank_is_off_by_at_most_the_concurrent_changes() {
+    let game = Match::begin().await;
+    let exact = u64::from(MEMBERS / 2 + 1);
+    let read = async {
+        let (mut beside_changes, mut inexact) = (0, 0);
+        for _ in 0..1_000 {
+            let before = game.changes();
+            let rank = game.board.rank(&ME).await.unwrap().unwrap();
+            let changes = game.changes() - before;
+            assert!(rank.abs_diff(exact) <= changes, "rank {rank} beside {changes} changes");
+            beside_changes += u64::from(changes > 0);
+            inexact += u64::from(rank != exact);
 
-                assert_eq!(game.board.at(exact).await.unwrap().unwrap().rank, exact);
-                let near = game.board.around(&ME, 2).await.unwrap();
-                assert!(near.iter().any(|line| line.member == ME));
-            }
-            game.over.store(true, Relaxed);
-            assert!(inexact < beside_changes / 2, "{inexact} of {beside_changes} were off");
-            assert!(beside_changes > 100, "{beside_changes} ranks were read beside changes");
-        };
-        tokio::join!(game.play(), read);
-        assert_eq!(game.board.rank(&ME).await.unwrap(), Some(exact));
-    });
+            assert_eq!(game.board.at(exact).await.unwrap().unwrap().rank, exact);
+            let near = game.board.around(&ME, 2).await.unwrap();
+            assert!(near.iter().any(|line| line.member == ME));
+        }
+        game.over.store(true, Relaxed);
+        assert!(inexact < beside_changes / 2, "{inexact} of {beside_changes} were off");
+        assert!(beside_changes > 100, "{beside_changes} ranks were read beside changes");
+    };
+    tokio::join!(game.play(), read);
+    assert_eq!(game.board.rank(&ME).await.unwrap(), Some(exact));
 }
 
-#[test]
-fn an_unchanged_member_is_listed_once() {
-    block_on(async {
-        let game = Match::begin().await;
-        let staying = |member: &u32| (MOVING..MEMBERS).contains(member);
-        let table = all(game.board.standings()).await;
-        let expected: Vec<_> = table.iter().map(|line| line.member).filter(staying).collect();
-        let read = async {
-            for _ in 0..100 {
-                let table = all(game.board.standings()).await;
-                let found: Vec<_> = table.iter().map(|line| line.member).filter(staying).collect();
-                assert_eq!(found, expected);
-            }
-            game.over.store(true, Relaxed);
-        };
-        tokio::join!(game.play(), read);
-    });
+#[tokio::test]
+async fn an_unchanged_member_is_listed_once() {
+    let game = Match::begin().await;
+    let staying = |member: &u32| (MOVING..MEMBERS).contains(member);
+    let table = all(game.board.standings()).await;
+    let expected: Vec<_> = table.iter().map(|line| line.member).filter(staying).collect();
+    let read = async {
+        for _ in 0..100 {
+            let table = all(game.board.standings()).await;
+            let found: Vec<_> = table.iter().map(|line| line.member).filter(staying).collect();
+            assert_eq!(found, expected);
+        }
+        game.over.store(true, Relaxed);
+    };
+    tokio::join!(game.play(), read);
 }

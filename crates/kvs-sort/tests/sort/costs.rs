@@ -7,31 +7,29 @@ use kvs_core::stream;
 use kvs_core::testing::Probe;
 use kvs_sort::{Leaderboard, SortedSet};
 
-use crate::{block_on, rows};
+use crate::rows;
 
-#[test]
-fn a_sorted_set_never_scans_to_change() {
-    block_on(async {
-        let observed = Probe::yielding(rows());
-        let set = SortedSet::<u32>::new(observed.clone(), "name");
-        for element in 0..1_000 {
-            set.insert(&element).await.unwrap();
-            // Creating the set also looks for the garbage marker.
-            assert_eq!(observed.take(), [2 + u64::from(element == 0), 0, 0, 1, 2]);
-        }
-        set.insert(&5).await.unwrap();
-        assert_eq!(observed.take(), [2, 0, 0, 0, 0]);
-        set.remove(&5).await.unwrap();
-        assert_eq!(observed.take(), [2, 0, 0, 1, 2]);
-        set.first().await.unwrap();
-        assert_eq!(observed.take(), [1, 1, 1, 0, 0]);
-        let mut all = set.flatten();
-        assert_eq!(observed.take(), [0; 5], "nothing is read before it is asked for");
-        stream::next(&mut all).await.unwrap().unwrap();
-        assert_eq!(observed.take(), [1, 1, 16, 0, 0]);
-        set.clear().await.unwrap();
-        assert_eq!(observed.take(), [1, 0, 0, 1, 1]);
-    });
+#[tokio::test]
+async fn a_sorted_set_never_scans_to_change() {
+    let observed = Probe::yielding(rows());
+    let set = SortedSet::<u32>::new(observed.clone(), "name");
+    for element in 0..1_000 {
+        set.insert(&element).await.unwrap();
+        // Creating the set also looks for the garbage marker.
+        assert_eq!(observed.take(), [2 + u64::from(element == 0), 0, 0, 1, 2]);
+    }
+    set.insert(&5).await.unwrap();
+    assert_eq!(observed.take(), [2, 0, 0, 0, 0]);
+    set.remove(&5).await.unwrap();
+    assert_eq!(observed.take(), [2, 0, 0, 1, 2]);
+    set.first().await.unwrap();
+    assert_eq!(observed.take(), [1, 1, 1, 0, 0]);
+    let mut all = set.flatten();
+    assert_eq!(observed.take(), [0; 5], "nothing is read before it is asked for");
+    stream::next(&mut all).await.unwrap().unwrap();
+    assert_eq!(observed.take(), [1, 1, 16, 0, 0]);
+    set.clear().await.unwrap();
+    assert_eq!(observed.take(), [1, 0, 0, 1, 1]);
 }
 
 /// Returns a leaderboard with members 0 to `size`, scored in random order.
@@ -58,59 +56,53 @@ async fn rank_cost(size: u32) -> (u64, f64) {
     (most, sum as f64 / 200.0)
 }
 
-#[test]
-fn a_rank_does_not_scan_the_table() {
-    block_on(async {
-        let (_, few) = rank_cost(200).await;
-        let (most, many) = rank_cost(20_000).await;
-        assert!(most <= 12, "{most} rows");
-        assert!(many <= 3.0 * few, "{few} rows on average, {many} with 100 times as many members");
-    });
+#[tokio::test]
+async fn a_rank_does_not_scan_the_table() {
+    let (_, few) = rank_cost(200).await;
+    let (most, many) = rank_cost(20_000).await;
+    assert!(most <= 12, "{most} rows");
+    assert!(many <= 3.0 * few, "{few} rows on average, {many} with 100 times as many members");
 }
 
-#[test]
-fn a_change_is_one_small_batch() {
-    block_on(async {
-        let (observed, board) = board(20_000).await;
-        for member in (0..20_000).step_by(997) {
-            assert_eq!(board.set(&member, 0.5).await.unwrap().map(|_| ()), Some(()));
-            let [gets, scans, _, batches, written] = observed.take();
-            assert_eq!((scans, batches), (0, 1));
-            assert!(gets <= 24 && written <= 24, "{gets} rows read, {written} written");
+#[tokio::test]
+async fn a_change_is_one_small_batch() {
+    let (observed, board) = board(20_000).await;
+    for member in (0..20_000).step_by(997) {
+        assert_eq!(board.set(&member, 0.5).await.unwrap().map(|_| ()), Some(()));
+        let [gets, scans, _, batches, written] = observed.take();
+        assert_eq!((scans, batches), (0, 1));
+        assert!(gets <= 24 && written <= 24, "{gets} rows read, {written} written");
 
-            board.set(&member, 0.5).await.unwrap();
-            assert_eq!(observed.take(), [2, 0, 0, 0, 0], "the same score again");
+        board.set(&member, 0.5).await.unwrap();
+        assert_eq!(observed.take(), [2, 0, 0, 0, 0], "the same score again");
 
-            board.remove(&member).await.unwrap();
-            let [gets, scans, _, batches, written] = observed.take();
-            assert_eq!((scans, batches), (0, 1));
-            assert!(gets <= 14 && written <= 14, "{gets} rows read, {written} written");
-        }
-    });
+        board.remove(&member).await.unwrap();
+        let [gets, scans, _, batches, written] = observed.take();
+        assert_eq!((scans, batches), (0, 1));
+        assert!(gets <= 14 && written <= 14, "{gets} rows read, {written} written");
+    }
 }
 
-#[test]
-fn the_table_is_read_in_pages() {
-    block_on(async {
-        let (observed, board) = board(2_000).await;
-        let mut standings = board.standings();
-        assert_eq!(observed.take(), [0; 5], "nothing is read before it is asked for");
+#[tokio::test]
+async fn the_table_is_read_in_pages() {
+    let (observed, board) = board(2_000).await;
+    let mut standings = board.standings();
+    assert_eq!(observed.take(), [0; 5], "nothing is read before it is asked for");
+    stream::next(&mut standings).await.unwrap().unwrap();
+    let [gets, _, rows, ..] = observed.take();
+    assert!(gets == 1 && rows < 100, "{rows} rows for the first page");
+    for _ in 1..256 {
         stream::next(&mut standings).await.unwrap().unwrap();
-        let [gets, _, rows, ..] = observed.take();
-        assert!(gets == 1 && rows < 100, "{rows} rows for the first page");
-        for _ in 1..256 {
-            stream::next(&mut standings).await.unwrap().unwrap();
-        }
-        assert_eq!(observed.take(), [0; 5]);
-        stream::next(&mut standings).await.unwrap().unwrap();
-        let [_, _, rows, ..] = observed.take();
-        assert!((1..100).contains(&rows), "{rows} rows for the second page");
+    }
+    assert_eq!(observed.take(), [0; 5]);
+    stream::next(&mut standings).await.unwrap().unwrap();
+    let [_, _, rows, ..] = observed.take();
+    assert!((1..100).contains(&rows), "{rows} rows for the second page");
 
-        board.top(10).await.unwrap();
-        let [gets, scans, rows, ..] = observed.take();
-        assert!(gets == 1 && scans <= 4 && rows <= 20, "{rows} rows for 10 lines");
-        board.at(1_000).await.unwrap().unwrap();
-        let [gets, scans, ..] = observed.take();
-        assert!(gets <= 8 && scans == 0, "{gets} rows for a line by its rank");
-    });
+    board.top(10).await.unwrap();
+    let [gets, scans, rows, ..] = observed.take();
+    assert!(gets == 1 && scans <= 4 && rows <= 20, "{rows} rows for 10 lines");
+    board.at(1_000).await.unwrap().unwrap();
+    let [gets, scans, ..] = observed.take();
+    assert!(gets <= 8 && scans == 0, "{gets} rows for a line by its rank");
 }

@@ -157,59 +157,48 @@ proptest! {
     }
 }
 
-#[test]
-fn zero_has_no_sign() {
-    block_on(async {
-        let board = board(rows(), 1);
-        let member = "m".to_owned();
-        board.set(&member, -0.0).await.unwrap();
-        assert_eq!(board.set(&member, 0.0).await.unwrap().map(f64::to_bits), Some(0));
-        assert_eq!(board.score(&member).await.unwrap().map(f64::to_bits), Some(0));
-        assert_eq!(board.top(1).await.unwrap()[0].score.to_bits(), 0);
-        assert_eq!(board.add(&member, -0.0).await.unwrap().to_bits(), 0);
-    });
+#[tokio::test]
+async fn zero_has_no_sign() {
+    let board = board(rows(), 1);
+    let member = "m".to_owned();
+    board.set(&member, -0.0).await.unwrap();
+    assert_eq!(board.set(&member, 0.0).await.unwrap().map(f64::to_bits), Some(0));
+    assert_eq!(board.score(&member).await.unwrap().map(f64::to_bits), Some(0));
+    assert_eq!(board.top(1).await.unwrap()[0].score.to_bits(), 0);
+    assert_eq!(board.add(&member, -0.0).await.unwrap().to_bits(), 0);
 }
 
-#[test]
-fn additions_are_not_lost_to_rounding() {
-    block_on(async {
-        let (board, member, limit) = (board(rows(), 1), "ann".to_owned(), 2_f64.powi(53));
-        for (score, delta) in
-            [(limit, 1.0), (-limit, -1.0), (limit, 3.0), (1.0, limit), (1.0, 1e-20)]
-        {
-            board.set(&member, score).await.unwrap();
-            let error = board.add(&member, delta).await.unwrap_err();
-            assert!(
-                matches!(error, LeaderboardError::Dba(kvs_core::DbaError::Limit(_))),
-                "{error}"
-            );
-            assert_eq!(board.score(&member).await.unwrap(), Some(score));
-        }
-        for (score, delta) in
-            [(limit - 1.0, 1.0), (limit, 2.0), (limit, 0.0), (0.1, 0.2), (1e300, 1e299)]
-        {
-            board.set(&member, score).await.unwrap();
-            assert_eq!(board.add(&member, delta).await.unwrap(), score + delta);
-        }
-    });
+#[tokio::test]
+async fn additions_are_not_lost_to_rounding() {
+    let (board, member, limit) = (board(rows(), 1), "ann".to_owned(), 2_f64.powi(53));
+    for (score, delta) in [(limit, 1.0), (-limit, -1.0), (limit, 3.0), (1.0, limit), (1.0, 1e-20)] {
+        board.set(&member, score).await.unwrap();
+        let error = board.add(&member, delta).await.unwrap_err();
+        assert!(matches!(error, LeaderboardError::Dba(kvs_core::DbaError::Limit(_))), "{error}");
+        assert_eq!(board.score(&member).await.unwrap(), Some(score));
+    }
+    for (score, delta) in
+        [(limit - 1.0, 1.0), (limit, 2.0), (limit, 0.0), (0.1, 0.2), (1e300, 1e299)]
+    {
+        board.set(&member, score).await.unwrap();
+        assert_eq!(board.add(&member, delta).await.unwrap(), score + delta);
+    }
 }
 
-#[test]
-fn scores_are_finite() {
-    block_on(async {
-        let board = board(rows(), 1);
-        let member = "ann".to_owned();
-        for score in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY] {
-            let error = board.set(&member, score).await.unwrap_err();
-            assert!(matches!(error, LeaderboardError::NotFinite { .. }));
-            let message = error.to_string();
-            assert!(message.contains("ann") && message.contains(&score.to_string()), "{message}");
-        }
-        assert_eq!(board.len().await.unwrap(), 0);
+#[tokio::test]
+async fn scores_are_finite() {
+    let board = board(rows(), 1);
+    let member = "ann".to_owned();
+    for score in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY] {
+        let error = board.set(&member, score).await.unwrap_err();
+        assert!(matches!(error, LeaderboardError::NotFinite { .. }));
+        let message = error.to_string();
+        assert!(message.contains("ann") && message.contains(&score.to_string()), "{message}");
+    }
+    assert_eq!(board.len().await.unwrap(), 0);
 
-        board.set(&member, f64::MAX).await.unwrap();
-        board.add(&member, f64::MAX).await.unwrap_err();
-        board.add(&member, f64::NAN).await.unwrap_err();
-        assert_eq!(board.score(&member).await.unwrap(), Some(f64::MAX));
-    });
+    board.set(&member, f64::MAX).await.unwrap();
+    board.add(&member, f64::MAX).await.unwrap_err();
+    board.add(&member, f64::NAN).await.unwrap_err();
+    assert_eq!(board.score(&member).await.unwrap(), Some(f64::MAX));
 }

@@ -260,193 +260,174 @@ proptest! {
     }
 }
 
-#[test]
-fn errors_name_the_invalid_record() {
-    block_on(async {
-        let table = Table::new(rows(), "players");
-        assert!(matches!(table.info().await, Err(TableError::NoTable { .. })));
-        table.declare(&Indexes::new().on(["team", "rating"]).unique(["name"])).await.unwrap();
-        let put = async |key: &TableKey, text: &str| {
-            let record = JsonRecord { version: 1, text: text.to_owned() };
-            table.put_all(vec![(key.clone(), record)]).await.map_err(|error| error.to_string())
-        };
-        let long = "x".repeat(TERM_AND_KEY_BYTES_MAX - 11 - 3);
-        let seven = key(&7);
-        assert_eq!(put(&seven, &json!({ "name": long }).to_string()).await, Ok(1));
-        let cases = [
-            (
-                json!({ "name": format!("{long}x") }).to_string(),
-                "its name and its key have 1010 bytes",
-            ),
-            (
-                json!({ "team": ["a"], "rating": 1 }).to_string(),
-                "its team can't be indexed: it is a list",
-            ),
-            ("[1]".to_owned(), "isn't a JSON object"),
-            ("{".to_owned(), "isn't valid JSON"),
-            ("[".repeat(100_000), "isn't valid JSON"),
-        ];
-        for (text, expected) in cases {
-            let error = put(&seven, &text).await.unwrap_err();
-            assert!(
-                error.contains(expected) && error.contains("players") && error.contains("7"),
-                "{error}"
-            );
-        }
-        let error = put(&key("8"), &json!({ "name": long }).to_string()).await.unwrap_err();
-        assert!(error.contains(r#"record "8": 7 has the same name"#), "{error}");
-        let error = put(&TableKey::from(&b"\x09"[..]), "{}").await.unwrap_err();
-        assert!(error.contains("its key is malformed"), "{error}");
-
-        let error = table.find(&Find::by(["rating"])).await.unwrap_err().to_string();
+#[tokio::test]
+async fn errors_name_the_invalid_record() {
+    let table = Table::new(rows(), "players");
+    assert!(matches!(table.info().await, Err(TableError::NoTable { .. })));
+    table.declare(&Indexes::new().on(["team", "rating"]).unique(["name"])).await.unwrap();
+    let put = async |key: &TableKey, text: &str| {
+        let record = JsonRecord { version: 1, text: text.to_owned() };
+        table.put_all(vec![(key.clone(), record)]).await.map_err(|error| error.to_string())
+    };
+    let long = "x".repeat(TERM_AND_KEY_BYTES_MAX - 11 - 3);
+    let seven = key(&7);
+    assert_eq!(put(&seven, &json!({ "name": long }).to_string()).await, Ok(1));
+    let cases = [
+        (json!({ "name": format!("{long}x") }).to_string(), "its name and its key have 1010 bytes"),
+        (
+            json!({ "team": ["a"], "rating": 1 }).to_string(),
+            "its team can't be indexed: it is a list",
+        ),
+        ("[1]".to_owned(), "isn't a JSON object"),
+        ("{".to_owned(), "isn't valid JSON"),
+        ("[".repeat(100_000), "isn't valid JSON"),
+    ];
+    for (text, expected) in cases {
+        let error = put(&seven, &text).await.unwrap_err();
         assert!(
-            error.contains("no index on rating; it has: team,rating; name (unique)"),
+            error.contains(expected) && error.contains("players") && error.contains("7"),
             "{error}"
         );
-        let too_many = Find::by(["name"]).equal("a").unwrap().equal(&1).unwrap().equal(&2).unwrap();
-        assert!(matches!(
-            table.find(&too_many).await,
-            Err(TableError::Dba(DbaError::Decode { .. }))
-        ));
-        for indexes in [
-            Indexes::new().on(["name"]),
-            Indexes::new().on([""]),
-            Indexes::new().on(Vec::<String>::new()),
-            (0..20).fold(Indexes::new(), |indexes, n| indexes.on([n.to_string()])),
-        ] {
-            let error = table.declare(&indexes).await.unwrap_err();
-            assert!(matches!(error, TableError::Declaration { .. }), "{error}");
-        }
-        assert_eq!(table.info().await.unwrap().len(), 1);
-    });
+    }
+    let error = put(&key("8"), &json!({ "name": long }).to_string()).await.unwrap_err();
+    assert!(error.contains(r#"record "8": 7 has the same name"#), "{error}");
+    let error = put(&TableKey::from(&b"\x09"[..]), "{}").await.unwrap_err();
+    assert!(error.contains("its key is malformed"), "{error}");
+
+    let error = table.find(&Find::by(["rating"])).await.unwrap_err().to_string();
+    assert!(error.contains("no index on rating; it has: team,rating; name (unique)"), "{error}");
+    let too_many = Find::by(["name"]).equal("a").unwrap().equal(&1).unwrap().equal(&2).unwrap();
+    assert!(matches!(table.find(&too_many).await, Err(TableError::Dba(DbaError::Decode { .. }))));
+    for indexes in [
+        Indexes::new().on(["name"]),
+        Indexes::new().on([""]),
+        Indexes::new().on(Vec::<String>::new()),
+        (0..20).fold(Indexes::new(), |indexes, n| indexes.on([n.to_string()])),
+    ] {
+        let error = table.declare(&indexes).await.unwrap_err();
+        assert!(matches!(error, TableError::Declaration { .. }), "{error}");
+    }
+    assert_eq!(table.info().await.unwrap().len(), 1);
 }
 
 /// Each build step uses a new handle, and records are inserted, updated and deleted between the steps.
-#[test]
-fn an_index_is_built_while_records_change() {
-    block_on(async {
-        let rows = rows();
-        let table = Table::new(rows.clone(), "table");
-        table.declare(&Indexes::new()).await.unwrap();
-        let mut model = Model::new();
-        let numbers: Vec<i32> = (0..3_500).collect();
-        let record = |n: i32| json!({ "n": n % 100 });
-        for some in numbers.chunks(250) {
-            let put = some.iter().map(|n| (key(n), record(*n).to_record().unwrap()));
-            table.put_all(put.collect()).await.unwrap();
-            model.extend(some.iter().map(|n| (key(n), record(*n))));
+#[tokio::test]
+async fn an_index_is_built_while_records_change() {
+    let rows = rows();
+    let table = Table::new(rows.clone(), "table");
+    table.declare(&Indexes::new()).await.unwrap();
+    let mut model = Model::new();
+    let numbers: Vec<i32> = (0..3_500).collect();
+    let record = |n: i32| json!({ "n": n % 100 });
+    for some in numbers.chunks(250) {
+        let put = some.iter().map(|n| (key(n), record(*n).to_record().unwrap()));
+        table.put_all(put.collect()).await.unwrap();
+        model.extend(some.iter().map(|n| (key(n), record(*n))));
+    }
+    table.declare(&Indexes::new().on(["n"])).await.unwrap();
+    for step in 0.. {
+        // A command sees the rows through a scope, and writes them in one batch.
+        let scope = Arc::new(Scope::new(*b"table", rows.clone()));
+        let built = Table::new(scope.clone(), "table").build().await.unwrap();
+        rows.write(b"table", scope.take()).await.unwrap();
+        if built == Built::All {
+            assert_eq!(step, 4);
+            break;
         }
-        table.declare(&Indexes::new().on(["n"])).await.unwrap();
-        for step in 0.. {
-            // A command sees the rows through a scope, and writes them in one batch.
-            let scope = Arc::new(Scope::new(*b"table", rows.clone()));
-            let built = Table::new(scope.clone(), "table").build().await.unwrap();
-            rows.write(b"table", scope.take()).await.unwrap();
-            if built == Built::All {
-                assert_eq!(step, 4);
-                break;
-            }
-            for n in [step, 1_500 + step, 3_400 + step, 5_000 + step] {
-                let changed = json!({ "n": 100 + step });
-                table.put_all(vec![(key(&n), changed.to_record().unwrap())]).await.unwrap();
-                model.insert(key(&n), changed);
-                table.delete_all(&[key(&(n + 10))]).await.unwrap();
-                model.remove(&key(&(n + 10)));
-            }
+        for n in [step, 1_500 + step, 3_400 + step, 5_000 + step] {
+            let changed = json!({ "n": 100 + step });
+            table.put_all(vec![(key(&n), changed.to_record().unwrap())]).await.unwrap();
+            model.insert(key(&n), changed);
+            table.delete_all(&[key(&(n + 10))]).await.unwrap();
+            model.remove(&key(&(n + 10)));
         }
-        check(&table, &model).await;
-    });
+    }
+    check(&table, &model).await;
 }
 
-#[test]
-fn a_unique_index_is_not_built_on_equal_records() {
-    block_on(async {
-        let table = Table::new(rows(), "table");
-        table.declare(&Indexes::new()).await.unwrap();
-        let records =
-            [(1, json!({ "name": "a" })), (2, json!({ "name": "b" })), (3, json!({ "name": "a" }))];
-        table.put_all(put_of(&records)).await.unwrap();
-        table.declare(&Indexes::new().unique(["name"])).await.unwrap();
-        let Built::Dropped { index, problem } = table.build().await.unwrap() else { panic!() };
-        assert_eq!(
-            (index.as_str(), problem.as_str()),
-            ("name", "the records 1 and 3 have the same indexed values")
-        );
-        assert_eq!(table.build().await.unwrap(), Built::All);
-        assert!(table.info().await.unwrap().indexes.is_empty());
+#[tokio::test]
+async fn a_unique_index_is_not_built_on_equal_records() {
+    let table = Table::new(rows(), "table");
+    table.declare(&Indexes::new()).await.unwrap();
+    let records =
+        [(1, json!({ "name": "a" })), (2, json!({ "name": "b" })), (3, json!({ "name": "a" }))];
+    table.put_all(put_of(&records)).await.unwrap();
+    table.declare(&Indexes::new().unique(["name"])).await.unwrap();
+    let Built::Dropped { index, problem } = table.build().await.unwrap() else { panic!() };
+    assert_eq!(
+        (index.as_str(), problem.as_str()),
+        ("name", "the records 1 and 3 have the same indexed values")
+    );
+    assert_eq!(table.build().await.unwrap(), Built::All);
+    assert!(table.info().await.unwrap().indexes.is_empty());
 
-        // Two records can swap values, because only the final state is checked.
-        table.put_all(put_of(&[(3, json!({ "name": "c" }))])).await.unwrap();
-        table.declare(&Indexes::new().unique(["name"])).await.unwrap();
-        assert_eq!(table.build().await.unwrap(), Built::More);
-        let swapped = [(1, json!({ "name": "b" })), (2, json!({ "name": "a" }))];
-        table.put_all(put_of(&swapped)).await.unwrap();
-        let twice = [(1, json!({ "name": "x" })), (2, json!({ "name": "x" }))];
-        assert!(matches!(table.put_all(put_of(&twice)).await, Err(TableError::NotUnique { .. })));
-    });
+    // Two records can swap values, because only the final state is checked.
+    table.put_all(put_of(&[(3, json!({ "name": "c" }))])).await.unwrap();
+    table.declare(&Indexes::new().unique(["name"])).await.unwrap();
+    assert_eq!(table.build().await.unwrap(), Built::More);
+    let swapped = [(1, json!({ "name": "b" })), (2, json!({ "name": "a" }))];
+    table.put_all(put_of(&swapped)).await.unwrap();
+    let twice = [(1, json!({ "name": "x" })), (2, json!({ "name": "x" }))];
+    assert!(matches!(table.put_all(put_of(&twice)).await, Err(TableError::NotUnique { .. })));
 }
 
-#[test]
-fn older_records_are_replaced_if_they_are_unchanged() {
-    block_on(async {
-        let table = Table::new(rows(), "table");
-        table.declare(&Indexes::new().on(["n"])).await.unwrap();
-        let of = |version, n: i32| JsonRecord { version, text: json!({ "n": n }).to_string() };
-        for n in 0..1_500 {
-            table.put_all(vec![(key(&n), of(1 + u32::from(n % 300 == 0), n))]).await.unwrap();
+#[tokio::test]
+async fn older_records_are_replaced_if_they_are_unchanged() {
+    let table = Table::new(rows(), "table");
+    table.declare(&Indexes::new().on(["n"])).await.unwrap();
+    let of = |version, n: i32| JsonRecord { version, text: json!({ "n": n }).to_string() };
+    for n in 0..1_500 {
+        table.put_all(vec![(key(&n), of(1 + u32::from(n % 300 == 0), n))]).await.unwrap();
+    }
+    assert_eq!(table.info().await.unwrap().versions, BTreeMap::from([(1, 1_495), (2, 5)]));
+    let (mut after, mut replaced, mut seen) = (None, 0, 0);
+    loop {
+        let page = table.older(2, after.as_ref()).await.unwrap();
+        seen += page.records.len();
+        if let Some((key, _)) = page.records.first() {
+            table.put_all(vec![(key.clone(), of(1, -1))]).await.unwrap();
         }
-        assert_eq!(table.info().await.unwrap().versions, BTreeMap::from([(1, 1_495), (2, 5)]));
-        let (mut after, mut replaced, mut seen) = (None, 0, 0);
-        loop {
-            let page = table.older(2, after.as_ref()).await.unwrap();
-            seen += page.records.len();
-            if let Some((key, _)) = page.records.first() {
-                table.put_all(vec![(key.clone(), of(1, -1))]).await.unwrap();
-            }
-            let new = page.records.iter().map(|(key, record)| Replacement {
-                key: key.clone(),
-                unchanged: Digest::of(record),
-                record: Bytes(of(2, key.decode().unwrap()).to_bytes().unwrap()),
-            });
-            replaced += table.replace_all(new.collect()).await.unwrap();
-            after = page.next;
-            if after.is_none() {
-                break;
-            }
+        let new = page.records.iter().map(|(key, record)| Replacement {
+            key: key.clone(),
+            unchanged: Digest::of(record),
+            record: Bytes(of(2, key.decode().unwrap()).to_bytes().unwrap()),
+        });
+        replaced += table.replace_all(new.collect()).await.unwrap();
+        after = page.next;
+        if after.is_none() {
+            break;
         }
-        assert_eq!(seen, 1_495);
-        assert_eq!(table.info().await.unwrap().versions[&2], 5 + replaced);
-        let changed = found(&table, Find::by(["n"]).equal(&-1).unwrap()).await.unwrap();
-        assert_eq!(changed.len() as u64, 1_495 - replaced);
-    });
+    }
+    assert_eq!(seen, 1_495);
+    assert_eq!(table.info().await.unwrap().versions[&2], 5 + replaced);
+    let changed = found(&table, Find::by(["n"]).equal(&-1).unwrap()).await.unwrap();
+    assert_eq!(changed.len() as u64, 1_495 - replaced);
 }
 
 /// Pins the stored bytes of a table.
-#[test]
-fn the_stored_format_is_stable() {
-    block_on(async {
-        let rows = rows();
-        let table = Table::new(rows.clone(), "table");
-        table
-            .declare(&Indexes::new().on(["team", "rating"]).unique(["name"]).key(["id"]))
-            .await
-            .unwrap();
-        let record = r#"{"id":7,"name":"Saka","team":"A","rating":1.5}"#;
-        let record = JsonRecord { version: 1, text: record.to_owned() };
-        table.put_all(vec![(key(&7), record)]).await.unwrap();
-        let stored = all(rows.stream(b"table", Scan::all())).await;
-        let shown = stored
-            .iter()
-            .map(|row| format!("{} = {}", row.clustering.escape_ascii(), row.value.escape_ascii()));
-        let expected = [
-            // Generation, versions, key, indexes, next index number, dropped indexes.
-            r" = \x01\x05table\x01\x01\x00\x01\x10\x01\x01\x01\x01\x02id\x02\x00\x02\x04team\x06rating\x00\x00\x01\x01\x04name\x01\x00\x02\x00",
-            r#"\x10\x00\x00\x02\xc0\x1c\x00\x00\x00\x00\x00\x00\x80\x00 = \x02\x01{\"id\":7,\"name\":\"Saka\",\"team\":\"A\",\"rating\":1.5}"#,
-            r"\x10\x00\x01\x00\x00\x00\x00\x03A\x00\x01\x02\xbf\xf8\x00\x00\x00\x00\x00\x00\x80\x00\x02\xc0\x1c\x00\x00\x00\x00\x00\x00\x80\x00 = ",
-            r"\x10\x00\x01\x00\x00\x00\x01\x03Saka\x00\x01\x02\xc0\x1c\x00\x00\x00\x00\x00\x00\x80\x00 = ",
-        ];
-        assert_eq!(shown.collect::<Vec<_>>(), expected);
-        let kind = header::type_of(&*rows, b"table").await.unwrap();
-        assert_eq!(kind.as_deref(), Some(Table::TYPE));
-    });
+#[tokio::test]
+async fn the_stored_format_is_stable() {
+    let rows = rows();
+    let table = Table::new(rows.clone(), "table");
+    table
+        .declare(&Indexes::new().on(["team", "rating"]).unique(["name"]).key(["id"]))
+        .await
+        .unwrap();
+    let record = r#"{"id":7,"name":"Saka","team":"A","rating":1.5}"#;
+    let record = JsonRecord { version: 1, text: record.to_owned() };
+    table.put_all(vec![(key(&7), record)]).await.unwrap();
+    let stored = all(rows.stream(b"table", Scan::all())).await;
+    let shown = stored
+        .iter()
+        .map(|row| format!("{} = {}", row.clustering.escape_ascii(), row.value.escape_ascii()));
+    let expected = [
+        // Generation, versions, key, indexes, next index number, dropped indexes.
+        r" = \x01\x05table\x01\x01\x00\x01\x10\x01\x01\x01\x01\x02id\x02\x00\x02\x04team\x06rating\x00\x00\x01\x01\x04name\x01\x00\x02\x00",
+        r#"\x10\x00\x00\x02\xc0\x1c\x00\x00\x00\x00\x00\x00\x80\x00 = \x02\x01{\"id\":7,\"name\":\"Saka\",\"team\":\"A\",\"rating\":1.5}"#,
+        r"\x10\x00\x01\x00\x00\x00\x00\x03A\x00\x01\x02\xbf\xf8\x00\x00\x00\x00\x00\x00\x80\x00\x02\xc0\x1c\x00\x00\x00\x00\x00\x00\x80\x00 = ",
+        r"\x10\x00\x01\x00\x00\x00\x01\x03Saka\x00\x01\x02\xc0\x1c\x00\x00\x00\x00\x00\x00\x80\x00 = ",
+    ];
+    assert_eq!(shown.collect::<Vec<_>>(), expected);
+    let kind = header::type_of(&*rows, b"table").await.unwrap();
+    assert_eq!(kind.as_deref(), Some(Table::TYPE));
 }
