@@ -264,55 +264,25 @@ fn wide(bounds: Bounds) -> Setting {
 
 /// All rules. See [`Rules`](kvs_rng::log::core::Rules).
 const RULES: [Rule<Setting>; 19] = [
-    Rule { name: "promises", off: |it| it.rules.promises = false, scenario: "deposed" },
-    Rule {
-        name: "persisted_answers",
-        off: |it| it.rules.persisted_answers = false,
-        scenario: "replica-crashes",
-    },
-    Rule {
-        name: "persisted_self",
-        off: |it| it.rules.persisted_self = false,
-        scenario: "owner-crashes",
-    },
-    Rule { name: "highest_tail", off: |it| it.rules.highest_tail = false, scenario: "successor" },
-    Rule {
-        name: "epoch_before_length",
-        off: |it| it.rules.epoch_before_length = false,
-        scenario: "longer",
-    },
-    Rule { name: "own_entry_first", off: |it| it.rules.own_entry_first = false, scenario: "older" },
-    Rule { name: "matching_prev", off: |it| it.rules.matching_prev = false, scenario: "histories" },
-    Rule { name: "told_commit", off: |it| it.rules.told_commit = false, scenario: "owner-crashes" },
-    Rule { name: "read_rounds", off: |it| it.rules.read_rounds = false, scenario: "reads" },
-    Rule {
-        name: "unknown_outcomes",
-        off: |it| it.rules.unknown_outcomes = false,
-        scenario: "gives-up",
-    },
-    Rule {
-        name: "joint_majorities",
-        off: |it| it.rules.joint_majorities = false,
-        scenario: "joint",
-    },
-    Rule {
-        name: "newest_layout",
-        off: |it| it.rules.newest_layout = false,
-        scenario: "old-layout",
-    },
-    Rule { name: "own_layout", off: |it| it.rules.own_layout = false, scenario: "returns" },
-    Rule {
-        name: "stages_committed",
-        off: |it| it.rules.stages_committed = false,
-        scenario: "stages",
-    },
-    Rule { name: "joiner_data", off: |it| it.rules.joiner_data = false, scenario: "joiner" },
-    Rule { name: "doubts", off: |it| it.rules.doubts = false, scenario: "power" },
-    Rule { name: "leases", off: |it| it.rules.leases = false, scenario: "leased" },
-    Rule {
-        name: "leases_outlast_starts",
-        off: |it| it.rules.leases_outlast_starts = false,
-        scenario: "granter-crashes",
-    },
-    Rule { name: "new_identity", off: |it| it.rules.new_identity = false, scenario: "wipe" },
+    Rule::new("promises", "deposed", |it| it.rules.promises = false),
+    Rule::new("persisted_answers", "replica-crashes", |it| it.rules.persisted_answers = false),
+    Rule::new("persisted_self", "owner-crashes", |it| it.rules.persisted_self = false),
+    Rule::new("highest_tail", "successor", |it| it.rules.highest_tail = false),
+    Rule::new("epoch_before_length", "longer", |it| it.rules.epoch_before_length = false),
+    Rule::new("own_entry_first", "older", |it| it.rules.own_entry_first = false),
+    Rule::new("matching_prev", "histories", |it| it.rules.matching_prev = false),
+    Rule::new("told_commit", "owner-crashes", |it| it.rules.told_commit = false),
+    Rule::new("read_rounds", "reads", |it| it.rules.read_rounds = false),
+    Rule::new("unknown_outcomes", "gives-up", |it| it.rules.unknown_outcomes = false),
+    Rule::new("joint_majorities", "joint", |it| it.rules.joint_majorities = false),
+    Rule::new("newest_layout", "old-layout", |it| it.rules.newest_layout = false),
+    Rule::new("own_layout", "returns", |it| it.rules.own_layout = false),
+    Rule::new("stages_committed", "stages", |it| it.rules.stages_committed = false),
+    Rule::new("joiner_data", "joiner", |it| it.rules.joiner_data = false),
+    Rule::new("doubts", "power", |it| it.rules.doubts = false),
+    Rule::new("leases", "leased", |it| it.rules.leases = false),
+    Rule::new("leases_outlast_starts", "granter-crashes", |it| {
+        it.rules.leases_outlast_starts = false
+    }),
+    Rule::new("new_identity", "wipe", |it| it.rules.new_identity = false),
 ];

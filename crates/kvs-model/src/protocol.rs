@@ -28,6 +28,13 @@ pub struct Rule<S> {
     pub scenario: &'static str,
 }
 
+impl<S> Rule<S> {
+    /// Creates the rule `name`. `off` disables it, which causes a violation in `scenario`.
+    pub const fn new(name: &'static str, scenario: &'static str, off: fn(&mut S)) -> Self {
+        Self { name, off, scenario }
+    }
+}
+
 impl<S> Protocol<S> {
     /// Returns the setting of the scenario `name`.
     pub fn setting(&self, name: &str) -> Option<S> {

@@ -144,28 +144,12 @@ const ANY: Write = Write { minter: None, deletes: false };
 
 /// All rules. See [`Rules`](super::Rules).
 const RULES: [Rule<Setting>; 8] = [
-    Rule { name: "both_lists", off: |it| it.rules.both_lists = false, scenario: "joiner-writes" },
-    Rule {
-        name: "last_reading",
-        off: |it| it.rules.last_reading = false,
-        scenario: "leaver-writes",
-    },
-    Rule { name: "one_count", off: |it| it.rules.one_count = false, scenario: "leaver-writes" },
-    Rule {
-        name: "entered_on_disk",
-        off: |it| it.rules.entered_on_disk = false,
-        scenario: "old-replica-crashes",
-    },
-    Rule { name: "fence", off: |it| it.rules.fence = false, scenario: "leaver-writes" },
-    Rule { name: "marks_first", off: |it| it.rules.marks_first = false, scenario: "delete" },
-    Rule {
-        name: "fresh_repairs",
-        off: |it| it.rules.fresh_repairs = false,
-        scenario: "late-repair",
-    },
-    Rule {
-        name: "empty_joiners",
-        off: |it| it.rules.empty_joiners = false,
-        scenario: "old-replica-returns",
-    },
+    Rule::new("both_lists", "joiner-writes", |it| it.rules.both_lists = false),
+    Rule::new("last_reading", "leaver-writes", |it| it.rules.last_reading = false),
+    Rule::new("one_count", "leaver-writes", |it| it.rules.one_count = false),
+    Rule::new("entered_on_disk", "old-replica-crashes", |it| it.rules.entered_on_disk = false),
+    Rule::new("fence", "leaver-writes", |it| it.rules.fence = false),
+    Rule::new("marks_first", "delete", |it| it.rules.marks_first = false),
+    Rule::new("fresh_repairs", "late-repair", |it| it.rules.fresh_repairs = false),
+    Rule::new("empty_joiners", "old-replica-returns", |it| it.rules.empty_joiners = false),
 ];
