@@ -35,8 +35,7 @@ enum Extent {
 
 impl Kvs {
     /// Removes all entities, full-text indexes and files, with one log entry per bucket. Records and users stay.
-    /// Returns `false`,
-    /// having changed nothing, unless this is a node of a cluster at feature level 2.
+    /// Returns `false`, having changed nothing, unless this is a node of a cluster at feature level 2.
     ///
     /// # Errors
     /// [`DbaError::Halfway`] if some entities may be removed. Repeating the call removes the rest.

@@ -74,8 +74,7 @@ async fn fields_and_documents_are_checked() {
     }
 
     let fields = Fields::new().text("team.name").integer("rating").keyword("tags");
-    let index: Index<serde_json::Value> =
-        indexes.open("any", files(&store, "any"), Some(&fields)).await.unwrap();
+    let index = json_index(&fields).await;
     let good =
         json!({ "team": { "name": "Wien" }, "tags": ["a b", "c"], "rating": null, "more": 1.5 });
     index.put([("good", &good)]).await.unwrap();

@@ -10,12 +10,14 @@ use kvs_search::{Answer, Attribute, HashSchema, News, Remote, Request, Source};
 
 use super::*;
 
-/// A store with one hash.
+/// A store with one hash and no tables.
 #[derive(Default)]
-struct OneHash {
+pub(super) struct OneHash {
     /// The generation of the subscribed index.
     subscribed: Mutex<Option<u32>>,
     is_dirty: AtomicBool,
+    /// Whether the store is at feature level 1.
+    pub(super) is_old: AtomicBool,
 }
 
 #[async_trait]
@@ -55,6 +57,10 @@ impl Source for OneHash {
     async fn seen_of_hashes(&self, _: u32, _: News) -> Result<()> {
         self.is_dirty.store(false, Ordering::SeqCst);
         Ok(())
+    }
+
+    async fn is_upgraded(&self, _: &str) -> Result<bool> {
+        Ok(!self.is_old.load(Ordering::SeqCst))
     }
 }
 

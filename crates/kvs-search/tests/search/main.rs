@@ -91,6 +91,13 @@ async fn open(store: &Shared, copies: Copies) -> Result<Index<Match>> {
     indexes.open("matches", files(store, "matches"), Some(&fields())).await
 }
 
+/// Creates an index of JSON documents in a new store.
+async fn json_index(fields: &Fields) -> Index<serde_json::Value> {
+    let store = Shared::memory();
+    let indexes = Indexes::new(Copies::in_memory(), store.env().clone());
+    indexes.open("any", files(&store, "any"), Some(fields)).await.unwrap()
+}
+
 /// Lists all files in a directory, recursively.
 fn all_files(dir: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());

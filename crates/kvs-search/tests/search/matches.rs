@@ -81,9 +81,7 @@ async fn check(index: &Index<Match>, matches: &[Match], place: &str) {
 #[tokio::test]
 async fn queries_agree_with_a_brute_force_scan() {
     let dir = tempfile::tempdir().unwrap();
-    let engine = kvs_core::engine::fs::Fs::open(dir.path()).unwrap();
-    let store = Store::new(engine, kvs_core::Durability::Os, kvs_core::env::Env::system());
-    let store = Shared::new(store);
+    let store = Shared::dir(dir.path());
     let matches = matches();
     let index = open(&store, store.copies()).await.unwrap();
     index.put(matches.iter().map(|one| (one.key(), one))).await.unwrap();

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use kvs_search::{Language, SearchError};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::matches::{any_word, plain};
 use super::*;
@@ -54,11 +54,8 @@ async fn matches_come_in_the_order_of_a_field() {
 
 #[tokio::test]
 async fn numbers_may_have_a_fraction() {
-    let store = Shared::memory();
-    let indexes = Indexes::new(Copies::in_memory(), store.env().clone());
     let fields = Fields::new().number("rating");
-    let index: Index<Value> =
-        indexes.open("any", files(&store, "any"), Some(&fields)).await.unwrap();
+    let index = json_index(&fields).await;
     let ratings = [json!(88.5), json!(9), json!(-3.25), json!(-0.0), json!(1e300), json!(null)];
     for (key, rating) in ratings.iter().enumerate() {
         index.put([(key.to_string(), json!({ "rating": rating }))]).await.unwrap();
@@ -130,11 +127,8 @@ async fn fuzzy_terms_match_similar_words() {
 
 #[tokio::test]
 async fn query_words_are_highlighted() {
-    let store = Shared::memory();
-    let indexes = Indexes::new(Copies::in_memory(), store.env().clone());
     let fields = Fields::new().text("title").text_in("report", Language::English).keyword("team");
-    let index: Index<Value> =
-        indexes.open("any", files(&store, "any"), Some(&fields)).await.unwrap();
+    let index = json_index(&fields).await;
     let long = "Nothing happened. ".repeat(50);
     let one = json!({
         "title": "1. FC Köln & M'gladbach", "team": "Köln",
@@ -168,11 +162,8 @@ async fn query_words_are_highlighted() {
 
 #[tokio::test]
 async fn words_are_found_however_their_accents_are_written() {
-    let store = Shared::memory();
-    let indexes = Indexes::new(Copies::in_memory(), store.env().clone());
     let fields = Fields::new().text("name").keyword("city");
-    let index: Index<Value> =
-        indexes.open("any", files(&store, "any"), Some(&fields)).await.unwrap();
+    let index = json_index(&fields).await;
     let cities = ["İstanbul", "Mu\u{308}nchen", "Πάτρας"];
     let clubs = cities.map(|city| (city, json!({ "name": format!("FK {city} 1"), "city": city })));
     index.put(clubs).await.unwrap();

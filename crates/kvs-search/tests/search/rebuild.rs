@@ -1,46 +1,19 @@
 //! Indexes with the old text analysis, and their rebuild.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
-use async_trait::async_trait;
 use kvs_core::env::spawn;
-use kvs_search::{News, Source};
 use serde_json::{Value, json};
 
+use super::following::OneHash;
 use super::text::keys;
 use super::*;
-
-/// A store without tables whose feature level can be raised.
-#[derive(Default)]
-struct Ring(AtomicBool);
-
-#[async_trait]
-impl Source for Ring {
-    async fn begin(&self, _: &str, _: &str, _: u32) -> Result<()> {
-        Ok(())
-    }
-
-    async fn end(&self, _: &str, _: &str) -> Result<()> {
-        Ok(())
-    }
-
-    async fn news(&self, _: &str, _: &str) -> Result<Option<News>> {
-        Ok(None)
-    }
-
-    async fn seen(&self, _: &str, _: &str, _: News) -> Result<()> {
-        Ok(())
-    }
-
-    async fn is_upgraded(&self, _: &str) -> Result<bool> {
-        Ok(self.0.load(Ordering::SeqCst))
-    }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rebuild_keeps_concurrent_writes() {
     let temp = tempfile::tempdir().unwrap();
-    let (store, ring) = (Shared::dir(temp.path()), Arc::new(Ring::default()));
+    let (store, ring) = (Shared::dir(temp.path()), Arc::new(OneHash::default()));
+    ring.is_old.store(true, Ordering::SeqCst);
     let indexes = Indexes::new(store.copies(), store.env().clone()).source(ring.clone());
     let fields = Fields::new().text("title");
     let index: Index<Value> =
@@ -54,7 +27,7 @@ async fn a_rebuild_keeps_concurrent_writes() {
     let refused = index.rebuild().await.unwrap_err().to_string();
     assert!(refused.contains("kvs ring upgrade"), "{refused}");
 
-    ring.0.store(true, Ordering::SeqCst);
+    ring.is_old.store(false, Ordering::SeqCst);
     let rebuilt = index.clone();
     let (rebuild, mut writes) = (spawn(async move { rebuilt.rebuild().await }), 0);
     while writes < 500 && (writes == 0 || !rebuild.is_finished()) {
@@ -72,7 +45,7 @@ async fn a_rebuild_keeps_concurrent_writes() {
     assert_eq!(index.verify().await.unwrap().documents, 503);
 
     // As after a restore into a ring that isn't upgraded.
-    ring.0.store(false, Ordering::SeqCst);
+    ring.is_old.store(true, Ordering::SeqCst);
     indexes.downgrade("any", files(&store, "any")).await.unwrap();
     assert_eq!((index.analysis().await.unwrap(), index.len().await.unwrap()), (Some(1), 503));
 }

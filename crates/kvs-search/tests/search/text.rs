@@ -9,9 +9,7 @@ use super::*;
 
 /// Indexes the documents in two segments, with their titles as keys.
 async fn indexed(fields: Fields, documents: Vec<Value>) -> Index<Value> {
-    let store = Shared::memory();
-    let indexes = Indexes::new(Copies::in_memory(), store.env().clone());
-    let index = indexes.open("any", files(&store, "any"), Some(&fields)).await.unwrap();
+    let index = json_index(&fields).await;
     for part in documents.chunks(documents.len().div_ceil(2)) {
         index.put(part.iter().map(|it| (it["title"].as_str().unwrap(), it))).await.unwrap();
     }

@@ -44,10 +44,8 @@ async fn a_store_round_trips_through_an_archive() {
 
     let copy = Kvs::memory();
     let seen = Arc::new(Mutex::new(Vec::new()));
-    let progress = {
-        let seen = seen.clone();
-        move |progress| seen.lock().unwrap().push(progress)
-    };
+    let sink = seen.clone();
+    let progress = move |progress| sink.lock().unwrap().push(progress);
     assert_eq!(copy.load(&path, progress).await.unwrap(), saved);
     assert_eq!(contents(&copy).await, contents(&kvs).await);
     let last = seen.lock().unwrap().last().copied();

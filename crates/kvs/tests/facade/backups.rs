@@ -162,9 +162,7 @@ async fn indexes_agree_with_the_data_after_a_restore_into_the_same_cluster() {
     for archive in [&second, &first] {
         put(1, "blue").await;
         put(2, "blue").await;
-        while found("blue").await != (2, 2) {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
+        kvs_testkit::eventually(async || found("blue").await == (2, 2)).await;
         kvs.load(archive, |_| {}).await.unwrap();
         // The restore replaces the whole table, but leaves the hash that the archive lacks.
         assert_eq!((found("red").await, found("blue").await), ((1, 1), (1, 0)));

@@ -38,9 +38,7 @@ async fn files_are_written_and_read_while_the_owner_of_their_directory_dies() {
         [both.0, both.1].concat()
     };
     let dying = async {
-        while appended.get() < PIECES / 2 {
-            sleep(PAUSE).await;
-        }
+        kvs_testkit::eventually(async || appended.get() >= PIECES / 2).await;
         drop(owner);
     };
     let reading = async {

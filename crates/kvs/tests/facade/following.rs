@@ -1,7 +1,7 @@
 //! Full-text indexes that follow tables.
 
 use std::collections::BTreeMap;
-use std::future::{IntoFuture, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
@@ -29,6 +29,18 @@ fn step() -> impl Strategy<Value = Step> {
         2 => Just(Step::Search),
         4 => (0..2_000_u16).prop_map(Step::CancelledSearch),
     ]
+}
+
+/// Polls `future` up to `polls` times, and then drops it. Returns whether it finished.
+pub(crate) async fn cancel_after(polls: u32, future: impl IntoFuture) -> bool {
+    let mut future = pin!(future.into_future());
+    for _ in 0..polls {
+        if poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await.is_ready() {
+            return true;
+        }
+        tokio::task::yield_now().await;
+    }
+    false
 }
 
 async fn found(index: &Index<Value>) -> BTreeMap<String, Value> {
@@ -70,14 +82,7 @@ proptest! {
                     }
                     Step::Search => assert_eq!(found(&index).await, model),
                     Step::CancelledSearch(polls) => {
-                        let mut search = pin!(index.search("*").into_future());
-                        for _ in 0..polls {
-                            let polled = poll_fn(|context| Poll::Ready(search.as_mut().poll(context)));
-                            if polled.await.is_ready() {
-                                break;
-                            }
-                            tokio::task::yield_now().await;
-                        }
+                        cancel_after(polls.into(), index.search("*")).await;
                     }
                 }
             }

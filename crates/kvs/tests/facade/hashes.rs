@@ -1,9 +1,6 @@
 //! Full-text indexes that follow hashes.
 
 use std::collections::BTreeMap;
-use std::future::poll_fn;
-use std::pin::pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
@@ -12,6 +9,8 @@ use kvs::search::{Attribute, HashQuery, HashSchema, Index, SearchError};
 use kvs::{Error, Expiry, Kvs, Raw};
 use proptest::prelude::*;
 use serde_json::Value;
+
+use crate::following::cancel_after;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -51,6 +50,10 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
+fn schema() -> HashSchema {
+    HashSchema::new(["h:"]).with(Attribute::numeric("n"))
+}
+
 fn named(name: u8) -> String {
     format!("h:{name}")
 }
@@ -78,8 +81,7 @@ proptest! {
             hash(9).put("n", &text(9)).await.unwrap();
             kvs.hash::<Raw>("other").put("n", &text(9)).await.unwrap();
             let mut model = BTreeMap::from([(9, 9)]);
-            let schema = HashSchema::new(["h:"]).with(Attribute::numeric("n"));
-            let index = kvs.index_of_hashes("hashes", &schema).await.unwrap();
+            let index = kvs.index_of_hashes("hashes", &schema()).await.unwrap();
             for step in steps.into_iter().chain([Step::Search]) {
                 match step {
                     Step::Put(name, n) => {
@@ -144,14 +146,7 @@ proptest! {
                         }
                     }
                     Step::CancelledSearch(polls) => {
-                        let mut search = pin!(index.search_hashes(HashQuery::new("*")));
-                        for _ in 0..polls {
-                            let polled = poll_fn(|context| Poll::Ready(search.as_mut().poll(context)));
-                            if polled.await.is_ready() {
-                                break;
-                            }
-                            tokio::task::yield_now().await;
-                        }
+                        cancel_after(polls.into(), index.search_hashes(HashQuery::new("*"))).await;
                     }
                 }
             }
@@ -163,7 +158,6 @@ proptest! {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_index_misses_no_concurrently_created_hash() {
     let kvs = Kvs::memory();
-    let schema = HashSchema::new(["h:"]).with(Attribute::numeric("n"));
     for round in 0..20 {
         let clients = (0..8).map(|client| {
             let kvs = kvs.clone();
@@ -175,7 +169,7 @@ async fn an_index_misses_no_concurrently_created_hash() {
             })
         });
         let clients: Vec<_> = clients.collect();
-        let index = kvs.index_of_hashes("hashes", &schema).await.unwrap();
+        let index = kvs.index_of_hashes("hashes", &schema()).await.unwrap();
         for client in clients {
             client.await.unwrap();
         }
@@ -188,8 +182,7 @@ async fn an_index_misses_no_concurrently_created_hash() {
 #[tokio::test]
 async fn expired_hashes_leave_the_index() {
     let kvs = Kvs::memory();
-    let schema = HashSchema::new(["h:"]).with(Attribute::numeric("n"));
-    let index = kvs.index_of_hashes("i", &schema).await.unwrap();
+    let index = kvs.index_of_hashes("i", &schema()).await.unwrap();
     let hashes = ["h:1", "h:2"].map(|name| kvs.hash::<Raw>(name));
     for hash in &hashes {
         hash.put("n", &Raw(b"1".to_vec())).await.unwrap();
@@ -208,23 +201,22 @@ async fn expired_hashes_leave_the_index() {
 async fn an_index_includes_restored_hashes() {
     let temp = tempfile::tempdir().unwrap();
     let archive = temp.path().join("archive");
-    let schema = HashSchema::new(["h:"]).with(Attribute::numeric("n"));
     let put = async |kvs: &Kvs, name: &str, n: &str| {
         kvs.hash::<Raw>(name).put("n", &Raw(n.as_bytes().to_vec())).await.unwrap();
     };
     let (saved, kvs) = (Kvs::memory(), Kvs::memory());
     put(&saved, "h:1", "1").await;
     put(&saved, "h:2", "1").await;
-    saved.index_of_hashes("theirs", &schema).await.unwrap();
+    saved.index_of_hashes("theirs", &schema()).await.unwrap();
     saved.save(&archive, |_| {}).await.unwrap();
 
     put(&kvs, "h:2", "2").await;
     put(&kvs, "h:3", "1").await;
-    let ours = kvs.index_of_hashes("ours", &schema).await.unwrap();
+    let ours = kvs.index_of_hashes("ours", &schema()).await.unwrap();
     kvs.load(&archive, |_| {}).await.unwrap();
     // This deletion is not in the change log.
     kvs.hash::<Raw>("h:3").clear().await.unwrap();
-    let theirs = kvs.index_of_hashes("theirs", &schema).await.unwrap();
+    let theirs = kvs.index_of_hashes("theirs", &schema()).await.unwrap();
     for _ in 0..2 {
         for index in [&ours, &theirs] {
             assert_eq!(found(index, "@n:[1 1]").await, ["h:1", "h:2"]);
@@ -293,11 +285,10 @@ async fn dropped_indexes_leave_no_change_log_rows() {
     let temp = tempfile::tempdir().unwrap();
     let archive = temp.path().join("archive");
     let kvs = Kvs::memory();
-    let schema = HashSchema::new(["h:"]).with(Attribute::numeric("n"));
     for name in ["h:1", "h:2"] {
         kvs.hash::<Raw>(name).put("n", &Raw(b"1".to_vec())).await.unwrap();
     }
-    let index = kvs.index_of_hashes("i", &schema).await.unwrap();
+    let index = kvs.index_of_hashes("i", &schema()).await.unwrap();
     kvs.save(&archive, |_| {}).await.unwrap();
     kvs.hash::<Raw>("h:3").put("n", &Raw(b"1".to_vec())).await.unwrap();
     assert_eq!(change_log_rows(&kvs).await, 2);
@@ -311,17 +302,7 @@ async fn dropped_indexes_leave_no_change_log_rows() {
     let (mut polls, mut is_done) = (0, false);
     while !is_done {
         polls += polls / 4 + 1;
-        {
-            let mut making = pin!(kvs.index_of_hashes("i", &schema));
-            for _ in 0..polls {
-                let polled = poll_fn(|context| Poll::Ready(making.as_mut().poll(context)));
-                is_done = polled.await.is_ready();
-                if is_done {
-                    break;
-                }
-                tokio::task::yield_now().await;
-            }
-        }
+        is_done = cancel_after(polls, kvs.index_of_hashes("i", &schema())).await;
         // Either the index exists and can be dropped, or nothing is left.
         let is_made = !kvs.indexes().await.unwrap().is_empty();
         assert_eq!(is_made, kvs.remove_index("i").await.unwrap());
