@@ -1,4 +1,4 @@
-//! Stands in for S3 storage in a build without the `server` feature.
+//! Stands in for S3 storage in a build without the `s3` feature.
 
 use std::fs::File;
 use std::io;

@@ -2,7 +2,7 @@
 //!
 //! Archives are transferred in parts, so memory use and the length of a request don't depend on their size.
 //!
-//! - [`transport`]: retries. [`backoff`]: the pauses between them. [`xml`]: errors and listings.
+//! - [`transport`]: retries. [`retries`]: the pauses between them. [`xml`]: errors and listings.
 
 #[cfg(test)]
 mod mock;
@@ -12,8 +12,10 @@ mod tests;
 mod transport;
 mod xml;
 
+use std::error::Error;
 use std::fs::File;
 use std::io::{self, ErrorKind};
+use std::iter::successors;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -28,6 +30,7 @@ use kvs::env::blocking;
 use kvs_frontend::error::{Failure, Result, one_line};
 use object_store::ClientConfigKey::{NoSystemCertificates, ReadTimeout, Timeout};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Setting};
+use object_store::client::HttpError;
 use object_store::path::Path as Key;
 use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, RetryConfig};
 use tokio::time::sleep;
@@ -72,7 +75,8 @@ impl Bucket {
     ) -> Result<Self> {
         let refused = |problem| Failure::Refused(format!("cannot use s3://{bucket}: {problem}"));
         let builder = configure(args, variables).map_err(refused)?;
-        // The HTTP client needs a process-wide provider. This fails if one is already installed.
+        // The library builds its HTTP client with the process-wide provider, and accepts no other. This
+        // fails if one is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let builder = builder.with_http_connector(Connector(retries.clone()));
         let client = builder.with_bucket_name(bucket).build();
@@ -138,8 +142,7 @@ impl Bucket {
         let before = self.size_and_etag(key).await?;
         let Err(error) = upload.complete().await.map_err(explain) else { return Ok(()) };
         // The server may still be assembling the object for an earlier attempt.
-        let may_appear =
-            error.kind() == ErrorKind::NotFound || error.to_string().contains("NoSuchUpload");
+        let may_appear = error.kind() == ErrorKind::NotFound;
         let mut retries = self.retries.clone();
         while let Ok(now) = self.size_and_etag(key).await {
             if now != before && now.is_some_and(|(stored, _)| stored == size) {
@@ -323,15 +326,22 @@ fn ok_if_missing(deleted: object_store::Result<()>) -> io::Result<()> {
 fn explain(error: object_store::Error) -> io::Error {
     use object_store::Error::{NotFound, PermissionDenied, Unauthenticated};
 
-    let cause =
-        xml::summarize_error(&one_line(std::error::Error::source(&error).unwrap_or(&error)));
-    let denied = (ErrorKind::PermissionDenied, "access is denied; check the credentials");
-    let (kind, summary) = match error {
-        NotFound { .. } => (ErrorKind::NotFound, "the bucket or the object does not exist"),
-        PermissionDenied { .. } | Unauthenticated { .. } => denied,
-        // The library doesn't classify the errors of a listing.
-        _ if cause.contains("status code: 401") || cause.contains("status code: 403") => denied,
-        _ => (ErrorKind::Other, "the object store failed or is unreachable"),
+    let cause = xml::summarize_error(&one_line(error.source().unwrap_or(&error)));
+    let kind = match &error {
+        NotFound { .. } => ErrorKind::NotFound,
+        PermissionDenied { .. } | Unauthenticated { .. } => ErrorKind::PermissionDenied,
+        _ => transport_error(&error).map_or(ErrorKind::Other, io::Error::kind),
+    };
+    let summary = match kind {
+        ErrorKind::NotFound => "the bucket or the object does not exist",
+        ErrorKind::PermissionDenied => "access is denied; check the credentials",
+        _ => "the object store failed or is unreachable",
     };
     io::Error::new(kind, format!("{summary}: {cause}"))
+}
+
+/// Returns the error of the [`transport`] that caused `error`, if there is one.
+fn transport_error(error: &object_store::Error) -> Option<&io::Error> {
+    let mut causes = successors(error.source(), |&cause| cause.source());
+    causes.find(|cause| cause.is::<HttpError>())?.source()?.downcast_ref()
 }

@@ -239,10 +239,10 @@ fn invalid_settings_are_refused_without_quoting_them() {
     }
 }
 
-#[test]
-fn a_forbidden_listing_blames_the_credentials() {
-    let source = "Server returned non-2xx status code: 403 Forbidden: ".into();
-    let error = explain(object_store::Error::Generic { store: "S3", source });
+#[tokio::test]
+async fn a_forbidden_listing_blames_the_credentials() {
+    let server = Mock::start(|_, _| Some(Fault::Error(403, "AccessDenied"))).await;
+    let error = list(patient(&server)).await.unwrap_err();
     assert!(error.to_string().starts_with("access is denied"), "{error}");
 }
 

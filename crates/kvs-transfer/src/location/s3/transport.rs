@@ -4,6 +4,7 @@
 //! `400 RequestTimeout`, and most errors inside a 200. Repeating a request loses no data: at worst it leaves an empty
 //! multipart upload behind.
 
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -31,7 +32,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 const TRANSIENT_CODES: &[&str] =
     &["InternalError", "OperationAborted", "RequestTimeout", "ServiceUnavailable", "SlowDown"];
 
-/// Creates the library's HTTP clients, each with this backoff.
+/// Creates the library's HTTP clients, each with these retries.
 #[derive(Debug)]
 pub(super) struct Connector(pub(super) Retries);
 
@@ -57,7 +58,8 @@ struct Transport {
 enum Problem {
     /// A retry may succeed.
     Transient(String),
-    Permanent(String),
+    /// The library returns this error as a source of its own, so its kind reaches the caller.
+    Permanent(io::Error),
 }
 
 impl From<HttpError> for Problem {
@@ -81,11 +83,11 @@ impl HttpService for Transport {
                 self.warn_of_retries(request.method(), &error);
             }
             if !retries.wait().await {
-                break format!("gave up after attempt {attempts}: {error}");
+                break io::Error::other(format!("gave up after attempt {attempts}: {error}"));
             }
             tracing::info!(target: TARGET, method = %request.method(), attempts, error, "retrying an S3 request");
         };
-        Err(HttpError::new_boxed(HttpErrorKind::Unknown, problem.into()))
+        Err(HttpError::new(HttpErrorKind::Unknown, problem))
     }
 }
 
@@ -108,13 +110,13 @@ impl Transport {
         while let Some(chunk) = chunks.try_next().await? {
             if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
                 let problem = format!("the response exceeds {RESPONSE_BYTES_MAX} bytes");
-                return Err(Problem::Permanent(problem));
+                return Err(Problem::Permanent(io::Error::other(problem)));
             }
             body.extend_from_slice(&chunk);
         }
         if expects_document || !head.status.is_success() {
             let text = String::from_utf8_lossy(&body);
-            check(head.status, &text)?;
+            check(head.status, &text, expects_document)?;
             if is_listing {
                 body = xml::without_odd_keys(&text).into_bytes();
             }
@@ -124,18 +126,24 @@ impl Transport {
 }
 
 /// Finds the errors that are worth a retry, and those inside a 200. S3 sends that status before it completes an upload.
-/// All other errors are left to the library, which classifies them by status.
-fn check(status: StatusCode, body: &str) -> Result<(), Problem> {
+/// Most other errors are left to the library, which classifies them by status.
+fn check(status: StatusCode, body: &str, expects_document: bool) -> Result<(), Problem> {
     let document = xml::root(body);
     let is_error = document.starts_with("<Error");
     let code = xml::element(document, "Code").filter(|_| is_error);
     let summary = || xml::summarize_error(&format!("status {status}: {document}"));
+    let permanent = |kind| Err(Problem::Permanent(io::Error::new(kind, summary())));
     if is_transient(status) || code.is_some_and(|code| TRANSIENT_CODES.contains(&code)) {
         Err(Problem::Transient(summary()))
     } else if status.is_success() && document.is_empty() {
         Err(Problem::Transient(format!("status {status}, but the response has no result")))
+    } else if code == Some("NoSuchUpload") && status != StatusCode::NOT_FOUND {
+        permanent(ErrorKind::NotFound)
     } else if status.is_success() && is_error {
-        Err(Problem::Permanent(summary()))
+        permanent(ErrorKind::Other)
+    } else if expects_document && matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+        // The library doesn't classify the errors of a listing, or of a request for credentials.
+        permanent(ErrorKind::PermissionDenied)
     } else {
         Ok(())
     }
