@@ -111,7 +111,7 @@ impl Builder {
     pub async fn start(self) -> Result<Server, ServeError> {
         let kvs = self.store.clone();
         let name = kvs.node().and_then(|it| Some(it.layout()?.member(it.id())?.name.clone()));
-        self.open().await?.serve(kvs, name.unwrap_or_default()).await
+        self.open().await?.serve(kvs, name.unwrap_or_else(|| "embedded".to_owned())).await
     }
 }
 

@@ -1,5 +1,6 @@
 //! Claims the backups that are due, and runs them.
 
+use std::fmt::Display;
 use std::io;
 use std::path::PathBuf;
 use std::pin::pin;
@@ -86,8 +87,9 @@ impl Runner {
             );
         }
         // A crash leaves the archive behind, finished or not, and this node may not run another backup for a long time.
-        let staged = self.staging_path();
-        drop([staged.with_extension("zip.partial"), staged].map(StagedFile));
+        if let Some(node) = self.kvs.node() {
+            self.delete_staged(node.id());
+        }
         let (mut timer, mut errors) = (ClaimTimer::default(), 0);
         loop {
             let next = async {
@@ -119,6 +121,7 @@ impl Runner {
         let claim = |state: &mut BackupState| {
             let now_ms = self.backups.now_ms();
             if let Some(lapsed) = state.claim.take_if(|claim| timer.has_lapsed(claim)) {
+                self.delete_staged(lapsed.id);
                 let error = "the node stopped responding during the backup".to_owned();
                 state.record_failure(FailedBackup {
                     node: lapsed.backup.node,
@@ -155,7 +158,7 @@ impl Runner {
                 () = self.renew(claim.id) => Interruption::TakenOver,
             });
         };
-        let attempt = self.attempt(&name, claim.backup.started_ms, interrupted).await;
+        let attempt = self.attempt(&name, claim, interrupted).await;
         let error = match (attempt, interruption) {
             (Ok(good), _) => {
                 tracing::info!(
@@ -208,11 +211,15 @@ impl Runner {
     async fn attempt(
         &self,
         name: &BackupName,
-        started_ms: u64,
+        claim: &Claim,
         stop: impl Future<Output = ()>,
     ) -> io::Result<GoodBackup> {
         let (mut stop, name) = (pin!(stop), name.to_string());
-        let staged = StagedFile(self.staging_path());
+        // An embedded store has no node id, but it finds the claim again after a crash.
+        let staged = StagedFile(match self.kvs.node() {
+            Some(node) => self.staging_path(node.id()),
+            None => self.staging_path(claim.id),
+        });
         let (rows, size) = until(stop.as_mut(), self.write(&staged)).await?;
         let location = match &self.schedule.to {
             Destination::Directory { location, .. } => {
@@ -227,15 +234,19 @@ impl Runner {
                 name
             }
         };
-        let (node, finished_ms) = (self.node.clone(), self.backups.now_ms());
-        Ok(GoodBackup { location, node, started_ms, finished_ms, size, rows })
+        let (started_ms, finished_ms) = (claim.backup.started_ms, self.backups.now_ms());
+        Ok(GoodBackup { location, node: self.node.clone(), started_ms, finished_ms, size, rows })
     }
 
-    /// Returns the file in which this node writes an archive. Several nodes and embedded stores may share the directory.
-    fn staging_path(&self) -> PathBuf {
-        let random = || format!("{:016x}", Env::system().random.next_u64());
-        let node = self.kvs.node().map_or_else(random, |node| node.id().to_string());
-        self.schedule.staging_dir.join(format!(".scheduled-{node}.zip"))
+    /// Returns the file in which the node or claim `id` writes an archive. Several stores may share the directory.
+    fn staging_path(&self, id: impl Display) -> PathBuf {
+        self.schedule.staging_dir.join(format!(".scheduled-{id}.zip"))
+    }
+
+    /// Deletes the archive, finished or not, that the node or claim `id` left behind.
+    fn delete_staged(&self, id: impl Display) {
+        let staged = self.staging_path(id);
+        drop([staged.with_extension("zip.partial"), staged].map(StagedFile));
     }
 
     /// Writes and verifies the archive, without ever blocking writes. Returns its numbers of rows and bytes.
@@ -333,5 +344,20 @@ mod tests {
             sleep(CLAIM_TIMEOUT / 2).await;
         }
         assert!(timer.has_lapsed(&claim));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_embedded_store_deletes_the_archive_of_a_lapsed_claim() {
+        let (dir, kvs) = (tempfile::tempdir().unwrap(), Kvs::memory());
+        let schedule = BackupSchedule::to_command("cat").unwrap().staging_dir(dir.path());
+        let backups = Backups::new(kvs.clone(), None);
+        let runner = Runner { kvs, backups, schedule, node: String::new() };
+        let mut timer = ClaimTimer::default();
+        let crashed = runner.claim(&mut timer).await.unwrap().unwrap();
+        let staged = runner.staging_path(crashed.id);
+        std::fs::write(&staged, "").unwrap();
+        assert!(runner.claim(&mut timer).await.unwrap().is_none() && staged.exists());
+        sleep(CLAIM_TIMEOUT).await;
+        assert!(runner.claim(&mut timer).await.unwrap().is_some() && !staged.exists());
     }
 }
