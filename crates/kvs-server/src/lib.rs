@@ -29,6 +29,9 @@
 //! changes neither the umask nor the open-file limit. It logs with `tracing` and records with `metrics`; `/metrics` is empty
 //! unless the program calls [`install_metrics`]. A process may run several servers, each on its own store.
 //!
+//! The exceptions are two process-wide cryptography providers, which are installed unless the program has set its own: that
+//! of `rustls` for backups to S3, and that of `jsonwebtoken` for token keys.
+//!
 //! The crates `kvs-redis` and `kvs-http` each provide one port without the other. This package also has the `kvs` binary,
 //! whose `kvs serve` uses the same [`Builder`]. Hidden items serve that binary, and may change in any release.
 

@@ -62,7 +62,7 @@ pub enum ScheduleError {
 
 impl BackupSchedule {
     /// Creates a daily schedule that keeps seven archives in a directory, which need not exist yet, or under
-    /// `s3://BUCKET/PREFIX`.
+    /// `s3://BUCKET/PREFIX`. S3 installs `ring` as the process-wide provider of `rustls`, unless one is set.
     ///
     /// # Errors
     /// [`ScheduleError::Destination`].

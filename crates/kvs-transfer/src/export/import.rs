@@ -36,7 +36,7 @@ pub struct ImportOptions {
     pub key: Vec<String>,
     /// The column of a value.
     pub value: Option<String>,
-    /// The column of a feed entry's time, or of a score's.
+    /// The column of a feed entry's time.
     pub time: Option<String>,
     /// Whether the entries of a feed's export get new numbers and times.
     pub append: bool,

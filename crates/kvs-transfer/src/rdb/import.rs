@@ -47,7 +47,8 @@ pub struct Imported {
 
 /// Imports the RDB file at `path`, after checking all of it. Each key appears at once, and with its TTL.
 ///
-/// See the [module](super) for an example.
+/// The path `-` means stdin. Large keys are first built in a temporary directory, so they need a build of `kvs` with an
+/// on-disk backend. See the [module](super) for an example.
 ///
 /// # Errors
 /// After [`Error::Incomplete`](Failure::Incomplete), some keys are imported, and the message says how to resume. After any
