@@ -4,36 +4,15 @@ use std::fmt::Display;
 use std::future::pending;
 use std::path::Path;
 
+use kvs::Kvs;
 use kvs::env::{Env, blocking};
-use kvs::{Database, Kvs};
 use kvs_frontend::error::{Failure, Result};
 
 use super::check::{Report, check, grouped};
 use super::load::load;
-use super::plan::{Existing, OptionNames, Plan};
+use super::plan::{Existing, OptionNames, Options, Plan};
 use super::source::Source;
 use crate::progress::Progress;
-
-/// How to [`import`] a file. By default, all of it is imported, or nothing is.
-///
-/// ```
-/// use kvs_transfer::rdb::{Existing, Options};
-///
-/// let mut options = Options::default();
-/// options.existing = Existing::Replace;
-/// ```
-#[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
-pub struct Options {
-    /// The only database of the file to import.
-    pub source_database: Option<u64>,
-    /// The database to import into. By default, each one keeps its number.
-    pub database: Option<Database>,
-    /// What to do with keys that exist already.
-    pub existing: Existing,
-    /// Whether to import the rest of a file that has something which kvs can't keep, such as the values of modules.
-    pub skip_unsupported: bool,
-}
 
 /// The result of an [`import`].
 #[derive(Debug)]
@@ -82,9 +61,7 @@ impl<'a> Checked<'a> {
         progress: &Progress,
     ) -> Result<Self> {
         let now_ms = kvs.map_or_else(|| Env::system().clock.now_ms(), Kvs::now_ms);
-        let Options { source_database, database: target, existing, skip_unsupported } = options;
-        let plan =
-            Plan { source: source_database, target, existing, skip_unsupported, now_ms, names };
+        let plan = Plan { options, now_ms, names };
         let store = kvs.map(Kvs::entities);
         if let Some(store) = store
             && !store.is_upgraded("import").await?
@@ -128,11 +105,11 @@ impl<'a> Checked<'a> {
     }
 
     fn problems(&self) -> Vec<String> {
-        let Self { report, plan, .. } = self;
-        let OptionNames { source, target, replace, keep, skip } = plan.names;
+        let (report, options) = (&self.report, self.plan.options);
+        let OptionNames { source, target, replace, keep, skip } = self.plan.names;
         let sizes = report.sources.iter();
         let databases = list(sizes.map(|(number, keys)| format!("{number} ({})", count(*keys))));
-        match (plan.source, plan.target) {
+        match (options.source_database, options.database) {
             (Some(source), _) if !report.sources.contains_key(&source) && !databases.is_empty() => {
                 return vec![format!("it has no keys in database {source}, only in {databases}")];
             }
@@ -145,11 +122,11 @@ impl<'a> Checked<'a> {
         }
         let mut problems = Vec::new();
         let losses = list(report.losses.keys().filter(|loss| !loss.is_harmless()));
-        if !losses.is_empty() && !plan.skip_unsupported {
+        if !losses.is_empty() && !options.skip_unsupported {
             problems
                 .push(format!("kvs can't keep or use its {losses}; add {skip} to import the rest"));
         }
-        match plan.existing {
+        match options.existing {
             Existing::Refuse if report.existing.count > 0 => problems.push(format!(
                 "keys that exist already: {}; add {replace} or {keep}",
                 report.existing

@@ -52,8 +52,10 @@ pub(super) async fn load(
     }
     loaded.map(|()| loader.written).map_err(|failure| {
         // Resuming would keep the old keys that haven't been replaced yet.
-        let option =
-            if plan.existing == Existing::Replace { plan.names.replace } else { plan.names.keep };
+        let option = match plan.options.existing {
+            Existing::Replace => plan.names.replace,
+            Existing::Keep | Existing::Refuse => plan.names.keep,
+        };
         let what =
             format!("the import stopped after {} keys; run it again with {option}", loader.written);
         match failure {
@@ -103,7 +105,7 @@ impl Loader<'_> {
                 if self.running.len() >= BATCHES_MAX {
                     self.finish_batch().await?;
                 }
-                let batch = load_small(self.store.database(database), parts, self.plan.existing);
+                let batch = load_small(self.store.database(database), parts, self.plan.options.existing);
                 self.running.push_back(spawn(batch));
             }
         }
@@ -130,7 +132,7 @@ impl Loader<'_> {
             // The previous key remains if it was dropped halfway.
             built.remove(scratch.keys.to_string(), &CallOptions::default()).await?;
             scratch.keys += 1;
-            scratch.is_kept = self.plan.existing != Existing::Replace
+            scratch.is_kept = self.plan.options.existing != Existing::Replace
                 && existing_types(&target, slice::from_ref(&part))
                     .await?
                     .iter()

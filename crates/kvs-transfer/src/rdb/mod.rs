@@ -46,10 +46,10 @@ mod write;
 
 #[doc(hidden)]
 pub use check::{Examples, Report};
-pub use import::{Checked, Imported, Options, count, import};
+pub use import::{Checked, Imported, count, import};
 #[doc(hidden)]
 pub use payload::{Payload, PayloadError};
-pub use plan::{Existing, OptionNames};
+pub use plan::{Existing, OptionNames, Options};
 #[doc(hidden)]
 pub use redis_type::RedisType;
 #[doc(hidden)]

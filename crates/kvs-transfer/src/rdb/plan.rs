@@ -11,6 +11,27 @@ use super::record::{Key, Part};
 /// The entity type of a large key whose load was interrupted. It counts as absent.
 const LOADING: &str = "loading";
 
+/// How to [`import`](super::import()) a file. By default, all of it is imported, or nothing is.
+///
+/// ```
+/// use kvs_transfer::rdb::{Existing, Options};
+///
+/// let mut options = Options::default();
+/// options.existing = Existing::Replace;
+/// ```
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// The only database of the file to import.
+    pub source_database: Option<u64>,
+    /// The database to import into. By default, each one keeps its number.
+    pub database: Option<Database>,
+    /// What to do with keys that exist already.
+    pub existing: Existing,
+    /// Whether to import the rest of a file that has something which kvs can't keep, such as the values of modules.
+    pub skip_unsupported: bool,
+}
+
 /// What to do with a key that exists already.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Existing {
@@ -47,12 +68,7 @@ impl OptionNames {
 /// The choices of an import.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Plan {
-    /// The only database of the file to import, if any.
-    pub(super) source: Option<u64>,
-    /// The database to import into. By default, each one keeps its number.
-    pub(super) target: Option<Database>,
-    pub(super) existing: Existing,
-    pub(super) skip_unsupported: bool,
+    pub(super) options: Options,
     /// Keys that have expired by this time are dropped.
     pub(super) now_ms: u64,
     pub(super) names: &'static OptionNames,
@@ -71,7 +87,7 @@ impl Plan {
     /// Routes a key by one of its parts. Only the last part shows whether the value can be kept.
     pub(super) fn route(&self, part: &Part) -> Route {
         let Key { database, name, expires_at_ms } = &part.key;
-        if self.source.is_some_and(|source| source != *database) {
+        if self.options.source_database.is_some_and(|source| source != *database) {
             return Route::OtherDatabase;
         }
         if expires_at_ms.is_some_and(|at_ms| at_ms <= self.now_ms) {
@@ -83,7 +99,7 @@ impl Plan {
         if part.elements.is_empty() {
             return Route::Expired;
         }
-        match self.target.or_else(|| Database::new(u8::try_from(*database).ok()?)) {
+        match self.options.database.or_else(|| Database::new(u8::try_from(*database).ok()?)) {
             None => Route::Dropped(Loss::Database),
             Some(target) if is_valid_name(target, name) => Route::Into(target),
             Some(_) => Route::Dropped(Loss::KeyName),
