@@ -17,12 +17,11 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Checks that `command` and the store flags can be used with this target.
+    /// Checks that `command` and the store flags can be used with this target. Errors call the command `name`.
     ///
     /// # Errors
     /// Returns [`Failure::Usage`] naming the flag to use instead.
-    pub(crate) fn check(&self, command: &Command) -> Result {
-        let name = command.name();
+    pub(crate) fn check(&self, command: &Command, name: &str) -> Result {
         if let Some(reason) = self.database.and_then(|database| command.rejects(database)) {
             return Err(Failure::Usage(format!("{name} cannot be used with --db: {reason}")));
         }

@@ -86,6 +86,10 @@ pub(crate) struct Cli {
 
     #[command(subcommand)]
     pub(crate) command: Command,
+
+    // What error messages call `command`. `parse` sets it.
+    #[arg(skip)]
+    pub(crate) command_name: String,
 }
 
 #[derive(Debug, Subcommand)]
@@ -260,67 +264,6 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    /// Returns the subcommand's name for error messages.
-    pub(crate) fn name(&self) -> &'static str {
-        match self {
-            Self::Get { .. } => "get",
-            Self::Put { .. } => "put",
-            Self::Delete { .. } => "delete",
-            Self::Ls { .. } => "ls",
-            Self::Feed(FeedCommand::Watch { .. }) => "feed watch",
-            Self::Feed(FeedCommand::Changes { .. }) => "feed changes",
-            Self::Feed(_) => "feed",
-            Self::Timeline(_) => "timeline",
-            Self::Sorted(_) => "sorted",
-            Self::Leaderboard(_) => "leaderboard",
-            Self::Board(_) => "board",
-            Self::Table(_) => "table",
-            Self::Schema(_) => "schema",
-            Self::File(_) => "file",
-            #[cfg(feature = "search")]
-            Self::Index(_) => "index",
-            #[cfg(feature = "search")]
-            Self::Search(_) => "search",
-            Self::Export(_) => "export",
-            Self::Import(_) => "import",
-            #[cfg(feature = "server")]
-            Self::Dump(DumpCommand::Status) => "dump status",
-            Self::Dump(_) => "dump",
-            Self::Compact => "compact",
-            Self::Top(_) => "top",
-            Self::Load(_) => "load",
-            #[cfg(feature = "server")]
-            Self::Ring(RingCommand::Status) => "ring status",
-            #[cfg(feature = "server")]
-            Self::Ring(RingCommand::Plan(_)) => "ring plan",
-            #[cfg(feature = "server")]
-            Self::Ring(RingCommand::Quorum { .. }) => "ring quorum",
-            #[cfg(feature = "server")]
-            Self::Ring(RingCommand::Leave { .. }) => "ring leave",
-            #[cfg(feature = "server")]
-            Self::Ring(RingCommand::Remove { .. }) => "ring remove",
-            #[cfg(feature = "server")]
-            Self::Ring(RingCommand::Place(_)) => "ring place",
-            #[cfg(feature = "server")]
-            Self::Ring(RingCommand::Cancel) => "ring cancel",
-            #[cfg(feature = "server")]
-            Self::Ring(RingCommand::Upgrade) => "ring upgrade",
-            #[cfg(feature = "server")]
-            Self::Ring(RingCommand::ResetClock) => "ring reset-clock",
-            #[cfg(feature = "server")]
-            Self::Ring(RingCommand::RecoverVoters { .. }) => "ring recover-voters",
-            #[cfg(feature = "server")]
-            Self::Serve(_) => "serve",
-            #[cfg(feature = "server")]
-            Self::Token(_) => "token",
-            #[cfg(feature = "server")]
-            Self::User(_) => "user",
-            Self::Demo(_) => "demo",
-            Self::Completions { .. } => "completions",
-            Self::Man { .. } => "man",
-        }
-    }
-
     /// Returns why the command can't run with `--db database`, if it can't.
     pub(crate) fn rejects(&self, database: Database) -> Option<&'static str> {
         let whole_store = Some("it applies to all databases");
@@ -342,34 +285,14 @@ impl Command {
     /// Returns the targets that the command can run against.
     pub(crate) fn supports(&self) -> Supports {
         match self {
-            Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } => Supports::Both,
-            Self::Feed(FeedCommand::Watch { .. } | FeedCommand::Changes { .. }) => Supports::Server,
-            Self::Feed(_) | Self::Sorted(_) | Self::Leaderboard(_) => Supports::Both,
-            #[cfg(feature = "server")]
-            Self::Dump(DumpCommand::Status) => Supports::Server,
-            Self::Board(_)
-            | Self::Timeline(_)
-            | Self::Table(_)
-            | Self::Schema(_)
-            | Self::Ls { .. }
-            | Self::File(_)
-            | Self::Demo(_)
-            | Self::Completions { .. }
-            | Self::Man { .. }
-            | Self::Export(_)
-            | Self::Import(_)
-            | Self::Top(_)
-            | Self::Dump(_)
-            | Self::Compact => Supports::Both,
-            #[cfg(feature = "search")]
-            Self::Index(_) | Self::Search(_) => Supports::Both,
-            Self::Load(_) => Supports::Server,
+            Self::Feed(FeedCommand::Watch { .. } | FeedCommand::Changes { .. }) | Self::Load(_) => {
+                Supports::Server
+            }
             #[cfg(feature = "server")]
             Self::Ring(RingCommand::RecoverVoters { .. }) | Self::Serve(_) => Supports::Embedded,
             #[cfg(feature = "server")]
-            Self::Ring(_) | Self::User(_) => Supports::Server,
-            #[cfg(feature = "server")]
-            Self::Token(_) => Supports::Both,
+            Self::Dump(DumpCommand::Status) | Self::Ring(_) | Self::User(_) => Supports::Server,
+            _ => Supports::Both,
         }
     }
 }

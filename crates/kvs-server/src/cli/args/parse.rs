@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::num::ParseIntError;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Command, CommandFactory, Error, FromArgMatches};
+use clap::{ArgMatches, Command, CommandFactory, Error, FromArgMatches};
 
 use super::Cli;
 
@@ -27,7 +27,17 @@ pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, Error> {
         return Err(command.error(ErrorKind::UnknownArgument, text));
     }
     let matches = command.try_get_matches_from_mut(arguments).map_err(with_tip)?;
-    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
+    let cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+    Ok(Cli { command_name: command_name(&matches), ..cli })
+}
+
+/// Returns the subcommand's name for error messages. It has two words where the commands of a group need different targets.
+fn command_name(matches: &ArgMatches) -> String {
+    let Some((name, rest)) = matches.subcommand() else { return String::new() };
+    match (name, rest.subcommand_name()) {
+        ("feed" | "ring", Some(inner)) | ("dump", Some(inner @ "status")) => format!("{name} {inner}"),
+        _ => name.to_owned(),
+    }
 }
 
 /// Makes `command` ignore environment variables that are set but empty.

@@ -41,7 +41,7 @@ use crate::serve;
 /// Runs the parsed command line.
 pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
     let target = Target { store: cli.store, connect: cli.connect, database: cli.database };
-    target.check(&cli.command)?;
+    target.check(&cli.command, &cli.command_name)?;
     let connect = &target.connect;
     match cli.command {
         Command::Get { key, raw } => record::get(key, raw, &target, out).await,
