@@ -137,6 +137,11 @@ impl Output {
     }
 }
 
+/// Formats a value, or `-` if there is none.
+pub(crate) fn or_dash(value: Option<impl Display>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
 /// Escapes all control characters in `text` except those in `keep`, so that a value cannot move the cursor, change
 /// colours or break a table.
 fn escape_controls(text: &str, keep: &[char]) -> String {

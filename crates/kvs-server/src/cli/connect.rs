@@ -13,7 +13,7 @@ use kvs_frontend::parse::secret;
 use crate::flags::paths;
 
 /// How long a command waits for a reply. The server times out first, unless its `--gather-timeout` is longer.
-pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The servers that a command connects to.
 #[derive(Clone, Debug, Args)]
@@ -82,12 +82,12 @@ impl ConnectArgs {
         Ok(Kvs::of_servers(servers).database(home))
     }
 
-    /// Connects to the first reachable server, with the given timeout for each reply.
+    /// Connects to the first reachable server.
     ///
     /// # Errors
     /// Returns the last server's error if none is reachable, or an authentication error.
-    pub(crate) async fn open_one(&self, reply_timeout: Duration) -> Result<Connection> {
-        Ok(self.servers()?.open_one(reply_timeout).await?)
+    pub(crate) async fn open_one(&self) -> Result<Connection> {
+        Ok(self.servers()?.open_one(REPLY_TIMEOUT).await?)
     }
 
     fn servers(&self) -> Result<Servers> {

@@ -42,17 +42,7 @@ impl BackupOptions {
             }
             return Ok(None);
         };
-        let explain = |error: ScheduleError| {
-            match error {
-            ScheduleError::EmptyCommand => "--backup-to: pipe: must be followed by a command".to_owned(),
-            ScheduleError::Interval => format!("--backup-every: {error}"),
-            ScheduleError::KeepsNothing => format!("--backup-keep: {error}"),
-            ScheduleError::KeepWithCommand => {
-                "--backup-keep cannot be used with pipe:, because only the command knows where the archives are".to_owned()
-            }
-            _ => format!("--backup-to: {to:?} is not a directory, s3://BUCKET/PREFIX or pipe:COMMAND"),
-        }
-        };
+        let explain = |error| explain(error, to);
         let schedule = match to.strip_prefix("pipe:") {
             Some(command) => BackupSchedule::to_command(command),
             None => BackupSchedule::to(expand(to).map_err(|it| format!("--backup-to: {it}"))?),
@@ -69,6 +59,19 @@ impl BackupOptions {
         }
         let schedule = schedule.s3(self.s3.options()).staging_dir(staging_dir);
         Ok(Some(schedule.timeout_flag("--backup-timeout")))
+    }
+}
+
+/// Names the flag that `error` is about. `to` is the value of `--backup-to`.
+fn explain(error: ScheduleError, to: &str) -> String {
+    match error {
+        ScheduleError::EmptyCommand => "--backup-to: pipe: must be followed by a command".into(),
+        ScheduleError::Interval => format!("--backup-every: {error}"),
+        ScheduleError::KeepsNothing => format!("--backup-keep: {error}"),
+        ScheduleError::KeepWithCommand => {
+            "--backup-keep cannot be used with pipe:, because only the command knows where the archives are".into()
+        }
+        _ => format!("--backup-to: {to:?} is not a directory, s3://BUCKET/PREFIX or pipe:COMMAND"),
     }
 }
 

@@ -1,7 +1,6 @@
 //! The settings of `kvs serve`: their flags, defaults and validation, and the node and server that they describe.
 
-use std::fmt::Display;
-use std::net::ToSocketAddrs as _;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -357,25 +356,12 @@ impl Settings {
     /// # Errors
     /// Fails if the cluster key is unreadable or invalid, or if the advertised address does not resolve.
     pub(super) fn cluster(&self) -> Result<ClusterConfig> {
-        let refused =
-            |flag: &str, problem: &dyn Display| Failure::Refused(format!("{flag}: {problem}"));
         let mut cluster = ClusterConfig::new(&self.data_dir, self.rpc_addr.0);
         cluster.storage = self.store().options().counts(true);
         let node = &mut cluster.node;
         node.name = self.node_name.clone();
         node.cluster_name = self.cluster_name.clone();
-        node.advertise = match &self.advertise_addr {
-            None => None,
-            Some(name) => {
-                let mut found = name.to_socket_addrs().map_err(|problem| {
-                    refused("--advertise-addr", &format!("{name}: {problem}"))
-                })?;
-                let unresolved = || {
-                    refused("--advertise-addr", &format!("{name} does not resolve to an address"))
-                };
-                Some(found.next().ok_or_else(unresolved)?)
-            }
-        };
+        node.advertise = self.advertise_addr.as_deref().map(resolve_advertised).transpose()?;
         node.join = self.join.clone();
         node.bootstrap = self.bootstrap;
         node.replace_by_name = self.replace_by_name;
@@ -488,6 +474,12 @@ fn host_and_port(flag: &str, text: &str) -> Result<(), String> {
         Some((host, Ok(_))) if !host.is_empty() && !host.contains([' ', ',', ';', '/']) => Ok(()),
         _ => Err(format!("{flag}: {text:?} is not of the form host:port")),
     }
+}
+
+fn resolve_advertised(name: &str) -> Result<SocketAddr> {
+    let refused = |problem: String| Failure::Refused(format!("--advertise-addr: {problem}"));
+    let mut found = name.to_socket_addrs().map_err(|error| refused(format!("{name}: {error}")))?;
+    found.next().ok_or_else(|| refused(format!("{name} does not resolve to an address")))
 }
 
 /// Returns the host name, or `node` if it is unknown.

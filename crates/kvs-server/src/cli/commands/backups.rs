@@ -17,7 +17,7 @@ use serde_json::json;
 use crate::cli::args::{ArchiveArgs, ListBackupsArgs, SaveArgs};
 use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::output::Output;
+use crate::output::{Output, or_dash};
 use crate::signals::Signals;
 
 /// `kvs dump save`
@@ -102,11 +102,10 @@ pub(super) async fn list(args: ListBackupsArgs, out: &mut Output) -> Result {
         archives.iter().try_for_each(|archive| out.json(archive))?;
     } else {
         let rows = archives.iter().map(|archive| {
-            let or_dash = |text: &Option<String>| text.as_deref().unwrap_or("-").to_owned();
             [
                 timestamp(archive.time_ms).to_string(),
-                or_dash(&archive.cluster),
-                or_dash(&archive.cluster_id),
+                or_dash(archive.cluster.as_ref()),
+                or_dash(archive.cluster_id.as_ref()),
                 HumanBytes(archive.size).to_string(),
                 archive.location.clone(),
             ]
@@ -134,11 +133,9 @@ pub(super) async fn status(target: &Target, out: &mut Output) -> Result {
     use std::time::Duration;
 
     use jiff::SignedDuration;
-
-    use crate::cli::connect::REPLY_TIMEOUT;
     use kvs_frontend::status::backups::{BackupStatus, FailedBackup};
 
-    let server = target.connect.open_one(REPLY_TIMEOUT).await?;
+    let server = target.connect.open_one().await?;
     let status: BackupStatus = serde_json::from_str(&server.backup_status().await?)
         .map_err(|error| server.strange(false, &error))?;
     if out.is_json() {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::cli::args::board::{BoardCommand, Declaration, Submit, SubmitOptions};
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::output::Output;
+use crate::output::{Output, or_dash};
 
 pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output) -> Result {
     match command {
@@ -123,9 +123,7 @@ async fn submit(
         return results.iter().try_for_each(|result| out.json(&reply::submitted(result, false)));
     }
     let rows = members.into_iter().zip(&results).map(|(member, result)| {
-        let rank = result.rank.map_or("-".to_owned(), |rank| rank.to_string());
-        let score = result.score.as_ref().map_or("-".to_owned(), joined);
-        [rank, member, score, change(result)]
+        [or_dash(result.rank), member, or_dash(result.score.as_ref().map(joined)), change(result)]
     });
     out.columns(None, [Right, Left, Right, Left], rows)
 }

@@ -106,23 +106,9 @@ async fn write(mut chunks: Chunks, mut file: &File, path: &Path, no_progress: bo
 }
 
 pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) -> Result {
-    let ImportArgs {
-        name,
-        path,
-        kind,
-        member,
-        score,
-        key,
-        value,
-        time,
-        append,
-        mode,
-        allow_future,
-        read,
-        rdb,
-    } = args;
-    let Some(path) = path else {
-        return import_rdb::run(&paths::expand_tilde(Path::new(&name)), &rdb, target, out).await;
+    let Some(path) = args.path else {
+        let path = paths::expand_tilde(Path::new(&args.name));
+        return import_rdb::run(&path, &args.rdb, target, out).await;
     };
     if is_rdb_file(&path) {
         let path = path.display();
@@ -131,22 +117,22 @@ pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) 
         )));
     }
     let options = ImportOptions {
-        kind,
-        member,
-        score,
-        key,
-        value,
-        time,
-        append,
-        mode,
-        allow_future,
-        read: read.into(),
+        kind: args.kind,
+        member: args.member,
+        score: args.score,
+        key: args.key,
+        value: args.value,
+        time: args.time,
+        append: args.append,
+        mode: args.mode,
+        allow_future: args.allow_future,
+        read: args.read.into(),
         rights: None,
     };
     let source = input::source(&path)?;
     let kvs = target.open_or_create().await?;
     let bar = progress::bar(out.is_json(), "importing", Unit::Records, None);
-    let imported = export::import(&kvs, &name, source, options, progress::callback(bar)).await;
+    let imported = export::import(&kvs, &args.name, source, options, progress::callback(bar)).await;
     kvs.shutdown().await;
     let imported = imported?;
     imported.notes.iter().for_each(|note| error::note(note, out.is_json()));

@@ -1,7 +1,5 @@
 //! `kvs feed`: numbered entries, newest first.
 
-use std::fmt::Display;
-
 use futures_util::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use kvs::{
@@ -16,7 +14,7 @@ use serde_json::json;
 use crate::cli::args::FeedCommand;
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::output::Output;
+use crate::output::{Output, or_dash};
 
 pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output) -> Result {
     match command {
@@ -264,8 +262,4 @@ fn change_line(Change { position, event, fields }: &Change) -> String {
         Event::Reset { reason } => (*reason).to_owned(),
     };
     format!("{position}\t{event}\t{fields}")
-}
-
-fn or_dash(value: Option<impl Display>) -> String {
-    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use kvs::search::{Fields, Index};
 use kvs::{Column, ColumnType, DbaError, Outcome};
 use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::types::codec::to_text;
 use kvs_frontend::types::search_request::fresh_len;
 use kvs_transfer::columns::{Known, ReadOptions};
 use kvs_transfer::counts::{Counts, KEYS_TRACKED_MAX, OnRepeat};
@@ -154,6 +155,5 @@ async fn put(
 
 /// Builds a document's key from the values of its key fields.
 fn key(parts: &[Value]) -> String {
-    let text = |part: &Value| part.as_str().map_or_else(|| part.to_string(), str::to_owned);
-    parts.iter().map(text).collect::<Vec<_>>().join(KEY_SEPARATOR)
+    parts.iter().cloned().map(to_text).collect::<Vec<_>>().join(KEY_SEPARATOR)
 }

@@ -8,14 +8,14 @@ use kvs_frontend::status::ring_plan::{MemberPlan, RingPlan};
 use kvs_frontend::status::ring_status::{
     MemberRole, MemberState, MemberStatus, MovingStatus, RingStatus,
 };
-use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::cli::args::ring::{PlaceArgs, PlanCommand, RingCommand};
-use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
+use crate::cli::connect::ConnectArgs;
 use crate::cli::target::Target;
 use crate::flags::store::StoreArgs;
-use crate::output::Output;
+use crate::output::{Output, or_dash};
 
 pub(crate) async fn run(command: RingCommand, target: &Target, out: &mut Output) -> Result {
     match command {
@@ -78,16 +78,13 @@ async fn plan(connect: &ConnectArgs, change: PlanCommand, out: &mut Output) -> R
             ["PLACE".to_owned(), node].into_iter().chain(options).collect()
         }
     };
-    let server = connect.open_one(REPLY_TIMEOUT).await?;
+    let server = connect.open_one().await?;
     let json = server.ring_plan(&change).await?;
     let json: Value = serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?;
     if out.is_json() {
         return out.json(&json);
     }
-    let RingPlan { moving, buckets, copies, bytes, mut members } = RingPlan::deserialize(&json)
-        .map_err(|error| {
-            server.strange(false, &format!("{error}; use --json to see the raw reply"))
-        })?;
+    let RingPlan { moving, buckets, copies, bytes, mut members } = decode(&json, &server)?;
     let mib = bytes
         .filter(|_| copies > 0)
         .map(|bytes| format!(", about {} MiB in total", bytes.div_ceil(1 << 20)));
@@ -106,7 +103,7 @@ async fn plan(connect: &ConnectArgs, change: PlanCommand, out: &mut Output) -> R
 }
 
 async fn set_quorum(connect: &ConnectArgs, quorum: Quorum, out: &mut Output) -> Result {
-    connect.open_one(REPLY_TIMEOUT).await?.set_quorum(&quorum.to_string()).await?;
+    connect.open_one().await?.set_quorum(&quorum.to_string()).await?;
     out.line(
         format!(
             "the quorum is changing to {quorum}; `kvs ring status` shows the rebalance progress"
@@ -116,7 +113,7 @@ async fn set_quorum(connect: &ConnectArgs, quorum: Quorum, out: &mut Output) -> 
 }
 
 async fn leave(connect: &ConnectArgs, node: &str, out: &mut Output) -> Result {
-    connect.open_one(REPLY_TIMEOUT).await?.leave_ring(node).await?;
+    connect.open_one().await?.leave_ring(node).await?;
     out.line(
         format!("{node} is leaving; stop it once `kvs ring status` no longer lists it"),
         &json!({ "leaving": node }),
@@ -124,7 +121,7 @@ async fn leave(connect: &ConnectArgs, node: &str, out: &mut Output) -> Result {
 }
 
 async fn remove(connect: &ConnectArgs, node: &str, accepts_loss: bool, out: &mut Output) -> Result {
-    connect.open_one(REPLY_TIMEOUT).await?.remove_member(node, accepts_loss).await?;
+    connect.open_one().await?.remove_member(node, accepts_loss).await?;
     out.line(
         format!(
             "{node} was removed; `kvs ring status` shows the progress of rebuilding its replicas. Never restart it \
@@ -136,7 +133,7 @@ async fn remove(connect: &ConnectArgs, node: &str, accepts_loss: bool, out: &mut
 
 async fn set_place(connect: &ConnectArgs, change: PlaceArgs, out: &mut Output) -> Result {
     let PlaceArgs { node, weight, zone } = change;
-    let server = connect.open_one(REPLY_TIMEOUT).await?;
+    let server = connect.open_one().await?;
     server.place_member(&node, weight, zone.as_deref()).await?;
     out.line(
         format!(
@@ -147,7 +144,7 @@ async fn set_place(connect: &ConnectArgs, change: PlaceArgs, out: &mut Output) -
 }
 
 async fn cancel(connect: &ConnectArgs, out: &mut Output) -> Result {
-    let server = connect.open_one(REPLY_TIMEOUT).await?;
+    let server = connect.open_one().await?;
     server.cancel_moving().await?;
     let status = ask_status(&server).await?;
     let moving = status.get("moving").filter(|moving| !moving.is_null());
@@ -155,18 +152,18 @@ async fn cancel(connect: &ConnectArgs, out: &mut Output) -> Result {
         None => "the rebalance is cancelled",
         Some(_) => "the rebalance is being rolled back; `kvs ring status` shows the progress",
     };
-    out.line(text.to_owned(), &json!({ "moving": moving }))
+    out.line(text, &json!({ "moving": moving }))
 }
 
 async fn upgrade(connect: &ConnectArgs, out: &mut Output) -> Result {
-    let server = connect.open_one(REPLY_TIMEOUT).await?;
+    let server = connect.open_one().await?;
     server.upgrade_ring().await?;
     let level = ask_status(&server).await?.get("level").cloned().unwrap_or_default();
     out.line(format!("the ring is at feature level {level}"), &json!({ "level": level }))
 }
 
 async fn reset_clock(connect: &ConnectArgs, out: &mut Output) -> Result {
-    let nodes = connect.open_one(REPLY_TIMEOUT).await?.reset_clock().await?;
+    let nodes = connect.open_one().await?.reset_clock().await?;
     out.line(format!("nodes whose time was reset: {nodes}"), &json!({ "nodes": nodes }))
 }
 
@@ -175,15 +172,18 @@ async fn ask_status(server: &Connection) -> Result<Value> {
     Ok(serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?)
 }
 
+fn decode<T: DeserializeOwned>(reply: &Value, server: &Connection) -> Result<T> {
+    let advise = |error: serde_json::Error| format!("{error}; use --json to see the raw reply");
+    Ok(T::deserialize(reply).map_err(|error| server.strange(false, &advise(error)))?)
+}
+
 async fn status(connect: &ConnectArgs, out: &mut Output) -> Result {
-    let server = connect.open_one(REPLY_TIMEOUT).await?;
+    let server = connect.open_one().await?;
     let json = ask_status(&server).await?;
     if out.is_json() {
         return out.json(&json);
     }
-    let mut status = RingStatus::deserialize(&json).map_err(|error| {
-        server.strange(false, &format!("{error}; use --json to see the raw reply"))
-    })?;
+    let mut status: RingStatus = decode(&json, &server)?;
     status.members.sort_by(|a, b| a.name.cmp(&b.name));
     out.columns(None, [Left, Left], summary(&status))?;
     out.plain("")?;
@@ -241,29 +241,21 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
 }
 
 fn row(member: &MemberStatus) -> [String; 11] {
-    let text = |text: Option<&str>| text.filter(|text| !text.is_empty()).unwrap_or("-").to_owned();
+    let text = |text: Option<&str>| or_dash(text.filter(|text| !text.is_empty()));
     [
         text(Some(&member.name)),
         text(member.id.as_deref()),
         text(member.address.as_deref()),
         text(Some(&member.zone)),
-        number(member.weight),
-        text(Some(if member.leaving {
-            "leaving"
-        } else {
-            member.state.map_or("", MemberState::name)
-        })),
+        or_dash(member.weight),
+        text(if member.leaving { Some("leaving") } else { member.state.map(MemberState::name) }),
         text(member.role.map(MemberRole::name)),
-        number(member.buckets),
-        member.share.map_or("-".to_owned(), |share| format!("{:.1}%", 100.0 * share)),
-        number(member.hints),
+        or_dash(member.buckets),
+        or_dash(member.share.map(|share| format!("{:.1}%", 100.0 * share))),
+        or_dash(member.hints),
         match (&member.version, member.level) {
             (Some(version), Some(level)) => format!("{version} (level {level})"),
             _ => text(None),
         },
     ]
-}
-
-fn number(number: Option<impl ToString>) -> String {
-    number.map_or("-".to_owned(), |number| number.to_string())
 }

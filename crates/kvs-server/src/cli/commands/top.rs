@@ -9,10 +9,10 @@ use kvs_frontend::status::top::{BigKey, BigKeys, HotKey, HotKeys, NodeReport, No
 use tokio::time::sleep;
 
 use crate::cli::args::TopArgs;
-use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
+use crate::cli::connect::ConnectArgs;
 use crate::cli::progress;
 use crate::cli::target::Target;
-use crate::output::Output;
+use crate::output::{Output, or_dash};
 
 /// Moves the cursor to the top left corner, and clears the screen.
 const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
@@ -44,7 +44,7 @@ pub(crate) async fn run(args: TopArgs, target: &Target, out: &mut Output) -> Res
 
 /// Asks the first reachable server.
 async fn fetch(connect: &ConnectArgs, limit: usize) -> Result<Top> {
-    let server = connect.open_one(REPLY_TIMEOUT).await?;
+    let server = connect.open_one().await?;
     let json = server.ring_top(limit).await?;
     Ok(serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?)
 }
@@ -98,7 +98,7 @@ fn print_nodes(nodes: &[NodeReport], out: &mut Output) -> Result {
             stats.map(|it| it.ops_per_second.to_string()),
             stats.map(|it| it.connections.to_string()),
         ];
-        cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
+        cells.map(or_dash)
     });
     let alignments = [Left, Left, Left, Right, Right, Right, Right, Right, Right, Right];
     out.columns(Some(header), alignments, rows)

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::cli::args::user::{NewPassword, Rights, UserCommand};
-use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
+use crate::cli::connect::ConnectArgs;
 use crate::cli::input;
 use crate::output::Output;
 
@@ -26,7 +26,7 @@ const FILES_STILL_WORK: &str =
 
 /// Runs a subcommand of `kvs user`.
 pub(crate) async fn run(command: UserCommand, connect: &ConnectArgs, out: &mut Output) -> Result {
-    let server = connect.open_one(REPLY_TIMEOUT).await?;
+    let server = connect.open_one().await?;
     let users: Vec<_> = server.users().await?.iter().map(|line| Listed::parse(line)).collect();
     let find = |name: &str| {
         let found = users.iter().find(|user| user.name == name);

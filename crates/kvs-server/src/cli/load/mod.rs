@@ -14,7 +14,7 @@ use kvs_frontend::error::{Failure, Result};
 use serde::Serialize;
 
 use crate::cli::args::LoadArgs;
-use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
+use crate::cli::connect::ConnectArgs;
 use crate::cli::demo;
 use crate::output::Output;
 use ack_log::AckLog;
@@ -49,7 +49,7 @@ pub(crate) async fn run(args: &LoadArgs, connect: &ConnectArgs, out: &mut Output
     let records = records::of(&file.matches)?;
     let (addresses, password) = (connect.addresses()?, connect.password()?);
     // Fail fast on a wrong address or password, instead of retrying until `--patience` runs out.
-    connect.open_one(REPLY_TIMEOUT).await?;
+    connect.open_one().await?;
     let ack_log = AckLog::create(args.acknowledged.as_deref())?;
     let workload = Workload {
         records: &records,
