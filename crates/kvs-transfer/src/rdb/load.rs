@@ -105,7 +105,8 @@ impl Loader<'_> {
                 if self.running.len() >= BATCHES_MAX {
                     self.finish_batch().await?;
                 }
-                let batch = load_small(self.store.database(database), parts, self.plan.options.existing);
+                let batch =
+                    load_small(self.store.database(database), parts, self.plan.options.existing);
                 self.running.push_back(spawn(batch));
             }
         }

@@ -35,7 +35,9 @@ pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, Error> {
 fn command_name(matches: &ArgMatches) -> String {
     let Some((name, rest)) = matches.subcommand() else { return String::new() };
     match (name, rest.subcommand_name()) {
-        ("feed" | "ring", Some(inner)) | ("dump", Some(inner @ "status")) => format!("{name} {inner}"),
+        ("feed" | "ring", Some(inner)) | ("dump", Some(inner @ "status")) => {
+            format!("{name} {inner}")
+        }
         _ => name.to_owned(),
     }
 }

@@ -377,19 +377,8 @@ pub(crate) async fn seasons_of(entities: &Executor, division: &str) -> Result<Se
 mod tests {
     use kvs::Kvs;
 
-    use super::super::model::{MatchV1, Score};
+    use super::super::model::MatchV1;
     use super::*;
-
-    fn game(date: &str, teams: [&str; 2], score: Option<[u16; 2]>) -> Match {
-        Match {
-            date: date.parse().unwrap(),
-            division: "Cup".to_owned(),
-            home_team: teams[0].to_owned(),
-            away_team: teams[1].to_owned(),
-            score: score.map(|[home, away]| Score { home, away }),
-            season: None,
-        }
-    }
 
     fn table(kvs: &Kvs, season: &str) -> Vec<(String, u64)> {
         let season = season.parse().unwrap();
@@ -402,8 +391,8 @@ mod tests {
     async fn data_of_an_older_release_is_recognized() {
         let kvs = Kvs::memory();
         let matches = vec![
-            game("2020-06-20", ["Ant FC", "Bee"], Some([1, 0])),
-            game("2020-07-19", ["Bee", "Ant FC"], Some([1, 1])),
+            Match::in_cup("2020-06-20", ["Ant FC", "Bee"], Some([1, 0])),
+            Match::in_cup("2020-07-19", ["Bee", "Ant FC"], Some([1, 1])),
         ];
         let feeds = ["division/Cup", "team/Ant FC", "team/Bee"];
         for feed in feeds {
@@ -411,7 +400,7 @@ mod tests {
                 kvs.feed::<MatchV1>(feed).add(&MatchV1::of(game)).await.unwrap();
             }
             // One match with a non-normalized team name.
-            let spelled = game("2020-03-01", ["Ant\u{a0}FC", "Bee"], Some([3, 0]));
+            let spelled = Match::in_cup("2020-03-01", ["Ant\u{a0}FC", "Bee"], Some([3, 0]));
             kvs.feed::<MatchV1>(feed).add(&MatchV1::of(&spelled)).await.unwrap();
         }
         // That release always started a new season in July.

@@ -43,7 +43,6 @@ pub(crate) struct MatchV1 {
     score: Option<Score>,
 }
 
-#[cfg(test)]
 impl MatchV1 {
     pub(crate) fn of(game: &Match) -> Self {
         let Match { date, division, home_team, away_team, score, season: _ } = game.clone();
@@ -79,6 +78,14 @@ pub(crate) struct MatchId(Date, String, String, String);
 const CORRECTION_DAYS_MAX: i32 = 42;
 
 impl Match {
+    /// Returns a match of the division `Cup`, without a season.
+    #[cfg(test)]
+    pub(crate) fn in_cup(date: &str, teams: [&str; 2], score: Option<[u16; 2]>) -> Self {
+        let (date, [home_team, away_team]) = (date.parse().unwrap(), teams.map(str::to_owned));
+        let score = score.map(|[home, away]| Score { home, away });
+        Self { date, division: "Cup".to_owned(), home_team, away_team, score, season: None }
+    }
+
     pub(crate) fn id(&self) -> MatchId {
         let Self { date, division, home_team, away_team, .. } = self.clone();
         MatchId(date, division, home_team, away_team)

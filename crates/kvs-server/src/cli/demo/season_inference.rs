@@ -138,13 +138,8 @@ mod tests {
     use super::*;
 
     fn matches(days: &[&str]) -> Vec<Match> {
-        let game = |(number, day): (usize, &&str)| Match {
-            date: day.parse().unwrap(),
-            division: "Cup".to_owned(),
-            home_team: format!("Reds {number}"),
-            away_team: "Blues".to_owned(),
-            score: None,
-            season: None,
+        let game = |(number, day): (usize, &&str)| {
+            Match::in_cup(day, [format!("Reds {number}").as_str(), "Blues"], None)
         };
         days.iter().enumerate().map(game).collect()
     }

@@ -85,21 +85,12 @@ mod tests {
 
     #[test]
     fn matches_make_tables() {
-        let matches: Vec<Match> = [
-            ("2016-05-02", "Chelsea", "Spurs", Some((2, 2))),
-            ("2016-05-03", "Spurs", "Chelsea", Some((3, 1))),
-            ("2016-05-04", "Spurs", "Chelsea", None),
-            ("2016-08-13", "Chelsea", "Fulham", None),
-        ]
-        .map(|(date, home, away, score)| Match {
-            date: date.parse().unwrap(),
-            division: "Cup".to_owned(),
-            home_team: home.to_owned(),
-            away_team: away.to_owned(),
-            score: score.map(|(home, away)| super::super::model::Score { home, away }),
-            season: None,
-        })
-        .into();
+        let matches = [
+            Match::in_cup("2016-05-02", ["Chelsea", "Spurs"], Some([2, 2])),
+            Match::in_cup("2016-05-03", ["Spurs", "Chelsea"], Some([3, 1])),
+            Match::in_cup("2016-05-04", ["Spurs", "Chelsea"], None),
+            Match::in_cup("2016-08-13", ["Chelsea", "Fulham"], None),
+        ];
         let tables = tables(&matches, &Seasons::of(&matches));
         let season = |text: &str| &tables[&text.parse::<Season>().unwrap()];
         let spurs = Totals { won: 1, drawn: 1, lost: 0, goals_for: 5, goals_against: 3 };

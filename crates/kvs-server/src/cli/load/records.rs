@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use kvs_frontend::error::{Failure, Result};
-use serde::Serialize;
 
-use crate::cli::demo::model::{Match, Score};
-use crate::cli::demo::season::{Date, Season};
+use crate::cli::demo::model::{Match, MatchV1};
+use crate::cli::demo::season::Season;
 use crate::cli::demo::season_inference::Seasons;
 
 /// A key and its value.
@@ -14,16 +13,6 @@ use crate::cli::demo::season_inference::Seasons;
 pub(super) struct Record {
     pub(super) key: String,
     pub(super) value: Vec<u8>,
-}
-
-/// The JSON value of a record. The season is part of the key.
-#[derive(Serialize)]
-struct Content<'a> {
-    date: Date,
-    division: &'a str,
-    home_team: &'a str,
-    away_team: &'a str,
-    score: Option<Score>,
 }
 
 /// Converts `matches` to records.
@@ -38,9 +27,8 @@ pub(super) fn of(matches: &[Match]) -> Result<Vec<Record>> {
         if !keys.insert(key.clone()) {
             return Err(Failure::Refused(format!("two matches have the key {key:?}")));
         }
-        let Match { date, division, home_team, away_team, score, season: _ } = game;
-        let (date, score) = (*date, *score);
-        let value = serde_json::to_vec(&Content { date, division, home_team, away_team, score })
+        // The season is part of the key, so the value has the fields of the schema without one.
+        let value = serde_json::to_vec(&MatchV1::of(game))
             .map_err(|error| Failure::input(format!("{key:?} as JSON"), error.into()))?;
         Ok(Record { key, value })
     };
@@ -59,14 +47,8 @@ mod tests {
     use super::*;
 
     fn game(home: &str, away: &str) -> Match {
-        Match {
-            date: "2016-05-02".parse().unwrap(),
-            division: "English Premier League".into(),
-            home_team: home.into(),
-            away_team: away.into(),
-            score: None,
-            season: None,
-        }
+        let division = "English Premier League".into();
+        Match { division, ..Match::in_cup("2016-05-02", [home, away], None) }
     }
 
     #[test]

@@ -72,7 +72,8 @@ impl Scores {
             return Ok(entities.zset::<Vec<u8>>(&*self.name).add_all(items).await?);
         };
         let board = values.typed(entities).leaderboard::<OrderedBytes>(&*self.name);
-        let items: Vec<_> = items.into_iter().map(|(it, score)| (OrderedBytes(it), score)).collect();
+        let items: Vec<_> =
+            items.into_iter().map(|(it, score)| (OrderedBytes(it), score)).collect();
         Ok(board.set_all(&items).await?)
     }
 }
@@ -117,10 +118,11 @@ impl Importer for Scores {
             return this.set_all(&this.entities, items.to_vec()).await;
         }
         let (options, env) = (CallOptions::default(), Env::system());
-        let merged = this.entities.transact([this.name.clone()], &options, &env, |step| async move {
-            let stored = this.stored(&step, items).await?;
-            this.set_all(&step, merge(this.mode, items, stored)).await
-        });
+        let merged =
+            this.entities.transact([this.name.clone()], &options, &env, |step| async move {
+                let stored = this.stored(&step, items).await?;
+                this.set_all(&step, merge(this.mode, items, stored)).await
+            });
         merged.await
     }
 

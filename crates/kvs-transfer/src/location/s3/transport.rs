@@ -141,7 +141,8 @@ fn check(status: StatusCode, body: &str, expects_document: bool) -> Result<(), P
         permanent(ErrorKind::NotFound)
     } else if status.is_success() && is_error {
         permanent(ErrorKind::Other)
-    } else if expects_document && matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+    } else if expects_document && matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
+    {
         // The library doesn't classify the errors of a listing, or of a request for credentials.
         permanent(ErrorKind::PermissionDenied)
     } else {
