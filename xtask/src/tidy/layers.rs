@@ -20,13 +20,13 @@ pub(super) const LAYERS: &[Layer] = &[
     row(
         "kvs-core",
         "keys and limits, the `Dba` contract and its conformance suite, the backends, \
-                codec and schema versions, entities, chunked files, injectable clock and randomness",
+         codec and schema versions, entities, chunked files, injectable clock and randomness",
         &[],
     ),
     row(
         "kvs-rng",
         "the ring: placement, membership, transport, replica store, quorums, repair, \
-                rebalancing, backup, the replicated logs of entities",
+         rebalancing, backup, the replicated logs of entities",
         &["kvs-core"],
     ),
     row("kvs-feed", "typed feeds over any store", &["kvs-core"]),
