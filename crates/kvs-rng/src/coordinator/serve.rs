@@ -43,6 +43,29 @@ pub enum HandleError {
     Message(#[from] MessageError),
 }
 
+/// Why a handler has no result.
+enum Failure {
+    /// The transport reports this error.
+    Invalid(HandleError),
+    /// The sender gets this response.
+    Rejected(Response<()>),
+}
+
+impl From<MessageError> for Failure {
+    fn from(error: MessageError) -> Self {
+        Self::Invalid(error.into())
+    }
+}
+
+impl From<ReplicaError> for Failure {
+    fn from(error: ReplicaError) -> Self {
+        Self::Rejected(RingError::from(error).to_response())
+    }
+}
+
+/// The encoded response to a successful request.
+type Served = Result<Vec<u8>, Failure>;
+
 /// The methods that other replicas use for repair. A stale data directory rejects them, because it may contain rows
 /// that have since been deleted and garbage-collected.
 const REPAIR_METHODS: [u16; 5] =
@@ -93,9 +116,16 @@ impl Coordinator {
         method: u16,
         body: &[u8],
     ) -> Result<Vec<u8>, HandleError> {
+        match self.serve(from, method, body).await {
+            Ok(response) => Ok(response),
+            Err(Failure::Rejected(response)) => Ok(message::encode(&response)?),
+            Err(Failure::Invalid(error)) => Err(error),
+        }
+    }
+
+    async fn serve(&self, from: NodeId, method: u16, body: &[u8]) -> Served {
         if REPAIR_METHODS.contains(&method) && self.replica().condition() == Condition::OldFolder {
-            let refusal = RingError::from(ReplicaError::OldFolder { node: self.id() });
-            return answer(&refusal.to_response::<()>());
+            return Err(ReplicaError::OldFolder { node: self.id() }.into());
         }
         match method {
             message::WRITE => self.handle_write(from, message::decode(body)?).await,
@@ -103,18 +133,13 @@ impl Coordinator {
             method => {
                 let read = || self.handle_reading(from, method, body);
                 let read = self.replica().fence().unchanged(LAYOUT_TRIES, read).await;
-                read.unwrap_or_else(|| answer(&elsewhere::<()>("the node's layout is changing")))
+                read.unwrap_or_else(|| Err(elsewhere("the node's layout is changing")))
             }
         }
     }
 
     /// Serves a read-only request.
-    async fn handle_reading(
-        &self,
-        from: NodeId,
-        method: u16,
-        body: &[u8],
-    ) -> Result<Vec<u8>, HandleError> {
+    async fn handle_reading(&self, from: NodeId, method: u16, body: &[u8]) -> Served {
         match method {
             message::READ => self.handle_read(from, message::decode(body)?).await,
             message::SCAN => self.handle_scan(from, message::decode(body)?).await,
@@ -122,21 +147,23 @@ impl Coordinator {
             message::DIGESTS => self.handle_digests(from, message::decode(body)?).await,
             message::PROBE => {
                 let request: BucketRequest = message::decode(body)?;
-                match self.agree(from, &request).await {
-                    Ok(_) => answer(&Response::Done(())),
-                    Err(mine) => answer(&Response::<()>::Layout { mine }),
-                }
+                self.agree(from, &request).await?;
+                done(())
             }
             message::SUMS => self.handle_sums(from, message::decode(body)?).await,
             message::ROWS_BUT => self.handle_rows_but(from, message::decode(body)?).await,
             message::KEYS => self.handle_keys(from, message::decode(body)?).await,
-            method => Err(HandleError::Method { method }),
+            method => Err(Failure::Invalid(HandleError::Method { method })),
         }
     }
 
     /// Returns the layout if its bucket version matches the request's, after fetching the sender's layout if that is
     /// newer. Otherwise fails with the local bucket version.
-    async fn agree(&self, from: NodeId, request: &impl UnderLayout) -> Result<Arc<Layout>, u64> {
+    async fn agree(
+        &self,
+        from: NodeId,
+        request: &impl UnderLayout,
+    ) -> Result<Arc<Layout>, Failure> {
         Ok(self.agree_to_stay(from, request).await?.0)
     }
 
@@ -145,16 +172,17 @@ impl Coordinator {
         &self,
         from: NodeId,
         request: &impl UnderLayout,
-    ) -> Result<(Arc<Layout>, Stay), u64> {
+    ) -> Result<(Arc<Layout>, Stay), Failure> {
         let mut has_fetched = false;
         loop {
             let stay = self.replica().fence().stay().await;
             let layout = self.layout();
             let mine = layout.as_ref().map_or(0, |layout| request.since_in(layout));
+            let mismatch = || Failure::Rejected(Response::Layout { mine });
             match (Agreement::of(mine, request.since()), layout) {
                 (Agreement::Same, Some(layout)) => return Ok((layout, stay)),
-                (Agreement::Outdated, _) => return Err(mine),
-                _ if has_fetched => return Err(mine),
+                (Agreement::Outdated, _) => return Err(mismatch()),
+                _ if has_fetched => return Err(mismatch()),
                 _ => {}
             }
             drop(stay);
@@ -168,30 +196,29 @@ impl Coordinator {
         layout.replicas(bucket).contains(&self.id())
     }
 
+    /// Sends the request elsewhere unless this node is a replica of `bucket`.
+    fn check_holds(&self, layout: &Layout, bucket: Bucket) -> Result<(), Failure> {
+        if self.holds(layout, bucket) {
+            return Ok(());
+        }
+        Err(elsewhere("the node is not a replica of the bucket"))
+    }
+
     /// Returns whether this node is a replica of `bucket` and has every write that it acknowledged there.
     fn is_whole(&self, layout: &Layout, bucket: Bucket) -> bool {
         self.holds(layout, bucket) && self.replica().is_whole(bucket)
     }
 
-    async fn handle_write(
-        &self,
-        from: NodeId,
-        request: WriteRequest,
-    ) -> Result<Vec<u8>, HandleError> {
+    async fn handle_write(&self, from: NodeId, request: WriteRequest) -> Served {
         // Don't pin the layout while waiting for other nodes. `mint` checks it again.
-        let layout = match self.agree(from, &request).await {
-            Ok(layout) => layout,
-            Err(mine) => return answer(&Response::<()>::Layout { mine }),
-        };
+        let layout = self.agree(from, &request).await?;
         let WriteRequest { partition: Bytes(partition), rows, deadline_ms, .. } = request;
         let writes: Vec<Write> = rows.into_iter().map(Write::from).collect();
         let bytes = check(&partition, &writes).map_err(MessageError::new)?;
         let bucket = layout.bucket_of(&partition);
-        if !self.holds(&layout, bucket) {
-            return answer(&elsewhere::<()>("the node is not a replica of the bucket"));
-        }
+        self.check_holds(&layout, bucket)?;
         let Some(permit) = self.inner.in_flight.forwarded(bytes) else {
-            return answer(&RingError::Busy { operation: "write" }.to_response::<()>());
+            return Err(Failure::Rejected(RingError::Busy { operation: "write" }.to_response()));
         };
         let until = later(Duration::from_millis(deadline_ms).min(self.inner.gather_timeout * 10));
         let this = self.clone();
@@ -201,171 +228,88 @@ impl Coordinator {
             this.mint(&layout, &partition, writes, until).await
         });
         match written.await {
-            Ok(()) => answer(&Response::Done(())),
+            Ok(()) => done(()),
             Err(RingError::LayoutChanged { .. }) => {
-                answer(&elsewhere::<()>("the node's layout is about to change"))
+                Err(elsewhere("the node's layout is about to change"))
             }
-            Err(error) => answer(&error.to_response::<()>()),
+            Err(error) => Err(Failure::Rejected(error.to_response())),
         }
     }
 
-    async fn handle_store(
-        &self,
-        from: NodeId,
-        request: StoreRequest,
-    ) -> Result<Vec<u8>, HandleError> {
-        let (layout, stay) = match self.agree_to_stay(from, &request).await {
-            Ok(agreed) => agreed,
-            Err(mine) => return answer(&Response::<()>::Layout { mine }),
-        };
+    async fn handle_store(&self, from: NodeId, request: StoreRequest) -> Served {
+        let (layout, stay) = self.agree_to_stay(from, &request).await?;
         let bucket = Bucket(request.bucket);
         let items = read_items(request.items)?;
         if items.iter().any(|item| layout.bucket_of(item.key.partition()) != bucket) {
             return Err(MessageError::new("an item belongs to another bucket").into());
         }
-        if !self.holds(&layout, bucket) {
-            return answer(&elsewhere::<()>("the node is not a replica of the bucket"));
-        }
-        match self.replica().store_under(stay, bucket, items).await {
-            Ok(stored) => answer(&store_response(&stored.more)),
-            Err(error) => answer(&RingError::from(error).to_response::<()>()),
-        }
+        self.check_holds(&layout, bucket)?;
+        let stored = self.replica().store_under(stay, bucket, items).await?;
+        done(store_response(&stored.more))
     }
 
-    async fn handle_read(
-        &self,
-        from: NodeId,
-        request: ReadRequest,
-    ) -> Result<Vec<u8>, HandleError> {
-        let layout = match self.agree(from, &request).await {
-            Ok(layout) => layout,
-            Err(mine) => return answer(&Response::<()>::Layout { mine }),
-        };
+    async fn handle_read(&self, from: NodeId, request: ReadRequest) -> Served {
+        let layout = self.agree(from, &request).await?;
         let key = request.key.read()?;
         let bucket = layout.bucket_of(key.partition());
-        if !self.holds(&layout, bucket) {
-            return answer(&elsewhere::<()>("the node is not a replica of the bucket"));
-        }
-        match self.replica().get(bucket, &key).await {
-            Ok(versions) => answer(&Response::Done(Bytes(versions.encode()))),
-            Err(error) => answer(&RingError::from(error).to_response::<()>()),
-        }
+        self.check_holds(&layout, bucket)?;
+        let versions = self.replica().get(bucket, &key).await?;
+        done(Bytes(versions.encode()))
     }
 
-    async fn handle_scan(
-        &self,
-        from: NodeId,
-        request: ScanRequest,
-    ) -> Result<Vec<u8>, HandleError> {
-        let layout = match self.agree(from, &request).await {
-            Ok(layout) => layout,
-            Err(mine) => return answer(&Response::<()>::Layout { mine }),
-        };
+    async fn handle_scan(&self, from: NodeId, request: ScanRequest) -> Served {
+        let layout = self.agree(from, &request).await?;
         let partition = &request.partition.0;
         let bucket = layout.bucket_of(partition);
-        if !self.holds(&layout, bucket) {
-            return answer(&elsewhere::<()>("the node is not a replica of the bucket"));
-        }
+        self.check_holds(&layout, bucket)?;
         let (rows, bytes) = bounded(request.rows, request.bytes);
-        let order = request.order();
-        let scanned =
-            self.replica().scan(bucket, partition, &request.range, order, rows, bytes).await;
-        match scanned {
-            Ok(found) => answer(&Response::Done(items_response(&found))),
-            Err(error) => answer(&RingError::from(error).to_response::<()>()),
-        }
+        let (range, order) = (&request.range, request.order());
+        let found = self.replica().scan(bucket, partition, range, order, rows, bytes).await?;
+        done(items_response(&found))
     }
 
-    async fn handle_page(
-        &self,
-        from: NodeId,
-        request: PageRequest,
-    ) -> Result<Vec<u8>, HandleError> {
-        let layout = match self.agree(from, &request).await {
-            Ok(layout) => layout,
-            Err(mine) => return answer(&Response::<()>::Layout { mine }),
-        };
+    async fn handle_page(&self, from: NodeId, request: PageRequest) -> Served {
+        let layout = self.agree(from, &request).await?;
         let after = request.after.map(message::KeyMessage::read).transpose()?;
         let (rows, bytes) = bounded(request.rows, request.bytes);
         let bucket = Bucket(request.bucket);
         // Check before reading, because a concurrent repair may add rows that the read misses.
         let is_whole = self.is_whole(&layout, bucket);
-        match self.replica().page(bucket, after.as_ref(), rows, bytes).await {
-            Ok(found) => {
-                answer(&Response::Done(Flagged { held: items_response(&found), is_whole }))
-            }
-            Err(error) => answer(&RingError::from(error).to_response::<()>()),
-        }
+        let found = self.replica().page(bucket, after.as_ref(), rows, bytes).await?;
+        done(Flagged { held: items_response(&found), is_whole })
     }
 
-    async fn handle_keys(
-        &self,
-        from: NodeId,
-        request: KeysRequest,
-    ) -> Result<Vec<u8>, HandleError> {
-        let layout = match self.agree(from, &request).await {
-            Ok(layout) => layout,
-            Err(mine) => return answer(&Response::<()>::Layout { mine }),
-        };
+    async fn handle_keys(&self, from: NodeId, request: KeysRequest) -> Served {
+        let layout = self.agree(from, &request).await?;
         let after = request.after.map(message::KeyMessage::read).transpose()?;
         let (rows, _) = bounded(request.rows, 0);
         let bucket = Bucket(request.bucket);
         let is_whole = self.is_whole(&layout, bucket);
-        match self.replica().keys(bucket, &request.prefix.0, after.as_ref(), rows).await {
-            Ok(found) => {
-                answer(&Response::Done(Flagged { held: items_response(&found), is_whole }))
-            }
-            Err(error) => answer(&RingError::from(error).to_response::<()>()),
-        }
+        let found = self.replica().keys(bucket, &request.prefix.0, after.as_ref(), rows).await?;
+        done(Flagged { held: items_response(&found), is_whole })
     }
 
-    async fn handle_digests(
-        &self,
-        from: NodeId,
-        request: BucketRequest,
-    ) -> Result<Vec<u8>, HandleError> {
-        let layout = match self.agree(from, &request).await {
-            Ok(layout) => layout,
-            Err(mine) => return answer(&Response::<()>::Layout { mine }),
-        };
+    async fn handle_digests(&self, from: NodeId, request: BucketRequest) -> Served {
+        let layout = self.agree(from, &request).await?;
         let bucket = Bucket(request.bucket);
         check_bucket(&layout, bucket)?;
         let is_whole = self.is_whole(&layout, bucket);
-        match self.replica().digests(bucket).await {
-            Ok(leaves) => answer(&Response::Done(Flagged { held: leaves, is_whole })),
-            Err(error) => answer(&RingError::from(error).to_response::<()>()),
-        }
+        let leaves = self.replica().digests(bucket).await?;
+        done(Flagged { held: leaves, is_whole })
     }
 
-    async fn handle_sums(
-        &self,
-        from: NodeId,
-        request: BucketsRequest,
-    ) -> Result<Vec<u8>, HandleError> {
-        let layout = match self.agree(from, &request).await {
-            Ok(layout) => layout,
-            Err(mine) => return answer(&Response::<()>::Layout { mine }),
-        };
+    async fn handle_sums(&self, from: NodeId, request: BucketsRequest) -> Served {
+        let layout = self.agree(from, &request).await?;
         let buckets: Vec<Bucket> = request.buckets.into_iter().map(Bucket).collect();
         if buckets.len() > BUCKETS_MAX {
             return Err(MessageError::new("too many buckets").into());
         }
         buckets.iter().try_for_each(|bucket| check_bucket(&layout, *bucket))?;
-        match self.sums(&buckets).await {
-            Ok(sums) => answer(&Response::Done(sums)),
-            Err(error) => answer(&RingError::from(error).to_response::<()>()),
-        }
+        done(self.sums(&buckets).await?)
     }
 
-    async fn handle_rows_but(
-        &self,
-        from: NodeId,
-        request: RowsButRequest,
-    ) -> Result<Vec<u8>, HandleError> {
-        let layout = match self.agree(from, &request).await {
-            Ok(layout) => layout,
-            Err(mine) => return answer(&Response::<()>::Layout { mine }),
-        };
+    async fn handle_rows_but(&self, from: NodeId, request: RowsButRequest) -> Served {
+        let layout = self.agree(from, &request).await?;
         let (rows, bytes) = bounded(request.rows, request.bytes);
         let bucket = Bucket(request.bucket);
         let key = |key: Option<KeyMessage>| key.map(KeyMessage::read).transpose();
@@ -374,14 +318,11 @@ impl Coordinator {
         let known = request.known.into_iter().collect();
         // Check before reading, because a concurrent repair may add rows that the read misses.
         let is_whole = self.is_whole(&layout, bucket);
-        match self.replica().rows_but(bucket, &part, &known, rows, bytes).await {
-            Ok(Found { found, next }) => {
-                let items = found.into_iter().map(ItemMessage::from).collect();
-                let held = RowsButResponse { items, next: next.as_ref().map(Into::into) };
-                answer(&Response::Done(Flagged { held, is_whole }))
-            }
-            Err(error) => answer(&RingError::from(error).to_response::<()>()),
-        }
+        let Found { found, next } =
+            self.replica().rows_but(bucket, &part, &known, rows, bytes).await?;
+        let items = found.into_iter().map(ItemMessage::from).collect();
+        let held = RowsButResponse { items, next: next.as_ref().map(Into::into) };
+        done(Flagged { held, is_whole })
     }
 }
 
@@ -393,18 +334,19 @@ fn check_bucket(layout: &Layout, bucket: Bucket) -> Result<(), MessageError> {
     Err(MessageError::new("no such bucket"))
 }
 
-fn answer<T: Serialize>(answer: &Response<T>) -> Result<Vec<u8>, HandleError> {
-    Ok(message::encode(answer)?)
+/// Encodes a successful response.
+fn done(result: impl Serialize) -> Served {
+    Ok(message::encode(&Response::Done(result))?)
 }
 
 /// Builds a rejection that tells the sender to try another replica.
-fn elsewhere<T>(reason: &str) -> Response<T> {
-    Response::Refused(Refusal {
+fn elsewhere(reason: &str) -> Failure {
+    Failure::Rejected(Response::Refused(Refusal {
         is_unknown: false,
         is_retryable: true,
         elsewhere: true,
         reason: reason.to_owned(),
-    })
+    }))
 }
 
 fn items_response((items, more): &(Vec<Item>, bool)) -> ItemsResponse {
@@ -413,14 +355,14 @@ fn items_response((items, more): &(Vec<Item>, bool)) -> ItemsResponse {
 }
 
 /// Builds a response from as many items as fit. Omitted versions remain as siblings of the write.
-fn store_response(more: &[Item]) -> Response<StoreResponse> {
+fn store_response(more: &[Item]) -> StoreResponse {
     let mut capacity = MESSAGE_BYTES;
     let fits = more.iter().take_while(|item| {
         let left = capacity.checked_sub(item_len(item));
         capacity = left.unwrap_or_default();
         left.is_some()
     });
-    Response::Done(StoreResponse { more: fits.map(ItemMessage::from).collect() })
+    StoreResponse { more: fits.map(ItemMessage::from).collect() }
 }
 
 /// Clamps page limits to the size of one response.
