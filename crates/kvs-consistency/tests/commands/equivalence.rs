@@ -242,32 +242,29 @@ proptest! {
 }
 
 /// Streams of many pages, and lists longer than a page.
-#[test]
-fn streams_read_all_pages() {
-    block_on(async {
-        let remote = Setup::new(true);
-        let Executors { feed, set, board, .. } = handles(&remote);
-        for n in 0..1_500_u32 {
-            feed.add(&format!("{n}")).await.unwrap();
-            set.insert(&((n % 100) as i16, n.to_string())).await.unwrap();
-        }
-        for n in 0..1_100_u32 {
-            board.set(&n.to_string(), f64::from(n % 50)).await.unwrap();
-        }
-        let eids: Vec<u64> =
-            feed.all(None).map_ok(|entry| entry.eid.0).try_collect().await.unwrap();
-        assert_eq!(eids, (1..=1_500).rev().collect::<Vec<_>>());
+#[tokio::test]
+async fn streams_read_all_pages() {
+    let remote = Setup::new(true);
+    let Executors { feed, set, board, .. } = handles(&remote);
+    for n in 0..1_500_u32 {
+        feed.add(&format!("{n}")).await.unwrap();
+        set.insert(&((n % 100) as i16, n.to_string())).await.unwrap();
+    }
+    for n in 0..1_100_u32 {
+        board.set(&n.to_string(), f64::from(n % 50)).await.unwrap();
+    }
+    let eids: Vec<u64> = feed.all(None).map_ok(|entry| entry.eid.0).try_collect().await.unwrap();
+    assert_eq!(eids, (1..=1_500).rev().collect::<Vec<_>>());
 
-        let elements: Vec<_> = set.flatten().try_collect().await.unwrap();
-        assert_eq!(elements.len(), 1_500);
-        assert!(elements.is_sorted());
+    let elements: Vec<_> = set.flatten().try_collect().await.unwrap();
+    assert_eq!(elements.len(), 1_500);
+    assert!(elements.is_sorted());
 
-        let lines: Vec<_> = board.standings().try_collect().await.unwrap();
-        assert_eq!(board.top(1_099).await.unwrap(), lines[..1_099]);
-        assert_eq!(board.top(5_000).await.unwrap(), lines);
-        let ranks: Vec<u64> = lines.iter().map(|line| line.rank).collect();
-        assert_eq!(ranks, (1..=1_100).collect::<Vec<_>>());
-        let from: Vec<_> = board.standings_from(1_050).try_collect().await.unwrap();
-        assert_eq!(from, lines[1_049..]);
-    });
+    let lines: Vec<_> = board.standings().try_collect().await.unwrap();
+    assert_eq!(board.top(1_099).await.unwrap(), lines[..1_099]);
+    assert_eq!(board.top(5_000).await.unwrap(), lines);
+    let ranks: Vec<u64> = lines.iter().map(|line| line.rank).collect();
+    assert_eq!(ranks, (1..=1_100).collect::<Vec<_>>());
+    let from: Vec<_> = board.standings_from(1_050).try_collect().await.unwrap();
+    assert_eq!(from, lines[1_049..]);
 }

@@ -95,65 +95,58 @@ proptest! {
     }
 }
 
-#[test]
-fn a_large_hash_is_read_in_pages_and_deleted_atomically() {
-    block_on(async {
-        for setup in Setup::all() {
-            let hash = setup.entities.hash::<i64>("h");
-            for n in 0..3 {
-                hash.put_all((0..2_500).map(|m| (format!("{n}/{m}"), m))).await.unwrap();
-            }
-            let all: BTreeMap<_, _> = hash.all().try_collect().await.unwrap();
-            assert_eq!((all.len(), all.values().sum::<i64>()), (7_500, 3 * 2_499 * 1_250));
-            let error = hash.put_all((0..9_001).map(|m| (m.to_string(), m))).await.unwrap_err();
-            assert!(error.to_string().contains("fields at once is 9001"), "{error}");
-            let error = hash.get(vec![0; 1_014]).await.unwrap_err().to_string();
-            assert!(error.contains("is 1014, the limit is 1013"), "{error}");
-
-            assert!(setup.entities.remove("h", &CallOptions::default()).await.unwrap());
-            assert_eq!(hash.len().await.unwrap(), 0);
-            let store = LocalEntities::new(Arc::new(setup.store.rows(RowKind::Entity)));
-            kvs_consistency::collect_garbage(&store, &setup.env).await;
-            assert!(setup.rows().await.is_empty());
-            assert!(!setup.entities.remove("h", &CallOptions::default()).await.unwrap());
+#[tokio::test]
+async fn a_large_hash_is_read_in_pages_and_deleted_atomically() {
+    for setup in Setup::all() {
+        let hash = setup.entities.hash::<i64>("h");
+        for n in 0..3 {
+            hash.put_all((0..2_500).map(|m| (format!("{n}/{m}"), m))).await.unwrap();
         }
-    });
+        let all: BTreeMap<_, _> = hash.all().try_collect().await.unwrap();
+        assert_eq!((all.len(), all.values().sum::<i64>()), (7_500, 3 * 2_499 * 1_250));
+        let error = hash.put_all((0..9_001).map(|m| (m.to_string(), m))).await.unwrap_err();
+        assert!(error.to_string().contains("fields at once is 9001"), "{error}");
+        let error = hash.get(vec![0; 1_014]).await.unwrap_err().to_string();
+        assert!(error.contains("is 1014, the limit is 1013"), "{error}");
+
+        assert!(setup.entities.remove("h", &CallOptions::default()).await.unwrap());
+        assert_eq!(hash.len().await.unwrap(), 0);
+        let store = LocalEntities::new(Arc::new(setup.store.rows(RowKind::Entity)));
+        kvs_consistency::collect_garbage(&store, &setup.env).await;
+        assert!(setup.rows().await.is_empty());
+        assert!(!setup.entities.remove("h", &CallOptions::default()).await.unwrap());
+    }
 }
 
-#[test]
-fn an_expired_hash_frees_its_name() {
+#[tokio::test]
+async fn an_expired_hash_frees_its_name() {
     let (env, clock) = Env::manual(1_000, 7);
     let rows = Arc::new(Store::memory().rows(RowKind::Entity));
     let store = LocalEntities::new(rows).with_clock(env.clock.clone());
     let entities = Executor::local(Arc::new(store), env);
     let second = Duration::from_secs(1);
-    block_on(async {
-        let hash = entities.hash::<Raw>("h");
-        assert!(!hash.expire(Expiry::After(second), ExpiryCondition::Always).await.unwrap());
-        hash.put("a", &Raw(b"1".to_vec())).await.unwrap();
-        assert!(hash.expire(Expiry::After(2 * second), ExpiryCondition::IfNone).await.unwrap());
-        clock.advance(second);
-        assert_eq!(hash.increment_decimal("a", 1).await.unwrap(), 2);
-        assert_eq!(hash.lifetime().await.unwrap().and_then(|it| it.left), Some(second));
-        hash.put("b", &Raw(b"x".to_vec())).await.unwrap();
-        let error = hash.increment_decimal("b", 1).await.unwrap_err();
-        assert!(
-            matches!(&error, RegisterError::NotAnInteger { name } if name == "h: b"),
-            "{error}"
-        );
+    let hash = entities.hash::<Raw>("h");
+    assert!(!hash.expire(Expiry::After(second), ExpiryCondition::Always).await.unwrap());
+    hash.put("a", &Raw(b"1".to_vec())).await.unwrap();
+    assert!(hash.expire(Expiry::After(2 * second), ExpiryCondition::IfNone).await.unwrap());
+    clock.advance(second);
+    assert_eq!(hash.increment_decimal("a", 1).await.unwrap(), 2);
+    assert_eq!(hash.lifetime().await.unwrap().and_then(|it| it.left), Some(second));
+    hash.put("b", &Raw(b"x".to_vec())).await.unwrap();
+    let error = hash.increment_decimal("b", 1).await.unwrap_err();
+    assert!(matches!(&error, RegisterError::NotAnInteger { name } if name == "h: b"), "{error}");
 
-        clock.advance(second);
-        assert_eq!((hash.len().await.unwrap(), hash.get("a").await.unwrap()), (0, None));
-        let feed = entities.feed::<i64>("h");
-        feed.add(&1).await.unwrap();
-        assert!(matches!(hash.len().await, Err(DbaError::WrongType { .. })));
-        assert!(entities.remove("h", &CallOptions::default()).await.unwrap());
-        assert_eq!(entities.type_of("h").await.unwrap(), None, "the name is free");
+    clock.advance(second);
+    assert_eq!((hash.len().await.unwrap(), hash.get("a").await.unwrap()), (0, None));
+    let feed = entities.feed::<i64>("h");
+    feed.add(&1).await.unwrap();
+    assert!(matches!(hash.len().await, Err(DbaError::WrongType { .. })));
+    assert!(entities.remove("h", &CallOptions::default()).await.unwrap());
+    assert_eq!(entities.type_of("h").await.unwrap(), None, "the name is free");
 
-        assert!(hash.put("b", &Raw(Vec::new())).await.unwrap());
-        let all: Vec<_> = hash.all().try_collect().await.unwrap();
-        assert_eq!(all, [(b"b".to_vec(), Raw(Vec::new()))]);
-        assert!(hash.expire(Expiry::AtMs(1), ExpiryCondition::Always).await.unwrap());
-        assert_eq!(entities.type_of("h").await.unwrap(), None);
-    });
+    assert!(hash.put("b", &Raw(Vec::new())).await.unwrap());
+    let all: Vec<_> = hash.all().try_collect().await.unwrap();
+    assert_eq!(all, [(b"b".to_vec(), Raw(Vec::new()))]);
+    assert!(hash.expire(Expiry::AtMs(1), ExpiryCondition::Always).await.unwrap());
+    assert_eq!(entities.type_of("h").await.unwrap(), None);
 }

@@ -10,7 +10,7 @@ use kvs_sort::table::Indexes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::{Setup, block_on};
+use crate::Setup;
 
 #[derive(Serialize, Deserialize)]
 struct Player {
@@ -63,25 +63,23 @@ impl Entities for Timed {
     }
 }
 
-#[test]
-fn an_upgrade_pauses_as_long_as_each_step_took() {
-    block_on(async {
-        let entities = Setup::new(false).entities;
-        let players = entities.table::<u32, Player>("t", &Indexes::new()).await.unwrap();
-        for first in [0, 200] {
-            let records = (first..first + 200).map(|key| (key, Player { name: key.to_string() }));
-            players.put_all(&records.collect::<Vec<_>>()).await.unwrap();
-        }
-        let timed = Arc::new(Timed(entities, Mutex::default()));
-        let players = Executor::remote(timed.clone());
-        let players = players.existing_table::<u32, Versioned<PlayerV2>>("t");
-        assert_eq!(players.upgrade().await.unwrap(), 400);
+#[tokio::test]
+async fn an_upgrade_pauses_as_long_as_each_step_took() {
+    let entities = Setup::new(false).entities;
+    let players = entities.table::<u32, Player>("t", &Indexes::new()).await.unwrap();
+    for first in [0, 200] {
+        let records = (first..first + 200).map(|key| (key, Player { name: key.to_string() }));
+        players.put_all(&records.collect::<Vec<_>>()).await.unwrap();
+    }
+    let timed = Arc::new(Timed(entities, Mutex::default()));
+    let players = Executor::remote(timed.clone());
+    let players = players.existing_table::<u32, Versioned<PlayerV2>>("t");
+    assert_eq!(players.upgrade().await.unwrap(), 400);
 
-        // Each step fetches records and replaces them.
-        let commands = timed.1.lock().unwrap();
-        let [(began, _), (_, ended), (next, _), _] = commands[..] else {
-            panic!("{} commands", commands.len())
-        };
-        assert!(next - ended >= ended - began);
-    });
+    // Each step fetches records and replaces them.
+    let commands = timed.1.lock().unwrap();
+    let [(began, _), (_, ended), (next, _), _] = commands[..] else {
+        panic!("{} commands", commands.len())
+    };
+    assert!(next - ended >= ended - began);
 }

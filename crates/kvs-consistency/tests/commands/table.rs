@@ -6,7 +6,7 @@ use kvs_core::{CallOptions, DbaError, Result};
 use kvs_sort::table::{Indexes, TableError};
 use serde_json::{Value, json};
 
-use crate::{Setup, block_on};
+use crate::Setup;
 
 fn player(name: &str, team: &str, rating: impl Into<Value>) -> Value {
     json!({ "name": name, "team": team, "rating": rating.into() })
@@ -51,64 +51,58 @@ async fn play(entities: &Executor) -> Result<Vec<String>, TableError> {
     Ok(shown)
 }
 
-#[test]
-fn local_and_remote_tables_return_the_same_results() {
-    block_on(async {
-        let [local, others @ ..] = Setup::all();
-        let answers = play(&local.entities).await.unwrap();
-        assert!(answers[0].contains("there is no table"));
-        assert_eq!(answers[1..4], ["true", "false", "2"]);
-        assert_eq!(answers[7..10], ["true", "1", "true"]);
-        assert!(answers.iter().any(|answer| answer.contains("7 has the same name")));
-        for setup in others {
-            assert_eq!(play(&setup.entities).await.unwrap(), answers);
-            assert_eq!(setup.rows().await, local.rows().await);
+#[tokio::test]
+async fn local_and_remote_tables_return_the_same_results() {
+    let [local, others @ ..] = Setup::all();
+    let answers = play(&local.entities).await.unwrap();
+    assert!(answers[0].contains("there is no table"));
+    assert_eq!(answers[1..4], ["true", "false", "2"]);
+    assert_eq!(answers[7..10], ["true", "1", "true"]);
+    assert!(answers.iter().any(|answer| answer.contains("7 has the same name")));
+    for setup in others {
+        assert_eq!(play(&setup.entities).await.unwrap(), answers);
+        assert_eq!(setup.rows().await, local.rows().await);
+    }
+    let options = CallOptions::default();
+    assert!(local.entities.remove("players", &options).await.unwrap());
+    assert_eq!(local.rows().await, []);
+}
+
+#[tokio::test]
+async fn many_records_are_loaded_indexed_and_read() {
+    for setup in Setup::all() {
+        let table = setup.entities.table::<u32, Value>("t", &Indexes::new()).await.unwrap();
+        let records: Vec<_> = (0..3_000).map(|n| (n, json!({ "n": n % 7 }))).collect();
+        for some in records.chunks(250) {
+            assert_eq!(table.put_all(some).await.unwrap(), 250);
         }
+        let error = table.put_all(&records[..251]).await.unwrap_err();
+        assert!(matches!(error, TableError::Dba(DbaError::Limit(_))), "{error}");
+
+        let table =
+            setup.entities.table::<u32, Value>("t", &Indexes::new().on(["n"])).await.unwrap();
+        let found = table.find(["n"]).equal(3).stream();
+        let found: Vec<u32> = found.map_ok(|row| row.key).try_collect().await.unwrap();
+        assert_eq!(found, (0..3_000).filter(|n| n % 7 == 3).collect::<Vec<_>>());
+        assert_eq!(table.all().await.unwrap().len(), 3_000);
+        assert_eq!(table.all().descending().limit(1_500).await.unwrap()[1_499].key, 1_500);
+        assert_eq!(table.verify().await.unwrap().terms, 3_000);
+    }
+}
+
+#[tokio::test]
+async fn a_table_takes_part_in_transactions() {
+    for setup in Setup::all().into_iter().take(1) {
+        let indexes = Indexes::new().on(["team"]);
+        setup.entities.table::<u32, Value>("players", &indexes).await.unwrap();
         let options = CallOptions::default();
-        assert!(local.entities.remove("players", &options).await.unwrap());
-        assert_eq!(local.rows().await, []);
-    });
-}
-
-#[test]
-fn many_records_are_loaded_indexed_and_read() {
-    block_on(async {
-        for setup in Setup::all() {
-            let table = setup.entities.table::<u32, Value>("t", &Indexes::new()).await.unwrap();
-            let records: Vec<_> = (0..3_000).map(|n| (n, json!({ "n": n % 7 }))).collect();
-            for some in records.chunks(250) {
-                assert_eq!(table.put_all(some).await.unwrap(), 250);
-            }
-            let error = table.put_all(&records[..251]).await.unwrap_err();
-            assert!(matches!(error, TableError::Dba(DbaError::Limit(_))), "{error}");
-
-            let table =
-                setup.entities.table::<u32, Value>("t", &Indexes::new().on(["n"])).await.unwrap();
-            let found = table.find(["n"]).equal(3).stream();
-            let found: Vec<u32> = found.map_ok(|row| row.key).try_collect().await.unwrap();
-            assert_eq!(found, (0..3_000).filter(|n| n % 7 == 3).collect::<Vec<_>>());
-            assert_eq!(table.all().await.unwrap().len(), 3_000);
-            assert_eq!(table.all().descending().limit(1_500).await.unwrap()[1_499].key, 1_500);
-            assert_eq!(table.verify().await.unwrap().terms, 3_000);
-        }
-    });
-}
-
-#[test]
-fn a_table_takes_part_in_transactions() {
-    block_on(async {
-        for setup in Setup::all().into_iter().take(1) {
-            let indexes = Indexes::new().on(["team"]);
-            setup.entities.table::<u32, Value>("players", &indexes).await.unwrap();
-            let options = CallOptions::default();
-            let step = setup.entities.transaction(["players", "news"], &options).await.unwrap();
-            let players: Table<u32, Value> = step.existing_table("players");
-            players.put(&7, &player("Saka", "Arsenal", 87)).await.unwrap();
-            assert_eq!(players.find(["team"]).equal("Arsenal").await.unwrap().len(), 1);
-            step.feed::<String>("news").add(&"Saka has come".to_owned()).await.unwrap();
-            step.commit().await.unwrap();
-            let players: Table<u32, Value> = setup.entities.existing_table("players");
-            assert_eq!(players.verify().await.unwrap().terms, 1);
-        }
-    });
+        let step = setup.entities.transaction(["players", "news"], &options).await.unwrap();
+        let players: Table<u32, Value> = step.existing_table("players");
+        players.put(&7, &player("Saka", "Arsenal", 87)).await.unwrap();
+        assert_eq!(players.find(["team"]).equal("Arsenal").await.unwrap().len(), 1);
+        step.feed::<String>("news").add(&"Saka has come".to_owned()).await.unwrap();
+        step.commit().await.unwrap();
+        let players: Table<u32, Value> = setup.entities.existing_table("players");
+        assert_eq!(players.verify().await.unwrap().terms, 1);
+    }
 }

@@ -1,7 +1,7 @@
 //! Nodes with real logs in one process, over links that can be cut.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -14,6 +14,8 @@ use kvs_rng::identity::{ClusterId, Incarnation, NodeId};
 use kvs_rng::layout::{Change, Layout, Level, Member, VIRTUAL_NODES_DEFAULT};
 use kvs_rng::log::{Logs, Start};
 use kvs_sharding::{Config, Sharding};
+use parking_lot::Mutex;
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 const LATENCY: Duration = Duration::from_millis(1);
@@ -38,7 +40,7 @@ struct Links {
 
 impl Links {
     fn layout(&self) -> Arc<Layout> {
-        self.layout.lock().unwrap().clone()
+        self.layout.lock().clone()
     }
 }
 
@@ -57,14 +59,14 @@ impl Peers for Router {
         body: Vec<u8>,
         deadline: Duration,
     ) -> Result<Vec<u8>, PeerError> {
-        *self.links.calls.lock().unwrap() += 1;
+        *self.links.calls.lock() += 1;
         let lost = || PeerError { sent: true, reason: "no answer".to_owned() };
         sleep(LATENCY).await;
         if self.is_cut(to) {
             sleep(deadline).await;
             return Err(lost());
         }
-        let node = self.links.nodes.lock().unwrap().get(&to).cloned().unwrap();
+        let node = self.links.nodes.lock().get(&to).cloned().unwrap();
         let answered = timeout(deadline, node.handle(self.me, method, &body)).await;
         let answer = answered.map_err(|_elapsed| lost())?;
         if self.is_cut(to) {
@@ -74,13 +76,13 @@ impl Peers for Router {
     }
 
     fn is_up(&self, node: NodeId) -> bool {
-        !self.links.down.lock().unwrap().contains(&node)
+        !self.links.down.lock().contains(&node)
     }
 }
 
 impl Router {
     fn is_cut(&self, to: NodeId) -> bool {
-        let cut = self.links.cut.lock().unwrap();
+        let cut = self.links.cut.lock();
         cut.contains(&to) || cut.contains(&self.me)
     }
 }
@@ -131,7 +133,7 @@ impl Cluster {
             let store = Store::memory();
             let logs =
                 Logs::open(&store, start, router.clone(), router, env.clone()).await.unwrap();
-            links.nodes.lock().unwrap().insert(*node, logs.clone());
+            links.nodes.lock().insert(*node, logs.clone());
             let sharding = Sharding::new(logs.owners(), env.clone(), Config::default());
             let handler = EntityHandler::new(logs.entities(), env.clone());
             let region = sharding.start(REGION, handler).unwrap();
@@ -144,7 +146,7 @@ impl Cluster {
     /// Raises the feature level on all nodes.
     pub(crate) fn upgrade(&self) {
         let upgraded = Layout::clone(&self.links.layout()).with_level(Level::LATEST);
-        *self.links.layout.lock().unwrap() = Arc::new(upgraded);
+        *self.links.layout.lock() = Arc::new(upgraded);
     }
 
     /// Returns an executor that routes commands from one node.
@@ -153,7 +155,7 @@ impl Cluster {
     }
 
     pub(crate) fn logs(&self, n: usize) -> Logs {
-        self.links.nodes.lock().unwrap()[&self.ids[n]].clone()
+        self.links.nodes.lock()[&self.ids[n]].clone()
     }
 
     /// Returns the nodes in a name's preference list.
@@ -172,24 +174,35 @@ impl Cluster {
 
     /// Partitions node `n` from all others.
     pub(crate) fn cut(&self, n: usize) {
-        self.links.cut.lock().unwrap().insert(self.ids[n]);
+        self.links.cut.lock().insert(self.ids[n]);
     }
 
     /// Cuts node `n` off for good, and lets the other nodes see it as down.
     pub(crate) fn kill(&self, n: usize) {
         self.cut(n);
-        self.links.down.lock().unwrap().insert(self.ids[n]);
+        self.links.down.lock().insert(self.ids[n]);
     }
 
     pub(crate) fn heal(&self) {
-        self.links.cut.lock().unwrap().clear();
-        for logs in self.links.nodes.lock().unwrap().values() {
+        self.links.cut.lock().clear();
+        for logs in self.links.nodes.lock().values() {
             self.ids.iter().for_each(|id| logs.seen_up(*id));
+        }
+    }
+
+    /// Cuts off random nodes and heals them until all `clients` have finished.
+    pub(crate) async fn partition_during<T>(&self, clients: &[JoinHandle<T>]) {
+        while clients.iter().any(|client| !client.is_finished()) {
+            let draw = self.env.random.next_u64();
+            self.cut(usize::try_from(draw).unwrap() % self.ids.len());
+            sleep(Duration::from_millis(draw % 700)).await;
+            self.heal();
+            sleep(Duration::from_millis(draw / 5 % 700)).await;
         }
     }
 
     /// Returns the number of calls between nodes so far.
     pub(crate) fn calls(&self) -> u64 {
-        *self.links.calls.lock().unwrap()
+        *self.links.calls.lock()
     }
 }

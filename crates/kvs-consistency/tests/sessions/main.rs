@@ -97,13 +97,7 @@ async fn sessions_are_monotonic_across_partitions() {
                 kvs_core::env::spawn(run(cluster.clone(), client, history.clone(), began))
             })
             .collect();
-        while clients.iter().any(|client| !client.is_finished()) {
-            let draw = cluster.env.random.next_u64();
-            cluster.cut(usize::try_from(draw % 5).unwrap());
-            sleep(Duration::from_millis(draw % 700)).await;
-            cluster.heal();
-            sleep(Duration::from_millis(draw / 5 % 700)).await;
-        }
+        cluster.partition_during(&clients).await;
         for client in clients {
             client.await.unwrap();
         }

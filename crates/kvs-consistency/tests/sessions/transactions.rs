@@ -108,13 +108,7 @@ async fn no_transaction_is_partially_applied() {
                 })
             })
             .collect();
-        while clients.iter().any(|client| !client.is_finished()) {
-            let draw = cluster.env.random.next_u64();
-            cluster.cut(usize::try_from(draw % 5).unwrap());
-            sleep(Duration::from_millis(draw % 700)).await;
-            cluster.heal();
-            sleep(Duration::from_millis(draw / 5 % 700)).await;
-        }
+        cluster.partition_during(&clients).await;
         let (mut done, mut unknown) = (0, 0);
         for client in clients {
             let (also_done, also_unknown) = client.await.unwrap();

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpListener};
 
 use futures_util::future::join_all;
 
-use crate::support::{Machine, all_up, cluster, until};
+use crate::support::{Machine, all_up, cluster, kill_all, until};
 
 /// Returns unused addresses.
 fn free(count: usize) -> Vec<SocketAddr> {
@@ -14,9 +14,7 @@ fn free(count: usize) -> Vec<SocketAddr> {
 
 /// Stops all nodes, and restarts them at these addresses, which all of them get as seeds.
 async fn moved(machines: &mut [Machine], to: &[SocketAddr]) {
-    for machine in &mut *machines {
-        machine.kill().await;
-    }
+    kill_all(machines).await;
     for (machine, address) in machines.iter_mut().zip(to) {
         machine.config.listen = *address;
         machine.config.join = to.iter().map(SocketAddr::to_string).collect();
@@ -52,9 +50,7 @@ async fn all_nodes_find_each_other_at_new_addresses() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_starts_even_if_it_finds_no_peer() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    for machine in &mut machines {
-        machine.kill().await;
-    }
+    kill_all(&mut machines).await;
     machines[0].config.listen = free(1)[0];
     machines[0].restart().await;
     machines[1].config.join = vec![machines[0].config.listen.to_string()];

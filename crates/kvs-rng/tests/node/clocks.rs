@@ -52,8 +52,7 @@ async fn a_clock_that_is_a_year_ahead_causes_no_damage() {
 
     clock.skew(0);
     writes_follow_each_other(&machines, "right").await;
-    machines[2].kill().await;
-    machines[2].restart().await;
+    machines[2].crash().await;
     writes_follow_each_other(&machines, "again").await;
     for name in 0..10 {
         assert_eq!(add(&machines, &format!("counter {name}")).await, 3);

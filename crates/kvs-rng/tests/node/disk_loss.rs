@@ -9,21 +9,15 @@ use kvs_rng::replica::Condition;
 use tokio::time::timeout;
 
 use crate::entities::add;
-use crate::support::{Machine, PATIENCE, all_up, cluster, config, kept_waiting, started, until};
+use crate::support::{
+    Machine, PATIENCE, all_up, cluster, config, kept_waiting, key, started, until, write_keys,
+};
 
-fn key(n: usize) -> String {
-    format!("key {n}")
-}
-
-async fn write_all(machines: &[Machine], value: &str) {
-    for n in 0..40 {
-        machines[n % machines.len()].put(&key(n), value).await;
-    }
-}
+const KEYS: usize = 40;
 
 async fn all_read(machines: &[Machine], value: &str) {
     for machine in machines {
-        for n in 0..40 {
+        for n in 0..KEYS {
             let found = machine.get(&key(n)).await.unwrap();
             assert_eq!(found.as_deref(), Some(value.as_bytes()), "{}", key(n));
         }
@@ -61,14 +55,14 @@ async fn is_forgotten(machines: &[Machine], old: NodeId) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_node_replaces_its_old_member() {
     let mut machines = cluster(5, (3, 2, 2)).await;
-    write_all(&machines, "old").await;
+    write_keys(&machines, KEYS, "old").await;
     // Including the first node, which was the leader and the others' seed.
     for at in [3, 0] {
         let before = machines[at].node().layout().unwrap();
         let old = wipe(&mut machines, at).await;
         // Some of these writes are for the node that is down.
         let others = [&machines[(at + 1) % 5], &machines[(at + 2) % 5]];
-        for n in 0..40 {
+        for n in 0..KEYS {
             others[n % 2].put(&key(n), "new").await;
         }
         machines[at].restart().await;
@@ -85,14 +79,14 @@ async fn a_wiped_node_replaces_its_old_member() {
         all_up(&machines).await;
         is_forgotten(&machines, old).await;
         // Every acknowledged write is fully replicated again.
-        for n in 0..40 {
+        for n in 0..KEYS {
             let bucket = after.bucket_of(key(n).as_bytes());
             if after.replicas(bucket).contains(&new) {
                 let here = machines[at].get_here(&key(n)).await.unwrap();
                 assert_eq!(here.as_deref(), Some(&b"new"[..]), "{}", key(n));
             }
         }
-        write_all(&machines, "old").await;
+        write_keys(&machines, KEYS, "old").await;
         all_read(&machines, "old").await;
     }
 }
@@ -100,7 +94,7 @@ async fn a_wiped_node_replaces_its_old_member() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_node_joins_no_quorum_until_it_is_repaired() {
     let mut machines = cluster(5, (3, 2, 2)).await;
-    write_all(&machines, "old").await;
+    write_keys(&machines, KEYS, "old").await;
     // Buckets that the other absent node also replicates have only one copy left, which is too few for a repair.
     machines[1].kill().await;
     wipe(&mut machines, 4).await;
@@ -111,7 +105,7 @@ async fn a_wiped_node_joins_no_quorum_until_it_is_repaired() {
         let replicas = layout.replicas(layout.bucket_of(key(*n).as_bytes()));
         replicas.contains(&id) && replicas.contains(&away)
     };
-    let short: Vec<_> = (0..40).filter(is_short).collect();
+    let short: Vec<_> = (0..KEYS).filter(is_short).collect();
     assert!(!short.is_empty());
     for boot in ["first boot", "first boot", "second boot"] {
         for n in &short {
@@ -172,7 +166,7 @@ async fn refused(config: NodeConfig) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_replacements_are_rejected() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    write_all(&machines, "old").await;
+    write_keys(&machines, KEYS, "old").await;
     let seeds: Vec<SocketAddr> = machines.iter().map(|machine| machine.config.listen).collect();
     let before = machines[0].node().layout().unwrap();
 

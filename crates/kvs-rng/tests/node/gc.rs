@@ -9,13 +9,9 @@ use kvs_core::testing::SkewedClock;
 use kvs_core::{CallOptions, Dba, Key, Order, RowKind};
 use kvs_rng::node::{CollectionPace, NodeConfig};
 
-use crate::support::{Machine, all_up, cluster_with, config, until};
+use crate::support::{Machine, all_up, assert_reads, cluster_with, config, key, until};
 
 const KEYS: usize = 200;
-
-fn key(n: usize) -> String {
-    format!("key {n}")
-}
 
 /// Makes the leader check for garbage continuously.
 fn eager(config: &mut NodeConfig) {
@@ -61,24 +57,6 @@ async fn has_collected(machines: &[Machine]) {
     .await;
 }
 
-async fn none_is_read(machines: &[Machine]) {
-    for machine in machines {
-        for n in 0..KEYS {
-            until(&format!("{} is read", key(n)), async || match machine.get(&key(n)).await {
-                Ok(found) => {
-                    assert_eq!(found, None, "{}", key(n));
-                    true
-                }
-                Err(error) => {
-                    assert!(error.is_retryable(), "{error}");
-                    false
-                }
-            })
-            .await;
-        }
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_records_leave_all_replicas_and_stay_deleted() {
     let mut machines = eager_cluster(3).await;
@@ -86,7 +64,7 @@ async fn deleted_records_leave_all_replicas_and_stay_deleted() {
     write_all(&machines, Some("old")).await;
     write_all(&machines, None).await;
     have(&machines, 1).await;
-    none_is_read(&machines).await;
+    assert_reads(&machines, KEYS, None).await;
     has_collected(&machines).await;
     // No garbage is left, so the layout stops changing.
     let version = machines[0].node().layout().unwrap().version();
@@ -99,10 +77,9 @@ async fn deleted_records_leave_all_replicas_and_stay_deleted() {
     have(&machines, 1).await;
 
     // A killed node resumes with its stored layout and rows.
-    machines[1].kill().await;
-    machines[1].restart().await;
+    machines[1].crash().await;
     all_up(&machines).await;
-    none_is_read(&machines).await;
+    assert_reads(&machines, KEYS, None).await;
     assert_eq!(machines[1].get("stays").await.unwrap(), Some(b"here".to_vec()));
 }
 
@@ -132,7 +109,7 @@ async fn a_returning_node_resurrects_nothing() {
     machines[3].restart().await;
     all_up(&machines).await;
     have(&machines, 0).await;
-    none_is_read(&machines).await;
+    assert_reads(&machines, KEYS, None).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -144,9 +121,9 @@ async fn a_node_joins_while_records_are_deleted() {
     eager(&mut fourth);
     let (fourth, ()) = tokio::join!(Machine::start(fourth), write_all(&machines, None));
     machines.push(fourth);
-    none_is_read(&machines).await;
+    assert_reads(&machines, KEYS, None).await;
     have(&machines, 0).await;
-    none_is_read(&machines).await;
+    assert_reads(&machines, KEYS, None).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -169,5 +146,5 @@ async fn expired_records_leave_all_replicas() {
     have(&machines, KEYS + 1).await;
     clock.skew(200_000);
     have(&machines, 1).await;
-    none_is_read(&machines).await;
+    assert_reads(&machines, KEYS, None).await;
 }

@@ -200,8 +200,7 @@ async fn a_node_in_its_own_ring_reports_the_other_ring() {
     let mut apart = Machine::start(config("apart", &[])).await;
     apart.node().ready().await.unwrap();
     apart.config.join = vec![machines[0].config.listen.to_string()];
-    apart.kill().await;
-    apart.restart().await;
+    apart.crash().await;
     until("it says so", async || {
         let ready = apart.node().ready().await;
         ready.is_err_and(|why| why.to_string().contains("this node has formed its own cluster"))

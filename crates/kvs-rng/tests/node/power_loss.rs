@@ -5,13 +5,9 @@ use kvs_core::{RowKind, Store};
 use kvs_rng::replica::Condition;
 
 use crate::entities::add;
-use crate::support::{BUCKETS, Machine, all_up, cluster, copy, kill_all, until};
+use crate::support::{BUCKETS, Machine, all_up, cluster, copy, key, kill_all, until, write_keys};
 
 const OTHER_BOOT: &str = "second boot";
-
-fn key(n: usize) -> String {
-    format!("key {n}")
-}
 
 /// Returns the key of the idle sync marker.
 fn synced_mark() -> Vec<u8> {
@@ -65,16 +61,10 @@ async fn idle_nodes_serve_immediately_after_a_power_loss() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_repairs_the_writes_that_it_lost() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    for n in 0..20 {
-        machines[n % 3].put(&key(n), "old").await;
-    }
+    write_keys(&machines, 20, "old").await;
     let before = unsynced(&machines[2].store).await;
-    for n in 0..40 {
-        machines[n % 3].put(&key(n), "new").await;
-    }
-    for machine in &mut machines {
-        machine.kill().await;
-    }
+    write_keys(&machines, 40, "new").await;
+    kill_all(&mut machines).await;
     machines[2].store = before;
     machines[2].config.boot_id = Some(OTHER_BOOT.to_owned());
     machines[2].restart().await;
@@ -102,25 +92,20 @@ async fn a_node_repairs_the_writes_that_it_lost() {
         assert_eq!(machines[2].get_here(&key(n)).await.unwrap(), Some(b"new".to_vec()), "{n}");
     }
     // The repair is remembered across a restart.
-    machines[2].kill().await;
-    machines[2].restart().await;
+    machines[2].crash().await;
     assert_eq!(machines[2].condition().await, Condition::Clean);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn if_all_lost_power_the_union_is_served() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    for n in 0..10 {
-        machines[0].put(&key(n), "old").await;
-    }
+    write_keys(&machines[0..=0], 10, "old").await;
     let mut kept = Vec::new();
     for machine in &machines {
         kept.push(unsynced(&machine.store).await);
     }
     // The last writes survive on only one node.
-    for n in 0..10 {
-        machines[1].put(&key(n), "new").await;
-    }
+    write_keys(&machines[1..=1], 10, "new").await;
     machines[1].put("last", "kept").await;
     for (at, machine) in machines.iter_mut().enumerate() {
         machine.kill().await;
@@ -152,8 +137,7 @@ async fn a_killed_process_and_a_clean_stop_need_no_recovery() {
     let mut machines = cluster(3, (3, 2, 2)).await;
     machines[0].put("greeting", "hello").await;
     for machine in &mut machines {
-        machine.kill().await;
-        machine.restart().await;
+        machine.crash().await;
         // A reboot after a clean stop needs no recovery either.
         assert_eq!(machine.condition().await, Condition::Clean);
         machine.node().shutdown().await;

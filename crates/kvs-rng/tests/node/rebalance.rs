@@ -9,41 +9,13 @@ use kvs_rng::layout::Quorum;
 use kvs_rng::node::Node;
 
 use crate::entities::add;
-use crate::support::{Machine, all_up, cluster, config, until};
+use crate::support::{Machine, all_up, assert_reads, cluster, config, key, until, write_keys};
 
 const RECORDS: usize = 60;
 const COUNTERS: usize = 12;
 
-fn key(n: usize) -> String {
-    format!("key {n}")
-}
-
 fn counter(n: usize) -> String {
     format!("counter {n}")
-}
-
-async fn write_all(machines: &[Machine], value: &str) {
-    for n in 0..RECORDS {
-        machines[n % machines.len()].put(&key(n), value).await;
-    }
-}
-
-async fn all_read(machines: &[Machine], value: &str) {
-    for machine in machines.iter().filter(|machine| machine.node.is_some()) {
-        for n in 0..RECORDS {
-            until(&format!("{} is read", key(n)), async || match machine.get(&key(n)).await {
-                Ok(found) => {
-                    assert_eq!(found.as_deref(), Some(value.as_bytes()), "{}", key(n));
-                    true
-                }
-                Err(error) => {
-                    assert!(error.is_retryable(), "{error}");
-                    false
-                }
-            })
-            .await;
-        }
-    }
 }
 
 async fn count_all(machines: &[Machine], expected: u64) {
@@ -137,7 +109,7 @@ async fn leave(machines: &mut Vec<Machine>, at: usize) {
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_become_five_and_four_under_load() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    write_all(&machines, "old").await;
+    write_keys(&machines, RECORDS, "old").await;
     count_all(&machines, 0).await;
     let stop = Arc::new(AtomicBool::new(false));
     let busy = writing(&machines[0], &stop);
@@ -145,13 +117,13 @@ async fn three_nodes_become_five_and_four_under_load() {
     join(&mut machines, "node 3").await;
     join(&mut machines, "node 4").await;
     await_rebalance(&machines).await;
-    all_read(&machines, "old").await;
+    assert_reads(&machines, RECORDS, Some("old")).await;
     count_all(&machines, 1).await;
-    write_all(&machines, "new").await;
+    write_keys(&machines, RECORDS, "new").await;
     assert_placement(&machines, "new").await;
 
     leave(&mut machines, 1).await;
-    all_read(&machines, "new").await;
+    assert_reads(&machines, RECORDS, Some("new")).await;
     count_all(&machines, 2).await;
     assert_placement(&machines, "new").await;
 
@@ -169,7 +141,7 @@ async fn three_nodes_become_five_and_four_under_load() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_node_becomes_three_with_three_copies() {
     let mut machines = cluster(1, (1, 1, 1)).await;
-    write_all(&machines, "old").await;
+    write_keys(&machines, RECORDS, "old").await;
     count_all(&machines, 0).await;
     join(&mut machines, "node 1").await;
     join(&mut machines, "node 2").await;
@@ -192,7 +164,7 @@ async fn one_node_becomes_three_with_three_copies() {
     // The ring now tolerates the loss of any one node.
     for at in 0..3 {
         machines[at].kill().await;
-        all_read(&machines, "old").await;
+        assert_reads(&machines, RECORDS, Some("old")).await;
         count_all(&machines, 2 + at as u64).await;
         machines[at].restart().await;
         all_up(&machines).await;
@@ -202,17 +174,17 @@ async fn one_node_becomes_three_with_three_copies() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_die_while_data_moves_are_waited_for() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    write_all(&machines, "old").await;
+    write_keys(&machines, RECORDS, "old").await;
     count_all(&machines, 0).await;
     join(&mut machines, "node 3").await;
     // Kill the joining node and the leader.
     for at in [3, 0] {
         machines[at].kill().await;
-        all_read(&machines, "old").await;
+        assert_reads(&machines, RECORDS, Some("old")).await;
         machines[at].restart().await;
     }
     await_rebalance(&machines).await;
-    all_read(&machines, "old").await;
+    assert_reads(&machines, RECORDS, Some("old")).await;
     count_all(&machines, 1).await;
     assert_placement(&machines, "old").await;
 
@@ -222,7 +194,7 @@ async fn nodes_that_die_while_data_moves_are_waited_for() {
     drop(gone);
     machines[1].node().leave(id).await.unwrap();
     await_rebalance(&machines).await;
-    all_read(&machines, "old").await;
+    assert_reads(&machines, RECORDS, Some("old")).await;
     count_all(&machines, 2).await;
     assert_placement(&machines, "old").await;
 }
@@ -230,7 +202,7 @@ async fn nodes_that_die_while_data_moves_are_waited_for() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cancelled_placement_change_can_be_repeated() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    write_all(&machines, "old").await;
+    write_keys(&machines, RECORDS, "old").await;
     join(&mut machines, "node 3").await;
     await_rebalance(&machines).await;
     let heavy = machines[3].node().id();
@@ -250,7 +222,7 @@ async fn a_cancelled_placement_change_can_be_repeated() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_permanently_lost_node_can_be_removed() {
     let mut machines = cluster(3, (2, 2, 1)).await;
-    write_all(&machines, "old").await;
+    write_keys(&machines, RECORDS, "old").await;
     count_all(&machines, 0).await;
     let gone = machines[2].node().id();
     let refused = machines[0].node().remove(gone, false).await.unwrap_err();
@@ -259,11 +231,11 @@ async fn a_permanently_lost_node_can_be_removed() {
     machines[2].kill().await;
     machines[0].node().remove(gone, false).await.unwrap();
     machines.pop();
-    write_all(&machines, "new").await;
+    write_keys(&machines, RECORDS, "new").await;
     count_all(&machines, 1).await;
     await_rebalance(&machines).await;
     assert_placement(&machines, "new").await;
-    all_read(&machines, "new").await;
+    assert_reads(&machines, RECORDS, Some("new")).await;
 
     // The last node can serve by itself once the replication factor is 1.
     let (first, second) = (machines[0].node().id(), machines[1].node().id());
@@ -282,7 +254,7 @@ async fn a_permanently_lost_node_can_be_removed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_crash_during_a_quorum_change_can_be_resolved() {
     let mut machines = cluster(3, (2, 2, 1)).await;
-    write_all(&machines, "old").await;
+    write_keys(&machines, RECORDS, "old").await;
     count_all(&machines, 0).await;
     join(&mut machines, "node 3").await;
     await_rebalance(&machines).await;

@@ -45,8 +45,7 @@ async fn a_returning_node_is_ready_only_after_catching_up() {
     }
     // Afterwards the bucket has no owner, and one node stays down.
     machines[0].kill().await;
-    machines[1].kill().await;
-    machines[1].restart().await;
+    machines[1].crash().await;
     machines[2].restart().await;
     let node = machines[2].node();
     until("the node is ready", async || node.ready().await.is_ok()).await;

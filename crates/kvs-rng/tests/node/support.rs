@@ -38,6 +38,11 @@ pub(crate) fn config(name: &str, seeds: &[SocketAddr]) -> NodeConfig {
     config
 }
 
+/// Returns the name of a test record.
+pub(crate) fn key(n: usize) -> String {
+    format!("key {n}")
+}
+
 /// Bootstraps the ring as the first release did: at the base level, and without hash tags.
 pub(crate) fn as_first_release(config: &mut NodeConfig) {
     config.level = Level::BASE;
@@ -70,20 +75,26 @@ impl Machine {
         self.store = copy(&self.store).await;
     }
 
+    /// Kills the node, and starts it again.
+    pub(crate) async fn crash(&mut self) {
+        self.kill().await;
+        self.restart().await;
+    }
+
     pub(crate) fn node(&self) -> &Node {
         self.node.as_ref().unwrap()
     }
 
     pub(crate) async fn put(&self, key: &str, value: &str) {
         until(&format!("{key} is taken"), async || {
-            is_done(self.node().ring().put(&Key::from(key), value.into()).await)
+            unless_retryable(self.node().ring().put(&Key::from(key), value.into()).await).is_some()
         })
         .await;
     }
 
     pub(crate) async fn delete(&self, key: &str) {
         until(&format!("{key} is deleted"), async || {
-            is_done(self.node().ring().delete(&Key::from(key)).await)
+            unless_retryable(self.node().ring().delete(&Key::from(key)).await).is_some()
         })
         .await;
     }
@@ -111,11 +122,11 @@ impl Machine {
     }
 }
 
-/// Returns whether a write succeeded, or `false` if it should be retried.
-fn is_done(written: Result<(), DbaError>) -> bool {
-    match written {
-        Ok(()) => true,
-        Err(error) if error.is_retryable() => false,
+/// Returns the result of a call, or `None` if it should be retried.
+fn unless_retryable<T>(result: Result<T, DbaError>) -> Option<T> {
+    match result {
+        Ok(value) => Some(value),
+        Err(error) if error.is_retryable() => None,
         Err(error) => panic!("{error}"),
     }
 }
@@ -156,6 +167,27 @@ pub(crate) async fn cluster_with(
     }
     all_up(&machines).await;
     machines
+}
+
+/// Writes the first `keys` test records, through each node in turn.
+pub(crate) async fn write_keys(machines: &[Machine], keys: usize, value: &str) {
+    for n in 0..keys {
+        machines[n % machines.len()].put(&key(n), value).await;
+    }
+}
+
+/// Checks that the first successful read of each test record, through each running node, returns `expected`.
+pub(crate) async fn assert_reads(machines: &[Machine], keys: usize, expected: Option<&str>) {
+    for machine in machines.iter().filter(|machine| machine.node.is_some()) {
+        for key in (0..keys).map(key) {
+            until(&format!("{key} is read"), async || {
+                let Some(found) = unless_retryable(machine.get(&key).await) else { return false };
+                assert_eq!(found.as_deref(), expected.map(str::as_bytes), "{key}");
+                true
+            })
+            .await;
+        }
+    }
 }
 
 /// Kills all nodes at once, so that none writes in reaction to another's failure.

@@ -37,7 +37,6 @@ async fn a_member_that_is_down_blocks_the_upgrade() {
 async fn a_ring_of_one_node_upgrades_itself_when_it_restarts() {
     let mut machines = cluster_with(1, (1, 1, 1), |_, config| config.level = Level::BASE).await;
     assert_eq!(level(&machines[0]), Level::BASE);
-    machines[0].kill().await;
-    machines[0].restart().await;
+    machines[0].crash().await;
     until("the ring is upgraded", async || level(&machines[0]) == Level::LATEST).await;
 }

@@ -8,13 +8,13 @@ use futures_util::future::join_all;
 use kvs_core::env::{Env, spawn};
 use kvs_core::{CallOptions, CommandId, Outcome};
 use kvs_rng::log::Owner;
-use kvs_sharding::{Call, Cause, Config, PATIENCE, StartError, TRIES_MAX, stateless};
+use kvs_sharding::{Call, Cause, Config, PATIENCE, Region, StartError, TRIES_MAX, stateless};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::fabric::{Fabric, Link};
 use crate::handlers::{Action, Counting, Reply, Scripted};
-use crate::{Harness, small};
+use crate::{Harness, sending, small};
 
 const E: &[u8] = b"e";
 
@@ -28,6 +28,20 @@ crate::suite::suite!();
 fn roles(fabric: &Fabric) -> (usize, usize, usize) {
     let owner = fabric.owner(E);
     (owner, (owner + 1) % 3, (owner + 2) % 3)
+}
+
+/// Starts a region, and returns its handle on a node that reaches the owner of `E` over `link`.
+fn forwarding(link: Link) -> (Fabric, Scripted, Region<Action, Reply>) {
+    let (fabric, handler) = (harness(small()), Scripted::default());
+    let region = fabric.start("r", handler.clone()).unwrap()[roles(&fabric).1].clone();
+    link_to_owner(&fabric, link);
+    (fabric, handler, region)
+}
+
+/// Changes the link that [`forwarding`] has set.
+fn link_to_owner(fabric: &Fabric, link: Link) {
+    let (owner, caller, _) = roles(fabric);
+    fabric.link(caller, owner, link);
 }
 
 fn with_id() -> CallOptions {
@@ -58,15 +72,9 @@ async fn a_hand_over_finishes_the_running_message_and_redirects_queued_ones() {
     let regions: Vec<_> =
         (0..3).map(|node| fabric.start_at(node, "r", handlers[node].clone())).collect();
     let (owner, next, _) = roles(&fabric);
-    let first = regions[owner].clone();
-    let first = spawn(async move { first.send(E, Action::AwaitPermit).await });
+    let first = sending(&regions[owner], E, Action::AwaitPermit);
     handlers[owner].until_started(1).await;
-    let waiting: Vec<_> = (0..30)
-        .map(|n| {
-            let region = regions[n % 3].clone();
-            spawn(async move { region.send(E, Action::Count).await })
-        })
-        .collect();
+    let waiting: Vec<_> = (0..30).map(|n| sending(&regions[n % 3], E, Action::Count)).collect();
     sleep(Duration::from_millis(10)).await;
 
     fabric.transfer(E, next);
@@ -144,13 +152,11 @@ async fn messages_stay_serialized_when_a_bucket_returns_immediately() {
     let handler = Scripted::default();
     let regions = fabric.start("r", handler.clone()).unwrap();
     let (owner, next, _) = roles(&fabric);
-    let first = regions[owner].clone();
-    let first = spawn(async move { first.send(E, Action::AwaitPermit).await });
+    let first = sending(&regions[owner], E, Action::AwaitPermit);
     handler.until_started(1).await;
     fabric.transfer(E, next);
     fabric.transfer(E, owner);
-    let second = regions[next].clone();
-    let second = spawn(async move { second.send(E, Action::Count).await });
+    let second = sending(&regions[next], E, Action::Count);
     sleep(Duration::from_millis(10)).await;
     assert_eq!(handler.started(), 1);
     handler.permits.add_permits(1);
@@ -168,7 +174,7 @@ async fn a_stale_owner_costs_one_redirect() {
     fabric.set_believed_owner(caller, E, Some(Owner::At(fabric.nodes[wrong].id)));
     assert_eq!(regions[caller].send(E, 1).await.unwrap(), 1);
     assert_eq!(fabric.calls(), 2);
-    let learned = fabric.nodes[caller].learned.lock().unwrap().clone();
+    let learned = fabric.nodes[caller].learned.lock().clone();
     assert_eq!(learned, [Some(fabric.nodes[owner].id)]);
 }
 
@@ -205,93 +211,65 @@ async fn attempts_are_bounded() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unreachable_owner_is_retried_until_the_deadline() {
-    let fabric = harness(small());
-    let handler = Scripted::default();
-    let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, caller, _) = roles(&fabric);
-    fabric.link(caller, owner, Link::Cut);
+    let (fabric, handler, region) = forwarding(Link::Cut);
     let began = Instant::now();
-    let error = regions[caller].send(E, Action::Count).await.unwrap_err();
+    let error = region.send(E, Action::Count).await.unwrap_err();
     assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotApplied, true));
     assert!(error.to_string().contains("unreachable: cut"), "{error}");
     assert!(began.elapsed() <= Duration::from_millis(5100));
     assert_eq!(handler.started(), 0);
 
-    let region = regions[caller].clone();
-    let waiting = spawn(async move { region.send(E, Action::Count).await });
+    let waiting = sending(&region, E, Action::Count);
     sleep(Duration::from_secs(1)).await;
-    fabric.link(caller, owner, Link::Up);
+    link_to_owner(&fabric, Link::Up);
     assert_eq!(waiting.await.unwrap().unwrap(), Reply::Count(1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_response_is_unknown_and_not_retried() {
-    let fabric = harness(small());
-    let handler = Scripted::default();
-    let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, caller, _) = roles(&fabric);
-    fabric.link(caller, owner, Link::Mute);
-    let error = regions[caller].send(E, Action::Count).await.unwrap_err();
+    let (_fabric, handler, region) = forwarding(Link::Mute);
+    let error = region.send(E, Action::Count).await.unwrap_err();
     assert!(matches!(error.cause, Cause::Unknown { .. }), "{error}");
     assert_eq!((error.outcome(), handler.started()), (Outcome::Unknown, 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_message_with_a_command_id_is_retried_after_a_lost_response() {
-    let fabric = harness(small());
-    let handler = Scripted::default();
-    let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, caller, _) = roles(&fabric);
-    fabric.link(caller, owner, Link::Mute);
-    let region = regions[caller].clone();
+    let (fabric, handler, region) = forwarding(Link::Mute);
     let waiting = spawn(async move { region.send_with(E, Action::Command, &with_id()).await });
     handler.until_started(2).await;
-    fabric.link(caller, owner, Link::Up);
+    link_to_owner(&fabric, Link::Up);
     let id = with_id().command.map(|id| *id.as_bytes());
     assert_eq!(waiting.await.unwrap().unwrap(), Reply::Command(id));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_read_is_retried_after_a_lost_response() {
-    let fabric = harness(small());
-    let handler = Scripted::default();
-    let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, caller, _) = roles(&fabric);
-    fabric.link(caller, owner, Link::Mute);
-    let error = regions[caller].send(E, Action::Remaining).await.unwrap_err();
+    let (fabric, handler, region) = forwarding(Link::Mute);
+    let error = region.send(E, Action::Remaining).await.unwrap_err();
     assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotApplied, true));
     let started = handler.started();
     assert!(started > 1, "{started}");
-    let region = regions[caller].clone();
-    let waiting = spawn(async move { region.send(E, Action::Remaining).await });
+    let waiting = sending(&region, E, Action::Remaining);
     handler.until_started(started + 2).await;
-    fabric.link(caller, owner, Link::Up);
+    link_to_owner(&fabric, Link::Up);
     assert!(matches!(waiting.await.unwrap(), Ok(Reply::Ms(_))));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_idempotent_write_is_retried_but_its_outcome_stays_unknown() {
-    let fabric = harness(small());
-    let handler = Scripted::default();
-    let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, caller, _) = roles(&fabric);
-    fabric.link(caller, owner, Link::Mute);
-    let error = regions[caller].send(E, Action::Idempotent).await.unwrap_err();
+    let (_fabric, handler, region) = forwarding(Link::Mute);
+    let error = region.send(E, Action::Idempotent).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Unknown);
     assert!(handler.started() > 1, "{}", handler.started());
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_later_refusal_makes_an_unknown_outcome_known() {
-    let fabric = harness(small());
-    let handler = Scripted::default();
-    let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, caller, _) = roles(&fabric);
-    fabric.link(caller, owner, Link::Mute);
-    let region = regions[caller].clone();
+    let (fabric, handler, region) = forwarding(Link::Mute);
     let waiting = spawn(async move { region.send_with(E, Action::Count, &with_id()).await });
     handler.until_started(1).await;
-    fabric.link(caller, owner, Link::Cut);
+    link_to_owner(&fabric, Link::Cut);
     let error = waiting.await.unwrap().unwrap_err();
     assert_eq!(error.outcome(), Outcome::Unknown);
     assert!(error.to_string().contains("unreachable: cut"), "{error}");
@@ -308,8 +286,7 @@ async fn a_message_fails_fast_without_a_majority() {
     assert_eq!(error.cause, Cause::NoMajority { reason: reason() });
     assert!(began.elapsed() < PATIENCE * 3 / 2);
 
-    let region = regions[0].clone();
-    let waiting = spawn(async move { region.send(E, 1).await });
+    let waiting = sending(&regions[0], E, 1);
     sleep(PATIENCE / 2).await;
     fabric.set_believed_owner(0, E, None);
     assert_eq!(waiting.await.unwrap().unwrap(), 1);
@@ -345,8 +322,7 @@ async fn a_message_to_an_unknown_region_fails_fast() {
     assert_eq!(error.cause, Cause::UnknownRegion { at: fabric.nodes[owner].id.to_string() });
     assert_eq!(error.outcome(), Outcome::NotApplied);
 
-    let sending = region.clone();
-    let waiting = spawn(async move { sending.send(E, 1).await });
+    let waiting = sending(&region, E, 1);
     sleep(PATIENCE / 2).await;
     fabric.start_at(owner, "r", Counting::default());
     assert_eq!(waiting.await.unwrap().unwrap(), 1);
@@ -359,12 +335,8 @@ async fn a_full_mailbox_pushes_back() {
     let fabric = harness(config);
     let handler = Scripted::default();
     let regions = fabric.start("r", handler.clone()).unwrap();
-    let waiting: Vec<_> = (0..60)
-        .map(|n| {
-            let region = regions[n % 3].clone();
-            spawn(async move { region.send(E, Action::AwaitPermit).await })
-        })
-        .collect();
+    let waiting: Vec<_> =
+        (0..60).map(|n| sending(&regions[n % 3], E, Action::AwaitPermit)).collect();
     sleep(Duration::from_millis(300)).await;
     // Each node has four messages in flight, which overflows the mailbox. So some of the eight forwarded ones were
     // refused and retried.
@@ -461,11 +433,9 @@ async fn a_message_is_retried_while_the_owner_is_over_budget() {
     let (owner, one, other) = roles(&fabric);
     let entities: Vec<_> =
         (0..=255_u8).filter(|it| fabric.owner(&[*it]) == owner).take(4).collect();
-    let sends = entities.iter().zip([one, one, other, other]).map(|(entity, node)| {
-        let (region, entity, large) = (regions[node].clone(), *entity, large.clone());
-        spawn(async move { region.send(&[entity], large).await })
-    });
-    let sends: Vec<_> = sends.collect();
+    let sends = entities.iter().zip([one, one, other, other]);
+    let sends: Vec<_> =
+        sends.map(|(entity, node)| sending(&regions[node], &[*entity], large.clone())).collect();
     while fabric.calls() < 7 {
         sleep(Duration::from_millis(1)).await;
     }

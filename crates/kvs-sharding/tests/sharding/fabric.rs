@@ -1,8 +1,8 @@
 //! An in-process cluster whose links and owners the tests control.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,6 +12,7 @@ use kvs_rng::hash::Bucket;
 use kvs_rng::identity::NodeId;
 use kvs_rng::log::{Owner, OwnerCallError, Owners, RegionHandler};
 use kvs_sharding::{Config, Handler, Region, Sharding};
+use parking_lot::Mutex;
 use tokio::sync::{broadcast, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -60,10 +61,6 @@ struct Shared {
     links: Mutex<BTreeMap<(NodeId, NodeId), Link>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap()
-}
-
 pub(crate) fn bucket(entity: &[u8]) -> u32 {
     entity.iter().map(|byte| u32::from(*byte)).sum::<u32>() % BUCKETS
 }
@@ -74,8 +71,8 @@ impl Fabric {
         let shared = Arc::new(Shared::default());
         let nodes: Vec<_> = (0..count).map(|_| Node::new(&env, &shared)).collect();
         let round_robin = nodes.iter().cycle();
-        lock(&shared.owners).extend((0..BUCKETS).zip(round_robin.map(|node| node.id)));
-        lock(&shared.nodes).extend(nodes.iter().map(|node| (node.id, node.clone())));
+        shared.owners.lock().extend((0..BUCKETS).zip(round_robin.map(|node| node.id)));
+        shared.nodes.lock().extend(nodes.iter().map(|node| (node.id, node.clone())));
         let sharding = |node: &Arc<Node>| Sharding::new(node.clone(), env.clone(), config.clone());
         let shardings = nodes.iter().map(sharding).collect();
         Self { nodes, shardings }
@@ -93,14 +90,14 @@ impl Fabric {
 
     /// Returns the index of the node that owns the entity.
     pub(crate) fn owner(&self, entity: &[u8]) -> usize {
-        let owner = lock(&self.nodes[0].shared.owners)[&bucket(entity)];
+        let owner = self.nodes[0].shared.owners.lock()[&bucket(entity)];
         self.nodes.iter().position(|node| node.id == owner).unwrap()
     }
 
     /// Moves the entity's bucket to a node, and notifies the old owner.
     pub(crate) fn transfer(&self, entity: &[u8], to: usize) {
         let old = self.owner(entity);
-        lock(&self.nodes[0].shared.owners).insert(bucket(entity), self.nodes[to].id);
+        self.nodes[0].shared.owners.lock().insert(bucket(entity), self.nodes[to].id);
         self.report_lost(old, entity);
     }
 
@@ -112,12 +109,12 @@ impl Fabric {
     /// Sets the state of the link from one node to another.
     pub(crate) fn link(&self, from: usize, to: usize, link: Link) {
         let ends = (self.nodes[from].id, self.nodes[to].id);
-        lock(&self.nodes[0].shared.links).insert(ends, link);
+        self.nodes[0].shared.links.lock().insert(ends, link);
     }
 
     /// Overrides a node's view of the entity's owner.
     pub(crate) fn set_believed_owner(&self, node: usize, entity: &[u8], owner: Option<Owner>) {
-        let mut believed_owners = lock(&self.nodes[node].believed_owners);
+        let mut believed_owners = self.nodes[node].believed_owners.lock();
         match owner {
             Some(owner) => believed_owners.insert(bucket(entity), owner),
             None => believed_owners.remove(&bucket(entity)),
@@ -132,7 +129,7 @@ impl Fabric {
 
 impl Drop for Fabric {
     fn drop(&mut self) {
-        lock(&self.nodes[0].shared.nodes).clear();
+        self.nodes[0].shared.nodes.lock().clear();
     }
 }
 
@@ -160,32 +157,32 @@ impl Node {
     }
 
     pub(crate) fn hosted(&self, region: &str) -> Option<Arc<dyn RegionHandler>> {
-        lock(&self.hosts).get(region).cloned()
+        self.hosts.lock().get(region).cloned()
     }
 }
 
 #[async_trait]
 impl Owners for Node {
     fn owner(&self, entity: &[u8]) -> Owner {
-        if let Some(believed) = lock(&self.believed_owners).get(&bucket(entity)) {
+        if let Some(believed) = self.believed_owners.lock().get(&bucket(entity)) {
             return believed.clone();
         }
-        let owner = lock(&self.shared.owners)[&bucket(entity)];
+        let owner = self.shared.owners.lock()[&bucket(entity)];
         if owner == self.id { Owner::Here } else { Owner::At(owner) }
     }
 
     async fn ask(&self, entity: &[u8]) -> Owner {
         if let Owner::At(other) = self.owner(entity) {
-            let other = lock(&self.shared.nodes).get(&other).cloned();
+            let other = self.shared.nodes.lock().get(&other).cloned();
             if other.is_some_and(|other| other.owner(entity) != Owner::Here) {
-                lock(&self.believed_owners).insert(bucket(entity), Owner::Here);
+                self.believed_owners.lock().insert(bucket(entity), Owner::Here);
             }
         }
         self.owner(entity)
     }
 
     fn learn(&self, _entity: &[u8], owner: Option<NodeId>) {
-        lock(&self.learned).push(owner);
+        self.learned.lock().push(owner);
     }
 
     async fn call(
@@ -199,11 +196,11 @@ impl Owners for Node {
         self.peak.fetch_max(self.now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
         let _in_flight = InFlight(&self.now);
         sleep(LATENCY).await;
-        let link = lock(&self.shared.links).get(&(self.id, to)).copied().unwrap_or(Link::Up);
+        let link = self.shared.links.lock().get(&(self.id, to)).copied().unwrap_or(Link::Up);
         if link == Link::Cut {
             return Err(PeerError { sent: false, reason: "cut".to_owned() }.into());
         }
-        let node = lock(&self.shared.nodes).get(&to).cloned();
+        let node = self.shared.nodes.lock().get(&to).cloned();
         let host = node
             .and_then(|node| node.hosted(region))
             .ok_or_else(|| OwnerCallError::NoRegion { node: to, region: region.to_owned() })?;
@@ -222,7 +219,7 @@ impl Owners for Node {
     }
 
     fn on_call(&self, region: &str, handler: Arc<dyn RegionHandler>) {
-        lock(&self.hosts).insert(region.to_owned(), handler);
+        self.hosts.lock().insert(region.to_owned(), handler);
     }
 
     fn lost(&self) -> broadcast::Receiver<Bucket> {

@@ -10,7 +10,10 @@ mod handlers;
 mod local;
 mod suite;
 
-use kvs_sharding::{Config, Handler, Region, StartError};
+use kvs_core::Value;
+use kvs_core::env::spawn;
+use kvs_sharding::{Config, Handler, Region, SendError, StartError};
+use tokio::task::JoinHandle;
 
 /// A region's handle on each node, or the error of starting it.
 type Started<H> = Result<Vec<Region<<H as Handler>::Message, <H as Handler>::Reply>>, StartError>;
@@ -27,4 +30,14 @@ pub(crate) fn small() -> Config {
     config.message_bytes_max = 1000;
     config.reply_bytes_max = 1000;
     config
+}
+
+/// Sends a message on another task.
+pub(crate) fn sending<M: Value, R: Value>(
+    region: &Region<M, R>,
+    entity: &[u8],
+    message: M,
+) -> JoinHandle<Result<R, SendError>> {
+    let (region, entity) = (region.clone(), entity.to_vec());
+    spawn(async move { region.send(&entity, message).await })
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kvs_core::env::{Env, spawn};
+use kvs_core::env::Env;
 use kvs_core::{CallOptions, CommandId, DbaError, Outcome};
 use kvs_sharding::{Call, Cause, StartError, stateless};
 use tokio::time::{sleep, timeout};
 
-use crate::Harness;
 use crate::handlers::{Action, Counting, KEEP, Reply, Scripted};
+use crate::{Harness, sending};
 
 /// Defines the suite's tests for the `harness` function in scope.
 macro_rules! suite {
@@ -59,8 +59,7 @@ pub(crate) async fn messages_are_serialized_per_entity(harness: &impl Harness) {
     let handler = Scripted::default();
     let regions = harness.start("r", handler.clone()).unwrap();
     let send = |n: usize, entity: &'static [u8]| {
-        let region = regions[n % regions.len()].clone();
-        spawn(async move { region.send(entity, Action::AwaitPermit).await })
+        sending(&regions[n % regions.len()], entity, Action::AwaitPermit)
     };
     let same: Vec<_> = (0..20).map(|n| send(n, b"same")).collect();
     handler.permits.add_permits(20);
@@ -154,8 +153,7 @@ pub(crate) async fn a_thousand_callers_of_a_hanging_entity_get_clear_errors(
 pub(crate) async fn a_message_that_waits_too_long_is_not_applied(harness: &impl Harness) {
     let handler = Scripted::default();
     let regions = harness.start("r", handler.clone()).unwrap();
-    let region = regions[0].clone();
-    let first = spawn(async move { region.send(b"e", Action::AwaitPermit).await });
+    let first = sending(&regions[0], b"e", Action::AwaitPermit);
     handler.until_started(1).await;
     for region in &regions {
         let options = CallOptions::default().deadline(Duration::from_millis(100));
@@ -175,8 +173,7 @@ pub(crate) async fn a_started_message_finishes_without_its_caller(harness: &impl
     let handler = Scripted::default();
     let regions = harness.start("r", handler.clone()).unwrap();
     for (n, region) in regions.iter().enumerate() {
-        let caller = region.clone();
-        let caller = spawn(async move { caller.send(b"e", Action::AwaitPermit).await });
+        let caller = sending(region, b"e", Action::AwaitPermit);
         handler.until_started(2 * n + 1).await;
         caller.abort();
         assert!(caller.await.unwrap_err().is_cancelled());
@@ -190,8 +187,7 @@ pub(crate) async fn a_started_message_finishes_without_its_caller(harness: &impl
 pub(crate) async fn a_queued_message_is_cancelled_with_its_caller(harness: &impl Harness) {
     let handler = Scripted::default();
     let regions = harness.start("r", handler.clone()).unwrap();
-    let first = regions[0].clone();
-    let first = spawn(async move { first.send(b"e", Action::AwaitPermit).await });
+    let first = sending(&regions[0], b"e", Action::AwaitPermit);
     handler.until_started(1).await;
     for region in &regions {
         let waiting = region.send(b"e", Action::Count);

@@ -4,6 +4,7 @@ use kvs_core::Outcome;
 use kvs_core::env::{Random, SeededRandom};
 
 use super::*;
+use crate::tests::block_on;
 
 const NODES: u8 = 5;
 const ROUNDS: u8 = 12;
@@ -123,9 +124,7 @@ async fn chaos(seed: u64) -> Outcomes {
 }
 
 fn run(seed: u64) -> Outcomes {
-    let runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = { runtime }.enable_time().start_paused(true).build().unwrap();
-    runtime.block_on(chaos(seed))
+    block_on(chaos(seed))
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use kvs_core::Outcome;
 
 use super::*;
+use crate::tests::block_on;
 
 fn quorum(n: u8, w: u8, r: u8) -> Change {
     Change::SetQuorum(Quorum { n, w, r })
@@ -197,11 +198,7 @@ async fn trace_run(seed: u64) -> Vec<(Duration, u8, u64)> {
 
 #[test]
 fn a_seed_replays() {
-    let run = |seed| {
-        let runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = { runtime }.enable_time().start_paused(true).build().unwrap();
-        runtime.block_on(trace_run(seed))
-    };
+    let run = |seed| block_on(trace_run(seed));
     assert_eq!(run(7), run(7));
     let stories: BTreeSet<_> = (0..8).map(run).collect();
     assert!(stories.len() > 1, "the seed makes no difference");

@@ -4,6 +4,7 @@ use kvs_core::{DbaError, Outcome};
 use proptest::prelude::*;
 
 use super::*;
+use crate::tests::block_on;
 
 const NODES: u8 = 5;
 
@@ -75,7 +76,7 @@ async fn run(steps: Vec<Step>) {
         match step {
             Step::Link(from, to, link) => cluster.link(from, to, link),
             Step::Gossip(Some(node)) => cluster.gossip_down(node),
-            Step::Gossip(None) => cluster.world.down.lock().unwrap().clear(),
+            Step::Gossip(None) => cluster.world.down.lock().clear(),
             Step::Heal => cluster.heal(),
             Step::Put(through) => {
                 let put = cluster.rings[through].put(&key, u32::to_be_bytes(value).into()).await;
@@ -115,7 +116,6 @@ proptest! {
 
     #[test]
     fn reported_outcomes_are_accurate(steps in steps()) {
-        let mut runtime = tokio::runtime::Builder::new_current_thread();
-        runtime.enable_time().start_paused(true).build().unwrap().block_on(run(steps));
+        block_on(run(steps));
     }
 }

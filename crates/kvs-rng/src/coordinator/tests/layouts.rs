@@ -10,8 +10,7 @@ impl Cluster {
     fn renew(&mut self, n: usize) {
         let renamed = Member { name: format!("node of {}", self.layout.version()), ..member(0) };
         self.layout = self.layout.apply(&Change::Update(renamed)).unwrap();
-        let layout = Arc::new(self.layout.clone());
-        self.world.layouts.lock().unwrap().insert(self.ids[n], layout);
+        self.set_layout([n], &self.layout);
     }
 
     fn versions(&self) -> Vec<u64> {
@@ -24,19 +23,15 @@ async fn an_outdated_coordinator_fetches_the_layout_and_retries() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
     let old = cluster.layout.version();
     (1..3).for_each(|n| cluster.renew(n));
-    cluster.world.layouts.lock().unwrap().clear();
-    let newest = Arc::new(cluster.layout.clone());
-    for n in [1, 2] {
-        cluster.world.layouts.lock().unwrap().insert(cluster.ids[n], newest.clone());
-    }
+    cluster.world.layouts.lock().clear();
+    cluster.set_layout([1, 2], &cluster.layout);
     let error = put(&cluster.rings[0], "a", "1").await.unwrap_err();
     assert!(error.to_string().contains("no layout"), "{error}");
     assert!(error.is_retryable());
 
     let mut cluster = Cluster::new(3, "3,2,2").await;
     cluster.renew(1);
-    let newest = Arc::new(cluster.layout.clone());
-    cluster.world.layouts.lock().unwrap().insert(cluster.ids[2], newest);
+    cluster.set_layout([2], &cluster.layout);
     assert_eq!(cluster.versions(), [old, old + 1, old + 1]);
     assert_eq!(get(&cluster.rings[0], "a").await, None);
     assert_eq!(cluster.versions(), [old + 1; 3]);
@@ -65,10 +60,7 @@ async fn writes_versioned_under_an_old_layout_are_stored() {
 async fn a_node_that_missed_a_write_block_acknowledges_nothing() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let saver = Saver { id: 7, name: "a backup".to_owned(), absent: [cluster.ids[0]].into() };
-    let stopped = Arc::new(cluster.layout.apply(&Change::Stop(saver)).unwrap());
-    for n in [1, 2] {
-        cluster.world.layouts.lock().unwrap().insert(cluster.ids[n], stopped.clone());
-    }
+    cluster.set_layout([1, 2], &cluster.layout.apply(&Change::Stop(saver)).unwrap());
     let error = put(&cluster.rings[0], "a", "1").await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
     let error = put(&cluster.rings[0], "a", "2").await.unwrap_err();

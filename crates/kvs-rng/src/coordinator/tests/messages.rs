@@ -7,14 +7,10 @@ use super::*;
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::replica::{Item, Write};
+use crate::tests::block_on;
 use crate::tests::peer::FakePeer;
 
 const METHODS: [u16; 10] = [WRITE, STORE, READ, SCAN, PAGE, DIGESTS, PROBE, SUMS, ROWS_BUT, KEYS];
-
-fn block_on<T>(work: impl Future<Output = T>) -> T {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime.enable_time().start_paused(true).build().unwrap().block_on(work)
-}
 
 /// Returns one valid request of each kind.
 fn requests(layout: &Layout) -> Vec<(u16, Vec<u8>)> {

@@ -13,20 +13,19 @@ mod siblings;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::env::{Env, ManualClock};
 use kvs_core::{CallOptions, Dba, Key, Store};
 use kvs_testkit::until;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::*;
-use crate::hash::Hashing;
-use crate::identity::ClusterId;
-use crate::layout::tests::node as member;
-use crate::layout::{Change, VIRTUAL_NODES_DEFAULT};
+use crate::layout::Change;
+use crate::layout::tests::{node as member, ring_of};
 use crate::version::{AHEAD_MAX, HybridClock, LastWriteWins, Versions};
 
 const NOW_MS: u64 = 1_700_000_000_000;
@@ -78,8 +77,8 @@ impl Peers for Router {
         deadline: Duration,
     ) -> Result<Vec<u8>, PeerError> {
         let lost = || PeerError { sent: true, reason: "no answer".to_owned() };
-        self.world.calls.lock().unwrap().push((self.me, to, method));
-        let link = self.world.links.lock().unwrap().get(&(self.me, to)).copied();
+        self.world.calls.lock().push((self.me, to, method));
+        let link = self.world.links.lock().get(&(self.me, to)).copied();
         match link {
             Some(Link::Cut) => {
                 return Err(PeerError { sent: false, reason: "the link is cut".to_owned() });
@@ -105,7 +104,7 @@ impl Peers for Router {
                 tokio::task::yield_now().await
             }
         }
-        let node = self.world.nodes.lock().unwrap().get(&to).cloned();
+        let node = self.world.nodes.lock().get(&to).cloned();
         let node = node.expect("there is such a node");
         let answer = node.handle(self.me, method, &body).await;
         if link == Some(Link::LosesAnswers) {
@@ -117,18 +116,18 @@ impl Peers for Router {
     }
 
     fn is_up(&self, node: NodeId) -> bool {
-        !self.world.down.lock().unwrap().contains(&node)
+        !self.world.down.lock().contains(&node)
     }
 }
 
 #[async_trait]
 impl Layouts for Router {
     fn current(&self) -> Option<Arc<Layout>> {
-        self.world.layouts.lock().unwrap().get(&self.me).cloned()
+        self.world.layouts.lock().get(&self.me).cloned()
     }
 
     async fn fetch_newer(&self, from: NodeId) {
-        let mut layouts = self.world.layouts.lock().unwrap();
+        let mut layouts = self.world.layouts.lock();
         let newer = layouts.get(&from).cloned();
         if newer.as_ref().map(|it| it.version()) > layouts.get(&self.me).map(|it| it.version()) {
             layouts.insert(self.me, newer.unwrap());
@@ -165,12 +164,7 @@ impl Cluster {
         let nodes = u8::try_from(stores.len()).unwrap();
         let (env, clock) = Env::manual(NOW_MS, 1);
         let stamps = Arc::new(HybridClock::new(&env, AHEAD_MAX));
-        let hashing = Hashing::new(32, 16).unwrap();
-        let (cluster, quorum) = (ClusterId::from_bytes([1; 16]), quorum.parse().unwrap());
-        let found =
-            Layout::found(cluster, "test", hashing, VIRTUAL_NODES_DEFAULT, quorum, member(0));
-        let join = |layout: Layout, n| layout.apply(&Change::Join(member(n))).unwrap();
-        let layout = (1..nodes).fold(found.unwrap(), join);
+        let layout = ring_of(nodes, 16, quorum.parse().unwrap());
         let mut cluster = Self {
             world: Arc::default(),
             ids: (0..nodes).map(|n| member(n).id).collect(),
@@ -183,8 +177,7 @@ impl Cluster {
             gather_timeout,
         };
         for n in 0..nodes.into() {
-            let layout = Arc::new(cluster.layout.clone());
-            cluster.world.layouts.lock().unwrap().insert(cluster.ids[n], layout);
+            cluster.set_layout([n], &cluster.layout);
             let ring = cluster.start(n, None).await;
             cluster.rings.push(ring);
         }
@@ -203,7 +196,7 @@ impl Cluster {
         let env = self.env.clone();
         let coordinator =
             Coordinator::new(id, replica, router.clone(), router, hints, env, self.gather_timeout);
-        self.world.nodes.lock().unwrap().insert(id, coordinator.clone());
+        self.world.nodes.lock().insert(id, coordinator.clone());
         Ring::new(coordinator, Arc::new(LastWriteWins))
     }
 
@@ -211,9 +204,15 @@ impl Cluster {
         self.rings[n].coordinator()
     }
 
+    /// Gives these nodes a layout.
+    fn set_layout(&self, nodes: impl IntoIterator<Item = usize>, layout: &Layout) {
+        let layouts = nodes.into_iter().map(|n| (self.ids[n], Arc::new(layout.clone())));
+        self.world.layouts.lock().extend(layouts);
+    }
+
     /// Sets the fault on the link from one node to another.
     fn link(&self, from: usize, to: usize, link: impl Into<Option<Link>>) {
-        let mut links = self.world.links.lock().unwrap();
+        let mut links = self.world.links.lock();
         match link.into() {
             Some(link) => links.insert((self.ids[from], self.ids[to]), link),
             None => links.remove(&(self.ids[from], self.ids[to])),
@@ -231,17 +230,17 @@ impl Cluster {
 
     /// Clears all link faults and gossip errors.
     fn heal(&self) {
-        self.world.links.lock().unwrap().clear();
-        self.world.down.lock().unwrap().clear();
+        self.world.links.lock().clear();
+        self.world.down.lock().clear();
     }
 
     /// Makes gossip report node `n` as down.
     fn gossip_down(&self, n: usize) {
-        self.world.down.lock().unwrap().insert(self.ids[n]);
+        self.world.down.lock().insert(self.ids[n]);
     }
 
     fn calls(&self, method: u16) -> usize {
-        let calls = self.world.calls.lock().unwrap();
+        let calls = self.world.calls.lock();
         calls.iter().filter(|(_, _, called)| *called == method).count()
     }
 

@@ -14,11 +14,8 @@ async fn a_joint_bucket_waits_for_none_that_is_copied() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let (_, copying) = third_joins(cluster.layout.hashing().buckets());
     let steps = vec![(Bucket(0), Stage::Joint)];
-    let layout = copying.apply(&Change::MoveOn { of: copying.version(), steps });
-    let layout = Arc::new(layout.unwrap());
-    for id in &cluster.ids {
-        cluster.world.layouts.lock().unwrap().insert(*id, layout.clone());
-    }
+    let layout = copying.apply(&Change::MoveOn { of: copying.version(), steps }).unwrap();
+    cluster.set_layout(0..3, &layout);
     for n in 0..200 {
         let partition = format!("key {n}");
         let bucket = layout.bucket_of(partition.as_bytes());
@@ -41,11 +38,8 @@ async fn a_copied_bucket_is_loaded_at_once() {
     *disk.gauge.behind_load.lock().unwrap() = Some(Writes::Work);
     let stores = vec![Store::memory(), Store::memory(), disk.store()];
     let cluster = Cluster::on(stores, "3,2,2", GATHER_TIMEOUT).await;
-    let (_, copying) = third_joins(cluster.layout.hashing().buckets());
-    let layout = Arc::new(copying);
-    for id in &cluster.ids {
-        cluster.world.layouts.lock().unwrap().insert(*id, layout.clone());
-    }
+    let (_, layout) = third_joins(cluster.layout.hashing().buckets());
+    cluster.set_layout(0..3, &layout);
     let bucket = layout.bucket_of(b"p");
     let [one, other, joiner] = [0, 1, 2].map(|n| cluster.coordinator(n));
     let writes = (0..200_u8).map(|n| Write::put([n], vec![n; 10_000])).collect();

@@ -6,6 +6,7 @@ use kvs_core::{Order, Range, Scan};
 use proptest::prelude::*;
 
 use super::*;
+use crate::tests::block_on;
 
 /// A write through one node while another is down.
 #[derive(Clone, Debug)]
@@ -110,13 +111,8 @@ proptest! {
         through in 0..3_usize,
         away in 1..3_usize,
     ) {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build()
-            .unwrap();
         let away = (through + away) % 3;
-        runtime.block_on(check(&steps, &range, order, limit, through, away));
+        block_on(check(&steps, &range, order, limit, through, away));
     }
 }
 

@@ -235,7 +235,7 @@ async fn a_call_without_time_does_nothing() {
     assert!(matches!(write, Err(DbaError::Deadline { .. })));
     let read = cluster.rings[0].get_with(&key, &no_time).await;
     assert!(matches!(read, Err(DbaError::Deadline { .. })));
-    assert!(cluster.world.calls.lock().unwrap().is_empty());
+    assert!(cluster.world.calls.lock().is_empty());
 }
 
 #[tokio::test(start_paused = true)]

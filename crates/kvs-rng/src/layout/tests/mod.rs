@@ -48,10 +48,15 @@ fn ring(buckets: u32, n: u8, members: &[Member]) -> Layout {
     members[1..].iter().fold(first, join)
 }
 
+/// Returns a ring of the nodes `0..nodes`.
+pub(crate) fn ring_of(nodes: u8, buckets: u32, quorum: Quorum) -> Layout {
+    let join = |layout: Layout, n| layout.apply(&Change::Join(node(n))).unwrap();
+    (1..nodes).fold(found(buckets, quorum, node(0)), join)
+}
+
 /// Returns a fully replicated two-node ring, and the same ring while a third node's buckets are being copied.
 pub(crate) fn third_joins(buckets: u32) -> (Layout, Layout) {
-    let one = found(buckets, quorum("3,2,2"), node(0));
-    let two = one.apply(&Change::Join(node(1))).unwrap();
+    let two = ring_of(2, buckets, quorum("3,2,2"));
     let copying = two.apply_in_stages(&Change::Join(node(2))).unwrap();
     (two, copying)
 }

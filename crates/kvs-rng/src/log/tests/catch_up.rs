@@ -31,8 +31,8 @@ async fn a_slow_snapshot_is_sent_once_while_the_majority_depends_on_it() {
     for (survivor, stopped) in [(0, 1), (1, 0)] {
         let (cluster, replicas, _) = left_behind().await;
         cluster.kill(replicas[stopped], true);
-        cluster.world.slow.lock().unwrap().insert(cluster.ids[replicas[2]]);
-        *cluster.world.extra_delay.lock().unwrap() = Duration::from_millis(500);
+        cluster.world.slow.lock().insert(cluster.ids[replicas[2]]);
+        *cluster.world.extra_delay.lock() = Duration::from_millis(500);
         cluster.start(replicas[2], false).await;
         let [owner, late] = [survivor, 2].map(|n| cluster.logs(replicas[n]).unwrap());
         owner.seen_up(cluster.ids[replicas[2]]);

@@ -24,13 +24,9 @@ async fn an_idle_bucket_applies_its_commits() {
 #[tokio::test(start_paused = true)]
 async fn large_writes_are_applied_immediately() {
     let cluster = Cluster::new(3, "3,2,2").await;
-    let logs = cluster.logs(0).unwrap();
-    let (entities, options) = (logs.entities(), CallOptions::default());
-    let written = entity::run(&*entities, *b"a", &options, |scope| async move {
-        scope.put(&Key::new("a", [0x10]), 1_u64.to_be_bytes().to_vec()).await?;
-        scope.put(&Key::new("a", [0x11]), vec![0; 20 << 10]).await
-    });
-    written.await.unwrap();
+    let entities = cluster.logs(0).unwrap().entities();
+    let batch = Batch::new().put([0x10], 1_u64.to_be_bytes()).put([0x11], vec![0; 20 << 10]);
+    write_batch(&*entities, b"a", batch, &CallOptions::default()).await.unwrap();
     sleep(Duration::from_millis(1)).await;
     assert_eq!(stored(&cluster, "a").await, 1);
 }

@@ -8,8 +8,7 @@ async fn one_node_keeps_its_entities() {
     for expected in 0..5 {
         assert_eq!(cluster.add(0, "a").await, expected);
     }
-    cluster.kill(0, false);
-    cluster.start(0, false).await;
+    cluster.restart(0, false).await;
     assert_eq!(cluster.add(0, "a").await, 5);
     assert_eq!(cluster.calls(), 0);
 }

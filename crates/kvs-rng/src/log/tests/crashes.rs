@@ -64,7 +64,7 @@ async fn commands_apply_exactly_once_on_an_unreliable_network() {
     for seed in 0..4 {
         let cluster = Cluster::seeded(3, "3,2,2", seed).await;
         let replicas = cluster.replicas("a");
-        *cluster.world.faults.lock().unwrap() = 8;
+        *cluster.world.faults.lock() = 8;
         let disturb = async {
             for node in [replicas[0], replicas[1]] {
                 sleep(Duration::from_secs(3)).await;
@@ -73,7 +73,7 @@ async fn commands_apply_exactly_once_on_an_unreliable_network() {
                 cluster.start(node, false).await;
             }
             sleep(Duration::from_secs(3)).await;
-            *cluster.world.faults.lock().unwrap() = 0;
+            *cluster.world.faults.lock() = 0;
         };
         adds_while(&cluster, disturb).await;
     }

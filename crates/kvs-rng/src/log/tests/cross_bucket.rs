@@ -1,5 +1,4 @@
 use kvs_core::entity::Begun;
-use kvs_core::{Batch, EntityStore};
 
 use super::*;
 

@@ -1,15 +1,12 @@
 use super::*;
-use crate::tests::disk::{Disk, Writes};
+use crate::tests::disk::Writes;
 
 /// Gossip reports a node with a full disk as up, so only its errors tell the others.
 #[tokio::test(start_paused = true)]
 async fn an_owner_with_a_full_disk_loses_its_buckets() {
-    let mut cluster = Arc::into_inner(Cluster::new(3, "3,2,2").await).unwrap();
+    let mut cluster = Cluster::new(3, "3,2,2").await;
     let owner = cluster.replicas("a")[0];
-    let disk = Disk::default();
-    cluster.kill(owner, true);
-    cluster.stores[owner] = disk.store();
-    cluster.start(owner, false).await;
+    let disk = cluster.use_disk(owner).await;
     let mut expected = 0;
     let mut add = async |adds: u64| {
         for n in 0..adds {

@@ -14,7 +14,7 @@ async fn newest_is_cut_off() -> (Arc<Cluster>, [usize; 3]) {
     sleep(Duration::from_secs(1)).await;
     cluster.kill(replicas[1], true);
     cluster.cut(replicas[0]);
-    cluster.world.cut.lock().unwrap().remove(&cluster.ids[replicas[2]]);
+    cluster.world.cut.lock().remove(&cluster.ids[replicas[2]]);
     Arc::get_mut(&mut cluster).unwrap().replace(replicas[1]).await;
     (cluster, replicas)
 }
@@ -37,8 +37,7 @@ async fn an_empty_replica_and_a_lagging_one_are_no_majority() {
                 if is_used_before {
                     assert_no_commit(&cluster, &[replaced]).await;
                 }
-                cluster.kill(replaced, true);
-                cluster.start(replaced, false).await;
+                cluster.restart(replaced, true).await;
             }
             assert_eq!(cluster.logs(replaced).unwrap().buckets_in_doubt(), BUCKETS as usize);
             assert_no_commit(&cluster, &[replaced, late, replaced]).await;
@@ -70,8 +69,7 @@ async fn idle_buckets_recover_after_a_disk_loss() {
         sleep(Duration::from_secs(2)).await;
         drop(catching_up);
         assert!(logs.buckets_open() <= used.len(), "unused buckets cost nothing");
-        cluster.kill(n, true);
-        cluster.start(n, false).await;
+        cluster.restart(n, true).await;
         assert_eq!(cluster.logs(n).unwrap().buckets_in_doubt(), 0);
     }
     for name in &used {

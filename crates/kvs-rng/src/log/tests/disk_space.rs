@@ -2,27 +2,18 @@
 
 use std::sync::atomic::Ordering;
 
-use kvs_core::Batch;
 use kvs_core::limits::BATCH_BYTES_MAX;
 
 use super::*;
-use crate::layout::Level;
-use crate::tests::disk::Disk;
 
 /// Long enough for every node to check its disk and tell the others.
 const NOTICED: Duration = Duration::from_secs(2);
 
 /// Starts three nodes, and returns their disks and the replicas of the counter `a`. The first replica owns it, and it is 1.
-async fn start(level: Level) -> (Cluster, [Disk; 3], [usize; 3]) {
-    let mut cluster = Arc::into_inner(Cluster::new(3, "3,2,2").await).unwrap();
-    cluster.layout = Arc::new(Layout::clone(&cluster.layout).with_level(level));
-    *cluster.world.layout.lock().unwrap() = Some(cluster.layout.clone());
-    let disks: [Disk; 3] = Default::default();
-    for (n, disk) in disks.iter().enumerate() {
-        cluster.kill(n, true);
-        cluster.stores[n] = disk.store();
-        cluster.start(n, false).await;
-    }
+async fn start(level: Level) -> (Arc<Cluster>, [Disk; 3], [usize; 3]) {
+    let mut cluster = Cluster::new(3, "3,2,2").await;
+    cluster.set_level(level);
+    let disks = [cluster.use_disk(0).await, cluster.use_disk(1).await, cluster.use_disk(2).await];
     let replicas: [usize; 3] = cluster.replicas("a").try_into().unwrap();
     cluster.add(replicas[0], "a").await;
     cluster.assert_converges("a", 1).await;
@@ -40,9 +31,7 @@ async fn write_at(cluster: &Cluster, n: usize, makes_room: bool) -> Result<(), D
 }
 
 async fn submit_at(cluster: &Cluster, n: usize, batch: Batch) -> Result<(), DbaError> {
-    let (entities, options) = (cluster.logs(n).unwrap().entities(), CallOptions::default());
-    entity::run(&*entities, *b"a", &options, |scope| async move { scope.write(b"a", batch).await })
-        .await
+    write_batch(&*cluster.logs(n).unwrap().entities(), b"a", batch, &CallOptions::default()).await
 }
 
 async fn read(cluster: &Cluster, n: usize) -> u64 {
@@ -133,7 +122,7 @@ async fn a_node_restarts_on_a_full_disk_after_a_power_loss() {
     let (cluster, disks, [owner, second, _]) = start(Level::V3).await;
     disks.iter().for_each(|disk| set_full(disk, true));
     cluster.kill(second, true);
-    *cluster.read_lease.lock().unwrap() = Duration::from_secs(1);
+    *cluster.read_lease.lock() = Duration::from_secs(1);
     cluster.start(second, true).await;
     assert_eq!(read(&cluster, owner).await, 1);
 }

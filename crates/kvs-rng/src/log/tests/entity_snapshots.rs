@@ -1,6 +1,6 @@
 use std::ops::Bound;
 
-use kvs_core::{Batch, Compact, Scan};
+use kvs_core::{Compact, Scan};
 
 use super::*;
 
@@ -8,15 +8,12 @@ const ROWS: u8 = 100;
 
 /// Writes a row; `None` deletes it.
 async fn write(logs: &Logs, row: u8, value: Option<Vec<u8>>) {
-    let (entities, options) = (logs.entities(), CallOptions::default().deadline(PATIENCE));
-    let written = entity::run(&*entities, *b"a", &options, |scope| async move {
-        let batch = match value {
-            Some(value) => Batch::new().put([0x20, row], value),
-            None => Batch::new().delete([0x20, row]),
-        };
-        scope.write(b"a", batch).await
-    });
-    written.await.unwrap();
+    let batch = match value {
+        Some(value) => Batch::new().put([0x20, row], value),
+        None => Batch::new().delete([0x20, row]),
+    };
+    let options = CallOptions::default().deadline(PATIENCE);
+    write_batch(&*logs.entities(), b"a", batch, &options).await.unwrap();
 }
 
 async fn hold(logs: &Logs) -> Arc<dyn Dba> {
@@ -79,12 +76,8 @@ async fn a_snapshot_survives_the_expiry_of_its_entity() {
     let key = Key::new("a", header::CLUSTERING);
     let end_ms = cluster.env.clock.now_ms() + 10_000;
     let header = header::ending(&header::encode("hash", &7_u64).unwrap(), end_ms);
-    let (entities, options) = (logs.entities(), CallOptions::default());
-    let written = entity::run(&*entities, *b"a", &options, |scope| {
-        let (key, header) = (key.clone(), header.clone());
-        async move { scope.put(&key, header).await }
-    });
-    written.await.unwrap();
+    let (entities, batch) = (logs.entities(), Batch::new().put(header::CLUSTERING, header.clone()));
+    write_batch(&*entities, b"a", batch, &CallOptions::default()).await.unwrap();
 
     let before = hold(&logs).await;
     sleep(Duration::from_secs(10)).await;

@@ -1,7 +1,7 @@
 //! Flushing a bucket.
 
+use kvs_core::Order;
 use kvs_core::entity::{Begun, Place};
-use kvs_core::{Batch, Order};
 
 use super::*;
 use crate::log::disk::rows;
@@ -25,11 +25,9 @@ async fn flush(cluster: &Cluster) -> usize {
 
 /// Waits until node `n` stores no entity row of any generation.
 async fn purged(cluster: &Cluster, n: usize) {
-    let (raw, until) = (cluster.stores[n].raw(), Instant::now() + PATIENCE);
-    while !raw.scan(rows::everything(), Order::Ascending, 1, 1).await.unwrap().is_empty() {
-        assert!(Instant::now() < until, "node {n} keeps flushed rows");
-        sleep(Duration::from_millis(50)).await;
-    }
+    let raw = cluster.stores[n].raw();
+    let rows = || raw.scan(rows::everything(), Order::Ascending, 1, 1);
+    until("the flushed rows are deleted", async || rows().await.unwrap().is_empty()).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -97,10 +95,7 @@ async fn a_command_that_began_before_a_flush_is_refused() {
         let logs = cluster.logs(cluster.replicas(NAME)[0]).unwrap();
         let (entities, options) = (logs.entities(), CallOptions::default());
         let header = Batch::new().put(header::CLUSTERING, header::encode("counter", &7).unwrap());
-        let made = entity::run(&*entities, NAME.as_bytes(), &options, async |scope| {
-            scope.write(NAME.as_bytes(), header.clone()).await
-        });
-        made.await.unwrap();
+        write_batch(&*entities, NAME.as_bytes(), header.clone(), &options).await.unwrap();
         let begun = entities.begin(NAME.as_bytes().into(), &options).await.unwrap();
         let Begun::Turn(turn) = begun else { panic!("it has no id") };
         flush(&cluster).await;
@@ -117,9 +112,7 @@ async fn the_gc_scan_finds_entities_after_their_owner_is_lost() {
     let [owner, next, _] = cluster.replicas(NAME)[..] else { panic!("there are three") };
     // The other replicas don't know yet that the entry is committed.
     cluster.kill(owner, true);
-    let (entities, until) = (cluster.logs(next).unwrap().entities(), Instant::now() + PATIENCE);
-    while entities.survey(&Place::default(), 10).await.unwrap().gone != [NAME.as_bytes()] {
-        assert!(Instant::now() < until, "its rows are never seen");
-        sleep(Duration::from_millis(50)).await;
-    }
+    let entities = cluster.logs(next).unwrap().entities();
+    let gone = async || entities.survey(&Place::default(), 10).await.unwrap().gone;
+    until("the scan finds the rows", async || gone().await == [NAME.as_bytes()]).await;
 }

@@ -20,8 +20,7 @@ async fn an_empty_node_blocks_commands_until_the_freeze_expires() {
     }
     assert_eq!(cluster.add(0, "a").await, 1);
     // Data that is only on disk counts too.
-    cluster.kill(0, true);
-    cluster.start(0, false).await;
+    cluster.restart(0, true).await;
     assert!(!cluster.logs(0).unwrap().hold_if_empty(HOLD).await.unwrap());
 }
 

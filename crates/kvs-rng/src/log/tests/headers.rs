@@ -1,21 +1,16 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kvs_core::EntityStore;
 use kvs_core::entity::header::CLUSTERING;
 
 use super::*;
 
 /// Sets the header of "a" to a number, or deletes it.
 async fn set(entities: &dyn EntityStore, number: Option<u64>) {
-    let options = CallOptions::default();
-    let set = entity::run(entities, *b"a", &options, |scope| async move {
-        let key = Key::new("a", CLUSTERING);
-        match number {
-            Some(number) => scope.put(&key, number.to_be_bytes().to_vec()).await,
-            None => scope.delete(&key).await,
-        }
-    });
-    set.await.unwrap();
+    let batch = match number {
+        Some(number) => Batch::new().put(CLUSTERING, number.to_be_bytes()),
+        None => Batch::new().delete(CLUSTERING),
+    };
+    write_batch(entities, b"a", batch, &CallOptions::default()).await.unwrap();
 }
 
 async fn get(entities: &dyn EntityStore) -> Option<u64> {
@@ -43,8 +38,7 @@ async fn a_header_reflects_the_last_command() {
         sleep(Duration::from_secs(2)).await;
         assert_eq!((get(&*entities).await, get(&*entities).await), (expected, expected));
     }
-    cluster.kill(0, false);
-    cluster.start(0, false).await;
+    cluster.restart(0, false).await;
     let entities = cluster.logs(0).unwrap().entities();
     set(&*entities, Some(4)).await;
     assert_eq!(get(&*entities).await, Some(4));
@@ -55,10 +49,8 @@ async fn an_oversized_header_evicts_the_cached_one() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let (entities, options) = (cluster.logs(0).unwrap().entities(), CallOptions::default());
     for length in [1, 2, 5_000, 3, 20_000, 4] {
-        let set = entity::run(&*entities, *b"a", &options, |scope| async move {
-            scope.put(&Key::new("a", CLUSTERING), vec![0; length]).await
-        });
-        set.await.unwrap();
+        let batch = Batch::new().put(CLUSTERING, vec![0; length]);
+        write_batch(&*entities, b"a", batch, &options).await.unwrap();
         let found = entities.rows().get(&Key::new("a", CLUSTERING)).await.unwrap();
         assert_eq!(found.unwrap().len(), length);
     }

@@ -1,12 +1,9 @@
 use std::sync::atomic::Ordering;
 
-use kvs_core::Batch;
-
 use super::*;
 use crate::log::core::Message;
 use crate::log::disk::format;
 use crate::log::network::{Item, MESSAGES};
-use crate::tests::disk::Disk;
 
 const ROW_BYTES: usize = 1 << 20;
 
@@ -22,11 +19,7 @@ async fn write(logs: &Logs, name: &str, row: u8, value: Option<u8>) {
         None => Batch::new().delete(key),
     };
     let options = CallOptions::default().deadline(Duration::from_secs(60));
-    let entities = logs.entities();
-    let filled = entity::run(&*entities, name.as_bytes(), &options, |scope| async move {
-        scope.write(name.as_bytes(), batch).await
-    });
-    filled.await.unwrap();
+    write_batch(&*logs.entities(), name.as_bytes(), batch, &options).await.unwrap();
 }
 
 /// The last replica of `a` is down, and has missed entries that are trimmed.
@@ -69,8 +62,7 @@ async fn a_replica_that_missed_trimmed_entries_gets_a_snapshot() {
     }
     assert!(view.end());
     // The replica can now own the bucket, and its data survives a restart.
-    cluster.kill(replicas[2], true);
-    cluster.start(replicas[2], false).await;
+    cluster.restart(replicas[2], true).await;
     cluster.kill(replicas[0], true);
     assert_eq!(cluster.add(replicas[2], "a").await, 7);
     cluster.start(replicas[0], false).await;
@@ -99,7 +91,7 @@ async fn a_replica_of_the_first_release_gets_a_fixed_snapshot() {
     let (cluster, replicas, owner) = left_behind().await;
     cluster.start(replicas[2], false).await;
     let late = cluster.ids[replicas[2]];
-    cluster.world.first_release.lock().unwrap().insert(late, None);
+    cluster.world.first_release.lock().insert(late, None);
     owner.seen_up(late);
     for row in 0..20 {
         write(&owner, "a", row, Some(100)).await;
@@ -141,20 +133,16 @@ async fn a_snapshot_finishes_under_heavy_writes() {
     cluster.start(replicas[2], false).await;
     owner.seen_up(cluster.ids[replicas[2]]);
     let (late, bucket) = (cluster.logs(replicas[2]).unwrap(), cluster.layout.bucket_of(b"a"));
-    let committed = |logs: &Logs| {
-        let log = logs.driver.buckets.get(bucket);
-        log.map_or(0, |log| log.lock().core.log().commit)
-    };
     let mut rows: BTreeMap<u8, Option<u8>> = (0..80).map(|row| (row, Some(row))).collect();
     for round in 0..100 {
-        let before = committed(&owner);
+        let before = committed(&owner, bucket);
         // Overwrite and delete both sent and unsent rows.
         for row in [round % 80, 79 - round % 80, 100 + round % 50] {
             let value = (round % 3 > 0).then_some(round);
             write(&owner, "a", row, value).await;
             rows.insert(row, value);
         }
-        if committed(&late) >= before {
+        if committed(&late, bucket) >= before {
             break;
         }
         assert!(round < 99, "the snapshot never finished");
@@ -210,7 +198,7 @@ async fn a_lagging_candidate_redirects_to_the_current_replica() {
     for n in 0..20 {
         let _no_region = last.owners().call(holder, "", Vec::new(), PATIENCE).await;
         if n == 0 {
-            cluster.world.slow.lock().unwrap().insert(holder);
+            cluster.world.slow.lock().insert(holder);
         }
     }
     assert!(last.driver.peers.is_slow(holder));
@@ -236,12 +224,9 @@ async fn a_command_succeeds_when_the_first_candidate_is_too_far_behind() {
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_installed_even_if_the_old_rows_cannot_be_deleted() {
-    let mut cluster = Arc::into_inner(Cluster::new(3, "3,2,2").await).unwrap();
+    let mut cluster = Cluster::new(3, "3,2,2").await;
     let replicas = cluster.replicas("a");
-    let disk = Disk::default();
-    cluster.kill(replicas[2], true);
-    cluster.stores[replicas[2]] = disk.store();
-    cluster.start(replicas[2], false).await;
+    let disk = cluster.use_disk(replicas[2]).await;
     let owner = cluster.logs(replicas[0]).unwrap();
     add_at(&owner, "a", &CallOptions::default()).await.unwrap();
     cluster.assert_converges("a", 1).await;

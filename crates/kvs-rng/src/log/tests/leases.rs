@@ -36,7 +36,7 @@ async fn leased_reads_and_idle_owners_send_nothing() {
 /// Partitions a node, and makes gossip report it as down.
 fn cut_off(cluster: &Cluster, n: usize) {
     cluster.cut(n);
-    cluster.world.down.lock().unwrap().insert(cluster.ids[n]);
+    cluster.world.down.lock().insert(cluster.ids[n]);
 }
 
 /// Reads from a partitioned owner until it stops serving, while the other replicas choose a new one. Returns the number
@@ -109,9 +109,8 @@ async fn a_lease_survives_a_restart_of_its_grantor() {
         cluster.kill(replicas[2], false);
         read_at(&owner, "a", &soon()).await.unwrap();
         sleep(Duration::from_millis(20)).await;
-        *cluster.read_lease.lock().unwrap() = again;
-        cluster.kill(replicas[1], false);
-        cluster.start(replicas[1], false).await;
+        *cluster.read_lease.lock() = again;
+        cluster.restart(replicas[1], false).await;
         cluster.start(replicas[2], false).await;
         cut_off(&cluster, replicas[0]);
         let began = Instant::now();
@@ -126,9 +125,8 @@ async fn nodes_may_have_different_lease_settings() {
     for (granted, expected) in [(Duration::ZERO, 0..1), (LEASE / 4, 10..60)] {
         let cluster = Cluster::with(3, "3,2,2", 1, granted).await;
         let owner = cluster.replicas("a")[0];
-        *cluster.read_lease.lock().unwrap() = LEASE;
-        cluster.kill(owner, false);
-        cluster.start(owner, false).await;
+        *cluster.read_lease.lock() = LEASE;
+        cluster.restart(owner, false).await;
         sleep(LEASE).await;
         cluster.add(owner, "a").await;
         let (answered, _) = read_from_partitioned_owner(&cluster, "a").await;

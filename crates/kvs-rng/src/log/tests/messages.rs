@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::tests::block_on;
 
 #[tokio::test(start_paused = true)]
 async fn invalid_messages_are_rejected() {
@@ -22,12 +23,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
     fn arbitrary_bytes_cause_no_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build()
-            .unwrap();
-        runtime.block_on(async {
+        block_on(async {
             let cluster = Cluster::new(3, "3,2,2").await;
             let body = [&[1], bytes.as_slice()].concat();
             for n in 0..3 {

@@ -29,24 +29,28 @@ mod trim;
 mod unavailable;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::entity::{self, View, header};
 use kvs_core::env::{Clock, Env, SeededRandom};
-use kvs_core::{CallOptions, CommandId, Dba, DbaError, Key, Outcome, Session, Store};
+use kvs_core::{
+    Batch, CallOptions, CommandId, Dba, DbaError, EntityStore, Key, Outcome, Session, Store,
+};
 use kvs_testkit::until;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::disk::format;
 use super::network::{Item, MESSAGES};
 use super::*;
-use crate::hash::{Bucket, Hashing};
-use crate::identity::{ClusterId, Incarnation, NodeId};
-use crate::layout::tests::node as member;
-use crate::layout::{Change, Layout, Member, VIRTUAL_NODES_DEFAULT};
+use crate::hash::Bucket;
+use crate::identity::{Incarnation, NodeId};
+use crate::layout::tests::{node as member, ring_of};
+use crate::layout::{Change, Layout, Level, Member};
 use crate::peers::{Layouts, PeerError, Peers};
+use crate::tests::disk::Disk;
 
 /// Longer than any test takes in simulated time.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -93,28 +97,28 @@ impl Peers for Router {
         body: Vec<u8>,
         deadline: Duration,
     ) -> Result<Vec<u8>, PeerError> {
-        *self.world.calls.lock().unwrap() += 1;
+        *self.world.calls.lock() += 1;
         let is_cut = || {
-            let cut = self.world.cut.lock().unwrap();
+            let cut = self.world.cut.lock();
             cut.contains(&to) || cut.contains(&self.me)
         };
         let lost = || PeerError { sent: true, reason: "no answer".to_owned() };
-        let faults = *self.world.faults.lock().unwrap();
+        let faults = *self.world.faults.lock();
         let hit = || faults > 0 && self.env.random.next_u64().is_multiple_of(faults);
         let is_slow = {
-            let slow = self.world.slow.lock().unwrap();
+            let slow = self.world.slow.lock();
             slow.contains(&to) || slow.contains(&self.me)
         };
         sleep(Duration::from_millis(if is_slow || hit() { 100 } else { 1 })).await;
         if is_slow {
-            let extra = *self.world.extra_delay.lock().unwrap();
+            let extra = *self.world.extra_delay.lock();
             sleep(extra).await;
         }
         if is_cut() || hit() {
             sleep(deadline).await;
             return Err(lost());
         }
-        let node = self.world.nodes.lock().unwrap().get(&to).cloned();
+        let node = self.world.nodes.lock().get(&to).cloned();
         let Some(node) = node else {
             return Err(PeerError { sent: false, reason: "nobody listens".to_owned() });
         };
@@ -126,7 +130,7 @@ impl Peers for Router {
             });
         }
         let (mut body, mut refused) = (body, Vec::new());
-        if let Some(staged) = self.world.first_release.lock().unwrap().get_mut(&to)
+        if let Some(staged) = self.world.first_release.lock().get_mut(&to)
             && method == REQUEST
         {
             (body, refused) = lag::of_first_release(staged, &body);
@@ -146,14 +150,14 @@ impl Peers for Router {
     }
 
     fn is_up(&self, node: NodeId) -> bool {
-        !self.world.down.lock().unwrap().contains(&node)
+        !self.world.down.lock().contains(&node)
     }
 }
 
 #[async_trait]
 impl Layouts for Router {
     fn current(&self) -> Option<Arc<Layout>> {
-        self.world.layout.lock().unwrap().clone()
+        self.world.layout.lock().clone()
     }
 
     async fn fetch_newer(&self, _: NodeId) {}
@@ -194,12 +198,7 @@ impl Cluster {
     async fn with(nodes: u8, quorum: &str, seed: u64, read_lease: Duration) -> Arc<Self> {
         let clock = Arc::new(Simulated(Instant::now()));
         let env = Env { clock, random: Arc::new(SeededRandom::new(seed)) };
-        let hashing = Hashing::new(32, BUCKETS).unwrap();
-        let (cluster, quorum) = (ClusterId::from_bytes([1; 16]), quorum.parse().unwrap());
-        let found =
-            Layout::found(cluster, "test", hashing, VIRTUAL_NODES_DEFAULT, quorum, member(0));
-        let join = |layout: Layout, n| layout.apply(&Change::Join(member(n))).unwrap();
-        let layout = Arc::new((1..nodes).fold(found.unwrap(), join));
+        let layout = Arc::new(ring_of(nodes, BUCKETS, quorum.parse().unwrap()));
         let cluster = Self {
             world: Arc::default(),
             ids: (0..nodes).map(|n| member(n).id).collect(),
@@ -209,7 +208,7 @@ impl Cluster {
             starts: Mutex::default(),
             read_lease: Mutex::new(read_lease),
         };
-        *cluster.world.layout.lock().unwrap() = Some(layout);
+        *cluster.world.layout.lock() = Some(layout);
         for n in 0..nodes.into() {
             cluster.start(n, false).await;
         }
@@ -224,11 +223,10 @@ impl Cluster {
     /// Like [`holding`](Self::holding), and each node keeps another `retention` bytes on disk.
     async fn retaining(held_bytes: usize, retention: u64) -> Arc<Self> {
         let cluster = Self::new(3, "3,2,2").await;
-        *cluster.world.retention.lock().unwrap() = retention;
-        cluster.world.limits.lock().unwrap().held_bytes = held_bytes;
+        *cluster.world.retention.lock() = retention;
+        cluster.world.limits.lock().held_bytes = held_bytes;
         for n in 0..3 {
-            cluster.kill(n, true);
-            cluster.start(n, false).await;
+            cluster.restart(n, true).await;
         }
         cluster
     }
@@ -236,72 +234,94 @@ impl Cluster {
     /// Starts a node on its store.
     async fn start(&self, n: usize, may_have_lost: bool) {
         let incarnation = {
-            let mut starts = self.starts.lock().unwrap();
+            let mut starts = self.starts.lock();
             *starts += 1;
             Incarnation(*starts)
         };
         let node = self.ids[n];
         let router =
             Arc::new(Router { me: node, env: self.env.clone(), world: self.world.clone() });
-        let read_lease = *self.read_lease.lock().unwrap();
+        let read_lease = *self.read_lease.lock();
         let world = self.world.clone();
-        let is_sound = Box::new(move || !world.unsound.lock().unwrap().contains(&node));
+        let is_sound = Box::new(move || !world.unsound.lock().contains(&node));
         let start = Start { node, incarnation, may_have_lost, is_sound, read_lease };
-        let (limits, env) = (*self.world.limits.lock().unwrap(), self.env.clone());
+        let (limits, env) = (*self.world.limits.lock(), self.env.clone());
         let logs = Logs::open_with(&self.stores[n], start, limits, router.clone(), router, env);
         let logs = logs.await.unwrap();
-        logs.limit_retention(*self.world.retention.lock().unwrap());
-        self.world.nodes.lock().unwrap().insert(node, logs);
-        self.world.down.lock().unwrap().remove(&node);
+        logs.limit_retention(*self.world.retention.lock());
+        self.world.nodes.lock().insert(node, logs);
+        self.world.down.lock().remove(&node);
     }
 
     /// Kills a node. `is_noticed` says whether gossip reports it.
     fn kill(&self, n: usize, is_noticed: bool) {
-        let node = self.world.nodes.lock().unwrap().remove(&self.ids[n]);
+        let node = self.world.nodes.lock().remove(&self.ids[n]);
         node.unwrap().close();
         if is_noticed {
-            self.world.down.lock().unwrap().insert(self.ids[n]);
+            self.world.down.lock().insert(self.ids[n]);
         }
+    }
+
+    /// Kills a node as in [`kill`](Self::kill), and starts it again without data loss.
+    async fn restart(&self, n: usize, is_noticed: bool) {
+        self.kill(n, is_noticed);
+        self.start(n, false).await;
+    }
+
+    /// Restarts a node that has no data yet on a test disk.
+    async fn use_disk(self: &mut Arc<Self>, n: usize) -> Disk {
+        let disk = Disk::default();
+        Arc::get_mut(self).unwrap().stores[n] = disk.store();
+        self.restart(n, true).await;
+        disk
     }
 
     /// Restarts node `n` with an empty disk and a new id.
     async fn replace(&mut self, n: usize) {
         let old = self.ids[n];
-        if self.world.nodes.lock().unwrap().contains_key(&old) {
+        if self.world.nodes.lock().contains_key(&old) {
             self.kill(n, true);
         }
-        let index_of = self.layout.member(old).unwrap().clone();
+        let replaced = self.layout.member(old).unwrap().clone();
         let id = NodeId::new(&self.env);
         self.ids[n] = id;
         self.stores[n] = Store::memory();
         self.start(n, false).await;
         self.logs(n).unwrap().begin_with_nothing().await.unwrap();
-        let change = Change::Replace { old, member: Member { id, ..index_of } };
+        let change = Change::Replace { old, member: Member { id, ..replaced } };
         self.layout = Arc::new(self.layout.apply(&change).unwrap());
-        *self.world.layout.lock().unwrap() = Some(self.layout.clone());
-        for logs in self.world.nodes.lock().unwrap().values() {
-            logs.layout_changed();
-        }
+        self.enter(Layout::clone(&self.layout));
+    }
+
+    /// Gives all nodes a layout, and notifies them.
+    fn enter(&self, layout: Layout) {
+        *self.world.layout.lock() = Some(Arc::new(layout));
+        self.world.nodes.lock().values().for_each(Logs::layout_changed);
+    }
+
+    /// Gives all nodes the cluster's layout at another feature level.
+    fn set_level(&self, level: Level) {
+        *self.world.layout.lock() = Some(Arc::new(Layout::clone(&self.layout).with_level(level)));
     }
 
     /// Partitions node `n` from all others.
     fn cut(&self, n: usize) {
-        self.world.cut.lock().unwrap().insert(self.ids[n]);
+        self.world.cut.lock().insert(self.ids[n]);
     }
 
     fn heal(&self) {
-        self.world.cut.lock().unwrap().clear();
-        for (id, logs) in &*self.world.nodes.lock().unwrap() {
+        self.world.cut.lock().clear();
+        for (id, logs) in &*self.world.nodes.lock() {
             logs.seen_up(*id);
         }
     }
 
     fn logs(&self, n: usize) -> Option<Logs> {
-        self.world.nodes.lock().unwrap().get(&self.ids[n]).cloned()
+        self.world.nodes.lock().get(&self.ids[n]).cloned()
     }
 
     fn calls(&self) -> u64 {
-        *self.world.calls.lock().unwrap()
+        *self.world.calls.lock()
     }
 
     fn index_of(&self, id: NodeId) -> usize {
@@ -318,11 +338,11 @@ impl Cluster {
     async fn add(&self, n: usize, name: &str) -> u64 {
         let options = CallOptions::default().command(CommandId::new(&self.env));
         let until = Instant::now() + PATIENCE;
-        let (mut index_of, mut is_named) = (n, false);
+        let (mut at, mut is_named) = (n, false);
         loop {
             assert!(Instant::now() < until, "{name} could not be incremented");
-            let Some(logs) = self.logs(index_of) else {
-                index_of = (index_of + 1) % self.ids.len();
+            let Some(logs) = self.logs(at) else {
+                at = (at + 1) % self.ids.len();
                 sleep(Duration::from_millis(50)).await;
                 continue;
             };
@@ -330,11 +350,11 @@ impl Cluster {
                 // Like the router, ask the node that a refusal has named.
                 _ if std::mem::take(&mut is_named) => {}
                 Owner::Here => {}
-                Owner::At(owner) => index_of = self.index_of(owner),
+                Owner::At(owner) => at = self.index_of(owner),
                 Owner::Nobody { .. } => sleep(Duration::from_millis(50)).await,
             }
-            let Some(logs) = self.logs(index_of) else {
-                logs.driver.peers.failed(self.ids[index_of]);
+            let Some(logs) = self.logs(at) else {
+                logs.driver.peers.failed(self.ids[at]);
                 continue;
             };
             match add_at(&logs, name, &options).await {
@@ -342,7 +362,7 @@ impl Cluster {
                 Err(error) => {
                     assert!(error.is_retryable(), "{error}");
                     if let DbaError::NotOwner { owner: Some(owner), .. } = &error {
-                        (index_of, is_named) = (self.index_of(owner.parse().unwrap()), true);
+                        (at, is_named) = (self.index_of(owner.parse().unwrap()), true);
                     }
                     sleep(Duration::from_millis(20)).await;
                 }
@@ -397,6 +417,22 @@ async fn add_at(logs: &Logs, name: &str, options: &CallOptions) -> Result<u64, D
         Ok::<u64, DbaError>(before)
     })
     .await
+}
+
+/// Writes a batch to an entity, with a command.
+async fn write_batch(
+    entities: &dyn EntityStore,
+    name: &[u8],
+    batch: Batch,
+    options: &CallOptions,
+) -> Result<(), DbaError> {
+    entity::run(entities, name, options, |scope| async move { scope.write(name, batch).await })
+        .await
+}
+
+/// Returns a node's commit index for a bucket, or 0 if its log isn't open.
+fn committed(logs: &Logs, bucket: Bucket) -> u64 {
+    logs.driver.buckets.get(bucket).map_or(0, |log| log.lock().core.log().commit)
 }
 
 /// Reads a counter on its owner, with a command.

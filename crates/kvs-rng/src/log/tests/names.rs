@@ -8,15 +8,15 @@ use super::*;
 
 /// Lists all names that start with `prefix` through node `n`, asking each bucket's owner.
 async fn listed(cluster: &Cluster, n: usize, prefix: &str) -> Vec<String> {
-    let (mut index_of, mut found) = (Place::default(), Vec::new());
+    let (mut cursor, mut found) = (Place::default(), Vec::new());
     let until = Instant::now() + PATIENCE;
     loop {
         let asked = cluster.logs(n).unwrap();
-        let Some((part, via)) = asked.entities().part(index_of.part).await.unwrap() else {
+        let Some((part, via)) = asked.entities().part(cursor.part).await.unwrap() else {
             return found;
         };
-        if part != index_of.part {
-            index_of = Place::part(part);
+        if part != cursor.part {
+            cursor = Place::part(part);
         }
         assert_eq!(cluster.layout.bucket_of(&via), Bucket(part));
         let owner = match asked.owners().owner(&via) {
@@ -26,7 +26,7 @@ async fn listed(cluster: &Cluster, n: usize, prefix: &str) -> Vec<String> {
         };
         let options = CallOptions::default();
         let page = match owner {
-            Some(owner) => owner.entities().names(prefix.as_bytes(), &index_of, 3, &options).await,
+            Some(owner) => owner.entities().names(prefix.as_bytes(), &cursor, 3, &options).await,
             None => Err(DbaError::Deadline { operation: "names" }),
         };
         match page {
@@ -35,7 +35,7 @@ async fn listed(cluster: &Cluster, n: usize, prefix: &str) -> Vec<String> {
                 found.extend(
                     page.names.iter().map(|it| String::from_utf8(it.name.clone()).unwrap()),
                 );
-                index_of = page.next.unwrap_or(Place::part(part + 1));
+                cursor = page.next.unwrap_or(Place::part(part + 1));
             }
             Err(error) => {
                 assert!(error.is_retryable() && Instant::now() < until, "{error}");
@@ -47,17 +47,14 @@ async fn listed(cluster: &Cluster, n: usize, prefix: &str) -> Vec<String> {
 
 /// Creates an entity with a header and other rows.
 async fn make(cluster: &Cluster, name: &str) {
+    let header = header::encode("feed", &1_u64).unwrap();
+    let batch = Batch::new().put(header::CLUSTERING, header).put([0x10], [1]).put([0x11], [1]);
     let until = Instant::now() + PATIENCE;
     loop {
         for n in cluster.replicas(name) {
             let Some(logs) = cluster.logs(n) else { continue };
             let (entities, options) = (logs.entities(), CallOptions::default());
-            let made = entity::run(&*entities, name.as_bytes(), &options, |scope| async move {
-                scope.put(&Key::new(name, []), header::encode("feed", &1_u64)?).await?;
-                scope.put(&Key::new(name, [0x10]), vec![1]).await?;
-                scope.put(&Key::new(name, [0x11]), vec![1]).await
-            });
-            if made.await.is_ok() {
+            if write_batch(&*entities, name.as_bytes(), batch.clone(), &options).await.is_ok() {
                 return;
             }
         }

@@ -9,7 +9,7 @@ async fn a_node_with_a_stale_directory_loses_its_buckets() {
     let logs = cluster.logs(first).unwrap();
     assert!(logs.owners().owner(b"a") == Owner::Here && logs.take_part());
 
-    cluster.world.unsound.lock().unwrap().insert(cluster.ids[first]);
+    cluster.world.unsound.lock().insert(cluster.ids[first]);
     assert!(!logs.take_part());
     let began = Instant::now();
     for n in 1..=30 {
@@ -19,9 +19,8 @@ async fn a_node_with_a_stale_directory_loses_its_buckets() {
     assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
 
     // After a restart, the node participates again and catches up.
-    cluster.world.unsound.lock().unwrap().clear();
-    cluster.kill(first, true);
-    cluster.start(first, false).await;
+    cluster.world.unsound.lock().clear();
+    cluster.restart(first, true).await;
     assert_eq!(cluster.add(first, "a").await, 31);
     cluster.assert_converges("a", 32).await;
 }

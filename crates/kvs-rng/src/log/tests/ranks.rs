@@ -1,11 +1,10 @@
 //! The owner's rank counts.
 
 use kvs_core::entity::{Begun, Ranking, Rows, Scope, Started};
-use kvs_core::{Batch, Order, Scan};
+use kvs_core::{Order, Scan};
 
 use super::*;
-use crate::layout::Level;
-use crate::tests::disk::{Disk, Writes};
+use crate::tests::disk::Writes;
 
 const NAME: &str = "board";
 const PREFIX: u8 = 0x20;
@@ -97,7 +96,7 @@ async fn an_owner_that_was_deposed_with_uncommitted_scores_ranks_correctly_again
     assert!(rank_bytes(&cluster, first) > 0);
 
     cluster.cut(first);
-    cluster.world.down.lock().unwrap().insert(cluster.ids[first]);
+    cluster.world.down.lock().insert(cluster.ids[first]);
     let (logs, mut commits) = (cluster.logs(first).unwrap(), Vec::new());
     for n in 0..5 {
         let numbers = 5_000 + 10 * n..5_010 + 10 * n;
@@ -111,7 +110,7 @@ async fn an_owner_that_was_deposed_with_uncommitted_scores_ranks_correctly_again
     // As many changes as were lost, so that the length alone doesn't show stale counts.
     assert_eq!(run(&cluster, second, 6_000..6_050).await, 2_900);
 
-    cluster.world.down.lock().unwrap().clear();
+    cluster.world.down.lock().clear();
     cluster.heal();
     counts_are_dropped(&cluster, first).await;
     cluster.add(second, NAME).await;
@@ -173,11 +172,8 @@ async fn transactions_update_the_counts() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_append_drops_the_counts() {
-    let mut cluster = Arc::into_inner(Cluster::new(1, "1,1,1").await).unwrap();
-    let disk = Disk::default();
-    cluster.kill(0, true);
-    cluster.stores[0] = disk.store();
-    cluster.start(0, false).await;
+    let mut cluster = Cluster::new(1, "1,1,1").await;
+    let disk = cluster.use_disk(0).await;
     run(&cluster, 0, 0..2_000).await;
     run(&cluster, 0, 0..0).await;
 
@@ -207,7 +203,6 @@ async fn there_are_no_counts_below_feature_level_2() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let rows = cluster.logs(0).unwrap().entities().rows();
     assert!(entity::ranks(&*rows).is_some());
-    let older = Layout::clone(&cluster.layout).with_level(Level::BASE);
-    *cluster.world.layout.lock().unwrap() = Some(Arc::new(older));
+    cluster.set_level(Level::BASE);
     assert!(entity::ranks(&*rows).is_none());
 }

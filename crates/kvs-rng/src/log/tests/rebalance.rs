@@ -8,28 +8,17 @@ use crate::layout::tests::third_joins;
 async fn a_transfer_to_a_new_replica_respects_the_rate_limit() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let (two, copying) = third_joins(BUCKETS);
-    let enter = |layout: Layout| {
-        *cluster.world.layout.lock().unwrap() = Some(Arc::new(layout));
-        cluster.world.nodes.lock().unwrap().values().for_each(Logs::layout_changed);
-    };
     let bucket = two.bucket_of(b"a");
     let owner = cluster.logs(cluster.index_of(two.replicas(bucket)[0])).unwrap();
-    enter(two);
+    cluster.enter(two);
     for row in 0..20 {
         fill(&owner, "a", row).await;
     }
 
     // At this rate, a page of 1 MiB takes longer than the reply timeout.
     owner.limit_transfers(1 << 18);
-    let committed = |logs: &Logs| {
-        let log = logs.driver.buckets.get(bucket);
-        log.map_or(0, |log| log.lock().core.log().commit)
-    };
-    let (new, all, began) = (cluster.logs(2).unwrap(), committed(&owner), Instant::now());
-    enter(copying);
-    while committed(&new) < all {
-        assert!(began.elapsed() < PATIENCE, "the transfer never finished");
-        sleep(Duration::from_millis(100)).await;
-    }
+    let (new, all, began) = (cluster.logs(2).unwrap(), committed(&owner, bucket), Instant::now());
+    cluster.enter(copying);
+    until("the transfer finishes", async || committed(&new, bucket) >= all).await;
     assert!(began.elapsed() > Duration::from_secs(70), "{:?}", began.elapsed());
 }

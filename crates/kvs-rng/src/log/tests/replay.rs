@@ -5,7 +5,6 @@ use kvs_core::Order;
 use super::lag::fill;
 use super::trim::stored_entries;
 use super::*;
-use crate::layout::Level;
 use crate::log::bucket::Spare;
 
 /// The size of the bucket, in rows of 1 MiB.
@@ -57,8 +56,7 @@ async fn the_owner_replays_what_a_replica_has_missed() {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_retained_below_feature_level_2() {
     let cluster = Cluster::retaining(1 << 20, u64::MAX).await;
-    let layout = Layout::clone(&cluster.layout).with_level(Level::BASE);
-    *cluster.world.layout.lock().unwrap() = Some(Arc::new(layout));
+    cluster.set_level(Level::BASE);
     let replicas = cluster.replicas("a");
     cluster.kill(replicas[2], true);
     let owner = cluster.logs(replicas[0]).unwrap();
@@ -72,8 +70,7 @@ async fn nothing_is_retained_below_feature_level_2() {
 async fn a_restarted_successor_replays_it_too() {
     let (cluster, replicas) = left_behind(u64::MAX, 5).await;
     for n in [replicas[0], replicas[1]] {
-        cluster.kill(n, true);
-        cluster.start(n, false).await;
+        cluster.restart(n, true).await;
     }
     let successor = cluster.logs(replicas[1]).unwrap();
     add_at(&successor, "a", &CallOptions::default()).await.unwrap();
@@ -106,7 +103,7 @@ async fn the_budget_and_the_size_of_the_bucket_bound_the_retained_log() {
 #[tokio::test(start_paused = true)]
 async fn replicas_converge_over_faulty_links_while_nodes_restart() {
     let cluster = Cluster::retaining(512, u64::MAX).await;
-    *cluster.world.faults.lock().unwrap() = 10;
+    *cluster.world.faults.lock() = 10;
     let mut count = 0;
     for victim in (0..3).cycle().take(6) {
         cluster.kill(victim, true);
@@ -116,7 +113,7 @@ async fn replicas_converge_over_faulty_links_while_nodes_restart() {
         }
         cluster.start(victim, false).await;
     }
-    *cluster.world.faults.lock().unwrap() = 0;
+    *cluster.world.faults.lock() = 0;
     cluster.add(0, "a").await;
     cluster.assert_converges("a", count + 1).await;
 }

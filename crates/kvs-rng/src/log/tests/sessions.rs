@@ -1,5 +1,5 @@
+use kvs_core::Consistency;
 use kvs_core::session::Reached;
-use kvs_core::{Batch, Consistency};
 
 use super::*;
 
@@ -108,20 +108,16 @@ async fn a_view_is_consistent() {
         for n in 0..300_u64 {
             let bytes = n.to_be_bytes().to_vec();
             let batch = Batch::new().put([0x10], bytes.clone()).put([0x11], bytes);
-            let (entities, options) = (owner.entities(), CallOptions::default());
-            let written = entity::run(&*entities, *b"a", &options, |scope| async move {
-                scope.write(b"a", batch).await
-            });
-            written.await.unwrap();
+            write_batch(&*owner.entities(), b"a", batch, &CallOptions::default()).await.unwrap();
             sleep(Duration::from_millis(n % 10)).await;
         }
     });
     let session = Session::new();
     let (mut last, mut counted) = (0, 0);
-    let mut index_of = 0;
+    let mut at = 0;
     while !writer.is_finished() {
-        index_of = (index_of + 1) % replicas.len();
-        let logs = cluster.logs(replicas[index_of]).unwrap();
+        at = (at + 1) % replicas.len();
+        let logs = cluster.logs(replicas[at]).unwrap();
         if let Some(view) = view(&logs, "a", &of(&session)).await {
             let one = number(view.rows().get(&Key::new("a", [0x10])).await.unwrap());
             sleep(Duration::from_millis(1)).await;

@@ -1,7 +1,7 @@
 //! Buckets with a single replica.
 
 use futures_util::future::join_all;
-use kvs_core::{Batch, Order, Scan};
+use kvs_core::{Order, Scan};
 
 use super::*;
 use crate::log::disk::format;
@@ -117,15 +117,10 @@ async fn a_new_replica_gets_the_unlogged_writes() {
         assert_eq!(cluster.add(0, "a").await, before);
     }
     let both = cluster.layout.apply(&Change::SetQuorum("2,2,1".parse().unwrap())).unwrap();
-    *cluster.world.layout.lock().unwrap() = Some(Arc::new(both));
-    cluster.world.nodes.lock().unwrap().values().for_each(Logs::layout_changed);
+    cluster.enter(both);
     assert_eq!(cluster.add(0, "a").await, 200);
-    let until = Instant::now() + PATIENCE;
     for node in [0, 1] {
-        while cluster.held(node, "a").await != 201 {
-            assert!(Instant::now() < until, "node {node} is missing data");
-            sleep(Duration::from_millis(50)).await;
-        }
+        until("the node has all writes", async || cluster.held(node, "a").await == 201).await;
     }
 }
 
@@ -138,11 +133,8 @@ async fn a_view_is_consistent() {
     let (store, its_options) = (entities.clone(), options.clone());
     let writer = kvs_core::env::spawn(async move {
         for n in 1..=5_000_u64 {
-            let run = entity::run(&*store, *b"a", &its_options, |scope| async move {
-                let bytes = n.to_be_bytes();
-                scope.write(b"a", Batch::new().put([0x10], bytes).put([0x11], bytes)).await
-            });
-            run.await.unwrap();
+            let batch = Batch::new().put([0x10], n.to_be_bytes()).put([0x11], n.to_be_bytes());
+            write_batch(&*store, b"a", batch, &its_options).await.unwrap();
         }
     });
     loop {

@@ -75,7 +75,7 @@ async fn an_owner_that_is_late_because_of_its_load_keeps_its_buckets() {
         add(&cluster, n % 3, "a").await;
     }
 
-    cluster.world.slow.lock().unwrap().insert(owner);
+    cluster.world.slow.lock().insert(owner);
     for _ in 0..20 {
         client.call(owner, "download", Vec::new(), PATIENCE).await.unwrap();
         add(&cluster, replicas[1], "a").await;
@@ -99,7 +99,7 @@ async fn a_slow_owner_loses_its_buckets_once() {
     let first = owner();
     assert_eq!(first.node, cluster.ids[replicas[0]]);
 
-    cluster.world.slow.lock().unwrap().insert(first.node);
+    cluster.world.slow.lock().insert(first.node);
     for _ in 0..10 {
         add(&cluster, replicas[1], "a").await;
     }
@@ -110,7 +110,7 @@ async fn a_slow_owner_loses_its_buckets_once() {
         assert!(took < Duration::from_millis(50), "{took:?}");
         if n == 300 {
             // The first owner has recovered.
-            cluster.world.slow.lock().unwrap().clear();
+            cluster.world.slow.lock().clear();
         }
         add(&cluster, replicas[0], "a").await;
         sleep(Duration::from_millis(300)).await;

@@ -1,6 +1,6 @@
 //! The owners of databases are spread over the nodes.
 
-use kvs_core::{Batch, Database};
+use kvs_core::Database;
 
 use super::*;
 
@@ -15,12 +15,9 @@ async fn write(cluster: &Cluster, n: usize, database: u8) -> Result<usize, DbaEr
         Owner::At(owner) => cluster.index_of(owner),
         _ => n,
     };
-    let (entities, name) = (cluster.logs(owner).unwrap().entities(), &name[..]);
-    let options = CallOptions::default();
-    let written = entity::run(&*entities, name, &options, |scope| async move {
-        scope.write(name, Batch::new().put([0x10], "value")).await
-    });
-    written.await.map(|()| owner)
+    let (entities, batch) =
+        (cluster.logs(owner).unwrap().entities(), Batch::new().put([0x10], "value"));
+    write_batch(&*entities, &name, batch, &CallOptions::default()).await.map(|()| owner)
 }
 
 fn total(cluster: &Cluster, counter: fn(LogCounters) -> u64) -> u64 {
@@ -79,7 +76,7 @@ async fn a_database_stays_with_a_slow_owner() {
     // The first call measures the usual latency.
     for _ in 0..10 {
         let _no_region = client.owners().call(id, "none", Vec::new(), PATIENCE).await;
-        cluster.world.slow.lock().unwrap().insert(id);
+        cluster.world.slow.lock().insert(id);
     }
     assert!(client.driver.peers.is_slow(id));
     assert_eq!(client.owners().ask(&name(1)).await, Owner::At(id));

@@ -29,7 +29,7 @@ async fn quiet_logs_are_trimmed_on_every_replica() {
 
     // The slow replica acknowledges a large entry after the other one has learned that it is committed.
     let replicas = cluster.replicas("a");
-    cluster.world.slow.lock().unwrap().insert(cluster.ids[replicas[2]]);
+    cluster.world.slow.lock().insert(cluster.ids[replicas[2]]);
     fill(&cluster.logs(replicas[0]).unwrap(), "a", 0).await;
     assert_all_trimmed(&cluster).await;
 }
@@ -39,8 +39,7 @@ async fn entries_from_before_a_restart_are_trimmed() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.add(0, "a").await;
     for n in 0..3 {
-        cluster.kill(n, true);
-        cluster.start(n, false).await;
+        cluster.restart(n, true).await;
     }
     assert!(stored_entries(&cluster, cluster.replicas("a")[0]).await > 0);
     let _catching_up = cluster.logs(0).unwrap().catch_up();

@@ -34,7 +34,7 @@ async fn a_bucket_that_moved_away_is_no_longer_reported() {
     add_at(&logs, "a", &CallOptions::default()).await.unwrap_err();
     assert_eq!(logs.buckets_unserved(), 1);
     let moved = cluster.layout.apply(&Change::Leave(cluster.ids[here])).unwrap();
-    *cluster.world.layout.lock().unwrap() = Some(Arc::new(moved));
+    *cluster.world.layout.lock() = Some(Arc::new(moved));
     logs.retry_unserved().await;
     assert_eq!(logs.buckets_unserved(), 0);
 }

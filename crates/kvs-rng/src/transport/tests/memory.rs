@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::*;
+use crate::tests::block_on;
 
 type Arrivals = mpsc::UnboundedSender<BoxByteStream>;
 
@@ -124,8 +125,7 @@ async fn trace_run(seed: u64) -> String {
 }
 
 fn told(seed: u64) -> String {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime.enable_time().start_paused(true).build().unwrap().block_on(trace_run(seed))
+    block_on(trace_run(seed))
 }
 
 #[test]
