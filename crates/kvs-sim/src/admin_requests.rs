@@ -1,12 +1,13 @@
 //! Operator requests to change the ring. Each is retried, through one node after another, until it succeeds.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_rng::consensus::ProposeError;
 use kvs_rng::layout::{Level, Quorum};
 use kvs_rng::node::Node;
+use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use crate::net::{PORT, address_of};
@@ -37,27 +38,23 @@ pub struct Orders(Arc<Mutex<Vec<Order>>>);
 impl Orders {
     /// Queues a request.
     pub(crate) fn add(&self, order: Order) {
-        self.lock().push(order);
+        self.0.lock().push(order);
     }
 
     /// Returns whether no request is pending.
     pub fn are_done(&self) -> bool {
-        self.lock().is_empty()
+        self.0.lock().is_empty()
     }
 
     fn open(&self) -> Vec<Order> {
-        self.lock().clone()
+        self.0.lock().clone()
     }
 
     fn done(&self, order: Order) {
-        let mut orders = self.lock();
+        let mut orders = self.0.lock();
         if let Some(index_in_queue) = orders.iter().position(|it| *it == order) {
             orders.remove(index_in_queue);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Order>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

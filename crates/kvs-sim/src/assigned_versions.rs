@@ -1,11 +1,12 @@
 //! A record of every version that was ever assigned to a write, as observed on the disks.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use kvs_core::format::stored_key;
 use kvs_core::{Key, RowKind};
 use kvs_rng::version::{Dot, Versions};
+use parking_lot::Mutex;
 
 use crate::history::{self, Event, History, Id};
 
@@ -55,7 +56,7 @@ impl Mints {
         }
         let Some(Ok((_, key))) = key.get(PREFIX..).map(stored_key::decode) else { return };
         let Ok(versions) = Versions::decode(value) else { return };
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         for sibling in versions.siblings() {
             let id = sibling.value.as_deref().and_then(history::id_of);
             let named = (key.clone(), id);
@@ -78,11 +79,11 @@ impl Mints {
 
     /// Returns the versioned writes of each key.
     pub fn by_key(&self) -> BTreeMap<Key, Vec<Mint>> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).by_key.clone()
+        self.seen.lock().by_key.clone()
     }
 
     /// Returns the dots that were assigned twice, which must be none.
     pub fn doubles(&self) -> Vec<String> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).doubles.clone()
+        self.seen.lock().doubles.clone()
     }
 }

@@ -2,10 +2,11 @@
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::env::Clock;
+use parking_lot::Mutex;
 
 /// The time zone in which a month ends during every simulation.
 pub(crate) const ZONE: &str = "America/Asuncion";
@@ -80,12 +81,12 @@ impl SimClock {
 
     /// Returns the highest time that the clock would show now, had it kept any of its settings.
     pub(crate) fn highest_ms(&self) -> u64 {
-        self.lock().iter().map(|setting| setting.shows(self.time.ms())).max().unwrap_or(0)
+        self.settings.lock().iter().map(|setting| setting.shows(self.time.ms())).max().unwrap_or(0)
     }
 
     /// Returns the lowest and highest readings since the true time `since_ms`.
     pub fn shown(&self, since_ms: u64) -> RangeInclusive<u64> {
-        let (now_ms, settings) = (self.time.ms(), self.lock());
+        let (now_ms, settings) = (self.time.ms(), self.settings.lock());
         let mut shown = self.now_of(&settings)..=self.now_of(&settings);
         let ends = settings.iter().skip(1).map(|next| next.from_ms).chain([now_ms]);
         for (setting, end_ms) in settings.iter().zip(ends) {
@@ -98,7 +99,7 @@ impl SimClock {
     }
 
     fn change(&self, change: impl FnOnce(&mut Setting)) {
-        let mut settings = self.lock();
+        let mut settings = self.settings.lock();
         let mut setting = settings.last().copied().unwrap_or_default();
         setting.from_ms = self.time.ms();
         change(&mut setting);
@@ -108,15 +109,11 @@ impl SimClock {
     fn now_of(&self, settings: &[Setting]) -> u64 {
         settings.last().copied().unwrap_or_default().shows(self.time.ms())
     }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Setting>> {
-        self.settings.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Clock for SimClock {
     fn now_ms(&self) -> u64 {
-        self.now_of(&self.lock())
+        self.now_of(&self.settings.lock())
     }
 
     fn monotonic(&self) -> Duration {

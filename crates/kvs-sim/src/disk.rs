@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::engine::{Engine, EngineError, EngineResult, ExpiryHorizon, Visit, Wait, WriteSet};
 use kvs_core::scan::is_empty;
 use kvs_core::{Order, Outcome, Range};
+use parking_lot::Mutex;
 
 use crate::assigned_versions::Mints;
 use crate::clock::SimClock;
@@ -80,12 +81,12 @@ impl SimDisk {
     /// Drops the rows that have expired by `horizon`, or by the disk's own if it is `None`.
     pub(crate) fn drop_expired(&self, horizon: Option<&ExpiryHorizon>) {
         let horizon = horizon.unwrap_or(&self.horizon);
-        self.lock().rows.retain(|key, value| !horizon.may_drop(key, value));
+        self.state.lock().rows.retain(|key, value| !horizon.may_drop(key, value));
     }
 
     /// Discards the unsynced writes except the first `kept`, and returns how many were lost.
     pub fn lose_power(&self, kept: usize) -> usize {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let kept = kept.min(state.unsynced.len());
         let lost = state.unsynced.split_off(kept);
         state.unsynced.clear();
@@ -97,25 +98,25 @@ impl SimDisk {
 
     /// Erases the disk.
     pub fn wipe(&self) {
-        *self.lock() = State::default();
+        *self.state.lock() = State::default();
     }
 
     /// Takes a copy of the rows, replacing any earlier copy.
     pub fn copy(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.copy = state.rows.clone();
     }
 
     /// Replaces the rows with the copy.
     pub fn put_back(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.rows = state.copy.clone();
         state.unsynced.clear();
     }
 
     /// Freezes a row, after setting it to `value` if one is given.
     pub(crate) fn fix(&self, key: Vec<u8>, value: Option<Vec<u8>>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if value.is_some() {
             state.set(&key, value);
         }
@@ -124,32 +125,32 @@ impl SimDisk {
 
     /// Fills the disk or frees space.
     pub fn set_room(&self, room: Room) {
-        self.lock().room = room;
+        self.state.lock().room = room;
     }
 
     /// Stops reporting that only the reserve is left, and keeps large values from using it.
     pub(crate) fn hide_reserve(&self) {
-        self.lock().hides_reserve = true;
+        self.state.lock().hides_reserve = true;
     }
 
     /// Returns the number of writes refused for lack of space.
     pub fn refused(&self) -> u64 {
-        self.lock().refused
+        self.state.lock().refused
     }
 
     /// Returns the number of unsynced writes.
     pub fn unsynced(&self) -> usize {
-        self.lock().unsynced.len()
+        self.state.lock().unsynced.len()
     }
 
     /// Makes all writes so far survive a power loss.
     pub fn sync_all(&self) {
-        self.lock().unsynced.clear();
+        self.state.lock().unsynced.clear();
     }
 
     /// Returns all rows whose stored key starts with `prefix`.
     pub fn rows(&self, prefix: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let state = self.lock();
+        let state = self.state.lock();
         let from_prefix = state.rows.range(prefix.to_vec()..);
         from_prefix
             .take_while(|(key, _)| key.starts_with(prefix))
@@ -160,11 +161,7 @@ impl SimDisk {
     /// Overwrites this disk's rows with those of `other` whose stored key starts with `prefix`.
     pub(crate) fn take_over(&self, prefix: &[u8], other: &Self) {
         let rows = other.rows(prefix);
-        self.lock().rows.extend(rows);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().rows.extend(rows);
     }
 }
 
@@ -200,14 +197,14 @@ impl Engine for SimDisk {
     }
 
     fn get(&self, key: &[u8], _: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
-        if let Some(value) = self.lock().rows.get(key) {
+        if let Some(value) = self.state.lock().rows.get(key) {
             found(value);
         }
         Ok(())
     }
 
     fn write(&self, writes: &WriteSet, sync: bool, _: Wait) -> EngineResult<()> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.check_space(writes)?;
         let mut undo = Vec::with_capacity(writes.len());
         for (key, value) in writes.iter() {
@@ -231,7 +228,7 @@ impl Engine for SimDisk {
         if is_empty(range) {
             return Ok(());
         }
-        let state = self.lock();
+        let state = self.state.lock();
         let found = state.rows.range(range.clone());
         let mut visit = |(key, value): (&Vec<u8>, &Vec<u8>)| visit(key, value);
         let _: ControlFlow<()> = match order {
@@ -251,14 +248,14 @@ impl Engine for SimDisk {
     }
 
     fn sync_time(&self) -> Duration {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.syncs += 1;
         if state.syncs.is_multiple_of(SLOW_EVERY) { SLOW_SYNC_TIME } else { SYNC_TIME }
     }
 
     /// Without a directory, this is how an engine reports that it is at its limit.
     fn memory_use(&self) -> Option<(u64, u64)> {
-        let state = self.lock();
+        let state = self.state.lock();
         (state.room == Room::Reserve && !state.hides_reserve).then_some((1, 1))
     }
 

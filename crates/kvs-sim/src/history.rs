@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use kvs_core::{DbaError, Key};
+use parking_lot::Mutex;
 
 /// Identifies a written value. No two writes to a key share an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,7 +96,7 @@ impl History {
         ms: u64,
         round: Option<u64>,
     ) -> usize {
-        let mut operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut operations = self.operations.lock();
         operations.push(Operation {
             node,
             client,
@@ -113,7 +114,7 @@ impl History {
 
     /// Records the result and the expiry window of the operation at `index`.
     pub fn end(&self, index: usize, result: Result<Outcome, DbaError>, ended: RangeInclusive<u64>) {
-        let mut operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut operations = self.operations.lock();
         let Some(operation) = operations.get_mut(index) else { return };
         (operation.end, operation.ended) = (Some(self.event()), ended);
         match result {
@@ -129,7 +130,7 @@ impl History {
 
     /// Returns all operations.
     pub fn operations(&self) -> Vec<Operation> {
-        self.operations.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.operations.lock().clone()
     }
 }
 

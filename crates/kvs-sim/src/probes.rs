@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{Either, LocalBoxFuture, select, try_join_all};
 use kvs::Kvs;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 /// How often a node checks whether a probe is due.
@@ -99,7 +100,7 @@ struct State {
 
 impl Probes {
     pub(crate) fn begin(&self, probe: Probe) {
-        *self.lock() = State { due: Some(probe), results: BTreeMap::new() };
+        *self.0.lock() = State { due: Some(probe), results: BTreeMap::new() };
     }
 
     /// Returns whether `node` has nothing to do.
@@ -109,7 +110,7 @@ impl Probes {
 
     /// Ends the probe, and returns the first failure. A node that is still running it drops its calls.
     pub(crate) fn end(&self) -> Result<(), String> {
-        let mut results = std::mem::take(&mut *self.lock()).results.into_iter();
+        let mut results = std::mem::take(&mut *self.0.lock()).results.into_iter();
         results.try_for_each(|(node, result)| result.map_err(|why| format!("node {node}: {why}")))
     }
 
@@ -127,18 +128,14 @@ impl Probes {
             if let Either::Left((result, _)) = select(task(node, kvs.clone()), ended).await
                 && is_due()
             {
-                self.lock().results.insert(node, result.map_err(|error| error.to_string()));
+                self.0.lock().results.insert(node, result.map_err(|error| error.to_string()));
             }
         }
     }
 
     fn due_at(&self, node: usize) -> Option<Arc<Task>> {
-        let state = self.lock();
+        let state = self.0.lock();
         let probe = state.due.as_ref().filter(|_| !state.results.contains_key(&node))?;
         probe.only.is_none_or(|only| only == node).then(|| probe.task.clone())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

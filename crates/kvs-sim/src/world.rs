@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kvs_core::Key;
 use kvs_core::env::Pause;
@@ -11,6 +11,7 @@ use kvs_rng::identity::NodeId;
 use kvs_rng::layout::Layout;
 use kvs_rng::node::Status;
 use kvs_rng::replica::Condition;
+use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::admin_requests::{Orders, TIME_PER_NODE};
@@ -213,32 +214,32 @@ impl World {
 
     /// Returns the current phase.
     pub fn phase(&self) -> Phase {
-        self.lock().phase
+        self.shared.lock().phase
     }
 
     /// Enters a phase.
     pub fn enter(&self, phase: Phase) {
-        self.lock().phase = phase;
+        self.shared.lock().phase = phase;
     }
 
     /// Records a node's status report.
     pub fn report(&self, node: usize, report: Report) {
-        self.lock().reports.insert(node, report);
+        self.shared.lock().reports.insert(node, report);
     }
 
     /// Drops the report of a node whose process has exited.
     pub fn forget(&self, node: usize) {
-        self.lock().reports.remove(&node);
+        self.shared.lock().reports.remove(&node);
     }
 
     /// Returns the reports of the running nodes.
     pub fn reports(&self) -> BTreeMap<usize, Report> {
-        self.lock().reports.clone()
+        self.shared.lock().reports.clone()
     }
 
     /// Returns whether operator requests currently go to `node`. The running nodes are selected round-robin.
     pub(crate) fn is_selected(&self, node: usize) -> bool {
-        let shared = self.lock();
+        let shared = self.shared.lock();
         let slot = usize::try_from(u128::from(self.time.ms()) / TIME_PER_NODE.as_millis());
         let slot = slot.unwrap_or(0).checked_rem(shared.reports.len());
         slot.and_then(|slot| shared.reports.keys().nth(slot)) == Some(&node)
@@ -246,14 +247,14 @@ impl World {
 
     /// Returns the newest layout that a running node knows.
     pub(crate) fn newest_layout(&self) -> Option<Arc<Layout>> {
-        let shared = self.lock();
+        let shared = self.shared.lock();
         let layouts = shared.reports.values().map(|report| &report.layout);
         layouts.max_by_key(|layout| layout.version()).cloned()
     }
 
     /// Returns a running node's id and layout.
     pub(crate) fn known_by(&self, node: usize) -> Option<(NodeId, Arc<Layout>)> {
-        let shared = self.lock();
+        let shared = self.shared.lock();
         shared.reports.get(&node).map(|report| (report.status.node, report.layout.clone()))
     }
 
@@ -354,10 +355,6 @@ impl World {
         // An error names the process that blocks writes.
         let process = format!("process {}", std::process::id());
         xxh3_64(lines.collect::<Vec<_>>().join("\n").replace(&process, "").as_bytes())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

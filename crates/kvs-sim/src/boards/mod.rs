@@ -7,10 +7,11 @@ mod client;
 mod read;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kvs_check::board::{History, Period};
 use kvs_sort::board::{self, Cycle};
+use parking_lot::Mutex;
 
 pub(crate) use client::BoardClient;
 
@@ -53,25 +54,21 @@ struct Recorded {
 impl Boards {
     /// Returns the history of each board that was used.
     pub fn histories(&self) -> BTreeMap<Kind, History> {
-        self.lock().histories.clone()
+        self.0.lock().histories.clone()
     }
 
     /// Returns the errors of the final reads that never succeeded.
     pub(crate) fn unreadable(&self) -> Vec<String> {
-        self.lock().unreadable.clone()
+        self.0.lock().unreadable.clone()
     }
 
     /// Returns the periods that were open before a majority of the clocks had reached their start.
     pub(crate) fn early(&self) -> BTreeSet<String> {
-        self.lock().early.clone()
+        self.0.lock().early.clone()
     }
 
     fn with_history<T>(&self, kind: Kind, access: impl FnOnce(&mut History) -> T) -> T {
-        access(self.lock().histories.entry(kind).or_default())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Recorded> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        access(self.0.lock().histories.entry(kind).or_default())
     }
 }
 

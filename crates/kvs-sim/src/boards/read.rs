@@ -36,7 +36,7 @@ impl BoardClient {
             };
             sleep(RETRY).await;
         }
-        self.world.boards.lock().unreadable.push(format!("node {}: {problem}", self.node));
+        self.world.boards.0.lock().unreadable.push(format!("node {}: {problem}", self.node));
     }
 
     /// Returns `false` if the declared board changed during the audit.
@@ -82,7 +82,7 @@ impl BoardClient {
 
     fn check_start(&self, period: &PeriodInfo) {
         if period.starts_ms > self.world.confirmable_ms() {
-            self.world.boards.lock().early.insert(period.id.to_string());
+            self.world.boards.0.lock().early.insert(period.id.to_string());
         }
     }
 

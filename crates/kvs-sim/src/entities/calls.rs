@@ -1,12 +1,13 @@
 //! The history of entity calls: the clients' commands and the responses.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kvs_check::history::Outcome;
 use kvs_check::model::{counter, feed, register};
 use kvs_check::record::{self, Exchange, Record};
 use kvs_core::CommandId;
+use parking_lot::Mutex;
 
 use crate::history::{Event, History};
 
@@ -146,14 +147,14 @@ impl Calls {
 
     /// Records a new call, and returns its index.
     pub(crate) fn begin(&self, call: Call) -> usize {
-        let mut calls = self.lock();
+        let mut calls = self.calls.lock();
         calls.push(call);
         calls.len() - 1
     }
 
     /// Records an attempt of the call at `index`, and returns the attempt's number.
     pub(crate) fn sent(&self, index: usize, node: usize, client: u64, start_ms: u64) -> usize {
-        let mut calls = self.lock();
+        let mut calls = self.calls.lock();
         let Some(call) = calls.get_mut(index) else { return 0 };
         let (start, end, error) = (self.history.event(), None, None);
         let outcome = Outcome::Unknown;
@@ -169,7 +170,7 @@ impl Calls {
         outcome: Outcome<Answer>,
         error: Option<String>,
     ) {
-        let mut calls = self.lock();
+        let mut calls = self.calls.lock();
         let found = calls.get_mut(index).and_then(|call| call.tries.get_mut(number));
         let Some(found) = found else { return };
         (found.end, found.outcome, found.error) = (Some(self.history.event()), outcome, error);
@@ -177,23 +178,19 @@ impl Calls {
 
     /// Returns all calls.
     pub fn all(&self) -> Vec<Call> {
-        self.lock().clone()
+        self.calls.lock().clone()
     }
 
     /// Returns the call at `index`.
     pub(crate) fn get(&self, index: usize) -> Option<Call> {
-        self.lock().get(index).cloned()
+        self.calls.lock().get(index).cloned()
     }
 
     /// Returns the indexes of the calls that satisfy `is_selected`.
     pub(crate) fn indexes(&self, is_selected: impl Fn(&Call) -> bool) -> Vec<usize> {
-        let calls = self.lock();
+        let calls = self.calls.lock();
         let picked = calls.iter().enumerate().filter(|(_, call)| is_selected(call));
         picked.map(|(index, _)| index).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Call>> {
-        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

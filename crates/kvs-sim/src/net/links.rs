@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
+
+use parking_lot::Mutex;
 
 /// All links. Each direction can be cut separately. Clones share the state.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +60,7 @@ impl Links {
 
     /// Limits each stream to `node` to `bandwidth` bytes per second, or lifts the limit.
     pub fn set_bandwidth(&self, node: IpAddr, bandwidth: Option<u64>) {
-        let bandwidths = &mut self.lock().bandwidths;
+        let bandwidths = &mut self.0.lock().bandwidths;
         match bandwidth {
             Some(bandwidth) => bandwidths.insert(node, bandwidth),
             None => bandwidths.remove(&node),
@@ -66,22 +68,22 @@ impl Links {
     }
 
     pub(super) fn bandwidth(&self, node: IpAddr) -> Option<u64> {
-        self.lock().bandwidths.get(&node).copied()
+        self.0.lock().bandwidths.get(&node).copied()
     }
 
     /// Returns whether a direction is cut.
     pub fn is_cut(&self, from: IpAddr, to: IpAddr) -> bool {
-        self.lock().cut.contains(&(from, to))
+        self.0.lock().cut.contains(&(from, to))
     }
 
     /// Returns whether a node's process is down.
     pub(super) fn is_down(&self, node: IpAddr) -> bool {
-        self.lock().down.contains(&node)
+        self.0.lock().down.contains(&node)
     }
 
     /// Returns the number of stream resets between two nodes.
     pub(super) fn breaks(&self, a: IpAddr, b: IpAddr) -> u64 {
-        self.lock().breaks.get(&pair(a, b)).copied().unwrap_or(0)
+        self.0.lock().breaks.get(&pair(a, b)).copied().unwrap_or(0)
     }
 
     /// Waits until neither direction is cut.
@@ -99,15 +101,11 @@ impl Links {
 
     fn change(&self, change: impl FnOnce(&mut State)) {
         let wakers = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             change(&mut state);
             std::mem::take(&mut state.wakers)
         };
         wakers.into_values().for_each(Waker::wake);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -125,7 +123,7 @@ pub(super) struct Ticket {
 impl Ticket {
     pub(super) fn new(links: Links) -> Self {
         let number = {
-            let mut state = links.lock();
+            let mut state = links.0.lock();
             state.tickets += 1;
             state.tickets
         };
@@ -134,13 +132,13 @@ impl Ticket {
 
     /// Wakes `waker` at the next change.
     pub(super) fn wait(&self, waker: &Waker) {
-        self.links.lock().wakers.insert(self.number, waker.clone());
+        self.links.0.lock().wakers.insert(self.number, waker.clone());
     }
 }
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        let waker = self.links.lock().wakers.remove(&self.number);
+        let waker = self.links.0.lock().wakers.remove(&self.number);
         drop(waker);
     }
 }
