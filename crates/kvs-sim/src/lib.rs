@@ -72,6 +72,7 @@ mod probes;
 pub mod random;
 mod redis;
 pub mod replicas;
+mod retry;
 pub mod rules;
 pub mod run;
 pub mod scenario;

@@ -12,13 +12,14 @@ use kvs::Kvs;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
+use crate::retry::retry;
+
 /// How often a node checks whether a probe is due.
 const PERIOD: Duration = Duration::from_millis(50);
 /// How many keys a probe uses: enough for every node to own some.
 const KEYS: usize = 24;
-/// How often an operation of a probe is tried, and the pause in between.
+/// The number of attempts for each operation of a probe.
 const ATTEMPTS: usize = 5;
-const PAUSE: Duration = Duration::from_millis(500);
 
 /// The result of a probe, or of one of its operations.
 pub(crate) type Probed<T = ()> = Result<T, Box<dyn Error>>;
@@ -78,13 +79,7 @@ pub(crate) async fn with_retries<T, E, F>(attempt: impl Fn() -> F) -> Result<T, 
 where
     F: Future<Output = Result<T, E>>,
 {
-    for _ in 1..ATTEMPTS {
-        if let Ok(done) = attempt().await {
-            return Ok(done);
-        }
-        sleep(PAUSE).await;
-    }
-    attempt().await
+    retry(ATTEMPTS, attempt).await
 }
 
 /// The probe that is due, and its results. Clones share them.

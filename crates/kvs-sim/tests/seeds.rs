@@ -17,10 +17,6 @@ fn report(run: &Run) -> String {
     format!("{what}\n  to replay: cargo xtask sim --seed {seed} --nodes {nodes} --verbose")
 }
 
-fn has(scenario: &Scenario, is_it: fn(&Fault) -> bool) -> bool {
-    scenario.faults.iter().any(|(_, fault)| is_it(fault))
-}
-
 /// Returns a seed's scenario without its workloads, which keeps the tests of particular faults quick.
 fn basic(seed: u64, nodes: usize) -> Scenario {
     Scenario { workloads: Vec::new(), ..Scenario::new(seed, Some(nodes)) }
@@ -135,11 +131,11 @@ fn a_ring_survives_a_lost_zone_a_frozen_owner_and_hang_ups() {
     let scenario = first_with(4, |it| {
         (it.zones, it.drill) == (3, Some(Drill::LoseZone))
             && it.quorum == Quorum { n: 3, w: 2, r: 2 }
-            && !has(it, |fault| {
+            && !it.has(|fault| {
                 matches!(fault, Fault::SetQuorum(_) | Fault::Leave(_) | Fault::Lose(_))
             })
-            && has(it, |fault| matches!(fault, Fault::FreezeOwner(_)))
-            && has(it, |fault| matches!(fault, Fault::HangUp(_)))
+            && it.has(|fault| matches!(fault, Fault::FreezeOwner(_)))
+            && it.has(|fault| matches!(fault, Fault::HangUp(_)))
     });
     let run = run(Scenario { short_logs: false, workloads: Vec::new(), ..scenario.unwrap() });
     assert!(run.violations.is_empty(), "{}", report(&run));
@@ -147,9 +143,8 @@ fn a_ring_survives_a_lost_zone_a_frozen_owner_and_hang_ups() {
 
 #[test]
 fn a_lost_disk_costs_nothing_and_its_node_is_replaced() {
-    let wiped = |fault: &(u64, Fault)| matches!(fault.1, Fault::Wipe(_));
     let scenarios = (1..).map(|seed| basic(seed, 4));
-    for scenario in scenarios.filter(|it| it.faults.iter().any(wiped)).take(2) {
+    for scenario in scenarios.filter(|it| it.has(|fault| matches!(fault, Fault::Wipe(_)))).take(2) {
         let run = run(scenario);
         let seed = run.scenario.seed;
         assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
@@ -175,7 +170,7 @@ fn rings_are_correct_while_they_change() {
         |fault| matches!(fault, Fault::Save(_)),
         |fault| matches!(fault, Fault::Sleep(_)),
     ];
-    let has_all = |scenario: &Scenario| kinds.iter().all(|is_it| has(scenario, *is_it));
+    let has_all = |scenario: &Scenario| kinds.iter().all(|is_it| scenario.has(*is_it));
     let scenarios = (1..10_000).map(|seed| basic(seed, 4));
     let has_loaded = scenarios.filter(has_all).take(8).any(|scenario| {
         let run = run(scenario);

@@ -1,7 +1,5 @@
 //! The reads of the boards, during the faults and after them.
 
-use std::time::Duration;
-
 use futures_util::TryStreamExt;
 use kvs_check::board::{Audit, Entry, Period, Read};
 use kvs_core::DbaError;
@@ -9,10 +7,7 @@ use kvs_sort::board::{self, BoardError, PeriodInfo};
 use tokio::time::sleep;
 
 use super::{BoardClient, Kind, MEMBERS, period_of};
-
-/// The number of attempts for the final reads, and the pause between them.
-const LAST_TRIES: usize = 20;
-const RETRY: Duration = Duration::from_millis(500);
+use crate::retry::{LAST_TRIES, RETRY};
 
 impl BoardClient {
     /// Reads one of the board's open periods, and records the result.

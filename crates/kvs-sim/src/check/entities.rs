@@ -4,14 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kvs_check::history::Outcome;
 use kvs_check::model::feed;
-use kvs_check::{Limits, Text};
+use kvs_check::Text;
 use kvs_core::Key;
 
-use super::Violation;
+use super::{LIMITS, Violation};
 use crate::entities::{Answer, Call, Command, ENTITIES, Kind};
-
-/// A search that exceeds these limits fails the run, because the histories should be easy to decide.
-const LIMITS: Limits = Limits { steps_max: 5_000_000, nodes_max: 300_000 };
 
 pub(super) fn check(calls: &[Call], nodes: usize) -> Vec<Violation> {
     let mut violations = linearizable(calls);

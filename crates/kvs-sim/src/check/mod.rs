@@ -17,12 +17,16 @@ mod tests;
 
 use std::fmt;
 
+use kvs_check::Limits;
 use kvs_core::Key;
 
 use crate::replicas::Replicas;
 use crate::world::World;
 
 pub use order::Order;
+
+/// A linearizability search that exceeds these limits fails the run, because the histories should be easy to decide.
+pub(crate) const LIMITS: Limits = Limits { steps_max: 5_000_000, nodes_max: 300_000 };
 
 /// A violation of a property.
 #[derive(Clone, Debug, PartialEq, Eq)]

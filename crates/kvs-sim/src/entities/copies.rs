@@ -8,12 +8,11 @@ use kvs_check::model::{counter, feed, register};
 use kvs_consistency::{Executor, RegisterError};
 use kvs_core::entity::EntityName;
 use kvs_core::{CallOptions, Result};
-use tokio::time::sleep;
 
-use super::reader::{LAST_TRIES, RETRY};
 use super::run::run;
 use super::{Answer, Command, ENTITIES, EntityClient, Kind};
 use crate::backup::{Copied, copy_of};
+use crate::retry::eventually;
 
 /// The timeout for reading a copy.
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -92,12 +91,6 @@ impl EntityClient {
     }
 
     async fn read_copy(&self, name: &str, kind: Kind) -> Option<Answer> {
-        for _ in 0..LAST_TRIES {
-            if let Ok(answer) = read_whole(&self.entities, name, kind).await {
-                return Some(answer);
-            }
-            sleep(RETRY).await;
-        }
-        None
+        eventually(|| read_whole(&self.entities, name, kind)).await.ok()
     }
 }

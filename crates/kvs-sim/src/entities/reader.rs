@@ -9,10 +9,8 @@ use tokio::time::sleep;
 
 use super::client::PAGE;
 use super::{Answer, Command, ENTITIES, EntityClient, Kind};
+use crate::retry::{LAST_TRIES, RETRY};
 
-/// The number of attempts for a call after all faults have stopped.
-pub(super) const LAST_TRIES: usize = 20;
-pub(super) const RETRY: Duration = Duration::from_millis(500);
 /// The pause between attempts while waiting for an entity to be served again.
 const PAUSE: Duration = Duration::from_millis(100);
 

@@ -6,19 +6,18 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use kvs_check::history::{Operation, Outcome};
 use kvs_check::model::{Model, counter, register};
-use kvs_check::{Limits, Text, linearizable};
+use kvs_check::{Text, linearizable};
 
 use super::client::{Client, Patience};
 use super::log::{Call, Log};
 use super::resp::{Reply, Request, request};
+use crate::check::LIMITS;
 use crate::workloads::{Context, Workload};
 
 const STRINGS: [&str; 2] = ["redis/left", "redis/right"];
 const COUNTER: &str = "redis/counter";
 /// A sorted set and its only member.
 const MEMBER: &str = "redis/scores";
-/// A search that exceeds these limits fails the run.
-const LIMITS: Limits = Limits { steps_max: 5_000_000, nodes_max: 300_000 };
 
 #[derive(Debug, Default)]
 pub(crate) struct Pipelines(Log);

@@ -108,8 +108,7 @@ async fn work(mut client: Client) {
 async fn send(client: &mut Client, requests: Vec<Request>, patience: Patience) {
     let has_id = requests.last().is_some_and(|last| last.iter().any(|word| word == "ID"));
     // A suspend may outlast the window of an id.
-    let faults = &client.context.world.scenario.faults;
-    let may_repeat = has_id && !faults.iter().any(|(_, it)| matches!(it, Fault::Sleep(_)));
+    let may_repeat = has_id && !client.context.world.scenario.has(|it| matches!(it, Fault::Sleep(_)));
     let replies = client.send(requests.clone(), patience).await;
     let is_done = replies.is_some_and(|all| all.iter().all(|it| it.error_code().is_none()));
     if may_repeat && client.context.is_working() && (!is_done || client.context.draw.chance(20)) {

@@ -74,15 +74,12 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         }
         // The next ordinary seed that freezes an owner, and in which no process exits: an exit may lose a job too.
         Rule::AbandonedPops => {
-            let has = |scenario: &Scenario, is_it: fn(&Fault) -> bool| {
-                scenario.faults.iter().any(|(_, fault)| is_it(fault))
-            };
             let mut ordinary = (0..).map(|later| Scenario::new(seed.wrapping_add(later), Some(4)));
             let drawn = ordinary.find(|it| {
                 it.level == Level::LATEST
                     && !big_bucket::is_drawn(it)
-                    && has(it, |fault| matches!(fault, Fault::FreezeOwner(_)))
-                    && !has(it, |fault| matches!(fault, Fault::Start(_) | Fault::Lose(_)))
+                    && it.has(|fault| matches!(fault, Fault::FreezeOwner(_)))
+                    && !it.has(|fault| matches!(fault, Fault::Start(_) | Fault::Lose(_)))
             });
             let (workloads, drawn) = (vec!["redis-queues"], drawn.unwrap_or(calm));
             Scenario { workloads, clients: 0, drill: None, without: Some(rule), ..drawn }

@@ -15,13 +15,12 @@ const TTL: Duration = Duration::from_secs(86_400);
 /// Returns whether keys with a TTL are probed: a node must compact, and at most one clock may ever be past their
 /// expiry. Two such clocks can be a majority.
 pub(super) fn is_checked(scenario: &Scenario) -> bool {
-    let faults = || scenario.faults.iter().map(|(_, fault)| *fault);
     let is_past_expiry = |node: &usize| {
-        faults().any(|fault| {
-            matches!(fault, Fault::Clock(of, ms) if of == *node && i128::from(ms) * 2 > TTL.as_millis().cast_signed())
+        scenario.has(|fault| {
+            matches!(*fault, Fault::Clock(of, ms) if of == *node && i128::from(ms) * 2 > TTL.as_millis().cast_signed())
         })
     };
-    faults().any(|fault| matches!(fault, Fault::Compact(_)))
+    scenario.has(|fault| matches!(fault, Fault::Compact(_)))
         && (0..scenario.nodes).filter(is_past_expiry).count() <= 1
 }
 

@@ -164,6 +164,11 @@ impl Scenario {
         }
     }
 
+    /// Returns whether any of the faults `matches`.
+    pub fn has(&self, matches: impl Fn(&Fault) -> bool) -> bool {
+        self.faults.iter().any(|(_, fault)| matches(fault))
+    }
+
     /// Returns the name of a node's zone, which is empty if there are no zones.
     pub(crate) fn zone_of(&self, node: usize) -> String {
         node.checked_rem(self.zones).map_or(String::new(), |zone| format!("zone {zone}"))

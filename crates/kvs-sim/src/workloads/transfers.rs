@@ -15,8 +15,9 @@ use kvs_core::{Database, Result};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::workload::{eventually, outcome_of};
+use super::workload::outcome_of;
 use super::{Context, Workload};
+use crate::retry::eventually;
 
 /// The number of banks. The first is a hash tag in database 0, and the second is another database.
 const BANKS: usize = 2;

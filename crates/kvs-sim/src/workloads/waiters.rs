@@ -14,8 +14,8 @@ use kvs_consistency::{Executor, Feed};
 use kvs_core::Result;
 use parking_lot::Mutex;
 
-use super::workload::eventually;
 use super::{Context, Workload};
+use crate::retry::eventually;
 
 const FEEDS: usize = 8;
 /// How long clients write to one feed, in milliseconds.

@@ -16,10 +16,6 @@ use crate::random::Draw;
 use crate::redis::Port;
 use crate::world::{Phase, World};
 
-/// The number of attempts for a call after all faults have stopped, and the pause between them.
-const LAST_TRIES: usize = 20;
-const RETRY: Duration = Duration::from_millis(500);
-
 /// The clients, the history and the check for one feature.
 ///
 /// One value serves all nodes of a run, and outlives their processes. A crash drops a node's futures at any `await`,
@@ -111,20 +107,6 @@ impl Context {
     pub(crate) async fn pause(&self, ms_max: u64) {
         sleep(Duration::from_millis(self.draw.between(1, ms_max))).await;
     }
-}
-
-/// Repeats a call until it succeeds, as it soon must once the faults have stopped. Otherwise returns the last error.
-pub(crate) async fn eventually<T, E, F>(mut call: impl FnMut() -> F) -> Result<T, E>
-where
-    F: Future<Output = Result<T, E>>,
-{
-    for _ in 1..LAST_TRIES {
-        if let Ok(value) = call().await {
-            return Ok(value);
-        }
-        sleep(RETRY).await;
-    }
-    call().await
 }
 
 /// Converts the result of a call for a history.

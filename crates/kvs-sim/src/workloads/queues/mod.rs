@@ -21,8 +21,9 @@ use kvs_core::Database;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::workload::{eventually, outcome_of};
+use super::workload::outcome_of;
 use super::{Context, Workload};
+use crate::retry::eventually;
 use jobs::Jobs;
 
 pub(super) use group::GroupQueue;

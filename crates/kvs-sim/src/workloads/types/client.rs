@@ -14,7 +14,8 @@ use parking_lot::Mutex;
 use super::history::{self, Call, Command};
 use super::{DataType, Reply, Target, reply};
 use crate::clock::SimClock;
-use crate::workloads::workload::{eventually, outcome_of};
+use crate::retry::eventually;
+use crate::workloads::workload::outcome_of;
 use crate::workloads::{Context, Workload};
 
 /// The number of keys with a history.

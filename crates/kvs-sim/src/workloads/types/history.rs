@@ -4,13 +4,11 @@ use std::marker::PhantomData;
 
 use kvs_check::history::{Operation, Outcome};
 use kvs_check::model::Model;
-use kvs_check::{Limits, Verdict, linearizable};
+use kvs_check::{Verdict, linearizable};
 use kvs_core::CommandId;
 
 use super::{DataType, Reply, reply};
-
-/// A search that exceeds these limits fails the run.
-const LIMITS: Limits = Limits { steps_max: 5_000_000, nodes_max: 300_000 };
+use crate::check::LIMITS;
 
 /// An operation of the type, or one that works on any type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

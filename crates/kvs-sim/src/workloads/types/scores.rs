@@ -24,12 +24,20 @@ pub(crate) enum Op {
     All,
 }
 
+fn draw_insert(draw: &Draw) -> Op {
+    Op::Add(draw.below(MEMBERS), draw.below(4).cast_signed())
+}
+
 fn draw_change(draw: &Draw) -> Op {
     match draw.below(10) {
         0 => Op::Clear,
         1..5 => Op::Remove(draw.below(MEMBERS)),
         _ => Op::Set(draw.below(MEMBERS), draw.below(8).cast_signed()),
     }
+}
+
+fn draw_read(draw: &Draw) -> Op {
+    if draw.chance(60) { Op::All } else { Op::Rank(draw.below(MEMBERS)) }
 }
 
 fn apply(scores: &mut Scores, op: Op) -> Reply {
@@ -56,7 +64,7 @@ impl DataType for Leaderboard {
     const READ_ALL: &'static [Op] = &[Op::All];
 
     fn insert(draw: &Draw, _: u64) -> Op {
-        Op::Add(draw.below(MEMBERS), draw.below(4).cast_signed())
+        draw_insert(draw)
     }
 
     fn change(draw: &Draw, _: u64) -> Op {
@@ -64,7 +72,7 @@ impl DataType for Leaderboard {
     }
 
     fn read(draw: &Draw) -> Op {
-        if draw.chance(60) { Op::All } else { Op::Rank(draw.below(MEMBERS)) }
+        draw_read(draw)
     }
 
     fn apply(&mut self, op: Op) -> Reply {
@@ -98,7 +106,7 @@ impl DataType for ZSet {
     const READ_ALL: &'static [Op] = &[Op::All];
 
     fn insert(draw: &Draw, _: u64) -> Op {
-        Op::Add(draw.below(MEMBERS), draw.below(4).cast_signed())
+        draw_insert(draw)
     }
 
     fn change(draw: &Draw, _: u64) -> Op {
@@ -106,7 +114,7 @@ impl DataType for ZSet {
     }
 
     fn read(draw: &Draw) -> Op {
-        if draw.chance(60) { Op::All } else { Op::Rank(draw.below(MEMBERS)) }
+        draw_read(draw)
     }
 
     fn apply(&mut self, op: Op) -> Reply {
@@ -149,7 +157,7 @@ impl DataType for Board {
     const IS_DELETED: bool = false;
 
     fn insert(draw: &Draw, _: u64) -> Op {
-        Op::Add(draw.below(MEMBERS), draw.below(4).cast_signed())
+        draw_insert(draw)
     }
 
     fn change(draw: &Draw, _: u64) -> Op {
@@ -157,7 +165,7 @@ impl DataType for Board {
     }
 
     fn read(draw: &Draw) -> Op {
-        if draw.chance(60) { Op::All } else { Op::Rank(draw.below(MEMBERS)) }
+        draw_read(draw)
     }
 
     fn apply(&mut self, op: Op) -> Reply {

@@ -19,6 +19,18 @@ pub(crate) enum Op {
     All,
 }
 
+fn draw_insert(draw: &Draw) -> Op {
+    Op::Add(draw.below(MEMBERS), draw.below(MEMBERS))
+}
+
+fn draw_change(draw: &Draw) -> Op {
+    if draw.chance(90) { Op::Remove(draw.below(MEMBERS)) } else { Op::Clear }
+}
+
+fn draw_read(draw: &Draw) -> Op {
+    if draw.chance(60) { Op::All } else { Op::Contains(draw.below(MEMBERS)) }
+}
+
 fn apply(set: &mut BTreeSet<u64>, op: Op) -> Reply {
     match op {
         Op::Add(a, b) => reply(u64::from(set.insert(a)) + u64::from(set.insert(b))),
@@ -40,15 +52,15 @@ impl DataType for Set {
     const READ_ALL: &'static [Op] = &[Op::All];
 
     fn insert(draw: &Draw, _: u64) -> Op {
-        Op::Add(draw.below(MEMBERS), draw.below(MEMBERS))
+        draw_insert(draw)
     }
 
     fn change(draw: &Draw, _: u64) -> Op {
-        if draw.chance(90) { Op::Remove(draw.below(MEMBERS)) } else { Op::Clear }
+        draw_change(draw)
     }
 
     fn read(draw: &Draw) -> Op {
-        if draw.chance(60) { Op::All } else { Op::Contains(draw.below(MEMBERS)) }
+        draw_read(draw)
     }
 
     fn apply(&mut self, op: Op) -> Reply {
@@ -82,15 +94,15 @@ impl DataType for Sorted {
     const READ_ALL: &'static [Op] = &[Op::All];
 
     fn insert(draw: &Draw, _: u64) -> Op {
-        Op::Add(draw.below(MEMBERS), draw.below(MEMBERS))
+        draw_insert(draw)
     }
 
     fn change(draw: &Draw, _: u64) -> Op {
-        if draw.chance(90) { Op::Remove(draw.below(MEMBERS)) } else { Op::Clear }
+        draw_change(draw)
     }
 
     fn read(draw: &Draw) -> Op {
-        if draw.chance(60) { Op::All } else { Op::Contains(draw.below(MEMBERS)) }
+        draw_read(draw)
     }
 
     fn apply(&mut self, op: Op) -> Reply {
