@@ -1,7 +1,6 @@
 //! Record clients, which log their requests and the responses.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_core::{
@@ -210,8 +209,7 @@ impl Client {
         let World { history, time, .. } = &self.world;
         let since_ms = time.ms();
         let index = history.begin(self.node, self.name, action, since_ms, round);
-        let machine = self.world.machines.get(self.node);
-        let reached_ms = machine.map_or(0, |it| it.reached_ms.load(Ordering::SeqCst));
+        let reached_ms = self.world.reached_ms(self.node);
         Begun { index, since_ms, node_ms: self.ring.coordinator().now_ms(), reached_ms }
     }
 

@@ -117,7 +117,7 @@ fn print_summary(run: &Run, wall_ms: u128) {
     let acknowledged: Vec<_> =
         acknowledged.map(|(name, count)| format!("{name} {count}")).collect();
     if !acknowledged.is_empty() {
-        println!("  acknowledged writes: {}", acknowledged.join(", "));
+        println!("  writes acknowledged during the faults: {}", acknowledged.join(", "));
     }
 }
 

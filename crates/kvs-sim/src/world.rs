@@ -277,6 +277,11 @@ impl World {
         *shown.start()..=forgotten.saturating_sub(FORGOTTEN_AFTER_MS).max(*shown.end())
     }
 
+    /// Returns the highest confirmed time that `node` has shown.
+    pub(crate) fn reached_ms(&self, node: usize) -> u64 {
+        self.machines.get(node).map_or(0, |it| it.reached_ms.load(Ordering::SeqCst))
+    }
+
     /// Returns the highest time that a majority can have confirmed by now. That takes at least two clocks.
     pub(crate) fn confirmable_ms(&self) -> u64 {
         let mut highest = Vec::from_iter(self.machines.iter().map(|it| it.clock.highest_ms()));

@@ -53,7 +53,7 @@ fn assert_no_violations(seeds: RangeInclusive<u64>) {
             // Some workloads need an upgrade, which may come after the faults.
             assert!(
                 writes > 0 || run.scenario.level == Level::BASE,
-                "seed {seed}: {workload} has no acknowledged write"
+                "seed {seed}: {workload} has no acknowledged write during the faults"
             );
         }
         stored_types.extend(run.world.workloads.stored_types());
@@ -223,10 +223,11 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
     }
 }
 
-fn assert_fails_without(rule: Rule, check: &str) {
+/// Asserts that the run without `rule` reports a violation that contains `message`.
+fn assert_fails_without(rule: Rule, message: &str) {
     let run = run(Scenario::new(pinned_seed(rule).unwrap_or(1), None).without(Some(rule)));
-    let is_found = run.violations.iter().any(|violation| violation.check == check);
-    assert!(is_found, "without {rule:?}, {check:?} holds: {}", report(&run));
+    let is_found = run.violations.iter().any(|violation| violation.to_string().contains(message));
+    assert!(is_found, "without {rule:?}, no violation contains {message:?}: {}", report(&run));
 }
 
 #[test]
@@ -236,7 +237,7 @@ fn a_board_that_follows_a_clock_ahead_is_detected() {
 
 #[test]
 fn a_job_that_a_departed_client_pops_is_detected() {
-    assert_fails_without(Rule::AbandonedPops, "redis-queues");
+    assert_fails_without(Rule::AbandonedPops, "jobs were lost");
 }
 
 #[test]

@@ -12,6 +12,16 @@ use crate::history::Event;
 /// The codes of the errors that a valid request can get.
 const EXPECTED_ERRORS: [&str; 7] =
     ["BUSYGROUP", "ERR", "EXECABORT", "NOGROUP", "PARTIAL", "UNAVAILABLE", "UNKNOWN"];
+/// Parts of the `ERR` replies that neither a fault nor a low feature level can explain.
+const UNEXPECTED_MESSAGES: [&str; 7] = [
+    "syntax error",
+    "unknown command",
+    "wrong number of arguments",
+    "is not an integer",
+    "is not a valid float",
+    "without MULTI",
+    "already used for a different command",
+];
 /// The number of characters of a word that are printed, which shortens scripts.
 const SHOWN_CHARS: usize = 32;
 
@@ -23,7 +33,7 @@ pub(super) struct Exchange {
     pub(super) database: u64,
     /// Whether this is one of the last reads of the run.
     pub(super) is_final: bool,
-    /// The true time of `invoked`, for people.
+    /// The true time of `invoked`, for reports.
     pub(super) ms: u64,
     pub(super) invoked: Event,
     pub(super) requests: Vec<Request>,
@@ -106,6 +116,13 @@ impl fmt::Display for Call<'_> {
     }
 }
 
+/// Returns whether `reply` is or contains an error that no valid request should get.
+fn is_unexpected(reply: &Reply) -> bool {
+    let Reply::Error(text) = reply else { return reply.elements().iter().any(is_unexpected) };
+    reply.error_code().is_none_or(|code| !EXPECTED_ERRORS.contains(&code))
+        || UNEXPECTED_MESSAGES.iter().any(|message| text.contains(message))
+}
+
 /// All exchanges of one workload. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Log(Arc<Mutex<Vec<Exchange>>>);
@@ -133,11 +150,7 @@ impl Log {
     /// Returns the violations that `check` finds, and the errors that no valid request should get.
     pub(super) fn check(&self, check: impl FnOnce(&[Call]) -> Vec<String>) -> Vec<String> {
         self.with_calls(|calls| {
-            let is_unexpected = |call: &&Call| {
-                let code = call.reply.and_then(Reply::error_code);
-                code.is_some_and(|code| !EXPECTED_ERRORS.contains(&code))
-            };
-            let unexpected = calls.iter().filter(is_unexpected);
+            let unexpected = calls.iter().filter(|call| call.reply.is_some_and(is_unexpected));
             unexpected.map(|call| format!("unexpected error: {call}")).chain(check(calls)).collect()
         })
     }
@@ -179,5 +192,18 @@ impl Log {
             });
         }
         log
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_that_no_fault_explains_are_rejected() {
+        let error = |text: &str| Reply::Error(text.to_owned());
+        assert!(!is_unexpected(&error("ERR this command is not available before the upgrade")));
+        assert!(is_unexpected(&error("ERR syntax error")));
+        assert!(is_unexpected(&Reply::Array(vec![Reply::Integer(1), error("WRONGTYPE")])));
     }
 }

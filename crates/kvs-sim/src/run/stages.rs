@@ -79,6 +79,7 @@ impl Driver<'_> {
     /// Ends the faults, and waits until the cluster is healthy.
     fn recover(&mut self) -> Result<(), Violation> {
         let drained_ms = self.world.time.ms() + DRAIN_MS;
+        self.world.workloads.count_acknowledged();
         self.world.enter(Phase::Serving);
         self.heal();
         if self.world.scenario.level < Level::LATEST {

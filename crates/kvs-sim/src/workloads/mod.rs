@@ -18,7 +18,7 @@ mod waiters;
 mod workload;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join_all;
 
@@ -85,18 +85,23 @@ pub fn of_seed(seed: u64) -> Vec<&'static str> {
 
 /// The workloads of one run. Clones share them.
 #[derive(Clone, Debug)]
-pub struct Workloads(Vec<(&'static str, Arc<dyn Workload>)>);
+pub struct Workloads {
+    selected: Vec<(&'static str, Arc<dyn Workload>)>,
+    /// The number of acknowledged writes of each workload when the faults stopped.
+    acknowledged: Arc<OnceLock<Vec<(&'static str, usize)>>>,
+}
 
 impl Workloads {
     pub(crate) fn new(names: &[&str]) -> Self {
         let selected = ALL.iter().filter(|(name, _)| names.contains(name));
-        Self(selected.map(|(name, new)| (*name, new())).collect())
+        let selected = selected.map(|(name, new)| (*name, new())).collect();
+        Self { selected, acknowledged: Arc::default() }
     }
 
     /// Runs one node's clients until the faults end.
     pub(crate) async fn work(self, context: Context) {
         let mut clients = Vec::new();
-        for (name, workload) in &self.0 {
+        for (name, workload) in &self.selected {
             let context = context.named(name);
             clients.push(async move { workload.work(&context).await });
         }
@@ -106,7 +111,7 @@ impl Workloads {
     /// Runs one node's part of a read round.
     pub(crate) async fn finish(&self, context: &Context, round: u64) {
         let mut clients = Vec::new();
-        for (name, workload) in &self.0 {
+        for (name, workload) in &self.selected {
             let context = context.named(&format!("{name} round {round}"));
             clients.push(async move {
                 if round < ROUNDS {
@@ -120,25 +125,31 @@ impl Workloads {
     }
 
     pub(crate) fn violations(&self) -> Vec<Violation> {
-        let found = self.0.iter().flat_map(|(name, workload)| {
+        let found = self.selected.iter().flat_map(|(name, workload)| {
             workload.violations().into_iter().map(|what| Violation::new(name, None, what))
         });
         found.collect()
     }
 
-    /// Returns each workload's name and its number of acknowledged writes.
+    /// Counts the acknowledged writes when the faults stop. Later ones would hide a workload that never succeeds under faults.
+    pub(crate) fn count_acknowledged(&self) {
+        let counts = self.selected.iter().map(|(name, workload)| (*name, workload.acknowledged()));
+        self.acknowledged.get_or_init(|| counts.collect());
+    }
+
+    /// Returns each workload's name and the number of its writes that were acknowledged during the faults.
     pub fn acknowledged(&self) -> Vec<(&'static str, usize)> {
-        self.0.iter().map(|(name, workload)| (*name, workload.acknowledged())).collect()
+        self.acknowledged.get().cloned().unwrap_or_default()
     }
 
     /// Returns the data types of the keys that the workloads wrote and found again at the end.
     pub fn stored_types(&self) -> BTreeSet<String> {
-        self.0.iter().flat_map(|(_, workload)| workload.stored_types()).collect()
+        self.selected.iter().flat_map(|(_, workload)| workload.stored_types()).collect()
     }
 
     /// Returns everything that the clients observed, with one line per call.
     pub fn history(&self) -> Vec<String> {
-        let lines = self.0.iter().flat_map(|(name, workload)| {
+        let lines = self.selected.iter().flat_map(|(name, workload)| {
             workload.history().into_iter().map(move |line| format!("{name}: {line}"))
         });
         lines.collect()

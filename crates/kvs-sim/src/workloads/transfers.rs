@@ -2,9 +2,9 @@
 //!
 //! An account is a register with a list of postings, which a transfer reads and writes back. Some transfers stall until
 //! their lease has expired, and some are abandoned. An audit reads all accounts in one transaction. Its balances must
-//! sum to zero, and it must show every transfer that was acknowledged before it, and none that was refused.
+//! sum to zero. It must show every transfer that was acknowledged or audited before it, and none that was refused.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +45,8 @@ struct History {
 struct Audit {
     bank: usize,
     invoked: u64,
+    /// The number of audits that had finished when this one began.
+    earlier: usize,
     /// The postings of all accounts.
     postings: Postings,
 }
@@ -145,8 +147,8 @@ impl Transfers {
     }
 
     async fn audit(&self, context: &Context, bank: usize) -> Result<()> {
-        let mut audit =
-            Audit { bank, invoked: context.world.history.event(), postings: Vec::new() };
+        let (invoked, earlier) = (context.world.history.event(), self.0.lock().audits.len());
+        let mut audit = Audit { bank, invoked, earlier, postings: Vec::new() };
         let names: Vec<_> = (0..ACCOUNTS).map(account).collect();
         let step = bank_of(context, bank).transaction(names, &context.options()).await?;
         for number in 0..ACCOUNTS {
@@ -164,12 +166,15 @@ impl History {
         let sum: i64 = audit.postings.iter().map(|(_, amount)| amount).sum();
         let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
         audit.postings.iter().for_each(|(id, _)| *counts.entry(*id).or_default() += 1);
+        let earlier = self.audits.iter().take(audit.earlier);
+        let audited: BTreeSet<u64> = earlier.flat_map(|it| &it.postings).map(|(id, _)| *id).collect();
         let wrong = self.transfers.iter().find_map(|(id, (bank, outcome))| {
             let count = counts.get(id).copied().unwrap_or(0);
             let is_right = match outcome {
                 _ if *bank != audit.bank => count == 0,
                 Outcome::NotApplied => count == 0,
                 Outcome::Ok(event) if *event < audit.invoked => count == 2,
+                _ if audited.contains(id) => count == 2,
                 _ => count == 0 || count == 2,
             };
             (!is_right).then(|| format!("transfer {id} ({outcome:?}) has {count} postings"))
@@ -224,7 +229,20 @@ mod tests {
 
     fn is_correct(outcome: Outcome<u64>, postings: &[(u64, i64)]) -> bool {
         let history = History { transfers: [(7, (0, outcome))].into(), ..History::default() };
-        history.check(&Audit { bank: 0, invoked: 10, postings: postings.to_vec() }).is_none()
+        history.check(&audit(0, postings)).is_none()
+    }
+
+    fn audit(earlier: usize, postings: &[(u64, i64)]) -> Audit {
+        Audit { bank: 0, invoked: 10, earlier, postings: postings.to_vec() }
+    }
+
+    #[test]
+    fn an_audited_transfer_must_stay() {
+        let transfers = [(7, (0, Outcome::Unknown))].into();
+        let audits = vec![audit(0, &[(7, -5), (7, 5)])];
+        let history = History { transfers, audits, problems: Vec::new() };
+        assert!(history.check(&audit(0, &[])).is_none(), "concurrent");
+        assert!(history.check(&audit(1, &[])).is_some(), "later");
     }
 
     #[test]

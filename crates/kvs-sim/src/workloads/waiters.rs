@@ -2,7 +2,8 @@
 //!
 //! Every node follows every feed, with a [`Waiter`](kvs_consistency::Waiter) or with
 //! [`Feed::watch`](kvs_consistency::Feed::watch). Clients write to each feed only for a short part of the run, so that
-//! no later commit makes up for a missed wake-up. After the faults, each follower must have exactly the feed's entries.
+//! no later commit makes up for a missed wake-up. After the faults, each follower must have exactly the feed's entries,
+//! and those must include every acknowledged one.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -19,7 +20,7 @@ use crate::retry::eventually;
 
 const FEEDS: usize = 8;
 /// How long clients write to one feed, in milliseconds.
-const TURN_MS: u64 = 2_000;
+const SLOT_MS: u64 = 2_000;
 /// The longest pause between two calls, in milliseconds.
 const PAUSE_MS_MAX: u64 = 600;
 /// A page size that no feed exceeds.
@@ -35,7 +36,8 @@ pub(super) struct Waiters(Mutex<Recorded>);
 struct Recorded {
     /// The followers by node. They exit with the node's process.
     followers: BTreeMap<usize, Weak<Received>>,
-    acknowledged: Vec<u64>,
+    /// The feed and the value of each acknowledged write.
+    acknowledged: Vec<(usize, u64)>,
     problems: Vec<String>,
 }
 
@@ -68,8 +70,14 @@ impl Waiters {
     async fn add(&self, context: &Context, number: usize) {
         let value = context.world.next_id();
         if feed(context, number).add(&value).await.is_ok() {
-            self.0.lock().acknowledged.push(value);
+            self.0.lock().acknowledged.push((number, value));
         }
+    }
+
+    fn acknowledged_in(&self, number: usize) -> Vec<u64> {
+        let recorded = self.0.lock();
+        let of_feed = recorded.acknowledged.iter().filter(|(feed, _)| *feed == number);
+        of_feed.map(|(_, value)| *value).collect()
     }
 
     /// Follows a feed until the process exits.
@@ -104,7 +112,11 @@ impl Waiters {
         let followers = self.0.lock().followers.get(&context.node).and_then(Weak::upgrade);
         let Some(received) = followers.as_deref() else { return };
         let has_caught_up = || async move {
+            let acknowledged = self.acknowledged_in(number);
             let stored = values(feed(context, number)).await.map_err(|error| error.to_string())?;
+            if let Some(lost) = acknowledged.iter().find(|value| !stored.contains(value)) {
+                self.report(context, number, &format!("the feed lacks the acknowledged {lost}"));
+            }
             compare(received.lock().entry(number).or_default(), &stored)
         };
         if let Err(problem) = eventually(has_caught_up).await {
@@ -129,8 +141,8 @@ impl Workload for Waiters {
         self.0.lock().followers.insert(context.node, Arc::downgrade(&received));
         let writer = async {
             while context.is_working() {
-                let turn = usize::try_from(context.world.time.ms() / TURN_MS).unwrap_or(0);
-                self.add(context, turn % FEEDS).await;
+                let slot = usize::try_from(context.world.time.ms() / SLOT_MS).unwrap_or(0);
+                self.add(context, slot % FEEDS).await;
                 context.pause(PAUSE_MS_MAX).await;
             }
         };
@@ -157,7 +169,7 @@ impl Workload for Waiters {
     }
 
     fn history(&self) -> Vec<String> {
-        self.0.lock().acknowledged.iter().map(|value| format!("added {value}")).collect()
+        self.0.lock().acknowledged.iter().map(|(_, value)| format!("added {value}")).collect()
     }
 }
 

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::history::{self, Call, Command};
 use super::{DataType, Reply, Target, reply};
-use crate::clock::SimClock;
+use crate::clock::{SKEW_MAX_MS, SimClock};
 use crate::retry::eventually;
 use crate::workloads::workload::outcome_of;
 use crate::workloads::{Context, Workload};
@@ -39,8 +39,8 @@ pub(crate) struct TypeWorkload<T: DataType>(Mutex<Recorded<T>>);
 struct Recorded<T: DataType> {
     /// The calls by key.
     calls: BTreeMap<usize, Vec<Call<T::Op>>>,
-    /// The keys with a TTL, and whether each must exist at the end.
-    with_ttl: Vec<(String, bool)>,
+    /// The keys with a TTL, and the expiry time of those that expire during the run.
+    with_ttl: Vec<(String, Option<u64>)>,
     /// The types that the cluster reported for those keys at the end.
     stored_types: Vec<String>,
     problems: Vec<String>,
@@ -155,16 +155,22 @@ impl<T: DataType> TypeWorkload<T> {
         if T::EXPIRES && !expire(&key, at_ms).await? && lasts {
             self.report(format!("{name} is missing after a write"));
         }
-        self.0.lock().with_ttl.push((name, lasts || !T::EXPIRES));
+        self.0.lock().with_ttl.push((name, (T::EXPIRES && !lasts).then_some(at_ms)));
         Ok(())
     }
 
-    async fn read_with_ttl(&self, context: &Context, name: &str, lasts: bool) {
+    async fn read_with_ttl(&self, context: &Context, name: &str, expires_ms: Option<u64>) {
+        // The ring's time falls behind after the clocks go back, and the owner's may be behind this node's.
+        let now_ms = context.world.reached_ms(context.node);
+        let may_exist = expires_ms.is_none_or(|at_ms| now_ms < at_ms + SKEW_MAX_MS);
         match eventually(|| context.entities.type_of(name)).await {
-            Ok(found) if found.as_deref() == lasts.then_some(T::NAME) => {
-                self.0.lock().stored_types.extend(found);
+            Ok(Some(found)) if may_exist && found == T::NAME => {
+                self.0.lock().stored_types.push(found);
             }
-            found => self.report(format!("{name} should exist: {lasts}, and has type {found:?}")),
+            Ok(None) if expires_ms.is_some() => {}
+            found => self.report(format!(
+                "{name} with the expiry {expires_ms:?} has the type {found:?} at {now_ms}"
+            )),
         }
     }
 }
@@ -215,8 +221,8 @@ impl<T: DataType> Workload for TypeWorkload<T> {
             }
         }
         let with_ttl = self.0.lock().with_ttl.clone();
-        for (name, lasts) in with_ttl {
-            self.read_with_ttl(context, &name, lasts).await;
+        for (name, expires_ms) in with_ttl {
+            self.read_with_ttl(context, &name, expires_ms).await;
         }
     }
 
