@@ -37,7 +37,7 @@ pub(crate) struct Plan {
 }
 
 /// Returns whether the seed of `scenario` selects this fault. It needs short logs, or the feed would have to exceed 64
-/// MiB. It would slow down a restore.
+/// MiB. Runs with a restore drill skip it, because the feed would slow down the restore.
 pub(crate) fn is_drawn(scenario: &Scenario) -> bool {
     scenario.short_logs
         && scenario.drill != Some(Drill::Restore)

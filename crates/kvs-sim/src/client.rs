@@ -32,7 +32,7 @@ struct Begun {
     since_ms: u64,
     /// The node's time at the start.
     node_ms: u64,
-    /// The time that the node had reached before, behind which it must never go back.
+    /// The highest time that the node had shown before. Its time must never be lower.
     reached_ms: u64,
 }
 

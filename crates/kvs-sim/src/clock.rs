@@ -1,8 +1,8 @@
 //! Simulated time and skewed clocks.
 
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_core::env::Clock;
@@ -45,7 +45,7 @@ pub struct SimClock {
 #[derive(Clone, Copy, Debug, Default)]
 struct Setting {
     from_ms: u64,
-    /// The sum of the steps that all clocks have made together: suspends, minus the times that they were set back.
+    /// The sum of the steps that all clocks have made together: forward for a suspend, and back for a correction.
     stepped_ms: i64,
     /// The clock's skew.
     ahead_ms: i64,

@@ -36,7 +36,7 @@ pub(crate) struct BoardClient {
 }
 
 impl BoardClient {
-    /// Returns `None` in a scenario that is about records, or that disables a rule of something else.
+    /// Returns `None` in a scenario that is about records, or that disables a rule unrelated to boards.
     pub(crate) fn new(world: &World, entities: &Executor, node: usize, name: &str) -> Option<Self> {
         let Scenario { seed, once, without, .. } = *world.scenario;
         let draw = Draw::new(seed, &format!("board client {name}"));

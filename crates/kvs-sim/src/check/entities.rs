@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvs_check::Text;
 use kvs_check::history::Outcome;
 use kvs_check::model::feed;
-use kvs_check::Text;
 use kvs_core::Key;
 
 use super::{LIMITS, Violation};

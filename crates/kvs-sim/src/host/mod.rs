@@ -129,15 +129,15 @@ impl Process<'_> {
             return node.layout().is_some_and(|layout| layout.member(node.id()).is_none());
         }
         // A node whose join was cancelled must exit, and may never be notified.
-        let has_come = self.index >= world.scenario.nodes - world.scenario.late;
-        has_come && node.layout().is_some_and(|own| world.is_without(node.id(), &own))
+        let is_late = self.index >= world.scenario.nodes - world.scenario.late;
+        is_late && node.layout().is_some_and(|own| world.is_without(node.id(), &own))
     }
 
     async fn report(&self, serves: bool, read: u64) {
         let Self { world, node, .. } = self;
         let (Some(layout), Some(status)) = (node.layout(), node.status().await) else { return };
-        let may_be_ill = matches!(world.phase(), Phase::Forming | Phase::Working);
-        let unready = if may_be_ill { None } else { node.ready().await.err() };
+        let may_be_unready = matches!(world.phase(), Phase::Forming | Phase::Working);
+        let unready = if may_be_unready { None } else { node.ready().await.err() };
         let unready = unready.map(|unready| unready.to_string());
         let owners = node.owners();
         let owns = ENTITIES.map(|(name, _)| owners.owner(name.as_bytes()) == Owner::Here);

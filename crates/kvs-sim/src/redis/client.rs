@@ -1,4 +1,4 @@
-//! A Redis client that logs its exchanges, and hangs up when it runs out of patience.
+//! A Redis client that logs its exchanges, and hangs up when it exits or times out.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -16,7 +16,7 @@ use crate::workloads::{Context, Workload};
 
 const STRINGS: [&str; 2] = ["redis/left", "redis/right"];
 const COUNTER: &str = "redis/counter";
-/// A sorted set and its only member.
+/// The name of both a sorted set and its only member.
 const MEMBER: &str = "redis/scores";
 
 #[derive(Debug, Default)]
@@ -183,7 +183,7 @@ impl<'a, M: Model + Default> Histories<'a, M> {
     }
 }
 
-/// A command and its place in its pipeline.
+/// A command and its position in its pipeline.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Step<C> {
     command: C,

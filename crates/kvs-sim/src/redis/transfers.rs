@@ -88,7 +88,7 @@ async fn work(mut client: Client) {
             0..=2 => transfer.watch(&mut client).await,
             3..=4 => Some(transfer.with_id()),
             5..=6 => Some(vec![transfer.script(&context)]),
-            // In databases 1 to 15, they share a commit.
+            // In databases 1 to 15, two pipelined scripts share a commit.
             7 => Some(vec![transfer.script(&context), Transfer::draw(&context).script(&context)]),
             8 => Some(audit()),
             _ if client.database > 0 && context.draw.chance(50) => {
@@ -108,7 +108,8 @@ async fn work(mut client: Client) {
 async fn send(client: &mut Client, requests: Vec<Request>, patience: Patience) {
     let has_id = requests.last().is_some_and(|last| last.iter().any(|word| word == "ID"));
     // A suspend may outlast the window of an id.
-    let may_repeat = has_id && !client.context.world.scenario.has(|it| matches!(it, Fault::Sleep(_)));
+    let may_repeat =
+        has_id && !client.context.world.scenario.has(|it| matches!(it, Fault::Sleep(_)));
     let replies = client.send(requests.clone(), patience).await;
     let is_done = replies.is_some_and(|all| all.iter().all(|it| it.error_code().is_none()));
     if may_repeat && client.context.is_working() && (!is_done || client.context.draw.chance(20)) {
@@ -224,7 +225,8 @@ fn entry<'a>(call: &Call<'a>) -> Option<&'a str> {
     call.words().into_iter().find(|word| word.starts_with(ENTRY))
 }
 
-/// Returns the length of the journal that a successful call has seen, if it tells. Returns `None` if its reply is wrong.
+/// Returns the length of the journal that a successful call has seen, if its reply shows that. Returns `None` if the
+/// reply is wrong.
 fn observe(call: &Call, reply: &Reply, journal: &[&str]) -> Option<Option<usize>> {
     let length = |reply: &Reply| usize::try_from(reply.number()?).ok();
     let numbers = |reply: &Reply| -> Option<Vec<i64>> {

@@ -38,7 +38,7 @@ pub struct Scenario {
     pub nodes: usize,
     /// The number of nodes, counted from the last, that join under load.
     pub late: usize,
-    /// The number of zones, which take the nodes in turn. With 0, the nodes have no zone.
+    /// The number of zones, to which nodes are assigned round-robin. With 0, the nodes have no zone.
     pub zones: usize,
     /// The feature level at which the ring starts. It is at the latest one before the final reads.
     pub level: Level,

@@ -19,7 +19,7 @@ use super::workload::outcome_of;
 use super::{Context, Workload};
 use crate::retry::eventually;
 
-/// The number of banks. The first is a hash tag in database 0, and the second is another database.
+/// The number of banks. The first is in database 0, where its accounts share a hash tag. The second is in another database.
 const BANKS: usize = 2;
 const ACCOUNTS: usize = 4;
 /// The longest pause between two transactions, in milliseconds.
@@ -167,7 +167,8 @@ impl History {
         let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
         audit.postings.iter().for_each(|(id, _)| *counts.entry(*id).or_default() += 1);
         let earlier = self.audits.iter().take(audit.earlier);
-        let audited: BTreeSet<u64> = earlier.flat_map(|it| &it.postings).map(|(id, _)| *id).collect();
+        let audited: BTreeSet<u64> =
+            earlier.flat_map(|it| &it.postings).map(|(id, _)| *id).collect();
         let wrong = self.transfers.iter().find_map(|(id, (bank, outcome))| {
             let count = counts.get(id).copied().unwrap_or(0);
             let is_right = match outcome {
