@@ -44,14 +44,13 @@ pub(crate) struct App {
 impl App {
     /// Creates the state for `node`, with backups in the directory `archives`.
     pub(crate) fn new(node: Arc<dyn Node>, archives: PathBuf) -> Self {
-        let transfers = Arc::new(Semaphore::new(transfers_max()));
         Self {
             node,
             telemetry: Telemetry::default(),
             diagnostics: Arc::default(),
             jobs: Jobs::new(),
             archives: archives.into(),
-            transfers,
+            transfers: Arc::new(Semaphore::new(transfers_max())),
             id_window: IdWindow::default(),
             admin_keys: MemoryKeys::default(),
             fallback_keys: MemoryKeys::default(),
@@ -60,35 +59,5 @@ impl App {
             token_keys: TokenKeys::default(),
             users: Passwords::default().into(),
         }
-    }
-
-    /// Sets the window of idempotency keys.
-    pub(crate) fn with_id_window(self, id_window: IdWindow) -> Self {
-        Self { id_window, ..self }
-    }
-
-    /// Shares the diagnostics with the Redis port.
-    pub(crate) fn with_diagnostics(self, diagnostics: Arc<Diagnostics>) -> Self {
-        Self { diagnostics, ..self }
-    }
-
-    /// Runs the commands of `/v1/commands` through `command_line`.
-    pub(crate) fn with_command_line(self, command_line: CommandLineSlot) -> Self {
-        Self { command_line, ..self }
-    }
-
-    /// Sets the limit of concurrent event streams.
-    pub(crate) fn with_streams_max(self, limit: usize) -> Self {
-        Self { streams: Arc::new(Streams::new(limit)), ..self }
-    }
-
-    /// Sets the users that may log in.
-    pub(super) fn with_users(self, users: Users) -> Self {
-        Self { users, ..self }
-    }
-
-    /// Accepts the read tokens that these keys have signed.
-    pub(crate) fn with_token_keys(self, token_keys: TokenKeys) -> Self {
-        Self { token_keys, ..self }
     }
 }

@@ -3,12 +3,12 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::env::{self, Background, open_files_max};
 use kvs::{IdempotencyKey, Kvs};
 use kvs_frontend::access::tls::Tls;
-use kvs_frontend::access::users::Users;
 use kvs_frontend::port::{Shared, id_window};
 use kvs_frontend::status::Member;
 use kvs_frontend::{Security, ServeError};
@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::app::App;
-use crate::events::STREAMS_DEFAULT;
+use crate::events::{STREAMS_DEFAULT, Streams};
 use crate::jobs::Jobs;
 use crate::{listener, router};
 
@@ -97,14 +97,18 @@ pub fn serve_shared(
     options: Options,
 ) -> Result<Listening, ServeError> {
     ServeError::ensure(options.max_connections > 0, "max_connections", "must be at least 1")?;
-    let app = App::new(shared.node.clone(), options.archive_dir)
-        .with_id_window(id_window(options.id_window)?)
-        .with_diagnostics(shared.diagnostics.clone())
-        .with_command_line(shared.command_line.clone())
-        .with_streams_max(share_of_open_files("event streams", options.max_streams, 5))
-        .with_token_keys(shared.security.token_keys.clone());
+    let streams_max = share_of_open_files("event streams", options.max_streams, 5);
+    let app = App {
+        id_window: id_window(options.id_window)?,
+        diagnostics: shared.diagnostics.clone(),
+        command_line: shared.command_line.clone(),
+        streams: Arc::new(Streams::new(streams_max)),
+        token_keys: shared.security.token_keys.clone(),
+        users: shared.users.clone(),
+        ..App::new(shared.node.clone(), options.archive_dir)
+    };
     let connections_max = share_of_open_files("HTTP connections", options.max_connections, 1);
-    listen(address, app, shared.users.clone(), shared.security.tls.clone(), connections_max)
+    listen(address, app, shared.security.tls.clone(), connections_max)
         .map_err(|source| ServeError::Bind { address, source })
 }
 
@@ -125,14 +129,13 @@ fn share_of_open_files(what: &str, wanted: u32, eighths: usize) -> usize {
 pub(crate) fn listen(
     address: SocketAddr,
     app: App,
-    users: Users,
     tls: Tls,
     connections_max: usize,
 ) -> io::Result<Listening> {
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
     let (stop, stopping) = watch::channel(false);
-    let (jobs, router) = (app.jobs.clone(), router::router(app, users));
+    let (jobs, router) = (app.jobs.clone(), router::router(app));
     let task = env::spawn(listener::serve(listener, router, tls, connections_max, stopping));
     Ok(Listening { address, stop, task, jobs, tasks: Vec::new() })
 }

@@ -8,7 +8,6 @@ use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use kvs::limits::VALUE_BYTES_MAX;
-use kvs_frontend::access::users::Users;
 
 use super::app::App;
 use super::idempotency::{self, WriteRoute};
@@ -21,9 +20,8 @@ use super::{
 };
 
 /// Returns the router. Every route except the health checks requires authentication.
-pub(super) fn router(app: App, users: Users) -> Router {
-    let app = app.with_users(users.clone());
-    let routes = route_table::routes();
+pub(super) fn router(app: App) -> Router {
+    let (routes, users) = (route_table::routes(), app.users.clone());
     let for_tokens =
         (app.token_keys.clone(), tokens::Readable::of(&routes), app.node.clone(), users.clone());
     let guarded = api(&app, routes)

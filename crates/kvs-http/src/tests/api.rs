@@ -1,75 +1,11 @@
 //! Tests `/v1` on a single-node cluster.
 
 use std::collections::BTreeSet;
-use std::path::Path;
-
-use kvs::ClusterConfig;
-use tempfile::TempDir;
 
 use super::schema::assert_documented;
 use super::*;
 use crate::route::Route;
 use crate::{openapi, route_table};
-
-pub(super) struct SingleNode(pub(super) Kvs);
-
-impl Node for SingleNode {
-    fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
-        async { Ok(()) }.boxed()
-    }
-
-    fn ring(&self) -> BoxFuture<'_, Value> {
-        let quorum = json!({ "n": 1, "w": 1, "r": 1 });
-        async move { json!({ "state": "effective", "quorum": quorum, "members": [] }) }.boxed()
-    }
-
-    fn kvs(&self) -> Option<Kvs> {
-        Some(self.0.clone())
-    }
-}
-
-async fn serve(dir: &Path, passwords: Passwords) -> Listening {
-    let config = ClusterConfig::new(dir.join("data"), "127.0.0.1:0".parse().unwrap());
-    let kvs = Kvs::cluster(config).await.unwrap();
-    listening(Arc::new(SingleNode(kvs)), dir.join("archives"), passwords).await
-}
-
-pub(super) async fn node() -> (TempDir, Listening) {
-    let dir = tempfile::tempdir().unwrap();
-    let listening = serve(dir.path(), Passwords::default()).await;
-    (dir, listening)
-}
-
-/// Sends a request and returns the response's status, head and body.
-pub(super) async fn ask(
-    at: &Listening,
-    method: &str,
-    url: &str,
-    more: &str,
-    body: &str,
-) -> (u16, String, String) {
-    let length = body.len();
-    let request = format!(
-        "{} {url} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{more}Content-Length: {length}\r\n\r\n{body}",
-        method.to_uppercase()
-    );
-    let answer = exchange(at, request.as_bytes()).await;
-    let (head, body) =
-        answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{method} {url}: {answer:?}"));
-    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    let is_chunked = head.to_lowercase().contains("transfer-encoding: chunked");
-    (status, head.to_owned(), if is_chunked { unchunked(body) } else { body.to_owned() })
-}
-
-fn unchunked(mut body: &str) -> String {
-    let mut whole = String::new();
-    while let Some((length, rest)) = body.split_once("\r\n") {
-        let (chunk, rest) = rest.split_at(usize::from_str_radix(length, 16).unwrap());
-        whole += chunk;
-        body = rest.trim_start_matches("\r\n");
-    }
-    whole
-}
 
 /// Parses JSON and masks its timestamps.
 fn without_timestamps(text: &str) -> Value {
@@ -91,18 +27,6 @@ fn without_timestamps(text: &str) -> Value {
     value
 }
 
-/// Waits for the newest job to finish and returns its state.
-pub(super) async fn job_ended(at: &Listening) -> Value {
-    loop {
-        let (_, _, jobs) = ask(at, "get", "/v1/jobs", "", "").await;
-        let jobs: Value = serde_json::from_str(&jobs).unwrap();
-        if jobs["jobs"][0]["state"] != "running" {
-            return jobs["jobs"][0].clone();
-        }
-        tokio::task::yield_now().await;
-    }
-}
-
 /// Returns whether a route's example runs on a single node. Other tests cover the rest: a single-node ring has one replica, a job
 /// may finish before it is stopped, and a stream doesn't end.
 pub(super) fn has_runnable_example(route: &Route) -> bool {
@@ -120,7 +44,7 @@ pub(super) fn has_runnable_example(route: &Route) -> bool {
 
 #[tokio::test]
 async fn each_route_matches_its_example() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     let routes = route_table::routes();
     let document = openapi::document(&routes);
     for route in routes.iter().filter(|route| has_runnable_example(route)) {
@@ -138,52 +62,36 @@ async fn each_route_matches_its_example() {
             );
         }
     }
-    let (_, _, served) = ask(&at, "get", "/v1/openapi.json", "", "").await;
-    let served: Value = serde_json::from_str(&served).unwrap();
+    let (_, served) = ask_json(&at, "get", "/v1/openapi.json", "").await;
     assert_eq!(served, document);
     assert!(served["paths"]["/v1/files/{directory}/{file}"]["put"].is_object());
 }
 
 #[tokio::test]
 async fn a_backup_job_round_trips() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     assert_eq!(ask(&at, "put", "/v1/records/greeting", "", "hello").await.0, 204);
-    let save = r#"{"job":"save","archive":"a.zip"}"#;
-    assert_eq!(ask(&at, "post", "/v1/jobs", "", save).await.0, 202);
-    let saved = job_ended(&at).await;
+    let saved = run_job(&at, r#"{"job":"save","archive":"a.zip"}"#).await;
     assert_eq!((&saved["state"], &saved["rows"]), (&json!("done"), &json!(1)), "{saved}");
     assert_eq!(ask(&at, "delete", "/v1/jobs/1", "", "").await.0, 409);
 
     assert_eq!(ask(&at, "delete", "/v1/records/greeting", "", "").await.0, 204);
-    assert_eq!(
-        ask(&at, "post", "/v1/jobs", "", r#"{"job":"load","archive":"a.zip"}"#).await.0,
-        202
-    );
-    assert_eq!(job_ended(&at).await["state"], "done");
+    assert_eq!(run_job(&at, r#"{"job":"load","archive":"a.zip"}"#).await["state"], "done");
     assert_eq!(ask(&at, "get", "/v1/records/greeting", "", "").await.2, "hello");
 
-    for (wrong, status) in [
-        (r#"{"job":"load","archive":"../data"}"#, 400),
-        (r#"{"job":"save"}"#, 400),
-        (r#"{"job":"explode"}"#, 400),
-        ("{", 400),
-    ] {
-        let (found, _, body) = ask(&at, "post", "/v1/jobs", "", wrong).await;
-        assert_eq!(found, status, "{body}");
-        assert!(body.starts_with(r#"{"error":"#), "{body}");
+    for wrong in
+        [r#"{"job":"load","archive":"../data"}"#, r#"{"job":"save"}"#, r#"{"job":"explode"}"#, "{"]
+    {
+        expect(&at, ("post", "/v1/jobs", "", wrong), 400, r#"{"error":"#).await;
     }
-    assert_eq!(
-        ask(&at, "post", "/v1/jobs", "", r#"{"job":"load","archive":"none.zip"}"#).await.0,
-        202
-    );
-    let missing = job_ended(&at).await;
+    let missing = run_job(&at, r#"{"job":"load","archive":"none.zip"}"#).await;
     assert_eq!(missing["state"], "failed");
     assert!(missing["error"].as_str().unwrap().contains("none.zip"), "{missing}");
 }
 
 #[tokio::test]
 async fn range_requests_return_part_of_a_file() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     let url = "/v1/files/photos/cat.jpg";
     assert_eq!(ask(&at, "put", url, "", "0123456789").await.0, 201);
     let (status, head, body) = ask(&at, "get", url, "Range: bytes=2-4\r\n", "").await;
@@ -212,7 +120,7 @@ async fn range_requests_return_part_of_a_file() {
 
 #[tokio::test]
 async fn an_aborted_upload_keeps_the_old_file() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     let url = "/v1/files/photos/cat.jpg";
     assert_eq!(ask(&at, "put", url, "", "all of the cat").await.0, 201);
     for url in [url, "/v1/archives/a.zip"] {
@@ -230,7 +138,7 @@ async fn an_aborted_upload_keeps_the_old_file() {
 
 #[tokio::test]
 async fn bad_requests_change_nothing() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     let large = "a".repeat(kvs::limits::VALUE_BYTES_MAX + 1);
     let deep = "/v1/records/".to_owned() + &"k".repeat(2_000);
     for (method, url, more, body, status) in [
@@ -248,14 +156,11 @@ async fn bad_requests_change_nothing() {
         ("get", "/v1/tables/none/records/7", "", "", 404),
         ("get", "/v1/indexes/none", "", "", 404),
     ] {
-        let (found, _, body) = ask(&at, method, url, more, body).await;
-        assert!(status != 400 || body.contains(r#""error":"#), "{body}");
-        assert_eq!(found, status, "{method} {}: {body}", &url[..url.len().min(80)]);
+        let part = if status == 400 { r#""error":"# } else { "" };
+        expect(&at, (method, url, more, body), status, part).await;
     }
-    assert_eq!(
-        ask(&at, "get", "/v1/names", "", "").await.2,
-        r#"{"more":false,"names":[],"next":null}"#
-    );
+    let no_names = r#"{"more":false,"names":[],"next":null}"#;
+    assert_eq!(ask(&at, "get", "/v1/names", "", "").await.2, no_names);
     assert_eq!(ask(&at, "get", "/v1/records/a", "", "").await.0, 404);
     // The name belongs to an entity of another type.
     assert_eq!(ask(&at, "post", "/v1/feeds/a", "", "goal").await.0, 201);
@@ -267,7 +172,7 @@ async fn bad_requests_change_nothing() {
 
 #[tokio::test]
 async fn cursors_resume_lists() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     let players = "/v1/tables/players";
     assert_eq!(ask(&at, "put", players, "", r#"{"indexes":[["team"]]}"#).await.0, 204);
     for n in 0..7 {
@@ -283,9 +188,8 @@ async fn cursors_resume_lists() {
         let (mut found, mut after) = (BTreeSet::new(), String::new());
         for _ in 0..10 {
             let page = format!("{url}&limit=2{after}");
-            let (status, _, page) = ask(&at, "get", &page, "", "").await;
+            let (status, page) = ask_json(&at, "get", &page, "").await;
             assert_eq!(status, 200, "{url}: {page}");
-            let page: Value = serde_json::from_str(&page).unwrap();
             let items = page[items].as_array().unwrap();
             assert!(items.len() <= 2, "{url}");
             assert!(items.iter().all(|item| found.insert(item[name].to_string())), "{url}: {page}");
@@ -296,19 +200,16 @@ async fn cursors_resume_lists() {
         // A made-up cursor is either rejected or yields an empty page.
         assert_eq!(ask(&at, "get", &format!("{url}&after=match/0"), "", "").await.0, 400);
         for after in ["____", "AAAA"] {
-            assert!(
-                ask(&at, "get", &format!("{url}&after={after}"), "", "").await.0 < 500,
-                "{url}"
-            );
+            let url = format!("{url}&after={after}");
+            assert!(ask(&at, "get", &url, "", "").await.0 < 500, "{url}");
         }
     }
 }
 
 #[tokio::test]
 async fn the_read_only_password_cannot_write() {
-    let dir = tempfile::tempdir().unwrap();
     let passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
-    let at = serve(dir.path(), passwords).await;
+    let at = open_port(App { users: passwords.into(), ..app(&Kvs::memory()) }, CONNECTIONS_MAX);
     let with = |password: &str| format!("Authorization: Bearer {password}\r\n");
     assert_eq!(ask(&at, "put", "/v1/records/a", &with("some"), "v").await.0, 403);
     assert_eq!(ask(&at, "put", "/v1/records/a", &with("all"), "v").await.0, 204);
@@ -319,7 +220,7 @@ async fn the_read_only_password_cannot_write() {
 
 #[tokio::test]
 async fn a_ring_of_one_node_has_nothing_to_move() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     let cases = [
         ("delete", "/v1/ring/members/nobody", "no member has the name or id"),
         ("delete", "/v1/ring/moving", "nothing changed"),
@@ -338,7 +239,7 @@ async fn a_ring_of_one_node_has_nothing_to_move() {
 
 #[tokio::test]
 async fn responses_include_the_ttl() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     for (put, lasts) in [
         ("/v1/registers/session?for=500s", true),
         ("/v1/registers/session?keep_expiry", true),

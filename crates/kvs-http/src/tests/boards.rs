@@ -1,6 +1,5 @@
 //! Tests `/v1/boards` beyond the examples of its routes.
 
-use super::api::{ask, node};
 use super::*;
 
 const RULES: &str =
@@ -8,8 +7,7 @@ const RULES: &str =
 
 /// Sends a request for a path below the board "race", and returns the status and the JSON body.
 async fn send(at: &Listening, method: &str, path: &str, body: &str) -> (u16, Value) {
-    let (status, _, body) = ask(at, method, &format!("/v1/boards/race{path}"), "", body).await;
-    (status, serde_json::from_str(&body).unwrap())
+    ask_json(at, method, &format!("/v1/boards/race{path}"), body).await
 }
 
 #[tokio::test]
@@ -53,19 +51,14 @@ async fn bad_input_changes_nothing() {
     assert_eq!(send(&at, "get", "", "").await.0, 404);
     assert_eq!(send(&at, "get", "/members", "").await.0, 404);
     send(&at, "put", "", RULES).await;
+    let too_large = r#"{"mode":"set","score":[9223372036854775809,1]}"#;
     let long = format!(r#"{{"mode":"set","score":[1,1],"data":"{}"}}"#, "d".repeat(4_097));
     for (method, path, body, status, error) in [
         ("put", "", r#"{"columns":[{"name":"a","type":"i64"}]}"#, 409, "already declared"),
         ("put", "", r#"{"columns":[{"name":"a","type":"text"}]}"#, 400, "text"),
         ("post", "/members/ann", r#"{"mode":"set","score":[1,"NaN"]}"#, 400, "seconds"),
         ("post", "/members/ann", r#"{"mode":"set","score":1}"#, 400, "column"),
-        (
-            "post",
-            "/members/ann",
-            r#"{"mode":"set","score":[9223372036854775809,1]}"#,
-            400,
-            "64-bit",
-        ),
+        ("post", "/members/ann", too_large, 400, "64-bit"),
         ("post", "/members/ann", r#"{"score":[1,1]}"#, 400, "mode"),
         ("post", "/members/ann", &long, 400, "4096"),
         ("post", "/members/ann?period=week", r#"{"mode":"set","score":[1,1]}"#, 404, "week"),
@@ -74,9 +67,7 @@ async fn bad_input_changes_nothing() {
         ("get", "/members/ann", "", 404, "no member"),
         ("delete", "/members/ann", "", 404, "no member"),
     ] {
-        let (found, response) = send(&at, method, path, body).await;
-        assert_eq!(found, status, "{method} {path}: {response}");
-        assert!(response["error"].as_str().unwrap().contains(error), "{method} {path}: {response}");
+        expect(&at, (method, &format!("/v1/boards/race{path}"), "", body), status, error).await;
     }
     let (status, page) = send(&at, "get", "/members?from=1000000000000", "").await;
     assert_eq!((status, &page["total"], &page["entries"]), (200, &json!(0), &json!([])));

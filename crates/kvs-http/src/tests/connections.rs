@@ -2,7 +2,6 @@
 
 use futures_util::future::join_all;
 
-use super::api::{ask, node};
 use super::*;
 
 /// Reads a response that has no body, and returns its head.
@@ -16,7 +15,7 @@ async fn read_head(stream: &mut TcpStream) -> String {
 
 #[tokio::test]
 async fn idle_connections_make_space_and_busy_ones_stay() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     let mut busy = TcpStream::connect(at.address()).await.unwrap();
     let head = "PUT /v1/registers/a HTTP/1.1\r\nHost: kvs\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n";
     busy.write_all(head.as_bytes()).await.unwrap();
@@ -27,7 +26,7 @@ async fn idle_connections_make_space_and_busy_ones_stay() {
         stream.write_all(b"GET /heal").await.unwrap();
         idle.push(stream);
     }
-    assert_eq!(get(&at, "/healthz", "").await.0, 200);
+    expect(&at, ("get", "/healthz", "", ""), 200, "").await;
     assert_eq!(idle[0].read(&mut [0]).await.unwrap_or(0), 0);
     busy.write_all(b"v").await.unwrap();
     assert!(read_head(&mut busy).await.starts_with("HTTP/1.1 204"));
@@ -36,7 +35,7 @@ async fn idle_connections_make_space_and_busy_ones_stay() {
 
 #[tokio::test]
 async fn every_request_of_a_pool_above_the_limit_is_answered() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     let client = async |_| {
         let mut kept = None;
         for _ in 0..5 {
@@ -57,7 +56,7 @@ async fn every_request_of_a_pool_above_the_limit_is_answered() {
 
 #[tokio::test]
 async fn a_client_that_is_still_uploading_gets_its_refusal() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     let body = vec![0; 16 << 20];
     let mut stream = TcpStream::connect(at.address()).await.unwrap();
     let head = format!(

@@ -1,7 +1,5 @@
 //! The `db` parameter.
 
-use super::api::ask;
-use super::tokens::{app, serve};
 use super::*;
 
 #[tokio::test]
@@ -21,7 +19,6 @@ async fn data_routes_take_a_database() {
         ("post", "/v1/jobs?db=1", r#"{"job":"compact"}"#, 400, "unknown parameter"),
         ("get", "/v1/openapi.json", "", 200, r#""name":"db""#),
     ] {
-        let (found, _, body) = ask(&at, method, url, "", body).await;
-        assert!(found == status && body.contains(expected), "{method} {url}: {found} {body}");
+        expect(&at, (method, url, "", body), status, expected).await;
     }
 }

@@ -5,9 +5,8 @@ use kvs::env::{Clock, SystemClock};
 use kvs::{CallOptions, Eid};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 
-use super::api::ask;
-use super::tokens::{LATER_S, app, serve, token};
 use super::*;
+use crate::events::Streams;
 
 /// A client of one stream.
 struct Reader {
@@ -123,8 +122,7 @@ async fn bad_requests_are_refused() {
         (&format!("board=board&token={narrow}"), "", 403),
     ] {
         let (url, header) = (format!("/v1/events?{query}"), format!("Last-Event-ID: {id}\r\n"));
-        let (found, _, body) = ask(&at, "get", &url, &header, "").await;
-        assert_eq!(found, status, "{query} {id}: {body}");
+        expect(&at, ("get", &url, &header, ""), status, "").await;
     }
 }
 
@@ -177,19 +175,14 @@ async fn each_kind_of_board_sends_its_top() {
     let kvs = Kvs::memory();
     let at = serve(app(&kvs), None);
     let rules = Rules::new([Column::int("points")]);
+    let plain = kvs.leaderboard::<String>("plain");
     let declared = kvs.board::<String, i64>("declared", &rules).await.unwrap();
     for (board, score) in [("plain", json!(3.0)), ("zset", json!(3.0)), ("declared", json!([3]))] {
         let mut reader = Reader::open(&at, &format!("board={board}&top=1"), "").await;
         reader.expect("top", json!({ "board": board, "entries": [] })).await;
         for (member, points) in [("ann", 3), ("bob", 2)] {
             match board {
-                "plain" => {
-                    _ = kvs
-                        .leaderboard::<String>(board)
-                        .set(&member.to_owned(), points.into())
-                        .await
-                        .unwrap()
-                }
+                "plain" => _ = plain.set(&member.to_owned(), points.into()).await.unwrap(),
                 "zset" => _ = kvs.zset::<String>(board).add(member, points.into()).await.unwrap(),
                 _ => _ = declared.set(member, points.into()).await.unwrap(),
             }
@@ -203,7 +196,7 @@ async fn each_kind_of_board_sends_its_top() {
 #[tokio::test]
 async fn streams_have_their_own_limit_and_end_at_shutdown() {
     let kvs = Kvs::memory();
-    let at = serve(app(&kvs).with_streams_max(CONNECTIONS_MAX * 2), None);
+    let at = serve(App { streams: Arc::new(Streams::new(CONNECTIONS_MAX * 2)), ..app(&kvs) }, None);
     let mut readers = Vec::new();
     for _ in 0..CONNECTIONS_MAX * 2 {
         readers.push(Reader::open(&at, "feed=f", "").await);

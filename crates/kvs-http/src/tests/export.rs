@@ -1,10 +1,10 @@
 //! Tests `/v1/export` and `/v1/import`.
 
-use super::api::{ask, node};
+use super::*;
 
 #[tokio::test]
 async fn an_export_is_imported_under_another_name() {
-    let (_dir, at) = node().await;
+    let (_directory, at) = node().await;
     let post = async |url: &str, body: &str| ask(&at, "post", url, "", body).await;
     assert_eq!(post("/v1/import/a%22%0A?as=hash", "field,value\nsum,=1+1\n").await.0, 200);
     let (status, head, file) = ask(&at, "get", "/v1/export/a%22%0A?format=csv", "", "").await;
@@ -32,11 +32,10 @@ async fn an_export_is_imported_under_another_name() {
 
 #[tokio::test]
 async fn the_response_counts_skipped_records_and_future_times_need_consent() {
-    let (_dir, at) = node().await;
+    let (_directory, at) = node().await;
     let (url, file) =
         ("/v1/import/f?as=feed&key=id&time=at", "id,at\n1,2999-01-01\n1,2999-01-02\n");
-    let (status, _, error) = ask(&at, "post", url, "", file).await;
-    assert!(status == 400 && error.contains("in the future"), "{error}");
-    let (_, _, imported) = ask(&at, "post", &format!("{url}&allow_future"), "", file).await;
-    assert!(imported.contains(r#""records":2,"skipped":1,"#), "{imported}");
+    expect(&at, ("post", url, "", file), 400, "in the future").await;
+    let url = format!("{url}&allow_future");
+    expect(&at, ("post", &url, "", file), 200, r#""records":2,"skipped":1,"#).await;
 }

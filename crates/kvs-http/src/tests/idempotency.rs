@@ -1,6 +1,7 @@
 //! The `Idempotency-Key` header.
 
-use super::api::{ask, has_runnable_example, node};
+use super::api::has_runnable_example;
+use super::*;
 use crate::route::{Needs, Route, resource};
 use crate::route_table::routes;
 
@@ -40,8 +41,7 @@ async fn every_write_route_remembers_its_key() {
         assert_eq!(send(id).await, first, "{id}");
         // The example of `/v1/commands` only reads.
         if id != "run_command" {
-            let (status, _, body) = ask(&at, "delete", &other_request(route), &key(id), "").await;
-            assert_eq!(status, 422, "{id} has forgotten its key: {body}");
+            expect(&at, ("delete", &other_request(route), &key(id), ""), 422, "").await;
         }
     }
 }
@@ -66,11 +66,7 @@ async fn writes_of_several_steps_are_applied_once() {
         ("post", import, "d", "member,score\nann,2\nann,3\n", 200, r#""merged":1"#),
         ("get", "/v1/leaderboards/cup", "d", "", 200, r#""score":5.0"#),
     ] {
-        let (found, _, response) = ask(&at, method, url, &key(text), body).await;
-        assert!(
-            found == status && response.contains(expected),
-            "{method} {url}: {found} {response}"
-        );
+        expect(&at, (method, url, &key(text), body), status, expected).await;
     }
 }
 
@@ -92,10 +88,6 @@ async fn a_request_with_a_key_is_applied_once() {
         (member, key("a"), r#"{"delta":3}"#, 422, "already used"),
         (member, String::new(), r#"{"delta":1}"#, 200, r#"{"score":3.0}"#),
     ] {
-        let (found, _, response) = ask(&at, "post", url, &headers, body).await;
-        assert!(
-            found == status && response.contains(expected),
-            "{headers}{body}: {found} {response}"
-        );
+        expect(&at, ("post", url, &headers, body), status, expected).await;
     }
 }

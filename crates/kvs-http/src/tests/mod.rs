@@ -1,6 +1,7 @@
-//! Tests the HTTP port over real sockets.
+//! Tests the HTTP port over real sockets. This module has the fixtures.
 
 mod api;
+mod basics;
 mod boards;
 mod connections;
 mod databases;
@@ -20,20 +21,21 @@ mod users;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt};
-use kvs::{Database, Kvs};
+use kvs::{ClusterConfig, Database, Kvs};
 use kvs_frontend::access::auth::Passwords;
 use kvs_frontend::access::tls::Tls;
+use kvs_frontend::access::token::TokenKeys;
 use kvs_frontend::access::users::{User, Users};
 use kvs_frontend::parse::secret::Secret;
 use kvs_frontend::port::command_line::{
-    CommandLine, CommandLineError, CommandLineSlot, CommandOutput, CommandUsage, Effect,
+    CommandLine, CommandLineError, CommandOutput, CommandUsage, Effect,
 };
 use kvs_frontend::status::Node;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -42,21 +44,10 @@ use crate::app::App;
 use crate::port::{Listening, listen};
 
 const CONNECTIONS_MAX: usize = 8;
-
-struct Fake {
-    ready: AtomicBool,
-}
-
-impl Node for Fake {
-    fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
-        let ready = self.ready.load(Ordering::SeqCst);
-        async move { ready.then_some(()).ok_or_else(|| "no majority".to_owned()) }.boxed()
-    }
-
-    fn ring(&self) -> BoxFuture<'_, Value> {
-        async { json!({ "state": "effective" }) }.boxed()
-    }
-}
+/// The key of read tokens.
+const KEY: &str = "0123456789abcdef0123456789abcdef";
+/// A Unix time in the year 2286.
+const LATER_S: u64 = 9_999_999_999;
 
 /// Stands in for the Redis port, and replies 0 to every command. `kvs-server` tests the real one.
 struct FakeCommands;
@@ -83,25 +74,61 @@ impl CommandLine for FakeCommands {
     }
 }
 
-/// Returns the state of an HTTP port on `node`, with a command line and metrics.
-fn app_with_commands(node: Arc<dyn Node>, archives: PathBuf) -> App {
+struct SingleNode(Kvs);
+
+impl Node for SingleNode {
+    fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
+        async { Ok(()) }.boxed()
+    }
+
+    fn ring(&self) -> BoxFuture<'_, Value> {
+        let quorum = json!({ "n": 1, "w": 1, "r": 1 });
+        async move { json!({ "state": "effective", "quorum": quorum, "members": [] }) }.boxed()
+    }
+
+    fn kvs(&self) -> Option<Kvs> {
+        Some(self.0.clone())
+    }
+}
+
+/// Returns the state of a port on `node`, with a command line and metrics.
+fn app_on(node: Arc<dyn Node>) -> App {
     crate::install_metrics().unwrap();
-    let command_line = CommandLineSlot::default();
-    command_line.get_or_init(|| Box::new(FakeCommands));
-    App::new(node, archives).with_command_line(command_line)
+    let app = App::new(node, PathBuf::new());
+    app.command_line.get_or_init(|| Box::new(FakeCommands));
+    app
 }
 
-async fn listening(node: Arc<dyn Node>, archives: PathBuf, passwords: Passwords) -> Listening {
-    let users = Users::from(passwords);
-    let app = app_with_commands(node, archives);
-    listen("127.0.0.1:0".parse().unwrap(), app, users, Tls::default(), CONNECTIONS_MAX).unwrap()
+/// Returns the state of a port on `kvs` that accepts the tokens of [`token`].
+fn app(kvs: &Kvs) -> App {
+    App { token_keys: TokenKeys::parse(KEY).unwrap(), ..app_on(Arc::new(SingleNode(kvs.clone()))) }
 }
 
-async fn start(password: Option<&str>) -> (Arc<Fake>, Listening) {
-    let node = Arc::new(Fake { ready: AtomicBool::new(true) });
-    let passwords = password.map(Secret::from).into();
-    let listening = listening(node.clone(), PathBuf::new(), passwords).await;
-    (node, listening)
+fn token(prefixes: &[&str], expires_s: u64) -> String {
+    let prefixes = prefixes.iter().map(|prefix| (*prefix).to_owned()).collect();
+    TokenKeys::parse(KEY).unwrap().issue(Database::ZERO, prefixes, expires_s).unwrap()
+}
+
+fn open_port(app: App, connections_max: usize) -> Listening {
+    listen("127.0.0.1:0".parse().unwrap(), app, Tls::default(), connections_max).unwrap()
+}
+
+fn serve(app: App, password: Option<&str>) -> Listening {
+    open_port(App { users: password.map(Secret::from).into(), ..app }, CONNECTIONS_MAX)
+}
+
+/// Starts a cluster of one node.
+async fn cluster() -> (TempDir, Kvs) {
+    let directory = tempfile::tempdir().unwrap();
+    let config = ClusterConfig::new(directory.path().join("data"), "127.0.0.1:0".parse().unwrap());
+    (directory, Kvs::cluster(config).await.unwrap())
+}
+
+/// Serves a cluster of one node, without a password.
+async fn node() -> (TempDir, Listening) {
+    let (directory, kvs) = cluster().await;
+    let app = App { archives: directory.path().join("archives").into(), ..app(&kvs) };
+    (directory, serve(app, None))
 }
 
 /// Sends bytes and returns the whole response.
@@ -114,80 +141,63 @@ async fn exchange(listening: &Listening, bytes: &[u8]) -> String {
     String::from_utf8(answer).unwrap()
 }
 
-/// Returns the status and body of a GET request for `path`.
-async fn get(listening: &Listening, path: &str, header: &str) -> (u16, String) {
-    let request = format!("GET {path} HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n{header}\r\n");
-    let answer = exchange(listening, request.as_bytes()).await;
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+/// Sends a request and returns the response's status, head and body.
+async fn ask(
+    at: &Listening,
+    method: &str,
+    url: &str,
+    more: &str,
+    body: &str,
+) -> (u16, String, String) {
+    let length = body.len();
+    let request = format!(
+        "{} {url} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{more}Content-Length: {length}\r\n\r\n{body}",
+        method.to_uppercase()
+    );
+    let answer = exchange(at, request.as_bytes()).await;
+    let (head, body) =
+        answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{method} {url}: {answer:?}"));
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    (status, body.to_owned())
+    let is_chunked = head.to_lowercase().contains("transfer-encoding: chunked");
+    (status, head.to_owned(), if is_chunked { unchunked(body) } else { body.to_owned() })
 }
 
-#[tokio::test]
-async fn health_checks_report_readiness() {
-    let (node, listening) = start(None).await;
-    assert_eq!(get(&listening, "/healthz", "").await, (200, "ok\n".into()));
-    assert_eq!(get(&listening, "/readyz", "").await, (200, "ready\n".into()));
-    node.ready.store(false, Ordering::SeqCst);
-    let unready = (503, r#"{"error":"no majority"}"#.into());
-    assert_eq!(get(&listening, "/readyz", "").await, unready);
-    assert_eq!(get(&listening, "/healthz", "").await.0, 200);
-    let ring = (200, r#"{"state":"effective"}"#.into());
-    assert_eq!(get(&listening, "/v1/ring", "").await, ring);
-    assert_eq!(get(&listening, "/nowhere", "").await.0, 404);
-}
-
-#[tokio::test]
-async fn the_ring_status_requires_the_password() {
-    let (_node, listening) = start(Some("secret")).await;
-    for (header, status) in [
-        ("", 401),
-        ("Authorization: Bearer wrong\r\n", 401),
-        ("Authorization: Bearer secret\r\n", 200),
-        ("Authorization: Basic YWRtaW46c2VjcmV0\r\n", 200),
-    ] {
-        assert_eq!(get(&listening, "/v1/ring", header).await.0, status, "{header}");
+fn unchunked(mut body: &str) -> String {
+    let mut whole = String::new();
+    while let Some((length, rest)) = body.split_once("\r\n") {
+        let (chunk, rest) = rest.split_at(usize::from_str_radix(length, 16).unwrap());
+        whole += chunk;
+        body = rest.trim_start_matches("\r\n");
     }
-    assert_eq!(get(&listening, "/healthz", "").await.0, 200);
-    assert_eq!(get(&listening, "/readyz", "").await.0, 200);
+    whole
 }
 
-#[tokio::test]
-async fn prometheus_reads_metrics() {
-    let (_node, listening) = start(None).await;
-    metrics::histogram!("kvs_ring_write_size_bytes").record(100.0);
-    let (status, metrics) = get(&listening, "/metrics", "").await;
-    assert_eq!(status, 200);
-    for line in [
-        "# HELP kvs_ring_write_size_bytes Size of a record write",
-        "# TYPE kvs_ring_write_size_bytes histogram",
-        "kvs_ring_write_size_bytes_bucket{le=\"256\"} ",
-    ] {
-        assert!(metrics.contains(line), "{line} is not in {metrics}");
+/// Sends a request, and asserts the status of the response and a part of its body.
+async fn expect(
+    at: &Listening,
+    (method, url, headers, body): (&str, &str, &str, &str),
+    status: u16,
+    part: &str,
+) {
+    let (found, _, response) = ask(at, method, url, headers, body).await;
+    let request = format!("{method} {url:.100} {headers}{body:.100}");
+    assert!(found == status && response.contains(part), "{request}: {found} {response}");
+}
+
+/// Sends a request, and returns the status and the JSON of the response, which is null without a body.
+async fn ask_json(at: &Listening, method: &str, url: &str, body: &str) -> (u16, Value) {
+    let (status, _, body) = ask(at, method, url, "", body).await;
+    (status, if body.is_empty() { Value::Null } else { serde_json::from_str(&body).unwrap() })
+}
+
+/// Runs a job, and returns its final status.
+async fn run_job(at: &Listening, request: &str) -> Value {
+    expect(at, ("post", "/v1/jobs", "", request), 202, "").await;
+    loop {
+        let (_, jobs) = ask_json(at, "get", "/v1/jobs", "").await;
+        if jobs["jobs"][0]["state"] != "running" {
+            return jobs["jobs"][0].clone();
+        }
+        tokio::task::yield_now().await;
     }
-}
-
-#[tokio::test]
-async fn garbage_is_refused_and_others_are_served() {
-    let (_node, listening) = start(None).await;
-    let mut half = TcpStream::connect(listening.address()).await.unwrap();
-    half.write_all(b"GET /readyz HTTP/1.1\r\nHo").await.unwrap();
-    let long = format!("GET /{} HTTP/1.1\r\n\r\n", "a".repeat(1 << 20));
-    for bytes in [&b"\x16\x03\x01\x00\xff"[..], b"*1\r\n$4\r\nPING\r\n\r\n", long.as_bytes()] {
-        let answer = exchange(&listening, bytes).await;
-        assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 4"), "{answer}");
-        assert_eq!(get(&listening, "/healthz", "").await.0, 200);
-    }
-    let post =
-        "POST /v1/ring HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
-    assert!(exchange(&listening, post.as_bytes()).await.starts_with("HTTP/1.1 405"));
-}
-
-#[tokio::test]
-async fn stopping_closes_the_port() {
-    let (_node, listening) = start(None).await;
-    let address = listening.address();
-    assert_eq!(get(&listening, "/healthz", "").await.0, 200);
-    listening.stop().await;
-    assert!(TcpStream::connect(address).await.is_err());
 }

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::api::ask;
 use super::schema::{assert_documented, items, resolve, validate};
-use super::tokens::{app, serve};
 use super::*;
 use crate::openapi::document;
 use crate::route_table::routes;

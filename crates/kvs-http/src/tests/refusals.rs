@@ -2,7 +2,6 @@
 
 use futures_util::future::join_all;
 
-use super::api::{ask, job_ended, node};
 use super::*;
 use crate::route_table;
 
@@ -18,18 +17,16 @@ async fn with_etag(at: &Listening, url: &str, name: &str) -> String {
 
 #[tokio::test]
 async fn no_route_ignores_a_part_of_the_request() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     for route in route_table::routes() {
         let (method, body) = (route.method, route.example.body);
         let url = route.example.url.split('?').next().unwrap();
-        let (status, _, error) = ask(&at, method, &format!("{url}?typo=1"), "", body).await;
-        assert!(status == 400 && error.contains("typo"), "{method} {url}: {error}");
+        expect(&at, (method, &format!("{url}?typo=1"), "", body), 400, "typo").await;
         if method == "get" {
             continue;
         }
-        let (status, _, error) =
-            ask(&at, method, url, "Content-Range: bytes 1-2/3\r\n", body).await;
-        assert!(status == 400 && error.contains("Content-Range"), "{method} {url}: {error}");
+        let partial = "Content-Range: bytes 1-2/3\r\n";
+        expect(&at, (method, url, partial, body), 400, "Content-Range").await;
         let status = ask(&at, method, url, "If-Match: \"x\"\r\n", body).await.0;
         assert!(
             status == 412 || route.accepts.preconditions && status == 404,
@@ -51,7 +48,7 @@ async fn no_route_ignores_a_part_of_the_request() {
 
 #[tokio::test]
 async fn preconditions_are_evaluated() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     let (absent, present) = ("If-None-Match: *\r\n", "If-Match: *\r\n");
     for url in [FILE, ARCHIVE, "/v1/registers/r"] {
         assert_eq!(ask(&at, "put", url, present, "zero").await.0, 412, "{url}");
@@ -67,24 +64,18 @@ async fn preconditions_are_evaluated() {
         assert_eq!(ask(&at, "put", url, &stale, "new").await.0, 201, "{url}");
         for header in [&stale, "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT\r\n"] {
             for method in ["get", "put", "delete"] {
-                assert_eq!(
-                    ask(&at, method, url, header, "").await.0,
-                    412,
-                    "{method} {url} {header}"
-                );
+                expect(&at, (method, url, header, ""), 412, "").await;
             }
         }
         assert_eq!(ask(&at, "get", url, &cached, "").await.2, "new");
-        assert_eq!(
-            ask(&at, "delete", url, &with_etag(&at, url, "If-Match").await, "").await.0,
-            204
-        );
+        let current = with_etag(&at, url, "If-Match").await;
+        expect(&at, ("delete", url, &current, ""), 204, "").await;
     }
 }
 
 #[tokio::test]
 async fn one_of_several_conditional_writers_wins() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     for (url, method, creates) in [
         (FILE, "put", true),
         (FILE, "put", false),
@@ -106,31 +97,25 @@ async fn one_of_several_conditional_writers_wins() {
 
 #[tokio::test]
 async fn a_save_replaces_an_archive_only_when_asked() {
-    let (_folder, at) = node().await;
+    let (_directory, at) = node().await;
     assert_eq!(ask(&at, "put", ARCHIVE, "", "monday").await.0, 201);
-    assert_eq!(
-        ask(&at, "post", "/v1/jobs", "", r#"{"job":"save","archive":"a.zip"}"#).await.0,
-        409
-    );
+    expect(&at, ("post", "/v1/jobs", "", r#"{"job":"save","archive":"a.zip"}"#), 409, "").await;
     assert_eq!(ask(&at, "get", ARCHIVE, "", "").await.2, "monday");
     let old = with_etag(&at, ARCHIVE, "If-Match").await;
     let replace = r#"{"job":"save","archive":"a.zip","replace":true}"#;
-    assert_eq!(ask(&at, "post", "/v1/jobs", "", replace).await.0, 202);
-    assert_eq!(job_ended(&at).await["state"], "done");
+    assert_eq!(run_job(&at, replace).await["state"], "done");
     assert_ne!(with_etag(&at, ARCHIVE, "If-Match").await, old);
 }
 
 #[tokio::test]
 async fn a_load_job_takes_a_name_or_a_prefix() {
-    let (_folder, at) = node().await;
-    let start = async |body: &str| ask(&at, "post", "/v1/jobs", "", body).await.0;
-    assert_eq!(start(r#"{"job":"save","archive":"a.zip"}"#).await, 202);
-    assert_eq!(job_ended(&at).await["state"], "done");
+    let (_directory, at) = node().await;
+    assert_eq!(run_job(&at, r#"{"job":"save","archive":"a.zip"}"#).await["state"], "done");
     let load = |options: &str| format!(r#"{{"job":"load","archive":"a.zip",{options}}}"#);
     for wrong in [r#""name":"a","prefix":"a""#, r#""db":1"#, r#""online":true"#] {
-        assert_eq!(start(&load(wrong)).await, 400, "{wrong}");
+        expect(&at, ("post", "/v1/jobs", "", &load(wrong)), 400, "").await;
     }
-    assert_eq!(start(&load(r#""name":"a","db":1,"replace":true"#)).await, 202);
-    let error = job_ended(&at).await["error"].to_string();
+    let error =
+        run_job(&at, &load(r#""name":"a","db":1,"replace":true"#)).await["error"].to_string();
     assert!(error.contains("has no key named") && error.contains("database 1"), "{error}");
 }

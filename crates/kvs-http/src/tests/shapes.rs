@@ -1,22 +1,14 @@
 //! HTTP reads and writes the values of Rust types as JSON.
 
 use kvs::board::{Column, Rules};
-use kvs::{ClusterConfig, Kvs};
 
-use super::api::{SingleNode, ask};
 use super::*;
 
 #[tokio::test]
 async fn typed_entities_are_json() {
-    let directory = tempfile::tempdir().unwrap();
-    let config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
-    let kvs = Kvs::cluster(config).await.unwrap();
-    let node = Arc::new(SingleNode(kvs.clone()));
-    let at = listening(node, PathBuf::new(), Passwords::default()).await;
-    let send = async |method: &str, url: &str, body: &str| {
-        let (status, _, body) = ask(&at, method, url, "", body).await;
-        (status, serde_json::from_str::<Value>(&body).unwrap())
-    };
+    let (_directory, kvs) = cluster().await;
+    let at = serve(app(&kvs), None);
+    let send = async |method: &str, url: &str, body: &str| ask_json(&at, method, url, body).await;
 
     kvs.feed::<(u8, u8)>("scores").add(&(0, 0)).await.unwrap();
     assert_eq!(send("post", "/v1/feeds/scores", "[3, 0]").await.0, 201);

@@ -1,8 +1,6 @@
 //! `/v1/tables`.
 
-use serde_json::json;
-
-use super::api::{ask, node};
+use super::*;
 
 #[tokio::test]
 async fn a_range_that_is_compared_as_strings_gets_a_warning() {

@@ -1,15 +1,11 @@
 //! `/v1/timelines` and `/v1/merge`.
 
-use super::api::{ask, node};
 use super::*;
 
 #[tokio::test]
 async fn cursors_page_through_a_timeline_and_mark_it() {
-    let (_dir, at) = node().await;
-    let call = async |method, url: &str, body: &str| {
-        let (status, _, body) = ask(&at, method, url, "", body).await;
-        (status, serde_json::from_str(&body).unwrap_or(Value::Null))
-    };
+    let (_directory, at) = node().await;
+    let call = async |method: &str, url: &str, body: &str| ask_json(&at, method, url, body).await;
     call("post", "/v1/timelines/home/following", r#"{"feeds":["a/1","b"]}"#).await;
     call("post", "/v1/feeds/a%2F1", "one").await;
     call("post", "/v1/feeds/b", "two").await;

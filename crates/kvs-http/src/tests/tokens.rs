@@ -1,32 +1,9 @@
 //! Read tokens and CORS.
 
-use kvs::Database;
-use kvs_frontend::access::token::TokenKeys;
-
-use super::api::{SingleNode, ask};
 use super::*;
 
-const KEY: &str = "0123456789abcdef0123456789abcdef";
 const ORIGIN: &str = "Origin: https://example.org\r\n";
 const ALLOWED: &str = "access-control-allow-origin: *";
-/// A Unix time in the year 2286.
-pub(super) const LATER_S: u64 = 9_999_999_999;
-
-/// Returns an app that accepts the tokens of [`token`].
-pub(super) fn app(kvs: &Kvs) -> App {
-    app_with_commands(Arc::new(SingleNode(kvs.clone())), PathBuf::new())
-        .with_token_keys(TokenKeys::parse(KEY).unwrap())
-}
-
-pub(super) fn token(prefixes: &[&str], expires_s: u64) -> String {
-    let prefixes = prefixes.iter().map(|prefix| (*prefix).to_owned()).collect();
-    TokenKeys::parse(KEY).unwrap().issue(Database::ZERO, prefixes, expires_s).unwrap()
-}
-
-pub(super) fn serve(app: App, password: Option<&str>) -> Listening {
-    let (address, passwords) = ("127.0.0.1:0".parse().unwrap(), password.map(Secret::from).into());
-    listen(address, app, passwords, Tls::default(), CONNECTIONS_MAX).unwrap()
-}
 
 #[tokio::test]
 async fn a_token_allows_only_reads_of_its_names() {
@@ -103,8 +80,7 @@ async fn a_token_covers_only_its_own_database() {
         ("/v1/records/a?db=1&", [403, 400]),
     ] {
         for (token, status) in tokens.iter().zip(statuses) {
-            let (found, _, body) = ask(&at, "get", &format!("{url}token={token}"), "", "").await;
-            assert_eq!(found, status, "{url}: {body}");
+            expect(&at, ("get", &format!("{url}token={token}"), "", ""), status, "").await;
         }
     }
 }

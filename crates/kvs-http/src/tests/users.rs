@@ -2,10 +2,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kvs::Database;
 use kvs_frontend::access::users::Right;
 
-use super::api::{SingleNode, ask};
 use super::*;
 use crate::route::{Needs, Route};
 use crate::route_table;
@@ -27,10 +25,7 @@ const FOR_EVERY_USER: &[&str] = &[
 
 fn serve(kvs: &Kvs, passwords: Passwords) -> (Users, Listening) {
     let users = Users::from(passwords);
-    let app = app_with_commands(Arc::new(SingleNode(kvs.clone())), PathBuf::new());
-    let at =
-        listen("127.0.0.1:0".parse().unwrap(), app, users.clone(), Tls::default(), 64).unwrap();
-    (users, at)
+    (users.clone(), open_port(App { users, ..app(kvs) }, 64))
 }
 
 fn login(credentials: &str) -> String {
@@ -190,8 +185,7 @@ async fn the_password_files_work_under_every_name_but_that_of_a_user() {
         ("default:some", "/v1/archives/old.zip", 403, "password hashes"),
         ("app:pw", "/metrics", 200, ""),
     ] {
-        let (found, _, body) = ask(&at, "get", url, &login(credentials), "").await;
-        assert!(found == status && body.contains(part), "{credentials} {url}: {found} {body}");
+        expect(&at, ("get", url, &login(credentials), ""), status, part).await;
     }
 }
 
@@ -241,8 +235,7 @@ async fn removing_a_password_ends_only_its_event_streams() {
 #[tokio::test]
 async fn a_guesser_does_not_keep_the_connection_that_a_client_needs() {
     let users = Users::from(Passwords::from(Some(Secret::from("pw"))));
-    let app = app_with_commands(Arc::new(SingleNode(Kvs::memory())), PathBuf::new());
-    let at = listen("127.0.0.1:0".parse().unwrap(), app, users.clone(), Tls::default(), 1).unwrap();
+    let at = open_port(App { users: users.clone(), ..app(&Kvs::memory()) }, 1);
     let wrong = login("default:guess");
     let attempts = || users.refusals().newest(1).first().map_or(0, |entry| entry.count);
     // Guesses that hang up build a backlog, so that the last one has to wait for its reply.
