@@ -1,4 +1,4 @@
-//! What a front end asks of its cluster before it uses a feature.
+//! Checks whether the cluster supports a feature yet.
 
 use kvs::{DbaError, Kvs};
 

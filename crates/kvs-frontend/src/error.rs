@@ -7,7 +7,7 @@ use std::io::{self, Write};
 
 use kvs::board::{BoardError, BoardRefusal};
 use kvs::client::ClientError;
-use kvs::{DbaError, FileError, LeaderboardError, Outcome, TableError};
+use kvs::{DbaError, FileError, Outcome};
 
 /// The result of a command.
 pub type Result<T = (), E = Failure> = std::result::Result<T, E>;
@@ -67,7 +67,7 @@ impl Failure {
     /// Returns a converter for errors from reading strings out of the entity `name`, which may hold another type.
     pub fn reading<E: Into<kvs::Error>>(kind: &str, name: &str) -> impl FnOnce(E) -> Self {
         move |error| {
-            let error = error.into();
+            let error: kvs::Error = error.into();
             not_strings(kind, name, &error).map_or_else(|| error.into(), Self::NotStrings)
         }
     }
@@ -111,7 +111,7 @@ impl fmt::Display for Failure {
             | Self::Incomplete { what, .. }
             | Self::Input { what, .. } => f.write_str(what),
             Self::Server(error @ ClientError::Password { .. }) => {
-                write!(f, "{error} (see --password-file and --user)")
+                write!(f, "{error} (the kvs command takes --password-file and --user)")
             }
             Self::Server(error @ ClientError::Refused { address, reply })
                 if error.is_unknown_command() =>
@@ -144,9 +144,9 @@ impl StdError for Failure {
     }
 }
 
-impl From<kvs::Error> for Failure {
-    fn from(error: kvs::Error) -> Self {
-        match error {
+impl<E: Into<kvs::Error>> From<E> for Failure {
+    fn from(error: E) -> Self {
+        match error.into() {
             kvs::Error::File(error @ FileError::NotFound { .. }) => {
                 Self::NotFound(error.to_string())
             }
@@ -166,43 +166,8 @@ impl From<kvs::Error> for Failure {
     }
 }
 
-impl From<DbaError> for Failure {
-    fn from(error: DbaError) -> Self {
-        Self::Store(error.into())
-    }
-}
-
-impl From<LeaderboardError> for Failure {
-    fn from(error: LeaderboardError) -> Self {
-        kvs::Error::from(error).into()
-    }
-}
-
-impl From<BoardError> for Failure {
-    fn from(error: BoardError) -> Self {
-        kvs::Error::from(error).into()
-    }
-}
-
-impl From<TableError> for Failure {
-    fn from(error: TableError) -> Self {
-        kvs::Error::from(error).into()
-    }
-}
-
-impl From<ClientError> for Failure {
-    fn from(error: ClientError) -> Self {
-        Self::Server(error)
-    }
-}
-
-impl From<FileError> for Failure {
-    fn from(error: FileError) -> Self {
-        kvs::Error::from(error).into()
-    }
-}
-
 /// Returns a message that names the entity, if `error` says that a value in it could not be decoded as a string.
+#[doc(hidden)]
 pub fn not_strings(kind: &str, name: &str, error: &kvs::Error) -> Option<String> {
     match error {
         kvs::Error::Dba(DbaError::Decode { what, detail }) if *what == type_name::<String>() => {
@@ -213,6 +178,7 @@ pub fn not_strings(kind: &str, name: &str, error: &kvs::Error) -> Option<String>
 }
 
 /// Prints a note on stderr, for example about how ambiguous input was interpreted.
+#[doc(hidden)]
 pub fn note(note: &str, json: bool) {
     // A failure to write to stderr cannot be reported anywhere.
     let _ = match json {
@@ -222,6 +188,7 @@ pub fn note(note: &str, json: bool) {
 }
 
 /// Formats an error and its causes as one line, skipping causes that the text already contains.
+#[doc(hidden)]
 pub fn one_line(error: &dyn StdError) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -236,6 +203,7 @@ pub fn one_line(error: &dyn StdError) -> String {
 }
 
 /// Joins the lines of `text` with spaces.
+#[doc(hidden)]
 pub fn join_lines(text: &str) -> String {
     text.lines().map(str::trim).collect::<Vec<_>>().join(" ")
 }

@@ -50,6 +50,9 @@ impl Security {
 
     /// Makes the HTTP port accept the read tokens that one of `keys` has signed. A second key allows a rotation.
     ///
+    /// `jsonwebtoken` has one cryptography provider per process. If none is set, this installs one that supports only
+    /// HS256, so a program that uses that crate itself should install its own first.
+    ///
     /// # Errors
     /// Rejects more than two keys, and a key that is shorter than 32 bytes.
     pub fn token_keys(self, keys: &[&str]) -> Result<Self, ServeError> {

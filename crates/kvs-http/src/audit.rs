@@ -87,7 +87,8 @@ impl Drop for Line {
     fn drop(&mut self) {
         let Requested { from, method, uri } = &self.request;
         tracing::info!(
-            target: "kvs::http::audit", // A string is quoted, so it can't imitate other fields.
+            target: "kvs::http::audit",
+            // A string is quoted, so it can't imitate other fields.
             user = self.user.as_str(),
             %from,
             %method,

@@ -164,7 +164,8 @@ impl Jobs {
         match &error {
             Some(error) => tracing::warn!(target: TARGET, id, ?state, %error, "job finished"),
             None => tracing::info!(
-                target: TARGET, id,
+                target: TARGET,
+                id,
                 ?state,
                 users = job.users.map(tracing::field::debug),
                 "job finished"

@@ -82,7 +82,8 @@ impl Pool {
         }
         if self.warnings.admit().is_some() {
             tracing::warn!(
-                target: "kvs::http::listener", "HTTP clients are waiting for a free connection; see --http-max-connections"
+                target: "kvs::http::listener",
+                "HTTP clients are waiting for a free connection; raise `max_connections` (kvs serve --http-max-connections)"
             );
         }
         self.is_exhausted.store(true, Ordering::Relaxed);

@@ -149,11 +149,14 @@ impl Parameters {
 
     /// Reads the `limit` parameter.
     pub(super) fn limit(&mut self) -> Result<usize, ApiError> {
+        self.limit_up_to(LIMIT_MAX)
+    }
+
+    /// Reads the `limit` parameter of a route with a lower maximum.
+    pub(super) fn limit_up_to(&mut self, max: usize) -> Result<usize, ApiError> {
         match self.parse("limit")?.unwrap_or(LIMIT_DEFAULT) {
-            limit if limit <= LIMIT_MAX => Ok(limit),
-            limit => {
-                Err(ApiError::bad_request(format!("limit={limit}: the maximum is {LIMIT_MAX}")))
-            }
+            limit if limit <= max => Ok(limit),
+            limit => Err(ApiError::bad_request(format!("limit={limit}: the maximum is {max}"))),
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Error and success responses. Each success type [describes](Describe) its status, headers and body.
 
-use std::borrow::Cow;
 use std::fmt::Display;
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -17,10 +16,9 @@ use kvs::{
 };
 use kvs_frontend::error::{Failure, not_strings, one_line};
 use kvs_frontend::types::typed_values;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::openapi::{RefOr, Schema};
-use utoipa::{PartialSchema, ToSchema};
+use utoipa::ToSchema;
 
 pub(super) use super::json::Json;
 use super::operation::{Content, Describe, Operation};
@@ -369,37 +367,6 @@ impl<D: Describe> Describe for Streamed<D> {
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(value_type = Object)]
 pub(super) struct JsonObject(pub(super) Box<RawValue>);
-
-/// A body that is built for all front ends, and has the schema of `S`. The route test compares the two, field by field.
-pub(super) struct Shaped<S, T>(T, PhantomData<S>);
-
-impl<S, T> From<T> for Shaped<S, T> {
-    fn from(body: T) -> Self {
-        Self(body, PhantomData)
-    }
-}
-
-impl<S, T: Serialize> Serialize for Shaped<S, T> {
-    fn serialize<W: Serializer>(&self, serializer: W) -> Result<W::Ok, W::Error> {
-        self.0.serialize(serializer)
-    }
-}
-
-impl<S: ToSchema, T> PartialSchema for Shaped<S, T> {
-    fn schema() -> RefOr<Schema> {
-        S::schema()
-    }
-}
-
-impl<S: ToSchema, T> ToSchema for Shaped<S, T> {
-    fn name() -> Cow<'static, str> {
-        S::name()
-    }
-
-    fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
-        S::schemas(schemas);
-    }
-}
 
 /// Reads up to `limit` items or [`PAGE_BYTES_MAX`] bytes. Also returns the first item of the next page, if any.
 pub(super) async fn page<T, E>(

@@ -40,7 +40,9 @@ struct Claims {
 /// Why a token was refused. The messages never quote the token.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    #[error("this server accepts no read tokens; start it with --token-key-file")]
+    #[error(
+        "this server accepts no read tokens, because it has no token keys (kvs serve --token-key-file)"
+    )]
     NoKeys,
     #[error("the token must be a JWT that is signed with HS256")]
     Malformed,

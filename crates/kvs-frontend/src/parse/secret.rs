@@ -1,6 +1,5 @@
 //! Reads passwords and keys from files.
 
-#[cfg(feature = "server")]
 use std::fmt;
 use std::path::Path;
 
@@ -40,11 +39,9 @@ fn non_empty<'a, T: AsRef<[u8]> + ?Sized>(secret: &'a T, path: &Path, flag: &str
 }
 
 /// A password or key. Its `Debug` output is redacted.
-#[cfg(feature = "server")]
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Vec<u8>);
 
-#[cfg(feature = "server")]
 impl Secret {
     /// Reads a key of arbitrary bytes from `path`, removing surrounding whitespace and a byte-order mark.
     ///
@@ -67,28 +64,25 @@ impl Secret {
 }
 
 /// Compares two secrets. The timing reveals only their lengths.
-#[cfg(feature = "server")]
 pub(crate) fn constant_time_eq(one: &[u8], other: &[u8]) -> bool {
     let pairs = one.iter().zip(other);
     let difference = pairs.fold(0, |difference, (a, b)| std::hint::black_box(difference | (a ^ b)));
     one.len() == other.len() && difference == 0
 }
 
-#[cfg(feature = "server")]
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret(…)")
     }
 }
 
-#[cfg(feature = "server")]
 impl From<&str> for Secret {
     fn from(text: &str) -> Self {
         Self(text.into())
     }
 }
 
-#[cfg(all(test, feature = "server"))]
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -1,4 +1,4 @@
-//! What serving a port takes, whatever its protocol.
+//! The parts of a port that are independent of its protocol.
 //!
 //! - [`Shared`]: the state that the ports of one node share.
 //! - [`command_line`]: runs Redis commands for the HTTP port. [`shutdown`]: the signal to stop serving.

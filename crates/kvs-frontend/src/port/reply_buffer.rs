@@ -71,7 +71,7 @@ impl Drop for Charge {
 pub enum Overflow {
     /// A retry would fail too.
     #[error(
-        "the reply would exceed {limit} bytes, the limit for this node's --memory; ask for less at a time"
+        "the reply would exceed {limit} bytes, the limit for this node's memory budget (kvs serve --memory); ask for less at a time"
     )]
     TooLarge { limit: usize },
     /// A retry may succeed.

@@ -169,9 +169,9 @@ impl Backups {
         Self { kvs, schedule, newest: Arc::default(), restored_ms: Arc::default() }
     }
 
-    /// Returns the time, by the ring's clock if there is a ring.
+    /// Returns the store's time.
     pub fn now_ms(&self) -> u64 {
-        self.kvs.node().map_or_else(kvs::env::Env::system, |node| node.env().clone()).clock.now_ms()
+        self.kvs.now_ms()
     }
 
     /// Returns when the next attempt is due, given the restores that this node has seen.

@@ -64,10 +64,7 @@ impl Node for Startup {
     }
 
     fn ring(&self) -> BoxFuture<'_, Value> {
-        match self.member.get() {
-            Some(member) => member.ring(),
-            None => async { Value::Null }.boxed(),
-        }
+        self.member.get().map_or_else(|| ready(Value::Null).boxed(), Member::ring)
     }
 }
 

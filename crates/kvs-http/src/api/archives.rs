@@ -11,9 +11,9 @@ use axum::extract::State;
 use axum::http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderMap, StatusCode};
 use futures_util::StreamExt;
+use kvs::Condition;
 use kvs::env::{blocking, private};
 use kvs::file::{Draft, source};
-use kvs::{Condition, ReserveGuard};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -103,25 +103,19 @@ pub(super) async fn lock(path: PathBuf) -> Result<(Draft, File, Option<Validator
 
 /// Lists the archives and their sizes.
 async fn list(State(app): State<App>) -> ApiResult<Json<ArchiveList>> {
-    let archives = blocking(move || {
+    let mut archives: Vec<ArchiveEntry> = blocking(move || {
         // A missing directory means that there are no archives.
         let files = fs::read_dir(&*app.archives).into_iter().flatten().flatten();
         let archives = files.filter_map(|file| {
             let (name, metadata) = (file.file_name().into_string().ok()?, file.metadata().ok()?);
             path(&app.archives, &name).ok().filter(|_| metadata.is_file())?;
-            Some((name, metadata.len(), modified_ms(&metadata)?))
+            Some(ArchiveEntry { modified_ms: modified_ms(&metadata)?, name, size: metadata.len() })
         });
-        let mut archives: Vec<_> = archives.take(ARCHIVES_MAX).collect();
-        archives.sort();
-        archives
+        archives.take(ARCHIVES_MAX).collect()
     })
     .await;
-    let archives = archives.into_iter().map(|(name, size, modified_ms)| ArchiveEntry {
-        modified_ms,
-        name,
-        size,
-    });
-    Ok(Json(ArchiveList { archives: archives.collect() }))
+    archives.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(Json(ArchiveList { archives }))
 }
 
 /// Downloads an archive.
@@ -170,18 +164,7 @@ async fn put(
     body: Body,
 ) -> ApiResult<Created<Uploaded>> {
     let path = path(&app.archives, &name)?;
-    let size = receive(transfer, path, preconditions, body, kvs.reserve_guard().await?).await?;
-    Ok(Created(Uploaded { size }))
-}
-
-async fn receive(
-    transfer: Transfer,
-    path: PathBuf,
-    preconditions: Preconditions,
-    body: Body,
-    reserve: ReserveGuard,
-) -> Result<u64, ApiError> {
-    let failed = failed(&path);
+    let (reserve, failed) = (kvs.reserve_guard().await?, failed(&path));
     let (mut draft, file, current) = lock(path).await?;
     let mut file = reserve.guard(file);
     preconditions.check_write(current.as_ref())?;
@@ -200,7 +183,7 @@ async fn receive(
         .map_err(&failed)?;
     }
     blocking(move || draft.keep(&file.into_inner())).await.map_err(&failed)?;
-    Ok(size)
+    Ok(Created(Uploaded { size }))
 }
 
 /// Deletes an archive.

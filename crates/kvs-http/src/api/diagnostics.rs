@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use crate::app::App;
 use crate::auth::Caller;
 use crate::request::{Parameters, Store};
-use crate::response::{ApiError, ApiResult, Json};
+use crate::response::{ApiResult, Json};
 use crate::route::{Needs, Parameter, Route};
 
 const LIMIT: Parameter =
@@ -66,31 +66,24 @@ async fn hot_keys(
     State(app): State<App>,
     Store(kvs): Store,
     Caller(user): Caller,
-    parameters: Parameters,
+    mut parameters: Parameters,
 ) -> ApiResult<Json<HotKeys>> {
-    Ok(Json(app.diagnostics.hot_keys(&kvs, &user, limit(parameters)?).await))
+    Ok(Json(app.diagnostics.hot_keys(&kvs, &user, parameters.limit_up_to(KEYS_MAX)?).await))
 }
 
 async fn big_keys(
     State(app): State<App>,
     Store(kvs): Store,
     Caller(user): Caller,
-    parameters: Parameters,
+    mut parameters: Parameters,
 ) -> ApiResult<Json<BigKeys>> {
-    Ok(Json(app.diagnostics.big_keys(&kvs, &user, limit(parameters)?).await))
+    Ok(Json(app.diagnostics.big_keys(&kvs, &user, parameters.limit_up_to(KEYS_MAX)?).await))
 }
 
 async fn slow_commands(
     State(app): State<App>,
     Store(kvs): Store,
-    parameters: Parameters,
+    mut parameters: Parameters,
 ) -> ApiResult<Json<SlowCommands>> {
-    Ok(Json(app.diagnostics.slow_commands(&kvs, limit(parameters)?).await))
-}
-
-fn limit(mut parameters: Parameters) -> Result<usize, ApiError> {
-    match parameters.limit()? {
-        limit if limit <= KEYS_MAX => Ok(limit),
-        limit => Err(ApiError::bad_request(format!("limit={limit}: the maximum is {KEYS_MAX}"))),
-    }
+    Ok(Json(app.diagnostics.slow_commands(&kvs, parameters.limit_up_to(KEYS_MAX)?).await))
 }

@@ -222,20 +222,13 @@ async fn import(
 }
 
 fn read_options(parameters: &mut Parameters) -> Result<ReadOptions, String> {
+    let (date_order, decimal) = (parameters.take("date_order"), parameters.take("decimal"));
     let types =
         std::iter::from_fn(|| parameters.take("type")).map(|text| columns::declaration(&text));
     Ok(ReadOptions {
         types: types.collect::<Result<_, _>>()?,
-        date_order: parameters
-            .take("date_order")
-            .as_deref()
-            .map(columns::date_order)
-            .transpose()?,
-        decimal_mark: parameters
-            .take("decimal")
-            .as_deref()
-            .map(columns::decimal_mark)
-            .transpose()?,
+        date_order: date_order.as_deref().map(columns::date_order).transpose()?,
+        decimal_mark: decimal.as_deref().map(columns::decimal_mark).transpose()?,
         nulls: parameters.take("null").into_iter().collect(),
         records: parameters.take("records"),
     })

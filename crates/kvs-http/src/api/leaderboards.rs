@@ -23,9 +23,9 @@ struct LeaderboardEntry {
     score: f64,
 }
 
-impl From<Standing<Value>> for LeaderboardEntry {
-    fn from(Standing { rank, member, score }: Standing<Value>) -> Self {
-        Self { member, rank, score }
+impl LeaderboardEntry {
+    fn new(Standing { rank, member, score }: Standing<Value>, as_string: bool) -> Self {
+        Self { member: if as_string { to_text(member).into() } else { member }, rank, score }
     }
 }
 
@@ -68,10 +68,7 @@ async fn list(
     let standings = standings.map_err(ApiError::reading("leaderboard", &board))?;
     let page = page(standings, limit, |standing| standing.member.to_string().len()).await;
     let (standings, next) = page.map_err(ApiError::reading("leaderboard", &board))?;
-    let quoted = |it: Standing<Value>| Standing { member: to_text(it.member).into(), ..it };
-    let standings =
-        if as_strings { standings.into_iter().map(quoted).collect() } else { standings };
-    let standings = standings.into_iter().map(LeaderboardEntry::from).collect();
+    let standings = standings.into_iter().map(|it| LeaderboardEntry::new(it, as_strings)).collect();
     Ok(Json(LeaderboardPage { next: next.map(|standing| standing.rank), standings }))
 }
 
@@ -86,7 +83,8 @@ async fn get(
     if standings.is_empty() {
         return Err(missing(&board, &member));
     }
-    Ok(Json(Neighbours { standings: standings.into_iter().map(Into::into).collect() }))
+    let standings = standings.into_iter().map(|it| LeaderboardEntry::new(it, false)).collect();
+    Ok(Json(Neighbours { standings }))
 }
 
 /// The score of a member.

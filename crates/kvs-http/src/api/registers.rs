@@ -37,12 +37,8 @@ async fn put(
             return Err(ApiError::bad_request("keep_expiry and for cannot be used together"));
         }
     };
-    match kvs
-        .register(&*name)
-        .with(options)
-        .set_until(&Raw(value.into()), condition, expiry)
-        .await?
-    {
+    let register = kvs.register(&*name).with(options);
+    match register.set_until(&Raw(value.into()), condition, expiry).await? {
         true => Ok(NoContent),
         false => Err(preconditions::failed()),
     }

@@ -7,17 +7,16 @@ use kvs::Kvs;
 use kvs::cluster::{Change, Layout, Node, ProposeError, Quorum};
 use kvs_frontend::status::ring_plan::RingPlan;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::schemas::RingView;
+use super::schemas::{RingView, Shaped};
 use crate::app::App;
 use crate::request::{JsonBody, Parameters, Path, Store};
-use crate::response::{ApiError, ApiResult, Json, NoContent, Shaped};
+use crate::response::{ApiError, ApiResult, Json, NoContent};
 use crate::route::{Needs, Parameter, Route};
 
 /// Returns this node's view of the ring.
-async fn status(State(app): State<App>) -> ApiResult<Json<Shaped<RingView, Value>>> {
+async fn status(State(app): State<App>) -> ApiResult<Json<Shaped<RingView>>> {
     Ok(Json(app.node.ring().await.into()))
 }
 

@@ -18,12 +18,12 @@ use serde_json::{Value, json};
 use utoipa::ToSchema;
 
 use super::replies::AddedOne;
-use super::schemas::TableInfo;
+use super::schemas::{Shaped, TableInfo};
 use crate::app::App;
 use crate::cursor::Cursor;
 use crate::operation::{Describe, Operation};
 use crate::request::{FullBody, JsonBody, Parameters, Path, Store, WriteOptions};
-use crate::response::{ApiError, ApiResult, Json, JsonObject, NoContent, Shaped, Upserted};
+use crate::response::{ApiError, ApiResult, Json, JsonObject, NoContent, Upserted};
 use crate::route::{Parameter, Route};
 
 /// A page of a table.
@@ -112,10 +112,7 @@ async fn create(
 }
 
 /// Returns the record counts, the indexes and the column types of a table.
-async fn info(
-    Store(kvs): Store,
-    Path(name): Path<String>,
-) -> ApiResult<Json<Shaped<TableInfo, Value>>> {
+async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult<Json<Shaped<TableInfo>>> {
     let table = table(&kvs, &name);
     let (info, columns) = (table.info().await?, columns(&table).await?);
     Ok(Json(json!(describe(&info, &columns)).into()))

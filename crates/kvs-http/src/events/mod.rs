@@ -76,7 +76,7 @@ impl Streams {
             counter!("kvs_http_streams_refused_total").increment(1);
             let limit = self.limit;
             return Err(unavailable(format!(
-                "the limit of {limit} streams is reached (--http-max-streams); retry at another node"
+                "the limit of {limit} streams is reached (`max_streams`, or kvs serve --http-max-streams); retry at another node"
             )));
         };
         if watchdog::has_left(&kvs) {

@@ -134,7 +134,8 @@ impl Refusals {
         let lines = if refusal.user == NO_USER { &self.no_user_lines } else { &self.other_lines };
         let Some(suppressed) = lines.admit() else { return };
         tracing::warn!(
-            target: TARGET, port = refusal.context.port(),
+            target: TARGET,
+            port = refusal.context.port(),
             from = refusal.from.map(tracing::field::display),
             user = refusal.user.as_str(),
             reason = refusal.reason.name(),
@@ -149,7 +150,8 @@ impl Refusals {
         metrics::counter!("kvs_authentication_failures_total").increment(1);
         if let Some(suppressed) = self.login_lines.admit() {
             tracing::warn!(
-                target: TARGET, port = refusal.context.port(),
+                target: TARGET,
+                port = refusal.context.port(),
                 from = refusal.from.map(tracing::field::display),
                 user = refusal.user.as_str(),
                 suppressed = (suppressed > 0).then_some(suppressed),

@@ -36,7 +36,9 @@ pub enum RuleError {
     Selector,
     #[error("A user has at most {1} {0}")]
     Limit(&'static str, usize),
-    #[error("The default user takes only 'on' and 'off'; set its password with --password-file")]
+    #[error(
+        "The default user takes only 'on' and 'off'; its password is a server setting (kvs serve --password-file)"
+    )]
     DefaultUser,
 }
 

@@ -37,10 +37,6 @@ pub struct Diagnostics {
 }
 
 impl Diagnostics {
-    pub fn new(slow_log: SlowLog) -> Self {
-        Self { slow_log, ..Self::default() }
-    }
-
     /// Updates the rates. Call it once a second, with the Redis port's command rate and connection count.
     pub fn tick(&self, commands_per_second: u64, connections: usize) {
         self.key_sampler.tick();

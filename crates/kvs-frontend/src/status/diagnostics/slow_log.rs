@@ -79,16 +79,12 @@ pub struct SlowCommand {
 
 impl Default for SlowLog {
     fn default() -> Self {
-        Self::new(THRESHOLD_US_DEFAULT, LENGTH_DEFAULT)
+        let (threshold_us, length_max) = (THRESHOLD_US_DEFAULT.into(), LENGTH_DEFAULT.into());
+        Self { threshold_us, length_max, state: Mutex::default() }
     }
 }
 
 impl SlowLog {
-    pub fn new(threshold_us: i64, length_max: u64) -> Self {
-        let state = Mutex::default();
-        Self { threshold_us: threshold_us.into(), length_max: length_max.into(), state }
-    }
-
     pub fn threshold_us(&self) -> i64 {
         self.threshold_us.load(Ordering::Relaxed)
     }
