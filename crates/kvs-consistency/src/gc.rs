@@ -116,10 +116,8 @@ pub(crate) async fn step(
         // One unreadable bucket must not keep the walk from the others.
         Err(_) => {
             let next = cursor.part.saturating_add(1);
-            return (
-                false,
-                ((next as usize) < store.change_logs().logs().len()).then(|| Place::part(next)),
-            );
+            let parts = store.change_logs().logs().len();
+            return (false, ((next as usize) < parts).then(|| Place::part(next)));
         }
     };
     let gone = gone.into_iter().map(|name| (name, None));

@@ -233,10 +233,8 @@ async fn with_rows(
             return Ok((Answer::value(names), None));
         }
         Command::Count { place } => {
-            let count = store
-                .catalog()
-                .count(Database::of(&name), &place, page_items(PAGE_ITEMS_MAX), options)
-                .await?;
+            let (database, limit) = (Database::of(&name), page_items(PAGE_ITEMS_MAX));
+            let count = store.catalog().count(database, &place, limit, options).await?;
             return Ok((Answer::value(count), None));
         }
         Command::Ledger(command) if !command.is_query() => {

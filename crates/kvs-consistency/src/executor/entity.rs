@@ -9,6 +9,7 @@ use kvs_core::entity::operation::Operation;
 use kvs_core::entity::typed::{Claim, TypeCheck, ValueUse};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, Dba, Value};
+use kvs_sort::Cleaned;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -91,6 +92,18 @@ impl Entity {
             Some(key) => command.with_key(key).map_or_else(|error| ready(Err(error)).boxed(), run),
         };
         answer.map(|answer| answer?.take())
+    }
+
+    /// Repeats a cleanup `step` without the command id until no rows remain, and returns how many it deleted.
+    pub(crate) async fn cleanup(&self, step: Command) -> Result<u64, Failure> {
+        let (entity, mut removed) = (self.without_command(), 0);
+        loop {
+            let cleaned: Cleaned = entity.run(step.clone()).await?;
+            removed += cleaned.removed;
+            if !cleaned.more {
+                return Ok(removed);
+            }
+        }
     }
 
     /// Returns the committed rows if they are in this process. Lists are streamed from them, and each item is decoded

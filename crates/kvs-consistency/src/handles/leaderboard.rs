@@ -8,7 +8,7 @@ use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::{BoxStream, DbaError, Result, Value, stream};
-use kvs_sort::{Cleaned, LeaderboardCommand, LeaderboardError, Standing, board};
+use kvs_sort::{LeaderboardCommand, LeaderboardError, Standing, board};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -302,15 +302,7 @@ where
     ///
     /// Cleanup runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64> {
-        let this = Self::new(self.entity.without_command());
-        let mut removed = 0;
-        loop {
-            let step: Cleaned = this.run(LeaderboardCommand::Cleanup).await?;
-            removed += step.removed;
-            if !step.more {
-                return Ok(removed);
-            }
-        }
+        Ok(self.entity.cleanup(Command::Leaderboard(LeaderboardCommand::Cleanup)).await?)
     }
 
     /// Returns direct access to the board's rows if they are in this process. Lists read from there have no length

@@ -8,7 +8,7 @@ use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::{BoxStream, Order, Result, Value, stream};
-use kvs_sort::{Cleaned, SortedCommand, SortedPage};
+use kvs_sort::{SortedCommand, SortedPage};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -199,15 +199,7 @@ where
     ///
     /// Cleanup runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64> {
-        let this = Self::new(self.entity.without_command());
-        let mut removed = 0;
-        loop {
-            let step: Cleaned = this.run(SortedCommand::Cleanup).await?;
-            removed += step.removed;
-            if !step.more {
-                return Ok(removed);
-            }
-        }
+        Ok(self.entity.cleanup(Command::Sorted(SortedCommand::Cleanup)).await?)
     }
 
     async fn run<A: Value>(&self, command: SortedCommand) -> Result<A> {

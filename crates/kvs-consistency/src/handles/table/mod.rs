@@ -11,7 +11,6 @@ use kvs_core::codec::{Bytes, JsonRecord, Record};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
 use kvs_core::{Result, Value};
-use kvs_sort::Cleaned;
 use kvs_sort::table::{
     Built, Checked, Column, Columns, Find, Indexes, TableCommand, TableError, TableInfo, TableKey,
 };
@@ -281,15 +280,7 @@ where
     ///
     /// Cleanup runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64, TableError> {
-        let this = Self::new(self.entity.without_command());
-        let mut removed = 0;
-        loop {
-            let step: Cleaned = this.run(TableCommand::Cleanup).await?;
-            removed += step.removed;
-            if !step.more {
-                return Ok(removed);
-            }
-        }
+        self.entity.cleanup(Command::Table(TableCommand::Cleanup)).await.map_err(table_error)
     }
 
     /// Scans the table and checks that the indexes match the records. Other clients can use the table during the check.

@@ -85,13 +85,7 @@ type Outcomes = (Arc<Layout>, usize, usize, u32);
 async fn chaos(seed: u64) -> Outcomes {
     let mut cluster = Cluster::new(seed);
     cluster.config.snapshot_entries = 6;
-    cluster.start(1).await;
-    cluster.node(1).found(first_layout(1, 1)).await.unwrap();
-    for n in 2..=NODES {
-        cluster.start(n).await;
-        cluster.node(n).join(&member(n), &[address(1)], LONG).await.unwrap();
-    }
-    cluster.settled(1..=NODES).await;
+    cluster.form(NODES).await;
     let mut chaos = Chaos {
         cluster,
         random: SeededRandom::new(seed),

@@ -120,13 +120,7 @@ async fn a_restart_keeps_layout_and_votes() {
 async fn a_node_that_lags_further_than_the_log_gets_a_snapshot() {
     let mut cluster = Cluster::new(1);
     cluster.config.snapshot_entries = 4;
-    cluster.start(1).await;
-    cluster.node(1).found(first_layout(1, 1)).await.unwrap();
-    for n in 2..=3 {
-        cluster.start(n).await;
-        cluster.node(n).join(&member(n), &[address(1)], LONG).await.unwrap();
-    }
-    cluster.settled(1..=3).await;
+    cluster.form(3).await;
     cluster.stop(3).await;
     for n in 0..40 {
         cluster.node(1).propose(&quorum(9, n % 9 + 1, 9), LONG).await.unwrap();
@@ -177,13 +171,7 @@ async fn a_dead_member_can_be_removed() {
 async fn trace_run(seed: u64) -> Vec<(Duration, u8, u64)> {
     let mut cluster = Cluster::new(seed);
     let start = Instant::now();
-    cluster.start(1).await;
-    cluster.node(1).found(first_layout(1, 1)).await.unwrap();
-    for n in 2..=5 {
-        cluster.start(n).await;
-        cluster.node(n).join(&member(n), &[address(1)], LONG).await.unwrap();
-    }
-    cluster.settled(1..=5).await;
+    cluster.form(5).await;
     let mut left: Vec<u8> = (1..=5).collect();
     let mut trace_run = Vec::new();
     for _ in 0..2 {

@@ -111,14 +111,19 @@ impl Cluster {
     /// Creates a cluster of nodes 1 to `nodes`, with its voters assigned.
     async fn of(nodes: u8) -> Self {
         let mut cluster = Self::new(1);
-        cluster.start(1).await;
-        cluster.node(1).found(first_layout(1, 1)).await.unwrap();
-        for n in 2..=nodes {
-            cluster.start(n).await;
-            cluster.node(n).join(&member(n), &[address(1)], LONG).await.unwrap();
-        }
-        cluster.settled(1..=nodes).await;
+        cluster.form(nodes).await;
         cluster
+    }
+
+    /// Starts nodes 1 to `nodes`, joins them, and waits until the voters are assigned.
+    async fn form(&mut self, nodes: u8) {
+        self.start(1).await;
+        self.node(1).found(first_layout(1, 1)).await.unwrap();
+        for n in 2..=nodes {
+            self.start(n).await;
+            self.node(n).join(&member(n), &[address(1)], LONG).await.unwrap();
+        }
+        self.settled(1..=nodes).await;
     }
 
     /// Starts a node on its previous store, or on a new one.

@@ -136,8 +136,8 @@ fn of_tail(
     }))
 }
 
-/// See [`Snapshots::header`](kvs_core::entity::capability::Snapshots::header). This works only with a single voter, where every
-/// acknowledged write is committed locally.
+/// See [`Snapshots::header`](kvs_core::entity::capability::Snapshots::header). This works only with a
+/// single voter, where every acknowledged write is committed locally.
 pub(crate) async fn header(
     driver: &Arc<Driver>,
     name: &[u8],
