@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::BoxFuture;
-use kvs::Database;
+use kvs::{Database, Outcome};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -64,6 +64,9 @@ pub struct CommandOutput {
     pub is_error: bool,
     /// Whether the output has only the start of the reply.
     pub is_truncated: bool,
+    /// Set for an error that is temporary, or that may have left a part of the command's writes.
+    #[serde(skip)]
+    pub failure: Option<Outcome>,
 }
 
 /// Why a command has no reply. Nothing changed, except after [`NoReply`](Self::NoReply).

@@ -106,12 +106,9 @@ impl Call {
             return Ok(output.map_err(|error| DbaError::decode("stored reply", error))?);
         }
         let output = self.run(None).await;
-        let has_code = |it: &CommandOutput, code: &str| {
-            it.is_error && it.output.split(' ').nth(1) == Some(code)
-        };
         let end = match &output {
-            Ok(it) if has_code(it, "UNKNOWN") || has_code(it, "PARTIAL") => End::Unknown,
-            Ok(it) if has_code(it, "UNAVAILABLE") => End::NotApplied,
+            Ok(CommandOutput { failure: Some(Outcome::Unknown), .. }) => End::Unknown,
+            Ok(CommandOutput { failure: Some(Outcome::NotApplied), .. }) => End::NotApplied,
             // Any other error is a first reply too, because a script may fail after it has written.
             Ok(it) => {
                 let body = Bytes(serde_json::to_vec(it).unwrap_or_default());

@@ -70,7 +70,8 @@ impl CommandLine for FakeCommands {
         _: Option<&'a [u8]>,
     ) -> BoxFuture<'a, Result<CommandOutput, CommandLineError>> {
         let output = "(integer) 0".to_owned();
-        async { Ok(CommandOutput { output, is_error: false, is_truncated: false }) }.boxed()
+        async { Ok(CommandOutput { output, is_error: false, is_truncated: false, failure: None }) }
+            .boxed()
     }
 }
 

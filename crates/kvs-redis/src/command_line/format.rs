@@ -1,5 +1,6 @@
 //! Formats a RESP2 reply as `redis-cli` prints it, except that visible Unicode characters stay as they are.
 
+use kvs::Outcome;
 use kvs_frontend::port::command_line::CommandOutput;
 use kvs_frontend::status::printable::printable;
 
@@ -16,7 +17,16 @@ pub(super) fn output(reply: &[u8], is_text: bool) -> CommandOutput {
     if is_truncated {
         output.push_str("\n(the rest of the reply is not shown)");
     }
-    CommandOutput { output, is_error: is_error(reply), is_truncated }
+    CommandOutput { output, is_error: is_error(reply), is_truncated, failure: failure(reply) }
+}
+
+/// Returns the outcome that the code of an error reply stands for, if any.
+fn failure(reply: &[u8]) -> Option<Outcome> {
+    match reply.split(u8::is_ascii_whitespace).next()? {
+        b"-UNKNOWN" | b"-PARTIAL" => Some(Outcome::Unknown),
+        b"-UNAVAILABLE" => Some(Outcome::NotApplied),
+        _ => None,
+    }
 }
 
 struct Formatter<'a> {
