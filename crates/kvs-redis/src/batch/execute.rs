@@ -18,7 +18,7 @@ use super::script_host;
 use crate::call::{Batch, Call, Flag, Handler, Server, Step, check_replies};
 use crate::commands::registry;
 use crate::state::pubsub::Deferred;
-use crate::wire::{ErrorCode, ErrorReply, Protocol, Reply};
+use crate::wire::{ErrorCode, ErrorReply, Protocol, Reply, Response};
 
 /// The name that stores the idempotency keys of transactions without keys. An entity may have it too, because those aren't data.
 pub(super) const NO_KEY: &[u8] = b"/exec";
@@ -156,7 +156,7 @@ impl Batch {
                 None => None,
             };
             match first_reply {
-                Some(first_reply) => reply.append(&first_reply),
+                Some(first_reply) => reply.append_response(Response::decode(first_reply)),
                 None => reply.null_array(),
             }
             return Ok(Ok(()));
@@ -173,7 +173,7 @@ impl Batch {
         match first_reply {
             Err(error) => return Ok(Err(error)),
             // The commit below confirms that the earlier attempt was committed.
-            Ok(Some(first_reply)) => reply.append(&first_reply),
+            Ok(Some(first_reply)) => reply.append_response(Response::decode(first_reply)),
             Ok(None) => {
                 let ran = run_steps(steps, server, &transaction, &locks, &deferred, reply).await;
                 // The commit of a failed transaction reports the cause.
@@ -186,9 +186,10 @@ impl Batch {
                     return Ok(Ok(()));
                 }
                 if let Some(request) = once.filter(|_| !locks.has_failed()) {
-                    let replies = reply.take();
-                    reply.append(&replies);
-                    transaction.store_reply(&keys, request, replies).await?;
+                    let replies = reply.finish();
+                    let stored = replies.to_vec();
+                    reply.append_response(replies);
+                    transaction.store_reply(&keys, request, stored).await?;
                 }
             }
         }
@@ -213,7 +214,7 @@ impl Step {
 /// Returns the result of a batch that has written `reply`, and counts its error.
 fn conclude(server: &Server, mut reply: Reply, committed: Committed) -> BatchResult {
     let error = match (committed, reply.check()) {
-        (Ok(Ok(())), Ok(())) => return Ok(reply.take()),
+        (Ok(Ok(())), Ok(())) => return Ok(reply.finish()),
         (Ok(Ok(())), Err(overflow)) => overflow.into(),
         (Ok(Err(error)), _) => error.into(),
         (Err(BatchError::Failed(error)), _) => error,
@@ -274,7 +275,7 @@ async fn run_steps(
                 database = *selected;
                 transaction = transaction.database(database);
             }
-            Step::Done(Bytes(result)) => reply.append(result),
+            Step::Done(result) => reply.append_response(result.clone()),
             Step::Next(request) => {
                 let request: Vec<_> =
                     request.iter().map(|Bytes(argument)| argument.clone()).collect();
@@ -302,22 +303,22 @@ async fn run_steps(
                 if is_pipelined && must_run_individually(&result, reply.len()) {
                     return Err(split(None));
                 }
-                reply.append(&result);
+                reply.append_response(result);
             }
             Step::Once(_) | Step::User(_) => return Err(unsupported().into()),
         }
         check_replies(reply.len())?;
         if let Err(overflow) = reply.check() {
-            return Err(ErrorReply::new(format!("UNAVAILABLE not applied: {overflow}")).into());
+            return Err(ErrorReply::unavailable(overflow).into());
         }
     }
     Ok(())
 }
 
 /// Returns whether a pipelined command with this `result` must leave a batch whose replies have `bytes` so far.
-fn must_run_individually(result: &[u8], bytes: usize) -> bool {
+fn must_run_individually(result: &Response, bytes: usize) -> bool {
     // Any other error may be due to the transaction, for example to its size limit.
-    let has_failed = ErrorReply::decode(result).is_some_and(|it| it.code() != ErrorCode::WrongType);
+    let has_failed = result.error().is_some_and(|it| it.code() != ErrorCode::WrongType);
     has_failed || bytes + result.len() > PIPELINED_REPLIES_BYTES_MAX
 }
 
@@ -325,8 +326,8 @@ fn must_run_individually(result: &[u8], bytes: usize) -> bool {
 fn begin_error(error: DbaError) -> ErrorReply {
     let failure = Failure::from(error);
     if failure.is_unknown_command() {
-        return ErrorReply::new(
-            "UNAVAILABLE not applied: the node that owns the keys runs a release without transactions; upgrade all nodes first",
+        return ErrorReply::unavailable(
+            "the node that owns the keys runs a release without transactions; upgrade all nodes first",
         );
     }
     DbaError::from(failure).into()

@@ -7,7 +7,7 @@ use kvs::entities::LockSet;
 use kvs_frontend::access::glob;
 
 use crate::script::Host;
-use crate::wire::{Decoder, Item, Protocol, Reply, is};
+use crate::wire::{Decoder, Item, Protocol, Reply, Response, is};
 
 /// The transaction of a script.
 pub(super) struct Transaction<'a> {
@@ -20,11 +20,11 @@ pub(super) struct Transaction<'a> {
 impl Transaction<'_> {
     /// Removes the keys that the transaction has deleted from `reply`. If the listing is complete, it also adds those that the
     /// transaction has created. Other replies are returned unchanged.
-    pub(super) fn with_own_writes(&self, request: &[Vec<u8>], reply: Vec<u8>) -> Vec<u8> {
+    pub(super) fn with_own_writes(&self, request: &[Vec<u8>], reply: Response) -> Response {
         self.corrected(request, &reply).unwrap_or(reply)
     }
 
-    fn corrected(&self, request: &[Vec<u8>], reply: &[u8]) -> Option<Vec<u8>> {
+    fn corrected(&self, request: &[Vec<u8>], reply: &[u8]) -> Option<Response> {
         let [name, first, options @ ..] = request else { return None };
         let option = |keyword| {
             let mut pairs = options.as_chunks::<2>().0.iter();
@@ -57,14 +57,13 @@ impl Transaction<'_> {
         });
         corrected.array(keys.len());
         keys.into_iter().for_each(|key| corrected.bulk(key));
-        Some(corrected.take())
+        Some(corrected.finish())
     }
 
     /// Returns whether `key` exists in the transaction, with the type `kind` if one is given.
     fn exists(&self, key: &[u8], kind: Option<&Vec<u8>>) -> bool {
-        match Decoder(&self.host.execute(vec![b"TYPE".to_vec(), key.to_vec()], Protocol::Resp2))
-            .next()
-        {
+        let reply = self.host.execute(vec![b"TYPE".to_vec(), key.to_vec()], Protocol::Resp2);
+        match Decoder(&reply).next() {
             Some(Item::Status(found)) => {
                 found != b"none" && kind.is_none_or(|kind| kind.eq_ignore_ascii_case(found))
             }

@@ -10,17 +10,17 @@
 use kvs::DbaError;
 
 use crate::call::Server;
-use crate::wire::{ErrorReply, Reply, elements};
+use crate::wire::{ErrorCode, ErrorReply, Reply, Response};
 
 /// The code of a [`BatchError::Split`]. Clients never see it.
 const SPLIT: &str = "SPLIT ";
 /// The reply to each pipelined command that is left for the next batch. A command's own error would split the batch.
-const POSTPONED: &[u8] = b"-POSTPONED\r\n";
+const POSTPONED: &str = "POSTPONED";
 /// The reply of an earlier release to a batch with a command that it lacks. It has changed nothing.
 pub(super) const UNKNOWN_TO_OWNER: &[u8] = b"-ERR another node has sent an unknown command\r\n";
 
-/// The encoded array of a batch's replies, or why there are none.
-pub(crate) type BatchResult = Result<Vec<u8>, BatchError>;
+/// The array of a batch's replies, or why there are none.
+pub(crate) type BatchResult = Result<Response, BatchError>;
 
 #[derive(Debug)]
 pub(crate) enum BatchError {
@@ -38,7 +38,7 @@ impl BatchError {
         Self::Failed(error)
     }
 
-    pub(super) fn into_reply(self) -> ErrorReply {
+    fn into_reply(self) -> ErrorReply {
         match self {
             Self::Failed(error) => error,
             Self::Split { index, error } => {
@@ -70,29 +70,33 @@ impl From<DbaError> for BatchError {
     }
 }
 
-pub(super) fn encode(result: BatchResult) -> Vec<u8> {
-    result.unwrap_or_else(|error| error.into_reply().encode())
+/// Returns a result as one reply, for a client or for the node that has forwarded the batch.
+pub(super) fn into_response(result: BatchResult) -> Response {
+    result.unwrap_or_else(|error| error.into_reply().into())
 }
 
 /// Decodes an owner's reply. Returns `None` if the owner lacks one of the commands.
 pub(super) fn decode(reply: Vec<u8>) -> Option<BatchResult> {
-    (reply != UNKNOWN_TO_OWNER).then(|| match ErrorReply::decode(&reply) {
-        Some(error) => Err(BatchError::from_reply(error)),
+    let reply = (reply != UNKNOWN_TO_OWNER).then(|| Response::decode(reply))?;
+    Some(match reply.error() {
+        Some(error) => Err(BatchError::from_reply(error.clone())),
         None => Ok(reply),
     })
 }
 
 /// Writes the replies of the last `count` commands of a pipelined batch, which don't run.
 pub(super) fn postpone(reply: &mut Reply, count: usize) {
-    reply.append(&POSTPONED.repeat(count));
+    for _ in 0..count {
+        reply.append_response(ErrorReply::new(POSTPONED).into());
+    }
 }
 
 /// Returns the replies of the first commands in a pipelined batch of `count`. The others were postponed. Returns `None` if
 /// `replies` is invalid.
-pub(crate) fn pipelined_replies(replies: &[u8], count: usize) -> Option<Vec<Vec<u8>>> {
-    let mut replies = Vec::from_iter(elements(replies).map(<[u8]>::to_vec));
+pub(crate) fn pipelined_replies(replies: Response, count: usize) -> Option<Vec<Response>> {
+    let mut replies = replies.into_elements();
     let is_valid = replies.len() == count;
-    replies.retain(|reply| reply != POSTPONED);
+    replies.retain(|reply| reply.error().is_none_or(|it| it.code() != ErrorCode::Postponed));
     is_valid.then_some(replies)
 }
 
@@ -104,7 +108,7 @@ mod tests {
     fn the_encoding_of_a_result_is_stable() {
         let error = || ErrorReply::new("ERR too slow");
         let cases: [(BatchResult, &str); 4] = [
-            (Ok(b"*1\r\n-ERR no\r\n".to_vec()), "*1\r\n-ERR no\r\n"),
+            (Ok(Response::decode(b"*1\r\n-ERR no\r\n".to_vec())), "*1\r\n-ERR no\r\n"),
             (Err(error().into()), "-ERR too slow\r\n"),
             (Err(BatchError::Split { index: 3, error: None }), "-SPLIT 3 \r\n"),
             (
@@ -114,15 +118,23 @@ mod tests {
         ];
         for (result, bytes) in cases {
             assert_eq!(format!("{:?}", decode(bytes.into()).unwrap()), format!("{result:?}"));
-            assert_eq!(encode(result), bytes.as_bytes());
+            assert_eq!(into_response(result).into_bytes(), bytes.as_bytes());
         }
         assert!(decode(UNKNOWN_TO_OWNER.to_vec()).is_none());
     }
 
     #[test]
     fn postponed_commands_have_no_replies() {
-        let replies = b"*3\r\n:1\r\n-POSTPONED\r\n-POSTPONED\r\n";
-        assert_eq!(pipelined_replies(replies, 3), Some(vec![b":1\r\n".to_vec()]));
-        assert_eq!(pipelined_replies(replies, 2), None);
+        let mut reply = Reply::default();
+        reply.array(3);
+        reply.integer(1);
+        postpone(&mut reply, 2);
+        let (local, bytes) = (reply.finish(), b"*3\r\n:1\r\n-POSTPONED\r\n-POSTPONED\r\n");
+        assert_eq!(local.to_vec(), bytes);
+        for replies in [local, Response::decode(bytes.to_vec())] {
+            assert!(pipelined_replies(replies.clone(), 2).is_none());
+            let replies = pipelined_replies(replies, 3).unwrap().into_iter();
+            assert_eq!(Vec::from_iter(replies.map(Response::into_bytes)), [b":1\r\n"]);
+        }
     }
 }

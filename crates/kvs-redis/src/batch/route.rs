@@ -19,9 +19,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::execute::NO_KEY;
-use super::result::{BatchError, BatchResult, decode, encode};
+use super::result::{BatchError, BatchResult, UNKNOWN_TO_OWNER, decode, into_response};
 use crate::call::{Batch, Call, Owners, ReplyFuture, Server, Step};
-use crate::wire::{ErrorReply, Request, error_text};
+use crate::wire::{ErrorReply, Request, Response};
 
 /// The log target, which operators' filters may name.
 const TARGET: &str = "kvs::resp::exec";
@@ -34,8 +34,7 @@ const NO_SERVER_TTL: Duration = Duration::from_secs(60);
 pub(crate) fn single(call: Call, request: Request) -> ReplyFuture {
     Box::pin(async move {
         let batch = Batch::single(&call, request, None);
-        let result = run(batch, &call.server, &call.options()).await;
-        Batch::single_reply(result.map_err(BatchError::into_reply))
+        into_response(run(batch, &call.server, &call.options()).await).only_element()
     })
 }
 
@@ -44,8 +43,8 @@ pub(crate) fn run_for_handler<'a>(
     batch: Batch,
     server: &'a Arc<Server>,
     options: &'a CallOptions,
-) -> BoxFuture<'a, Result<Vec<u8>, ErrorReply>> {
-    Box::pin(async move { run(batch, server, options).await.map_err(BatchError::into_reply) })
+) -> BoxFuture<'a, Response> {
+    Box::pin(async move { into_response(run(batch, server, options).await) })
 }
 
 /// Executes a batch atomically, locally or on the owner of its keys.
@@ -105,7 +104,7 @@ async fn forward(
         Ok(Some(Err(error))) => return Err(error),
         Ok(Some(Ok(replies))) => match advance_session(first, server, options).await {
             Ok(()) => return Ok(replies),
-            Err(error) => ErrorReply::new(error_text(&error, Outcome::Unknown, true)),
+            Err(error) => ErrorReply::with_outcome(&error, Outcome::Unknown, true),
         },
         Err(SendError { cause: Cause::UnknownRegion { .. }, .. }) => {
             if let Some(owner) = owner {
@@ -160,13 +159,13 @@ impl sharding::Handler for Receiver {
     async fn handle(&self, (): &mut (), batch: Batch, sent: &Sent) -> Handled<Raw> {
         let Some(server) = self.0.upgrade() else {
             // The node has outlived its server. This reply makes the sender execute the batch itself.
-            return Handled::Now(Raw(super::result::UNKNOWN_TO_OWNER.to_vec()));
+            return Handled::Now(Raw(UNKNOWN_TO_OWNER.to_vec()));
         };
         let options = sent.options();
         let execute = async move {
             let result = batch.execute(&server, &options).await;
             result
-                .map(|result| Raw(encode(result)))
+                .map(|result| Raw(into_response(result).into_bytes()))
                 .map_err(|error| sharding::Failure::NotApplied { reason: error.to_string() })
         };
         Handled::Later(Box::pin(uncancelled(execute)))

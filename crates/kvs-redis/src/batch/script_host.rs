@@ -13,18 +13,16 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 use super::listing::Transaction;
-use crate::call::{
-    Call, Client, Command, Flag, Handler, access, database, finish_reply, show_to_monitors,
-};
+use crate::call::{Call, Client, Command, Flag, Handler, access, database, show_to_monitors};
 use crate::commands::registry;
 use crate::script::{Host, Invocation, block_on};
 use crate::state::ClientInfo;
-use crate::wire::{ErrorReply, Protocol, Reply, Request};
+use crate::wire::{ErrorReply, Protocol, Request, Response};
 
 /// The commands that read the whole key space. They run outside the transaction.
 const LISTINGS: [&str; 4] = ["DBSIZE", "KEYS", "RANDOMKEY", "SCAN"];
 
-/// Runs `EVAL` or one of its forms in the transaction of `call`, and returns the encoded reply. The time limit counts from
+/// Runs `EVAL` or one of its forms in the transaction of `call`, and returns its reply. The time limit counts from
 /// `started`.
 ///
 /// # Errors
@@ -34,7 +32,7 @@ pub(super) async fn run(
     request: Request,
     locks: &LockSet,
     started: Instant,
-) -> Result<Vec<u8>, ErrorReply> {
+) -> Result<Response, ErrorReply> {
     let server = call.server.clone();
     server.scripts.check_enabled()?;
     let reply = match Invocation::parse(&server.scripts.cache, &server.kvs, request).await {
@@ -50,7 +48,7 @@ pub(super) async fn run(
         }
         Err(error) => Err(error),
     };
-    Ok(reply.unwrap_or_else(|error| finish_reply(&server, &mut Reply::default(), Err(error))))
+    Ok(reply.unwrap_or_else(|error| server.fail(error)))
 }
 
 /// The server, as a running script sees it.
@@ -65,12 +63,9 @@ struct ScriptHost {
 }
 
 impl Host for ScriptHost {
-    fn execute(&self, request: Request, protocol: Protocol) -> Vec<u8> {
+    fn execute(&self, request: Request, protocol: Protocol) -> Response {
         let _context = self.runtime.enter();
-        let reply = self.dispatch(request, protocol);
-        reply.unwrap_or_else(|error| {
-            finish_reply(&self.call.server, &mut Reply::default(), Err(error))
-        })
+        self.dispatch(request, protocol).unwrap_or_else(|error| self.call.server.fail(error))
     }
 
     fn has_failed(&self) -> bool {
@@ -98,7 +93,7 @@ impl Host for ScriptHost {
 }
 
 impl ScriptHost {
-    fn dispatch(&self, request: Request, protocol: Protocol) -> Result<Vec<u8>, ErrorReply> {
+    fn dispatch(&self, request: Request, protocol: Protocol) -> Result<Response, ErrorReply> {
         let command = self.check(&request)?;
         show_to_monitors(&self.call.server, self.database.get(), &"lua", command, &request);
         match command.handler {
@@ -117,7 +112,7 @@ impl ScriptHost {
                 let mut client = self.client(protocol);
                 handler(&mut client, &request)?;
                 self.database.set(client.database);
-                Ok(client.reply.take())
+                Ok(client.reply.finish())
             }
             _ => Err(not_allowed()),
         }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::context::Call;
 use super::server::Server;
-use crate::wire::{ErrorReply, Protocol, Request, only_element};
+use crate::wire::{ErrorReply, Protocol, Request, Response};
 
 /// Maximum total size of a transaction's replies.
 const REPLIES_BYTES_MAX: usize = VALUE_BYTES_MAX;
@@ -32,8 +32,8 @@ pub(crate) struct Batch {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Step {
-    /// The encoded reply of a command that has already run on the client's node.
-    Done(Bytes),
+    /// The reply of a command that has already run on the client's node.
+    Done(Response),
     /// A request to execute.
     Next(Vec<Bytes>),
     /// The transaction's idempotency key, as the last step. Needs feature level 2.
@@ -96,33 +96,18 @@ impl Batch {
             steps: preamble.chain([Step::next(request)]).chain(once.map(Step::Once)).collect(),
         }
     }
-
-    /// Returns the encoded reply of the command in a [single](Self::single) batch, given that batch's `result`.
-    pub(crate) fn single_reply(result: Result<Vec<u8>, ErrorReply>) -> Vec<u8> {
-        result.map_or_else(|error| error.encode(), only_element)
-    }
 }
 
 impl Call {
-    /// Executes one command in its own transaction, and returns its encoded reply.
-    pub(crate) async fn run_in_transaction(&self, request: Request) -> Vec<u8> {
-        Batch::single_reply(self.run_batch(Batch::single(self, request, None)).await)
-    }
-
-    /// Like [`run_in_transaction`](Self::run_in_transaction), but decodes an error. A repeated call with the same `once`
-    /// returns the first reply instead of executing the command again.
-    pub(crate) async fn try_in_transaction(
+    /// Executes one command in its own transaction. A repeated call with the same `once` returns the first reply instead of
+    /// executing the command again.
+    pub(crate) async fn run_in_transaction(
         &self,
         request: Request,
         once: Option<IdempotentRequest>,
-    ) -> Result<Vec<u8>, ErrorReply> {
-        let replies = self.run_batch(Batch::single(self, request, once)).await?;
-        let reply = only_element(replies);
-        ErrorReply::decode(&reply).map_or(Ok(reply), Err)
-    }
-
-    async fn run_batch(&self, batch: Batch) -> Result<Vec<u8>, ErrorReply> {
-        (self.server.run_batch)(batch, &self.server, &self.options()).await
+    ) -> Response {
+        let batch = Batch::single(self, request, once);
+        (self.server.run_batch)(batch, &self.server, &self.options()).await.only_element()
     }
 }
 
@@ -158,6 +143,8 @@ mod tests {
             Batch { is_resp3: true, keys: vec![Bytes(vec![9])], unchanged: Vec::new(), steps };
         let bytes = batch.to_bytes().unwrap();
         assert!(bytes.ends_with(&[1, 1, 1, 9, 0, 3, 3, 7, 4, 1, 1, 1, b'a']), "{bytes:?}");
+        let done = Step::Done(ErrorReply::new("ERR").into()).to_bytes().unwrap();
+        assert_eq!(done, b"\x01\x01\x00\x06-ERR\r\n");
     }
 
     #[tokio::test]

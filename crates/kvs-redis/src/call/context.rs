@@ -11,7 +11,7 @@ use super::server::Server;
 use super::spec::Command;
 use crate::state::Blocking;
 use crate::state::pubsub::Deferred;
-use crate::wire::{CommandResult, ErrorReply, Protocol, Reply, Request};
+use crate::wire::{CommandResult, ErrorReply, Protocol, Reply, Request, Response};
 
 /// The context of an asynchronous handler: a copy of the connection's state when the command started, and its own reply
 /// buffer. The connection's other commands can run concurrently.
@@ -89,11 +89,11 @@ impl Call {
     }
 }
 
-/// Returns the encoded reply of a finished handler, and counts errors.
-pub(crate) fn finish_reply(server: &Server, reply: &mut Reply, result: CommandResult) -> Vec<u8> {
+/// Returns the reply of a finished handler, and counts its error.
+pub(crate) fn finish_reply(server: &Server, reply: &mut Reply, result: CommandResult) -> Response {
     if let Err(error) = result.and_then(|()| Ok(reply.check()?)) {
         server.stats.count_error(error.text());
-        reply.error(error.text());
+        reply.error(error);
     }
-    reply.take()
+    reply.finish()
 }

@@ -29,17 +29,14 @@ use crate::state::{
     Budgets, ClientInfo, ClusterNode, Cursors, KeyCounter, Memory, Monitors, Outage, Records,
     Stats, Topology,
 };
-use crate::wire::ErrorReply;
+use crate::wire::{ErrorReply, Response};
 
 /// Maximum number of connections. The limit is lowered to half of the process' open file limit if that is smaller.
 const CLIENTS_MAX: usize = 10_000;
 
-/// Executes a batch atomically, and returns the encoded array of its replies. An error has already been counted.
-pub(crate) type RunBatch = for<'a> fn(
-    Batch,
-    &'a Arc<Server>,
-    &'a CallOptions,
-) -> BoxFuture<'a, Result<Vec<u8>, ErrorReply>>;
+/// Executes a batch atomically, and returns the array of its replies, or an error that has already been counted.
+pub(crate) type RunBatch =
+    for<'a> fn(Batch, &'a Arc<Server>, &'a CallOptions) -> BoxFuture<'a, Response>;
 
 /// A store, served over the Redis protocol.
 pub(crate) struct Server {
@@ -187,6 +184,12 @@ impl Server {
     #[cfg(test)]
     pub(crate) fn unauthenticated_max(self, unauthenticated_max: usize) -> Self {
         Self { unauthenticated_max, ..self }
+    }
+
+    /// Counts a command's error, and returns its reply.
+    pub(crate) fn fail(&self, error: ErrorReply) -> Response {
+        self.stats.count_error(error.text());
+        error.into()
     }
 
     /// Returns the executor for the keys of `database`. That of database 0 also takes stored names.

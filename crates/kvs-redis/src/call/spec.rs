@@ -10,7 +10,7 @@ use kvs_frontend::access::users::{Categories, Denied, User};
 use super::client::Client;
 use super::context::Call;
 use super::key_spec::{KeyFlag, KeySpec};
-use crate::wire::{CommandResult, Request, is};
+use crate::wire::{CommandResult, Request, Response, is};
 
 /// The command table of one file.
 pub(crate) struct Group {
@@ -161,8 +161,8 @@ pub(crate) enum Handler {
     AsyncWithClient(fn(&mut Client, Request) -> ReplyFuture),
 }
 
-/// A future that yields a command's encoded reply, which may be an error. The command starts on the first poll.
-pub(crate) type ReplyFuture = BoxFuture<'static, Vec<u8>>;
+/// A future that yields a command's reply, which may be an error. The command starts on the first poll.
+pub(crate) type ReplyFuture = BoxFuture<'static, Response>;
 
 /// The function of a [`Handler::Async`].
 pub(crate) type AsyncHandler = fn(Call, Request) -> ReplyFuture;
@@ -187,7 +187,7 @@ macro_rules! run_atomic {
             Box::pin(async move {
                 // A request without keys is malformed. It gets no transaction, so this would recurse.
                 if call.transaction.is_none() && call.server.commands.keys(&request).next().is_some() {
-                    return call.run_in_transaction(request).await;
+                    return call.run_in_transaction(request, None).await;
                 }
                 let result = $function(&mut call, request).await;
                 $crate::call::finish_reply(&call.server, &mut call.reply, result)

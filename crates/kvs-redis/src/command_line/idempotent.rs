@@ -3,11 +3,11 @@
 use kvs::Database;
 use kvs_frontend::access::users::User;
 use kvs_frontend::port::RedisStrings;
-use kvs_frontend::port::command_line::{CommandLineError, Effect};
+use kvs_frontend::port::command_line::Effect;
 
 use crate::call::{Flag, Server, access};
 use crate::commands::registry;
-use crate::wire::{Detail, ErrorReply, inline, only_element};
+use crate::wire::inline;
 
 /// Returns what `line` would change.
 pub(super) fn effect(server: &Server, user: &User, database: Database, line: &str) -> Effect {
@@ -38,13 +38,5 @@ pub(super) fn effect(server: &Server, user: &User, database: Database, line: &st
         Effect::Admin
     } else {
         Effect::Other
-    }
-}
-
-/// Returns the reply to the only command of a transaction, or the error of the whole transaction.
-pub(super) fn single_reply(reply: Vec<u8>) -> Result<Vec<u8>, CommandLineError> {
-    match ErrorReply::decode(&reply).map(|error| error.detail()) {
-        Some(Detail::KeyReused) => Err(CommandLineError::KeyReused),
-        _ => Ok(only_element(reply)),
     }
 }

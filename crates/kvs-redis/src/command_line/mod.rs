@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::commands::registry;
 use crate::call::{Audit, Command, Flag, Server};
 use crate::connection;
-use crate::wire::{Decoder, Item, Reply, Request, inline, is, shown};
+use crate::wire::{Decoder, Detail, Item, Reply, Request, inline, is, only_element, shown};
 
 /// The number of bytes of a reply that are shown.
 const REPLY_BYTES_MAX: usize = 256 << 10;
@@ -88,7 +88,8 @@ async fn run(
     let (mut client, _registration) =
         server.register(from, no_port).ok_or(CommandLineError::TooManyClients)?;
     client.log_in(user);
-    client.info.activity().name = "console".to_owned();
+    let info = client.info.clone();
+    info.activity().name = "console".to_owned();
 
     let (ours, theirs) = io::duplex(PIPE_BYTES);
     let served = connection::serve(theirs, client, None, Arc::default(), server.stop.subscribe());
@@ -97,7 +98,10 @@ async fn run(
     match timeout(RUN_MAX, both).await {
         Ok(Ok(mut reply)) if !reply.is_empty() => {
             if idempotency_key.is_some() {
-                reply = idempotent::single_reply(reply)?;
+                if info.activity().last_error == Detail::KeyReused {
+                    return Err(CommandLineError::KeyReused);
+                }
+                reply = only_element(reply);
             }
             Ok(format::output(&reply, command.is_some_and(|it| RETURN_TEXT.contains(&it.name))))
         }

@@ -15,13 +15,13 @@ use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::access::first_argument;
 use crate::call::{Call, Command, Group, Needs, key, run};
-use crate::wire::{CommandResult, ErrorReply, Reply, Request, error_text};
+use crate::wire::{CommandResult, ErrorReply, Reply, Request};
 
 impl From<FileError> for ErrorReply {
     fn from(error: FileError) -> Self {
         match error {
             FileError::Dba(error) => error.into(),
-            error => Self::new(error_text(&error, error.outcome(), error.is_retryable())),
+            error => Self::with_outcome(&error, error.outcome(), error.is_retryable()),
         }
     }
 }

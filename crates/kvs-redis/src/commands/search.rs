@@ -14,14 +14,14 @@ use super::util::args::{args, args_and_options, text};
 use crate::call::Flag::*;
 use crate::call::access::first_argument;
 use crate::call::{Call, Command, Group, Needs, run};
-use crate::wire::{CommandResult, ErrorReply, Reply, Request, error_text, shown};
+use crate::wire::{CommandResult, ErrorReply, Reply, Request, shown};
 
 /// A document as unparsed JSON.
 type Document = Box<RawValue>;
 
 impl From<SearchError> for ErrorReply {
     fn from(error: SearchError) -> Self {
-        Self::new(error_text(&error, error.outcome(), error.is_retryable()))
+        Self::with_outcome(&error, error.outcome(), error.is_retryable())
     }
 }
 

@@ -150,7 +150,7 @@ fn unwatch(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
 /// `WATCH key [key …]`
 fn watch(client: &mut Client, request: Request) -> ReplyFuture {
     if client.transaction.is_some() {
-        return reject(client, "ERR WATCH inside MULTI is not allowed");
+        return reject(client, ErrorReply::new("ERR WATCH inside MULTI is not allowed"));
     }
     let mut call = client.call();
     Box::pin(async move {
@@ -196,7 +196,7 @@ fn exec(client: &mut Client, request: Request) -> ReplyFuture {
             Err(denied) => ErrorReply::from(denied).discarding_transaction(),
         },
     };
-    reject(client, error.text())
+    reject(client, error)
 }
 
 /// Parses the arguments of `EXEC`.
@@ -219,8 +219,8 @@ fn exec_key(
     }
 }
 
-fn reject(client: &mut Client, error: &str) -> ReplyFuture {
-    Box::pin(ready(finish_reply(&client.server, &mut client.reply, Err(ErrorReply::new(error)))))
+fn reject(client: &mut Client, error: ErrorReply) -> ReplyFuture {
+    Box::pin(ready(finish_reply(&client.server, &mut client.reply, Err(error))))
 }
 
 fn execute(
@@ -250,9 +250,9 @@ fn execute(
         let result = handler(client, &request);
         reply_bytes += client.reply.len();
         if let Err(error) = check_replies(reply_bytes) {
-            return reject(client, error.text());
+            return reject(client, error);
         }
-        steps.push(Step::Done(Bytes(finish_reply(&server, &mut client.reply, result))));
+        steps.push(Step::Done(finish_reply(&server, &mut client.reply, result)));
     }
     steps.extend(once);
     let keys = Vec::from_iter(keys.into_iter().map(Bytes));
@@ -260,14 +260,14 @@ fn execute(
         if let (Some(call), Some(Bytes(key))) = (&pop_call, keys.first())
             && let Err(error) = Box::pin(pop::wait_for_owner(call, key)).await
         {
-            return finish_reply(&server, &mut Reply::default(), Err(error.into()));
+            return server.fail(error.into());
         }
         let watched = mem::take(&mut *watching.lock());
         let unchanged = watched.into_iter().map(|(key, watched)| (Bytes(key.to_vec()), watched));
         let batch = Batch { is_resp3, keys, unchanged: unchanged.collect(), steps };
         let reply = (server.run_batch)(batch, &server, &options).await;
         drop(share);
-        reply.unwrap_or_else(|error| error.encode())
+        reply
     })
 }
 

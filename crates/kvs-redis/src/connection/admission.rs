@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use crate::call::{Client, Command, Flag, ReplyFuture, Server};
 use crate::state::read_bytes;
-use crate::wire::{ErrorReply, RESERVED_BYTES, Request, is_error};
+use crate::wire::{ErrorReply, RESERVED_BYTES, Request, Response, is_error};
 
 /// A smaller write counts as this size, which limits the writes in flight to 8,192.
 const WRITE_BYTES_MIN: usize = 4 << 10;
@@ -68,7 +68,8 @@ impl Cost {
         }
         let server = server.clone();
         Box::pin(async move {
-            self.run(&server, command, Vec::len).await.unwrap_or_else(|error| error.encode())
+            let size = |reply: &Response| reply.len();
+            self.run(&server, command, size).await.unwrap_or_else(Response::from)
         })
     }
 

@@ -1,7 +1,7 @@
 //! Logs a connection's administrative requests and its refusals.
 //!
 //! A command's row [declares](Command::audit_of) whether a request is logged. Refusals need no declaration: those of the
-//! dispatcher are reported with their request, and those of handlers are recognized in their replies.
+//! dispatcher are reported with their request, and those of handlers come with their replies.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::call::{self, Audit, Client, Command, access, database};
 use crate::commands::registry;
-use crate::wire::{Detail, ErrorCode, ErrorReply, Request, elements, is, shown};
+use crate::wire::{Detail, ErrorCode, ErrorReply, Request, Response, is, shown};
 
 /// The log target, which operators' filters may name.
 const TARGET: &str = "kvs::resp::audit";
@@ -81,10 +81,10 @@ impl AuditState {
     }
 
     /// Reports the reply to the oldest request in flight.
-    pub(super) fn finish(&mut self, client: &Client, reply: &[u8]) {
+    pub(super) fn finish(&mut self, client: &Client, reply: &Response) {
         let Some((command, is_logged)) = self.pending.pop_front().flatten() else { return };
-        if let Some(error) = ErrorReply::decode(reply) {
-            report_refusal(client, command, &error);
+        if let Some(error) = reply.error() {
+            report_refusal(client, command, error);
             if is_logged {
                 // The message may quote an argument.
                 let (from, user, error) =
@@ -92,8 +92,7 @@ impl AuditState {
                 tracing::info!(target: TARGET, %from, user, command = command.name, error, "audited request failed");
             }
         } else if command.name == "EXEC" && !client.user.is_unrestricted() {
-            let errors = elements(reply).filter_map(ErrorReply::decode);
-            errors.for_each(|error| report_refusal(client, command, &error));
+            reply.errors().iter().for_each(|error| report_refusal(client, command, error));
         }
     }
 }

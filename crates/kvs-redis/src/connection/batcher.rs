@@ -17,14 +17,13 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::admission::Cost;
-use super::undelivered::SKIPPED;
+use super::undelivered::skipped;
 use crate::batch::{self, BatchError, BatchResult};
 use crate::call::{
     AsyncHandler, Batch, Call, Client, Command, Handler, ReplyFuture, Server, Step, database,
-    finish_reply,
 };
 use crate::commands::{PopRequest, retry_key};
-use crate::wire::{ErrorCode, ErrorReply, Protocol, Reply, Request};
+use crate::wire::{ErrorCode, ErrorReply, Protocol, Request, Response};
 
 /// The commands of a batch that took this long to fail aren't tried individually, because each might take as long.
 const SLOW_FAILURE: Duration = Duration::from_secs(2);
@@ -38,7 +37,7 @@ pub(super) struct Batcher(Option<Arc<Mutex<Queue>>>);
 #[derive(Default)]
 struct Queue {
     /// The replies of the oldest commands, which have run in a batch.
-    replies: VecDeque<Vec<u8>>,
+    replies: VecDeque<Response>,
     /// The commands after those.
     waiting: VecDeque<Waiting>,
 }
@@ -51,7 +50,7 @@ struct Waiting {
     cost: Cost,
     runs_individually: bool,
     /// The reply of a script that was stopped in a batch, or of a pop that is skipped.
-    error: Option<Vec<u8>>,
+    error: Option<Response>,
 }
 
 impl Batcher {
@@ -114,7 +113,7 @@ impl Batcher {
 
 /// What the oldest command has to do next.
 enum Work {
-    Done(Vec<u8>),
+    Done(Response),
     Single(ReplyFuture),
     Batch(Run),
 }
@@ -130,11 +129,11 @@ struct Run {
 
 enum Outcome {
     /// The replies of the first commands. The others haven't run.
-    Replies(Vec<Vec<u8>>),
+    Replies(Vec<Response>),
     /// Nothing was applied, and the command with this index must run individually.
     Split(usize),
     /// Nothing was applied, because the script with this index was stopped with this error.
-    Stopped(usize, Vec<u8>),
+    Stopped(usize, Response),
     /// Nothing was applied, for a reason that may concern only some commands.
     Refused,
 }
@@ -162,7 +161,7 @@ impl Queue {
                 let server = call.server.clone();
                 Work::Single(cost.admit(&server, handler(call, request)))
             }
-            None => Work::Done(b"-UNKNOWN the command has no reply\r\n".to_vec()),
+            None => Work::Done(ErrorReply::new("UNKNOWN the command has no reply").into()),
         }
     }
 
@@ -171,7 +170,7 @@ impl Queue {
         let blocking = self.waiting.back().and_then(|last| last.call.blocking.as_ref());
         if blocking.is_some_and(|it| it.has_left()) {
             for pop in self.waiting.iter_mut().filter(|it| PopRequest::is_pop(it.command)) {
-                (pop.runs_individually, pop.error) = (true, Some(SKIPPED.to_vec()));
+                (pop.runs_individually, pop.error) = (true, Some(skipped()));
             }
         }
     }
@@ -229,18 +228,18 @@ impl Run {
         let Self { server, batch, count, cost, is_idempotent } = self;
         let started = Instant::now();
         let sending = Box::pin(send(&server, batch, is_idempotent));
-        let bytes = |result: &BatchResult| result.as_ref().map_or(0, Vec::len);
+        let bytes = |result: &BatchResult| result.as_ref().map_or(0, |reply| reply.len());
         let result = cost.run(&server, sending, bytes).await;
-        let for_all = |error: ErrorReply| Outcome::Replies(vec![error.encode(); count]);
+        let for_all = |error: ErrorReply| Outcome::Replies(vec![Response::from(error); count]);
         match result.unwrap_or_else(|overloaded| Err(overloaded.into())) {
-            Ok(replies) => match batch::pipelined_replies(&replies, count) {
+            Ok(replies) => match batch::pipelined_replies(replies, count) {
                 Some(replies) => Outcome::Replies(replies),
                 None => for_all(ErrorReply::new("UNKNOWN the owner's reply is invalid")),
             },
             Err(BatchError::Split { index, .. }) if index >= count => Outcome::Refused,
             Err(BatchError::Split { index, error: None }) => Outcome::Split(index),
             Err(BatchError::Split { index, error: Some(error) }) => {
-                Outcome::Stopped(index, finish_reply(&server, &mut Reply::default(), Err(error)))
+                Outcome::Stopped(index, server.fail(error))
             }
             Err(BatchError::Failed(error)) => match error.code() {
                 ErrorCode::Unknown => for_all(error),

@@ -18,7 +18,7 @@ use crate::call::{
 };
 use crate::commands;
 use crate::script;
-use crate::wire::{ErrorReply, QUOTED_BYTES_MAX, Reply, Request, is, shown};
+use crate::wire::{ErrorReply, QUOTED_BYTES_MAX, Request, Response, is, shown};
 
 /// Dispatches the requests of one connection, and pairs them with their replies for the logs and the statistics.
 #[derive(Default)]
@@ -81,7 +81,10 @@ impl Dispatcher {
     }
 
     /// Reports the reply to the oldest request in flight, and the command's own time.
-    pub(super) fn finish(&mut self, client: &Client, duration: Duration, reply: &[u8]) {
+    pub(super) fn finish(&mut self, client: &Client, duration: Duration, reply: &Response) {
+        if let Some(error) = reply.error() {
+            client.info.activity().last_error = error.detail();
+        }
         self.trace.finish(client, duration);
         self.audit.finish(client, reply);
         self.meter.finish(&client.server.stats, duration, reply);
@@ -111,9 +114,7 @@ fn atomic(database: Database, command: &Command, request: &Request) -> Option<As
     Some(|call, request| {
         Box::pin(async move {
             let reply = commands::pop_atomically(&call, request).await;
-            reply.unwrap_or_else(|error| {
-                finish_reply(&call.server, &mut Reply::default(), Err(error.into()))
-            })
+            reply.unwrap_or_else(|error| call.server.fail(error.into()))
         })
     })
 }

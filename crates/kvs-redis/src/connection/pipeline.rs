@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::latency::Timer;
 use crate::call::{Command, Flag, ReplyFuture};
 use crate::state::{Memory, Share, reply_or_oom};
-use crate::wire::{RESERVED_BYTES, Request};
+use crate::wire::{RESERVED_BYTES, Request, Response};
 
 /// Maximum number of commands in flight per connection.
 pub(crate) const COMMANDS_MAX: usize = 32;
@@ -109,7 +109,7 @@ struct InFlight {
     duration: Duration,
     /// `None` once the command has finished.
     future: Option<ReplyFuture>,
-    reply: Option<Vec<u8>>,
+    reply: Option<Response>,
 }
 
 impl Pipeline {
@@ -215,7 +215,7 @@ impl Pipeline {
     }
 
     /// Returns the request size, own time and reply of the oldest command, or `None` if it has not finished.
-    pub(super) fn next_reply(&mut self) -> Option<(usize, Duration, Vec<u8>)> {
+    pub(super) fn next_reply(&mut self) -> Option<(usize, Duration, Response)> {
         let InFlight { request_bytes, duration, reply, .. } =
             self.commands.pop_front_if(|first| first.reply.is_some())?;
         let reply = reply?;
@@ -228,7 +228,7 @@ impl Pipeline {
 
 impl InFlight {
     /// Polls the command unless it is waiting for another, and returns its reply if it finishes.
-    fn poll(&mut self, context: &mut Context<'_>) -> Option<Vec<u8>> {
+    fn poll(&mut self, context: &mut Context<'_>) -> Option<Response> {
         let future = self.future.as_mut().filter(|_| self.waits_for == 0)?;
         let Poll::Ready(reply) = future.as_mut().poll(context) else { return None };
         self.future = None;
@@ -249,7 +249,8 @@ mod tests {
             let keys = Keys::One(key);
             let accepted = pipeline.accepts(&keys, 100);
             if accepted {
-                pipeline.add(keys, 100, Timer::start(None), Box::pin(ready(vec![0; length])));
+                let reply = ready(Response::decode(vec![0; length]));
+                pipeline.add(keys, 100, Timer::start(None), Box::pin(reply));
             }
             accepted
         };
@@ -259,7 +260,7 @@ mod tests {
         assert!(!pipeline.accepts(&Keys::One(3), 100));
         assert_eq!(pipeline.next_reply().unwrap().2.len(), BYTES_MAX);
         let (request_bytes, _, reply) = pipeline.next_reply().unwrap();
-        assert_eq!((request_bytes, reply), (100, vec![0; 10]));
+        assert_eq!((request_bytes, reply.into_bytes()), (100, vec![0; 10]));
         assert!(pipeline.accepts(&Keys::One(3), 100) && pipeline.next_reply().is_none());
     }
 }

@@ -32,7 +32,7 @@ use crate::call::{Client, Command, database};
 use crate::commands::{self, BlockedPops, registry};
 use crate::state::pubsub::{Mailbox, Subscriber};
 use crate::state::{Backlog, Input, reply_or_oom};
-use crate::wire::{Limits, Request, is_error};
+use crate::wire::{ErrorReply, Limits, Request, Response, is_error};
 
 /// Buffered replies are sent once they exceed this size, even if more requests are queued.
 pub(crate) const REPLIES_BYTES_MAX: usize = 64 << 10;
@@ -283,9 +283,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             let is_confirmation =
                 self.client.subscriber.as_mut().is_some_and(Subscriber::finish_reply);
             let is_skipped = self.client.reply_mode.skips_next() && !is_confirmation;
-            let reply = if is_skipped { Vec::new() } else { reply };
+            let reply = if is_skipped { Response::default() } else { reply };
             let fits = self.inbox.settle(bytes, self.replies.len() + reply.len());
-            let mut reply = reply_or_oom(reply, fits);
+            let mut reply = reply_or_oom(reply, fits).into_bytes();
             if self.replies.is_empty() && reply.len() > self.replies.capacity() {
                 self.replies = reply;
             } else {
@@ -377,7 +377,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Buffers a final error reply, and marks the connection as closing.
     fn close_with(&mut self, error: &str) {
-        self.client.reply.error(error);
+        self.client.reply.error(ErrorReply::new(error));
         self.replies.append(&mut self.client.reply.take());
         self.client.closing = true;
     }

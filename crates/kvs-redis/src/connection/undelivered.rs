@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::call::{Client, Command, ReplyFuture, Server, database};
 use crate::commands::{PopRequest, put_back};
-use crate::wire::Request;
+use crate::wire::{ErrorReply, Request, Response};
 
 /// The total size of the pops that a connection keeps. Beyond it, the oldest unconfirmed ones count as delivered, and a
 /// connection with withheld ones starts no more requests.
@@ -31,10 +31,14 @@ const KEPT_BYTES_MAX: usize = 4 << 20;
 const CONFIRM_MAX: Duration = Duration::from_secs(2);
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(5);
 
-const WITHHELD: &[u8] = b"-UNAVAILABLE not applied: the client closed its connection while the pop was delayed, so the \
-    items are put back\r\n";
-pub(super) const SKIPPED: &[u8] =
-    b"-UNAVAILABLE not applied: the client closed its connection while an earlier command was delayed\r\n";
+const WITHHELD: &str =
+    "the client closed its connection while the pop was delayed, so the items are put back";
+
+/// Returns the reply of a pop that is skipped.
+pub(super) fn skipped() -> Response {
+    let cause = "the client closed its connection while an earlier command was delayed";
+    ErrorReply::unavailable(cause).into()
+}
 
 /// The pops in a connection's pipeline.
 pub(super) struct RunningPops {
@@ -101,9 +105,9 @@ impl RunningPops {
         &self,
         client: &mut Client,
         pop: PopRequest,
-        reply: Vec<u8>,
+        reply: Response,
         duration: Duration,
-    ) -> Vec<u8> {
+    ) -> Response {
         let Some(blocking) = client.blocking.as_ref().filter(|it| it.is_closed()) else {
             return reply;
         };
@@ -112,14 +116,14 @@ impl RunningPops {
         if undelivered.has_given_up && PopRequest::has_items(&reply) {
             undelivered.add(Finished { pop, reply, is_withheld: true });
             client.closing |= undelivered.bytes > KEPT_BYTES_MAX;
-            return WITHHELD.to_vec();
+            return ErrorReply::unavailable(WITHHELD).into();
         }
         undelivered.add(Finished { pop, reply: reply.clone(), is_withheld: false });
         reply
     }
 
     /// Records a pop whose reply won't be sent.
-    pub(super) fn withhold(&self, pop: PopRequest, reply: Vec<u8>) {
+    pub(super) fn withhold(&self, pop: PopRequest, reply: Response) {
         self.undelivered.lock().add(Finished { pop, reply, is_withheld: true });
     }
 }
@@ -135,7 +139,7 @@ pub(crate) struct Undelivered {
 
 struct Finished {
     pop: PopRequest,
-    reply: Vec<u8>,
+    reply: Response,
     is_withheld: bool,
 }
 
@@ -164,7 +168,7 @@ impl Undelivered {
 /// Makes `pop` do nothing if the client has left by the time it starts.
 pub(super) fn unless_left(client: &Client, pop: ReplyFuture) -> ReplyFuture {
     let Some(blocking) = client.blocking.clone() else { return pop };
-    Box::pin(async move { if blocking.has_left() { SKIPPED.to_vec() } else { pop.await } })
+    Box::pin(async move { if blocking.has_left() { skipped() } else { pop.await } })
 }
 
 /// Closes a connection whose outcome is `result`, and undoes the pops that its client hasn't received.
@@ -189,7 +193,7 @@ pub(super) async fn undo(server: &Server, undelivered: &Mutex<Undelivered>, is_r
     let mut pops = mem::take(&mut undelivered.lock().pops);
     pops.retain(|it| is_reset || it.is_withheld);
     // The reverse order restores a list's order.
-    put_back(server, pops.into_iter().rev().map(|it| (it.pop, it.reply))).await;
+    put_back(server, pops.into_iter().rev().map(|it| (it.pop, it.reply.into_bytes()))).await;
 }
 
 /// Ends the output, and returns whether the peer resets the connection instead of acknowledging all of it.

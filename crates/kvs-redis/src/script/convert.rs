@@ -5,7 +5,7 @@ use mlua::{Error, IntoLua, Lua, LuaString, Result, Table, Value};
 use super::host::Context;
 use super::libraries::function::as_number;
 use super::stop;
-use crate::wire::{Decoder, Item, Protocol, Reply, float};
+use crate::wire::{Decoder, Item, Protocol, Reply, Response, float};
 
 /// The maximum nesting of a script's reply.
 const DEPTH_MAX: usize = 1_000;
@@ -70,13 +70,13 @@ fn decode(lua: &Lua, items: &mut Decoder<'_>) -> Result<Value> {
 }
 
 /// Encodes the value that a script returned. It calls no metamethods.
-pub(super) fn to_reply(lua: &Lua, value: &Value) -> Result<Vec<u8>> {
+pub(super) fn to_reply(lua: &Lua, value: &Value) -> Result<Response> {
     let context = Context::of(lua)?;
     let has_booleans = context.protocol.get() == Protocol::Resp3;
     let mut encoder =
         Encoder { lua, reply: Reply::new(context.host.client_protocol()), has_booleans };
     encoder.value(value, 0)?;
-    Ok(encoder.reply.take())
+    Ok(Response::from_script(encoder.reply.take(), context.detail.get()))
 }
 
 struct Encoder<'a> {

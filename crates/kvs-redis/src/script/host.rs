@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use mlua::{AppDataRef, Error, Lua};
 
-use crate::wire::{Protocol, Request};
+use crate::wire::{Detail, Protocol, Request, Response};
 
 /// The maximum number of messages that one run of a script logs.
 const LOG_MESSAGES_MAX: usize = 100;
@@ -12,7 +12,7 @@ const LOG_MESSAGES_MAX: usize = 100;
 /// Runs the commands of one script in its transaction. It is called on the script's thread.
 pub(crate) trait Host: Send {
     /// Runs a command, and returns its reply encoded in `protocol`.
-    fn execute(&self, request: Request, protocol: Protocol) -> Vec<u8>;
+    fn execute(&self, request: Request, protocol: Protocol) -> Response;
 
     /// Returns whether the transaction has failed, so that the script must stop.
     fn has_failed(&self) -> bool;
@@ -33,12 +33,19 @@ pub(super) struct Context {
     pub(super) host: Box<dyn Host>,
     /// The protocol of the replies to the script's commands.
     pub(super) protocol: Cell<Protocol>,
+    /// The detail of the latest error that had one. Lua keeps only an error's text, so a failing script gets it from here.
+    pub(super) detail: Cell<Detail>,
     log_messages: Cell<usize>,
 }
 
 impl Context {
     pub(super) fn new(host: Box<dyn Host>) -> Self {
-        Self { host, protocol: Cell::default(), log_messages: Cell::default() }
+        Self {
+            host,
+            protocol: Cell::default(),
+            detail: Cell::default(),
+            log_messages: Cell::default(),
+        }
     }
 
     /// Returns the context of the script that `lua` is running.

@@ -9,24 +9,23 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
 
-/// The reply to each command of a script whose task was dropped.
-const ABANDONED: &[u8] = b"-ERR the script was stopped\r\n";
+use crate::wire::{ErrorReply, Response};
 
 /// A command's handler, and the channel for its reply.
-type Command = (BoxFuture<'static, Vec<u8>>, Sender<Vec<u8>>);
+type Command = (BoxFuture<'static, Response>, Sender<Response>);
 
 thread_local! {
     /// The channel to the task, while this thread runs a job in lockstep.
     static TASK: RefCell<Option<Sender<Command>>> = const { RefCell::new(None) };
 }
 
-/// Runs a command for the script on this thread, and returns its encoded reply.
-pub(crate) fn block_on(runtime: &Handle, command: BoxFuture<'static, Vec<u8>>) -> Vec<u8> {
+/// Runs a command for the script on this thread, and returns its reply.
+pub(crate) fn block_on(runtime: &Handle, command: BoxFuture<'static, Response>) -> Response {
     let Some(task) = TASK.with_borrow(Clone::clone) else { return runtime.block_on(command) };
     let (sender, reply) = mpsc::channel();
-    // A failure drops `sender`.
+    // If the task was dropped, this drops `sender`.
     drop(task.send((command, sender)));
-    reply.recv().unwrap_or_else(|_closed| ABANDONED.to_vec())
+    reply.recv().unwrap_or_else(|_closed| ErrorReply::new("ERR the script was stopped").into())
 }
 
 /// The task's side of one job.

@@ -29,7 +29,7 @@ use kvs::Kvs;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::wire::{ErrorReply, Request, decimal};
+use crate::wire::{ErrorReply, Request, Response, decimal};
 use cache::{Cache, Origin};
 use host::Context;
 use pool::Pool;
@@ -116,7 +116,7 @@ impl Scripts {
         }
     }
 
-    /// Runs a script, whose time limit counts from `started`. The inner result is its encoded reply or its own error.
+    /// Runs a script, whose time limit counts from `started`. The inner result is its reply or its own error.
     ///
     /// # Errors
     /// Fails if the script was stopped. Its transaction must then be discarded.
@@ -125,7 +125,7 @@ impl Scripts {
         invocation: Invocation,
         host: Box<dyn Host>,
         started: Instant,
-    ) -> Result<Result<Vec<u8>, ErrorReply>, ErrorReply> {
+    ) -> Result<Result<Response, ErrorReply>, ErrorReply> {
         let context = Context::new(host);
         self.supervise(started, move |vm| vm.run(&invocation, context)).await
     }

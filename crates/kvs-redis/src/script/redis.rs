@@ -7,7 +7,7 @@ use super::host::Context;
 use super::libraries::function::{Arguments, as_number, define};
 use super::source::digest;
 use super::stop;
-use crate::wire::{ErrorReply, Limits, Protocol, REDIS_VERSION};
+use crate::wire::{Detail, ErrorReply, Limits, Protocol, REDIS_VERSION, Response};
 
 const TARGET: &str = "kvs::resp::script::redis";
 
@@ -22,8 +22,7 @@ const CONSTANTS: [(&str, u8); 9] = [
     ("REPL_REPLICA", 2),
     ("REPL_ALL", 3),
 ];
-const WRONG_ARGUMENT: &[u8] =
-    b"-ERR Lua redis lib command arguments must be strings or integers\r\n";
+const WRONG_ARGUMENT: &str = "ERR Lua redis lib command arguments must be strings or integers";
 /// The maximum length of a logged message.
 const LOG_BYTES_MAX: usize = 1_024;
 
@@ -59,25 +58,26 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
 
 fn call(arguments: &Arguments<'_>) -> Result<Value> {
     let reply = execute(arguments)?;
-    match ErrorReply::decode(&reply) {
-        Some(error) => Err(Error::external(CommandError(error.text().trim_ascii_end().to_owned()))),
-        None => convert::from_reply(arguments.lua, &reply),
-    }
+    let Some(error) = reply.error() else { return convert::from_reply(arguments.lua, &reply) };
+    // A script sees the same single line as a client.
+    let text = error.text().trim_ascii_end().replace(['\r', '\n'], " ");
+    Err(Error::external(CommandError(text)))
 }
 
 fn pcall(arguments: &Arguments<'_>) -> Result<Value> {
-    convert::from_reply(arguments.lua, &execute(arguments)?)
+    let reply = execute(arguments)?;
+    convert::from_reply(arguments.lua, &reply)
 }
 
-/// Runs a command and returns its encoded reply.
-fn execute(arguments: &Arguments<'_>) -> Result<Vec<u8>> {
+/// Runs a command and returns its reply.
+fn execute(arguments: &Arguments<'_>) -> Result<Response> {
     let (lua, limit) = (arguments.lua, Limits::FULL.request_bytes);
     let (mut request, mut bytes) = (Vec::with_capacity(arguments.values.len()), 0);
     for value in &arguments.values {
         let word = match (value, as_number(value)) {
             (Value::String(text), _) => text.as_bytes().to_vec(),
             (_, Some(number)) => convert::format(number).into_bytes(),
-            _ => return Ok(WRONG_ARGUMENT.to_vec()),
+            _ => return Ok(ErrorReply::new(WRONG_ARGUMENT).into()),
         };
         // One long string can be passed thousands of times.
         bytes += word.len();
@@ -93,6 +93,9 @@ fn execute(arguments: &Arguments<'_>) -> Result<Vec<u8>> {
     let reply = context.host.execute(request, context.protocol.get());
     if context.host.has_failed() {
         return Err(stop::because(lua, "the script's transaction failed"));
+    }
+    if let Some(detail) = reply.error().map(ErrorReply::detail).filter(|it| *it != Detail::None) {
+        context.detail.set(detail);
     }
     Ok(reply)
 }

@@ -13,7 +13,7 @@ use super::redis::{self, CommandError};
 use super::source::{Script, compile_error};
 use super::stop::{self, Stop};
 use super::{Invocation, convert, libraries};
-use crate::wire::ErrorReply;
+use crate::wire::{ErrorReply, Response};
 
 type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -28,7 +28,7 @@ const INSTRUCTIONS_PER_CHECK: u32 = 500;
 const CHUNK: &str = "@user_script";
 /// The number of stack frames in which to look for the line of an error.
 const FRAMES_MAX: usize = 16;
-/// The error value of a failed allocation.
+/// The error value of a failed allocation. Lua's `pcall` returns nothing else that identifies one.
 const OUT_OF_MEMORY: &str = "not enough memory";
 
 pub(super) struct Vm {
@@ -112,18 +112,20 @@ impl Vm {
         })
     }
 
-    /// Runs a script and returns its encoded reply.
+    /// Runs a script and returns its reply.
     pub(super) fn run(
         &self,
         invocation: &Invocation,
         context: Context,
-    ) -> Result<Vec<u8>, ErrorReply> {
+    ) -> Result<Response, ErrorReply> {
         let function = self.compile(&invocation.script)?;
         let returned =
             self.call(function, invocation, context).map_err(|error| self.fail(&error))?;
         returned.map_err(|Uncaught { text, line }| {
             let place = line.map(|line| format!(", on {CHUNK}:{line}")).unwrap_or_default();
-            ErrorReply::new(format!("{text} script: {}{place}.", invocation.script.digest))
+            let detail = Context::of(&self.lua).map(|it| it.detail.get()).unwrap_or_default();
+            let text = format!("{text} script: {}{place}.", invocation.script.digest);
+            ErrorReply::new(text).with_detail(detail)
         })
     }
 
@@ -132,7 +134,7 @@ impl Vm {
         function: Function,
         invocation: &Invocation,
         context: Context,
-    ) -> Result<Result<Vec<u8>, Uncaught>> {
+    ) -> Result<Result<Response, Uncaught>> {
         let lua = &self.lua;
         for (name, words) in [("KEYS", &invocation.keys), ("ARGV", &invocation.arguments)] {
             let table = lua.create_table_with_capacity(words.len(), 0)?;

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 
 use super::blocking::Blocking;
 use super::pubsub::{Kind, PerKind};
-use crate::wire::Protocol;
+use crate::wire::{Detail, Protocol};
 
 /// The details of a connection that `CLIENT LIST` shows.
 #[derive(Debug)]
@@ -45,6 +45,8 @@ pub(crate) struct Activity {
     pub(crate) command: &'static str,
     /// The start of the latest command, on the server's monotonic clock.
     pub(crate) active: Duration,
+    /// The detail of the latest error reply, for the console.
+    pub(crate) last_error: Detail,
     /// The number of subscriptions.
     pub(crate) subscriptions: PerKind<usize>,
     pub(crate) is_monitor: bool,

@@ -11,21 +11,24 @@ use kvs::memory::Pool;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
 
-use crate::wire::RESERVED_BYTES;
+use crate::wire::{ErrorReply, RESERVED_BYTES, Response};
 
 /// How long a large read waits for earlier replies to be sent.
 const REPLIES_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How often it checks. Queueing on the pool would take memory away from the replies that are ready.
 const REPLIES_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The error that replaces a reply for which there is no memory.
-const NO_MEMORY: &[u8] =
-    b"-UNKNOWN it may have been applied: not enough memory for the reply; other replies are still waiting \
-    to be read\r\n";
+/// The cause of the error that replaces a reply for which there is no memory.
+const NO_MEMORY: &str =
+    "not enough memory for the reply; other replies are still waiting to be read";
 
 /// Returns `reply` if it fits the budget or is no longer than the out-of-memory error, and that error otherwise.
-pub(crate) fn reply_or_oom(reply: Vec<u8>, fits: bool) -> Vec<u8> {
-    if fits || reply.len() <= NO_MEMORY.len() { reply } else { NO_MEMORY.to_vec() }
+pub(crate) fn reply_or_oom(reply: Response, fits: bool) -> Response {
+    if fits {
+        return reply;
+    }
+    let error = Response::from(ErrorReply::unknown(NO_MEMORY));
+    if reply.len() <= error.len() { reply } else { error }
 }
 
 /// The shared pools, with one semaphore permit per byte.

@@ -1,4 +1,4 @@
-//! Error replies: how errors become replies, and how an encoded one is decoded.
+//! Error replies: how errors become replies.
 //!
 //! Other modules act on an error's [`ErrorCode`] and [`Detail`], never on its text.
 
@@ -13,14 +13,7 @@ use kvs_frontend::port::reply_buffer::Overflow;
 
 use super::argument::{is, shown};
 
-/// The start of a script's error after a refused call.
-const SCRIPT_REFUSED: &str = "ERR ACL failure in script: ";
-/// The start of the error of an `EXEC` that is itself invalid.
-const DISCARDED: &str = "EXECABORT Transaction discarded because of: ";
-/// The words of [`DbaError::CommandReused`], whose reply has no code of its own.
-const KEY_REUSED: &str = "was already used for a different command";
-
-/// The first word of an error, as far as the server itself acts on it. [`resp`](crate) lists all codes.
+/// The first word of an error, as far as the server itself acts on it. The [crate] lists all codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ErrorCode {
     /// Nothing has changed, and a retry is safe.
@@ -30,6 +23,8 @@ pub(crate) enum ErrorCode {
     WrongType,
     /// The client has not logged in.
     NoAuth,
+    /// A pipelined command is left for the next batch. Clients never see this.
+    Postponed,
     Other,
 }
 
@@ -40,14 +35,16 @@ impl ErrorCode {
             b"UNKNOWN" => Self::Unknown,
             b"WRONGTYPE" => Self::WrongType,
             b"NOAUTH" => Self::NoAuth,
+            b"POSTPONED" => Self::Postponed,
             _ => Self::Other,
         }
     }
 }
 
 /// What a caller may need to know about an error besides its code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Detail {
+    #[default]
     None,
     /// The request was refused, because its user lacked this.
     Refused(Reason),
@@ -57,52 +54,55 @@ pub(crate) enum Detail {
     KeyReused,
 }
 
-impl Detail {
-    /// Recovers the detail of an encoded error, for which the protocol has no field.
-    fn decode(text: &str) -> Self {
-        let reason = |message: &str| {
-            let known = [Denied::Key, Denied::Channel, Denied::Database];
-            let found = known.iter().find(|denied| message.starts_with(&denied.to_string()));
-            found.map_or(Reason::Command, Reason::from)
-        };
-        if let Some(message) = text.trim_start_matches(DISCARDED).strip_prefix("NOPERM ") {
-            Self::Refused(reason(message))
-        } else if let Some(message) = text.strip_prefix(SCRIPT_REFUSED) {
-            Self::RefusedInScript(reason(message))
-        } else if text.contains(KEY_REUSED) {
-            Self::KeyReused
-        } else {
-            Self::None
-        }
-    }
-}
-
 /// The result of a handler. On success, the handler has written its complete reply.
 pub(crate) type CommandResult = Result<(), ErrorReply>;
 
 /// An error reply: a prefix and a message. It replaces anything that the handler has written.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ErrorReply {
     text: String,
+    /// The offset of the [cause](Self::cause) in `text`.
+    cause_start: usize,
     code: ErrorCode,
     detail: Detail,
 }
 
 impl ErrorReply {
     pub(crate) fn new(text: impl Into<String>) -> Self {
-        Self::with_detail(text.into(), Detail::None)
+        let text = text.into();
+        Self { code: ErrorCode::of(text.as_bytes()), text, cause_start: 0, detail: Detail::None }
     }
 
-    fn with_detail(text: String, detail: Detail) -> Self {
-        Self { code: ErrorCode::of(text.as_bytes()), text, detail }
+    pub(super) fn with_cause(prefix: &str, cause: impl Display) -> Self {
+        Self { cause_start: prefix.len(), ..Self::new(format!("{prefix}{cause}")) }
     }
 
-    /// Decodes an encoded reply. Returns `None` if it is no error.
-    pub(crate) fn decode(reply: &[u8]) -> Option<Self> {
-        let text = reply.strip_prefix(b"-")?;
-        let text = String::from_utf8_lossy(text.strip_suffix(b"\r\n").unwrap_or(text));
-        let detail = Detail::decode(&text);
-        Some(Self::with_detail(text.into_owned(), detail))
+    pub(crate) fn with_detail(self, detail: Detail) -> Self {
+        Self { detail, ..self }
+    }
+
+    /// Returns a temporary failure that has changed nothing.
+    pub(crate) fn unavailable(cause: impl Display) -> Self {
+        Self::with_cause("UNAVAILABLE not applied: ", cause)
+    }
+
+    /// Returns a failure after which a write may have been applied.
+    pub(crate) fn unknown(cause: impl Display) -> Self {
+        Self::with_cause("UNKNOWN it may have been applied: ", cause)
+    }
+
+    /// Returns `error` with the prefix that matches its outcome.
+    pub(crate) fn with_outcome(error: &dyn Display, outcome: Outcome, is_retryable: bool) -> Self {
+        // A transaction works with stored names.
+        let error = without_database_prefixes(error.to_string());
+        match (outcome, is_retryable) {
+            (Outcome::NotApplied, false) => Self::with_cause("ERR ", error),
+            (Outcome::NotApplied, true) => Self::unavailable(error),
+            // Ring errors end with this phrase, which would repeat the prefix.
+            (Outcome::Unknown, _) => {
+                Self::unknown(error.replace("; it may have been applied, or may still be", ""))
+            }
+        }
     }
 
     pub(crate) fn text(&self) -> &str {
@@ -119,21 +119,20 @@ impl ErrorReply {
 
     /// Returns the message without the code and the outcome that precede it.
     pub(crate) fn cause(&self) -> &str {
-        self.text.split_once(": ").map_or(&self.text, |(_, cause)| cause)
+        self.text.get(self.cause_start..).unwrap_or_default()
     }
 
     /// Returns the error that a script gets for a refused call.
     pub(crate) fn refused_in_script(denied: &Denied) -> Self {
-        Self::with_detail(
-            format!("{SCRIPT_REFUSED}{denied}"),
-            Detail::RefusedInScript(denied.into()),
-        )
+        Self::with_cause("ERR ACL failure in script: ", denied)
+            .with_detail(Detail::RefusedInScript(denied.into()))
     }
 
     /// Returns the error of an `EXEC` that is invalid for this reason.
     pub(crate) fn discarding_transaction(&self) -> Self {
-        let text = format!("{DISCARDED}{}", self.text.trim_start_matches("ERR "));
-        Self::with_detail(text, self.detail)
+        let cause = self.text.trim_start_matches("ERR ");
+        Self::with_cause("EXECABORT Transaction discarded because of: ", cause)
+            .with_detail(self.detail)
     }
 
     /// Returns the error for a write with the read-only password.
@@ -171,17 +170,35 @@ impl ErrorReply {
 
 impl From<DbaError> for ErrorReply {
     fn from(error: DbaError) -> Self {
-        let is_reused = matches!(error, DbaError::CommandReused { .. });
-        Self::with_detail(
-            error_reply(&error),
-            if is_reused { Detail::KeyReused } else { Detail::None },
-        )
+        match &error {
+            DbaError::WrongType { name, found, expected } => {
+                let (found, expected) = (type_name(found), type_name(expected));
+                Self::new(format!(
+                    "WRONGTYPE Operation against a key holding the wrong kind of value: {name:?} is of type {found}, not {expected}"
+                ))
+            }
+            DbaError::Apart { name, other } if has_database(name) || has_database(other) => {
+                Self::new(
+                    "CROSSSLOT Keys of different databases can't be changed atomically on a ring of several nodes; \
+                 nothing was changed",
+                )
+            }
+            DbaError::Apart { .. } => Self::new(format!(
+                "CROSSSLOT Keys in request don't hash to the same slot: {error}; add /1 to the Redis URL to use database 1, \
+                 where any keys can be used together, or give the keys the same {{hash tag}}"
+            )),
+            _ => {
+                let reply = Self::with_outcome(&error, error.outcome(), error.is_retryable());
+                let is_reused = matches!(error, DbaError::CommandReused { .. });
+                reply.with_detail(if is_reused { Detail::KeyReused } else { Detail::None })
+            }
+        }
     }
 }
 
 impl From<kvs::Error> for ErrorReply {
     fn from(error: kvs::Error) -> Self {
-        Self::new(error_text(&error, error.outcome(), error.is_retryable()))
+        Self::with_outcome(&error, error.outcome(), error.is_retryable())
     }
 }
 
@@ -224,16 +241,16 @@ impl From<TableError> for ErrorReply {
 
 impl From<Overflow> for ErrorReply {
     fn from(overflow: Overflow) -> Self {
-        Self::new(match overflow {
-            Overflow::TooLarge { .. } => format!("ERR {overflow}"),
-            Overflow::NoMemory => format!("UNKNOWN it may have been applied: {overflow}"),
-        })
+        match overflow {
+            Overflow::TooLarge { .. } => Self::new(format!("ERR {overflow}")),
+            Overflow::NoMemory => Self::unknown(overflow),
+        }
     }
 }
 
 impl From<Denied> for ErrorReply {
     fn from(denied: Denied) -> Self {
-        Self::with_detail(format!("NOPERM {denied}"), Detail::Refused(Reason::from(&denied)))
+        Self::with_cause("NOPERM ", &denied).with_detail(Detail::Refused(Reason::from(&denied)))
     }
 }
 
@@ -242,44 +259,9 @@ pub(crate) fn type_name(kind: &str) -> &str {
     if kind == "register" { "string" } else { kind }
 }
 
-/// Formats a storage error as an error reply; [`resp`](crate) lists the prefixes.
-fn error_reply(error: &DbaError) -> String {
-    if let DbaError::WrongType { name, found, expected } = error {
-        let (found, expected) = (type_name(found), type_name(expected));
-        return format!(
-            "WRONGTYPE Operation against a key holding the wrong kind of value: {name:?} is of type {found}, not {expected}"
-        );
-    }
-    if let DbaError::Apart { name, other } = error {
-        // The names are escaped, and each prefix is too.
-        let mut prefixes =
-            Database::all().skip(1).map(|it| it.qualify(b"").escape_ascii().to_string());
-        if prefixes.any(|prefix| name.starts_with(&prefix) || other.starts_with(&prefix)) {
-            return "CROSSSLOT Keys of different databases can't be changed atomically on a ring of several nodes; \
-                    nothing was changed"
-                .to_owned();
-        }
-        return format!(
-            "CROSSSLOT Keys in request don't hash to the same slot: {error}; add /1 to the Redis URL to use database 1, \
-             where any keys can be used together, or give the keys the same {{hash tag}}"
-        );
-    }
-    error_text(error, error.outcome(), error.is_retryable())
-}
-
-/// Formats an error with the prefix that matches its outcome.
-pub(crate) fn error_text(error: &dyn Display, outcome: Outcome, is_retryable: bool) -> String {
-    // A transaction works with stored names.
-    let error = without_database_prefixes(error.to_string());
-    match (outcome, is_retryable) {
-        (Outcome::NotApplied, false) => format!("ERR {error}"),
-        (Outcome::NotApplied, true) => format!("UNAVAILABLE not applied: {error}"),
-        (Outcome::Unknown, _) => {
-            // Ring errors end with this phrase, which would repeat the prefix.
-            let error = error.replace("; it may have been applied, or may still be", "");
-            format!("UNKNOWN it may have been applied: {error}")
-        }
-    }
+/// Returns whether an escaped stored name belongs to a database other than 0.
+fn has_database(name: &str) -> bool {
+    Database::all().skip(1).any(|it| name.starts_with(&it.qualify(b"").escape_ascii().to_string()))
 }
 
 #[cfg(test)]
@@ -287,32 +269,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_decoded_error_says_what_the_original_said() {
-        let decoded = |error: ErrorReply| {
-            ErrorReply::decode(format!("-{}\r\n", error.text()).as_bytes()).unwrap()
-        };
-        for denied in
-            [Denied::Key, Denied::AllKeys, Denied::Channel, Denied::Database, Denied::Admin]
-        {
-            let reason = Reason::from(&denied);
-            let in_script = ErrorReply::refused_in_script(&denied);
-            assert_eq!(decoded(in_script).detail(), Detail::RefusedInScript(reason));
-            let error = ErrorReply::from(denied);
-            assert_eq!(decoded(error.discarding_transaction()).detail(), Detail::Refused(reason));
-            assert_eq!(decoded(error).detail(), Detail::Refused(reason));
-        }
-        let reused = DbaError::CommandReused { id: "7".to_owned(), name: "n".to_owned() };
-        assert_eq!(decoded(reused.into()).detail(), Detail::KeyReused);
-        let late = decoded(DbaError::Deadline { operation: "put" }.into());
-        assert_eq!((late.code(), late.detail()), (ErrorCode::Unavailable, Detail::None));
-        assert!(late.cause().starts_with("put: the deadline"), "{late:?}");
-        assert!(ErrorReply::decode(b"+OK\r\n").is_none());
-    }
-
-    #[test]
     fn error_replies_hide_the_prefix_of_a_database() {
         let name = Database::new(9).unwrap().qualify(b"n").escape_ascii().to_string();
-        let reply = error_reply(&DbaError::CommandReused { id: "7".to_owned(), name });
+        let reply = ErrorReply::from(DbaError::CommandReused { id: "7".to_owned(), name }).text;
         assert!(reply.contains(" on \"n\" "), "{reply}");
     }
 
@@ -339,7 +298,7 @@ mod tests {
             (lost, "UNKNOWN it may have been applied: put: no answer"),
         ];
         for (error, expected) in cases {
-            let reply = error_reply(&error);
+            let reply = ErrorReply::from(error).text;
             assert!(reply.starts_with(expected), "{reply}");
             assert!(reply.matches("may have been applied").count() <= 1, "{reply}");
         }

@@ -11,11 +11,14 @@
 //! | double | `,1.5` | `$3` `1.5`, a bulk string |
 //! | verbatim string | `=7` `txt:abc` | `$3` `abc`, a bulk string |
 
+use std::mem;
+
 use kvs::memory::Pool;
 use kvs_frontend::port::reply_buffer::{Overflow, ReplyBuffer};
 
 use super::error::ErrorReply;
 use super::request::RESERVED_BYTES;
+use super::response::Response;
 
 /// The protocol version of a connection's replies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,6 +55,8 @@ fn bytes_max() -> usize {
 pub(crate) struct Reply {
     pub(crate) protocol: Protocol,
     buffer: ReplyBuffer,
+    /// The errors that `buffer` encodes.
+    errors: Vec<ErrorReply>,
 }
 
 impl Default for Reply {
@@ -60,23 +65,22 @@ impl Default for Reply {
     }
 }
 
-impl ErrorReply {
-    /// Returns the encoded reply.
-    pub(crate) fn encode(&self) -> Vec<u8> {
+impl From<ErrorReply> for Response {
+    fn from(error: ErrorReply) -> Self {
         let mut reply = Reply::default();
-        reply.error(self.text());
-        reply.take()
+        reply.error(error);
+        reply.finish()
     }
 }
 
 impl Reply {
     pub(crate) fn new(protocol: Protocol) -> Self {
-        Self { protocol, buffer: ReplyBuffer::new(bytes_max()) }
+        Self { protocol, buffer: ReplyBuffer::new(bytes_max()), errors: Vec::new() }
     }
 
     /// Creates a buffer that encodes requests, which have limits of their own.
     pub(crate) fn for_requests() -> Self {
-        Self { protocol: Protocol::Resp2, buffer: ReplyBuffer::unlimited() }
+        Self { protocol: Protocol::Resp2, buffer: ReplyBuffer::unlimited(), errors: Vec::new() }
     }
 
     /// Writes a simple string such as `OK`.
@@ -84,10 +88,11 @@ impl Reply {
         self.line(b'+', text);
     }
 
-    /// Replaces the buffer's contents with an error: an uppercase prefix and a message.
-    pub(crate) fn error(&mut self, text: &str) {
+    /// Replaces the buffer's contents with an error.
+    pub(crate) fn error(&mut self, error: ErrorReply) {
         self.buffer.take();
-        self.line(b'-', text);
+        self.line(b'-', error.text());
+        self.errors = vec![error];
     }
 
     pub(crate) fn integer(&mut self, number: i64) {
@@ -141,7 +146,13 @@ impl Reply {
         }
     }
 
-    /// Appends a reply that is already encoded.
+    /// Appends a finished reply, and keeps its errors.
+    pub(crate) fn append_response(&mut self, response: Response) {
+        self.append(&response);
+        self.errors.extend(response.errors);
+    }
+
+    /// Appends bytes that are already encoded.
     pub(crate) fn append(&mut self, reply: &[u8]) {
         if let Some(out) = self.buffer.reserve(reply.len()) {
             out.extend_from_slice(reply);
@@ -220,12 +231,17 @@ impl Reply {
         self.buffer.check()
     }
 
-    /// Returns the encoded bytes and empties the buffer.
-    pub(crate) fn take(&mut self) -> Vec<u8> {
+    /// Returns the reply and empties the buffer.
+    pub(crate) fn finish(&mut self) -> Response {
         if let Err(overflow) = self.check() {
-            self.error(ErrorReply::from(overflow).text());
+            self.error(overflow.into());
         }
-        self.buffer.take()
+        Response { bytes: self.buffer.take(), errors: mem::take(&mut self.errors) }
+    }
+
+    /// Like [`finish`](Self::finish), but returns only the bytes.
+    pub(crate) fn take(&mut self) -> Vec<u8> {
+        self.finish().into_bytes()
     }
 
     fn head(&mut self, kind: u8, number: impl itoa::Integer) {
@@ -260,7 +276,7 @@ mod tests {
         type Write = fn(&mut Reply);
         let cases: [(Write, &str, &str); 12] = [
             (|r| r.simple("OK"), "+OK\r\n", "+OK\r\n"),
-            (|r| r.error("ERR a\r\nb"), "-ERR a  b\r\n", "-ERR a  b\r\n"),
+            (|r| r.error(ErrorReply::new("ERR a\r\nb")), "-ERR a  b\r\n", "-ERR a  b\r\n"),
             (|r| r.integer(-7), ":-7\r\n", ":-7\r\n"),
             (|r| r.double(-1.5), "$4\r\n-1.5\r\n", ",-1.5\r\n"),
             (|r| r.bulk("a\r\nb"), "$4\r\na\r\nb\r\n", "$4\r\na\r\nb\r\n"),

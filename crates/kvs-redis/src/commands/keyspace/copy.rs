@@ -31,8 +31,8 @@ async fn copy(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     if target == call.database && call.transaction.is_none() {
-        let reply = call.run_in_transaction(request).await;
-        call.reply.append(&reply);
+        let reply = call.run_in_transaction(request, None).await;
+        call.reply.append_response(reply);
         return Ok(());
     }
     Transfer { replaces, ..Transfer::new(call, &from, target, &to)? }.run(call).await

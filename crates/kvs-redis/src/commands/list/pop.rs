@@ -12,7 +12,7 @@ use crate::call::KeyFlag::*;
 use crate::call::{Call, Command, Group, KeySpec, key, run};
 use crate::commands::util::args::{Options, args, args_and_options};
 use crate::commands::util::pop::{self, Pop, Popped};
-use crate::wire::{CommandResult, ErrorCode, ErrorReply, Reply, Request, is};
+use crate::wire::{CommandResult, ErrorCode, ErrorReply, Reply, Request, Response, is, is_absent};
 
 /// Parses `LEFT` or `RIGHT`.
 fn end(word: &[u8]) -> Result<End, ErrorReply> {
@@ -148,7 +148,7 @@ impl Move {
             };
         }
         match (reply, timeout) {
-            (Some(reply), _) => call.reply.append(&reply),
+            (Some(reply), _) => call.reply.append_response(reply),
             (None, None) => call.reply.null(),
             (None, Some(_)) => call.reply.null_array(),
         }
@@ -171,8 +171,8 @@ impl Move {
 
 impl Pop for Move {
     const TYPE: &'static str = ListPop::TYPE;
-    /// The encoded reply, which is an error if the destination refuses the element.
-    type Items = Vec<u8>;
+    /// The reply, which is an error if the destination refuses the element.
+    type Items = Response;
 
     async fn is_empty(entities: &Executor, key: &[u8]) -> Result<bool, DbaError> {
         ListPop::is_empty(entities, key).await
@@ -184,20 +184,19 @@ impl Pop for Move {
         call: &Call,
         source: &[u8],
         options: CallOptions,
-    ) -> Result<Option<Vec<u8>>, DbaError> {
+    ) -> Result<Option<Response>, DbaError> {
         let word = |end| Vec::from(if end == End::Front { "LEFT" } else { "RIGHT" });
         let destination = self.destination.clone();
         let request =
             vec!["LMOVE".into(), source.into(), destination, word(self.from), word(self.to)];
-        match pop::at_owner(call, request, options).await? {
-            Ok(reply) => Ok((!matches!(&*reply, b"$-1\r\n" | b"_\r\n")).then_some(reply)),
-            Err(error) => {
-                // A blocked client keeps waiting if it is the source that has, or just had, another type.
-                let keeps_waiting = error.code() == ErrorCode::WrongType
-                    && Self::is_empty(call.entities(), source).await?;
-                Ok((!keeps_waiting).then(|| error.encode()))
-            }
-        }
+        let reply = pop::at_owner(call, request, options).await?;
+        let keeps_waiting = match reply.error().map(ErrorReply::code) {
+            None => is_absent(&reply),
+            // A blocked client keeps waiting if it is the source that has, or just had, another type.
+            Some(ErrorCode::WrongType) => Self::is_empty(call.entities(), source).await?,
+            Some(_) => false,
+        };
+        Ok((!keeps_waiting).then_some(reply))
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::util::args::{Options, args, args_and_options, number, text};
 use crate::call::Flag::*;
 use crate::call::{Audit, Call, Command, Group, Needs, run};
-use crate::wire::{CommandResult, ErrorReply, Request, error_text, is};
+use crate::wire::{CommandResult, ErrorReply, Request, is};
 
 /// `RING.QUORUM N,W,R`
 async fn quorum(call: &mut Call, request: Request) -> CommandResult {
@@ -187,7 +187,7 @@ fn reply_ok(call: &mut Call, changed: Result<Arc<Layout>, ProposeError>) -> Comm
 }
 
 fn propose_error(error: ProposeError) -> ErrorReply {
-    ErrorReply::new(error_text(&error, error.outcome(), error.is_retryable()))
+    ErrorReply::with_outcome(&error, error.outcome(), error.is_retryable())
 }
 
 /// `RING.COMPACT`. Compacts only this node, which keeps serving requests.

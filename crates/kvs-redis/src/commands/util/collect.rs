@@ -4,7 +4,7 @@ use futures_util::TryStreamExt;
 use kvs::{BoxStream, DbaError, Outcome};
 
 use super::args::LIMIT_MAX;
-use crate::wire::{ErrorReply, error_text};
+use crate::wire::ErrorReply;
 
 /// Maximum size of a reply, which is buffered in memory.
 pub(crate) const REPLY_BYTES_MAX: usize = 32 << 20;
@@ -41,7 +41,7 @@ pub(crate) async fn streamed<T>(
     // The snapshot may expire before the stream ends, and a retry takes a new one.
     let convert = |error: DbaError| match error {
         DbaError::WrongType { .. } => error.into(),
-        error => ErrorReply::new(error_text(&error, Outcome::NotApplied, true)),
+        error => ErrorReply::with_outcome(&error, Outcome::NotApplied, true),
     };
     while let Some(item) = stream.try_next().await.map_err(convert)? {
         bytes += size(&item) + OVERHEAD;

@@ -48,15 +48,14 @@ pub(crate) async fn count_changes(
     let is_drained = timeout(DRAIN_MAX, drain).await.is_ok();
     let is_certain = is_drained && error.outcome() == Outcome::NotApplied;
     let error = ErrorReply::from(error);
+    if changed == 0 && is_drained {
+        return Err(error);
+    }
     let error = error.text();
-    Err(ErrorReply::new(match (changed, is_certain) {
-        (0, _) if is_drained => error.to_owned(),
-        (_, true) => {
-            format!("PARTIAL {changed} keys were {verb}, and others were refused: {error}")
-        }
-        (_, false) => {
-            format!("UNKNOWN {changed} keys were {verb}, and others may have been: {error}")
-        }
+    Err(ErrorReply::new(if is_certain {
+        format!("PARTIAL {changed} keys were {verb}, and others were refused: {error}")
+    } else {
+        format!("UNKNOWN {changed} keys were {verb}, and others may have been: {error}")
     }))
 }
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::args::{Options, at_least};
 use super::watch::Watch;
 use crate::call::{Call, Server};
-use crate::wire::{ErrorCode, ErrorReply, Request, float};
+use crate::wire::{ErrorCode, ErrorReply, Request, Response, float};
 
 /// How long a pop with an unknown outcome is repeated.
 pub(crate) const RETRY_MAX: Duration = Duration::from_secs(5);
@@ -154,29 +154,25 @@ pub(crate) async fn until_resolved<T, F: Future<Output = Result<T, DbaError>>>(
     Err(unknown)
 }
 
-/// Runs a pop with several keys as one transaction at their owner, and returns its encoded reply.
-pub(crate) async fn atomically(call: &Call, request: Request) -> Result<Vec<u8>, DbaError> {
+/// Runs a pop with several keys as one transaction at their owner.
+pub(crate) async fn atomically(call: &Call, request: Request) -> Result<Response, DbaError> {
     let attempt = |options| at_owner(call, request.clone(), options);
-    let reply = until_resolved(call, RETRY_MAX, options(call)?, attempt).await?;
-    Ok(reply.unwrap_or_else(|error| error.encode()))
+    until_resolved(call, RETRY_MAX, options(call)?, attempt).await
 }
 
-/// Makes one attempt at [`atomically`]. Only a failure that is worth a retry is the outer error. The inner one is final, and
-/// has been counted.
+/// Makes one attempt at [`atomically`]. It fails only if a retry may help. An error in the reply is final, and has been counted.
 pub(crate) async fn at_owner(
     call: &Call,
     request: Request,
     options: CallOptions,
-) -> Result<Result<Vec<u8>, ErrorReply>, DbaError> {
+) -> Result<Response, DbaError> {
     let once = options.idempotency_key.map(|key| key.request(b""));
-    let error = match call.try_in_transaction(request, once).await {
-        Ok(reply) => return Ok(Ok(reply)),
-        Err(error) => error,
-    };
+    let reply = call.run_in_transaction(request, once).await;
+    let Some(error) = reply.error() else { return Ok(reply) };
     let outcome = match error.code() {
         ErrorCode::Unknown => Outcome::Unknown,
         ErrorCode::Unavailable => Outcome::NotApplied,
-        _ => return Ok(Err(error)),
+        _ => return Ok(reply),
     };
     let reason = error.cause().to_owned();
     Err(DbaError::Ring { operation: "pop", reason, outcome, is_retryable: true })
@@ -258,11 +254,11 @@ mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use kvs::{Database, End};
+    use kvs_frontend::access::users::User;
 
     use super::*;
     use crate::tests::server;
     use crate::wire::Protocol;
-    use kvs_frontend::access::users::User;
 
     /// Runs `attempt` as between nodes, and loses its first reply.
     async fn with_lost_reply<T>(
@@ -296,7 +292,7 @@ mod tests {
         assert_eq!(with_lost_reply(&call, spop).await, ["last"]);
         let request = Vec::from(["RPOPLPUSH", "jobs", "active"].map(Vec::from));
         let lmove = async |options| at_owner(&call, request.clone(), options).await;
-        assert_eq!(with_lost_reply(&call, lmove).await.unwrap(), b"$1\r\nc\r\n");
+        assert_eq!(with_lost_reply(&call, lmove).await.into_bytes(), b"$1\r\nc\r\n");
         assert_eq!(list("jobs").range(0, -1).await.unwrap(), ["b"]);
         assert_eq!(list("active").range(0, -1).await.unwrap(), ["c"]);
     }
