@@ -76,7 +76,6 @@ use kvs_frontend::access::users::Users;
 use kvs_frontend::status::Node;
 
 use call::Server;
-use state::Records;
 
 #[doc(hidden)]
 pub use connection::InMemoryPort;
@@ -88,9 +87,8 @@ pub use kvs_frontend::{Security, ServeError};
 pub use port::{Options, serve, serve_shared};
 
 impl Server {
-    /// Creates a server for the `records` and entities of `node`.
+    /// Creates a server for `kvs`, with all commands.
     pub(crate) fn new(
-        records: Arc<dyn Records>,
         kvs: Kvs,
         strings: RedisStrings,
         node: Arc<dyn Node>,
@@ -98,14 +96,6 @@ impl Server {
         env: Env,
     ) -> Self {
         let commands = commands::registry::table();
-        Self::with_commands(
-            (commands, batch::run_for_handler),
-            records,
-            kvs,
-            strings,
-            node,
-            users,
-            env,
-        )
+        Self::with_commands((commands, batch::run_for_handler), kvs, strings, node, users, env)
     }
 }

@@ -97,13 +97,12 @@ pub async fn serve_shared(
     shared.diagnostics.slow_log.set_threshold_us(threshold_us);
     shared.diagnostics.slow_log.set_length_max(options.slow_log_max_len);
 
-    let records = Arc::new(kvs.records());
-    let server = Server::new(records, kvs, options.strings, Arc::new(member), users, Env::system())
-        .with_scripts(options.scripts)
-        .with_diagnostics(shared.diagnostics.clone())
-        .secured(shared.security.tls.clone())
-        .with_id_window(id_window(options.id_window)?)
-        .with_topology(options.cluster.then(|| Topology::new(advertised.flatten())));
+    let mut server = Server::new(kvs, options.strings, Arc::new(member), users, Env::system());
+    server.scripts.is_enabled = options.scripts;
+    server.diagnostics = shared.diagnostics.clone();
+    server.tls = shared.security.tls.clone();
+    server.id_window = id_window(options.id_window)?;
+    server.topology = options.cluster.then(|| Arc::new(Topology::new(advertised.flatten())));
     let server = Arc::new(server);
     let listening = listen(address, server.clone()).await;
     let listening = listening.map_err(|source| ServeError::Bind { address, source })?;

@@ -55,8 +55,7 @@ impl Transaction<'_> {
         keys.retain(|key| {
             !self.locks.contains(&database.qualify(key)) || self.exists(key, option("TYPE"))
         });
-        corrected.array(keys.len());
-        keys.into_iter().for_each(|key| corrected.bulk(key));
+        corrected.strings(keys);
         Some(corrected.finish())
     }
 

@@ -95,7 +95,6 @@ impl Server {
     /// Like [`new`](Self::new), given what the higher layers provide.
     pub(crate) fn with_commands(
         (commands, run_batch): (&'static Table, RunBatch),
-        records: Arc<dyn Records>,
         kvs: Kvs,
         strings: RedisStrings,
         node: Arc<dyn Node>,
@@ -108,7 +107,7 @@ impl Server {
         Self {
             commands,
             run_batch,
-            records,
+            records: Arc::new(kvs.records()),
             pubsub: PubSub::new(kvs.clone(), env.clone()),
             databases: Database::all().map(|it| kvs.entities().database(it)).collect(),
             kvs,
@@ -140,32 +139,6 @@ impl Server {
             clients: Mutex::default(),
             env,
         }
-    }
-
-    /// Enables TLS.
-    pub(crate) fn secured(self, tls: Tls) -> Self {
-        Self { tls, ..self }
-    }
-
-    /// Sets the window of idempotency keys.
-    pub(crate) fn with_id_window(self, id_window: IdWindow) -> Self {
-        Self { id_window, ..self }
-    }
-
-    /// Enables or disables the support for Redis Cluster clients.
-    pub(crate) fn with_topology(self, topology: Option<Topology>) -> Self {
-        Self { topology: topology.map(Arc::new), ..self }
-    }
-
-    /// Shares the diagnostics with the HTTP port.
-    pub(crate) fn with_diagnostics(self, diagnostics: Arc<Diagnostics>) -> Self {
-        Self { diagnostics, ..self }
-    }
-
-    /// Allows or refuses scripts.
-    pub(crate) fn with_scripts(mut self, is_enabled: bool) -> Self {
-        self.scripts.is_enabled = is_enabled;
-        self
     }
 
     /// Sets the connection limit.
@@ -200,6 +173,12 @@ impl Server {
     /// Returns whether the store has the features of level 2, as an embedded one does.
     pub(crate) fn is_upgraded(&self) -> bool {
         self.kvs.node().is_none_or(|node| node.entities().is_upgraded())
+    }
+
+    /// Returns whether the ring has other members.
+    pub(crate) fn has_peers(&self) -> bool {
+        let layout = self.kvs.node().and_then(|node| node.layout());
+        layout.is_some_and(|layout| layout.members().len() > 1)
     }
 
     /// Returns the servers for a cluster client that has connected to `local_ip`, the primary first. Returns `None` without

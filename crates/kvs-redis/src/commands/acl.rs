@@ -58,10 +58,10 @@ async fn acl(call: &mut Call, request: Request) -> CommandResult {
             let line = |user: &Arc<User>| {
                 [format!("user {} ", user.name()).into_bytes(), user.rules(true)].concat()
             };
-            reply.strings(users.all().iter().map(line).collect());
+            reply.strings(users.all().iter().map(line));
         }
         [sub] if is(sub, "USERS") => {
-            reply.strings(users.all().iter().map(|user| user.name().into()).collect())
+            reply.strings(users.all().iter().map(|user| user.name()));
         }
         [sub] if is(sub, "WHOAMI") => reply.bulk(call.user.name()),
         [sub, name, command, arguments @ ..] if is(sub, "DRYRUN") => {
@@ -69,7 +69,7 @@ async fn acl(call: &mut Call, request: Request) -> CommandResult {
             let user = users.get(name).ok_or_else(missing)?;
             dry_run(call.server.commands, &user, command, arguments, reply)?;
         }
-        [sub] if is(sub, "CAT") => reply.strings(Categories::ALL.names().map(Vec::from).collect()),
+        [sub] if is(sub, "CAT") => reply.strings(Vec::from_iter(Categories::ALL.names())),
         [sub, name] if is(sub, "CAT") => {
             let unknown = || ErrorReply::new(format!("ERR Unknown category '{}'", shown(name)));
             let category = Categories::named(name).ok_or_else(unknown)?;
@@ -79,7 +79,7 @@ async fn acl(call: &mut Call, request: Request) -> CommandResult {
                 .catalog()
                 .iter()
                 .filter(|it| it.categories.intersects(category));
-            reply.strings(commands.map(|command| command.full_name().into_bytes()).collect());
+            reply.strings(Vec::from_iter(commands.map(|command| command.full_name())));
         }
         [sub] if is(sub, "GENPASS") => reply.bulk(generate_password(PASSWORD_BITS)),
         [sub, bits] if is(sub, "GENPASS") => reply.bulk(generate_password(parse_bits(bits)?)),
@@ -120,7 +120,7 @@ fn describe(user: &User, reply: &mut Reply) {
     reply.set(flags.len());
     flags.into_iter().for_each(|flag| reply.bulk(flag));
     reply.bulk("passwords");
-    reply.strings(user.password_hashes().into_iter().map(String::into_bytes).collect());
+    reply.strings(user.password_hashes());
     for (field, rules) in [
         ("commands", user.command_rules().into_bytes()),
         ("keys", user.key_rules()),

@@ -114,8 +114,7 @@ async fn run_batch(
             break;
         }
     }
-    call.reply.array(replies.len());
-    replies.iter().for_each(|reply| call.reply.bulk(reply));
+    call.reply.strings(replies.iter());
     Ok(())
 }
 
@@ -152,8 +151,7 @@ async fn wait(call: &mut Call, request: Request) -> CommandResult {
     let mut names = call.block(timeout, event).await.unwrap_or_default();
     // The user may have lost a name since it was added.
     names.retain(|name| call.may_read(name));
-    call.reply.array(names.len());
-    names.iter().for_each(|name| call.reply.bulk(name));
+    call.reply.strings(names.iter());
     Ok(())
 }
 

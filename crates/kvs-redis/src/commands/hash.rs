@@ -2,12 +2,12 @@
 
 use kvs::collections::string::{FloatError, add_floats};
 use kvs::{DbaError, Hash, Raw, RegisterError};
+use kvs_frontend::access::glob;
 use kvs_frontend::types::typed_values;
 
 use super::string::rendered;
 use super::util::args::{LIMIT_MAX, args, args_and_options};
 use super::util::collect::streamed;
-use super::util::glob;
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::{Call, Command, Group, key, run};
@@ -119,8 +119,7 @@ async fn render(call: &Call, key: &[u8], fields: &mut [(Vec<u8>, Raw)]) -> Resul
 async fn hkeys(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "hkeys")?;
     let fields = streamed(hash(call, key).fields(), "HSCAN", Vec::len).await?;
-    call.reply.array(fields.len());
-    fields.into_iter().for_each(|field| call.reply.bulk(field));
+    call.reply.strings(fields);
     Ok(())
 }
 

@@ -210,8 +210,7 @@ async fn info(call: &mut Call, request: Request) -> CommandResult {
 /// `SEARCH.LIST`
 async fn list(call: &mut Call, _: Request) -> CommandResult {
     let names = readable_indexes(&call.kvs(), &call.user).await?;
-    call.reply.array(names.len());
-    names.iter().for_each(|name| call.reply.bulk(name));
+    call.reply.strings(names.iter());
     Ok(())
 }
 

@@ -79,8 +79,7 @@ async fn flatten(call: &mut Call, request: Request) -> CommandResult {
             collect::all(page, stream, String::len).await?
         }
     };
-    call.reply.array(elements.len());
-    elements.into_iter().for_each(|element| call.reply.bulk(element));
+    call.reply.strings(elements);
     Ok(())
 }
 

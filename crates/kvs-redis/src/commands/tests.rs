@@ -8,14 +8,12 @@ use super::server::command::write_info;
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::{Command, Flag, Handler, KeySpec, key};
-use crate::tests::{Redis, client, server, start};
+use crate::tests::{Redis, command_of, resp2, server, start};
 use crate::wire::Reply;
 
 /// Sends a request whose arguments are separated by spaces. An error reply becomes its text.
 async fn send(connection: &mut MultiplexedConnection, request: &str) -> Result<Value, String> {
-    let mut command = redis::Cmd::new();
-    command.arg(request.split(' ').collect::<Vec<_>>());
-    command.query_async(connection).await.map_err(|error| error.to_string())
+    command_of(request).query_async(connection).await.map_err(|error| error.to_string())
 }
 
 /// Returns a command's entry in `COMMAND INFO`, or `None` if the server doesn't have the command.
@@ -41,8 +39,8 @@ fn comparable(entry: &[Value]) -> (Vec<String>, &[Value], Vec<&[Value]>) {
 async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
     let Some(redis) = Redis::start().await else { return };
     let listening = start(server(None)).await;
-    let ours = &mut client(&format!("redis://{}", listening.address())).await.unwrap();
-    let theirs = &mut client(&format!("redis://{}", redis.address)).await.unwrap();
+    let ours = &mut resp2(listening.address()).await;
+    let theirs = &mut resp2(redis.address).await;
     let mut compared = 0;
     // Redis 8 includes RediSearch, which declares index names as keys.
     for command in registry::all().iter().filter(|command| !command.name.starts_with("FT.")) {
@@ -149,7 +147,7 @@ fn key_specs_find_counted_keys_and_keys_after_keywords() {
 #[tokio::test]
 async fn irregular_key_specs_are_described_as_in_redis() {
     let Some(redis) = Redis::start().await else { return };
-    let theirs = &mut client(&format!("redis://{}", redis.address)).await.unwrap();
+    let theirs = &mut resp2(redis.address).await;
     for (command, _) in IRREGULAR {
         let mut reply = Reply::default();
         write_info(command, &mut reply);

@@ -45,8 +45,7 @@ async fn following(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "timeline.following")?;
     let mut feeds = handle(call, name).following().await?;
     feeds.retain(|feed| call.may_read(feed));
-    call.reply.array(feeds.len());
-    feeds.iter().for_each(|feed| call.reply.bulk(feed));
+    call.reply.strings(feeds.iter());
     Ok(())
 }
 

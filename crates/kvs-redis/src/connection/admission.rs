@@ -13,7 +13,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs::cluster::Node;
 use kvs_frontend::port::reply_buffer::Charge;
 use tokio::time::timeout;
 
@@ -137,8 +136,7 @@ impl Admission {
         bytes: usize,
     ) -> Cost {
         if self.pending.is_empty() {
-            let layout = client.server.kvs.node().and_then(Node::layout);
-            self.has_peers = layout.is_some_and(|layout| layout.members().len() > 1);
+            self.has_peers = client.server.has_peers();
         }
         let written = match (command.filter(|_| client.authenticated), &client.transaction) {
             (Some(command), Some(queue)) if command.name == "EXEC" => Some(queue.bytes),

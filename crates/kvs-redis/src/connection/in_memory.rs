@@ -26,9 +26,8 @@ pub struct InMemoryPort {
 impl InMemoryPort {
     /// Starts a server without users, which exchanges batches and messages with the servers of other nodes.
     pub fn start(kvs: Kvs, env: Env) -> Self {
-        let records = Arc::new(kvs.records());
         let node = Arc::new(Member::without_schedule(kvs.clone()));
-        let mut server = Server::new(records, kvs, RedisStrings::Entity, node, None, env);
+        let mut server = Server::new(kvs, RedisStrings::Entity, node, None, env);
         server.scripts.run_in_lockstep();
         let server = Arc::new(server);
         batch::serve_peers(&server);

@@ -9,8 +9,7 @@ const HASH: &str = "30c952fab122c3f9759f02a6d95c3758b246b4fee239957b2d4fee46e261
 
 #[tokio::test]
 async fn users_are_created_described_and_removed() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let described = format!(
         "*14 $5 flags *1 $2 on $9 passwords *1 $64 {HASH} $8 commands $18 -@all +@read -keys $4 keys $6 ~app:* \
          $8 channels $0  $9 selectors *0 $9 databases $6 home=2"
@@ -66,7 +65,7 @@ async fn a_listed_user_with_a_salted_password_can_be_created_on_another_server()
 #[tokio::test]
 async fn rules_may_name_every_command_of_redis() {
     let Some(redis) = Redis::start().await else { return };
-    let mut theirs = client(&format!("redis://{}", redis.address)).await.unwrap();
+    let mut theirs = resp2(redis.address).await;
     let names: Vec<String> =
         redis::cmd("COMMAND").arg("LIST").query_async(&mut theirs).await.unwrap();
     assert!(names.len() > 350, "{names:?}");
@@ -118,13 +117,9 @@ async fn the_log_has_the_entries_of_redis() {
 async fn a_ring_at_level_2_gets_no_salted_hash() {
     let directory = tempfile::tempdir().unwrap();
     let (newer, archive) = (Kvs::memory(), directory.path().join("backup.zip"));
-    let mut config =
-        ClusterConfig::new(directory.path().join("node"), "127.0.0.1:0".parse().unwrap());
-    config.node.level = kvs::cluster::Level::V2;
-    let older = Kvs::cluster(config).await.unwrap();
+    let older = node_at(&directory.path().join("node"), kvs::cluster::Level::V2).await;
     for (kvs, expected) in [(&newer, "pbkdf2:"), (&older, HASH)] {
-        let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-        let mut raw = Raw::connect(&listening).await;
+        let (_listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
         let listed = raw.replies_to("ACL SETUSER app on >pw\r\nACL LIST\r\n").await;
         assert!(listed.contains(&format!("user app on #{expected}")), "{listed}");
     }

@@ -1,8 +1,6 @@
 //! Bitmaps, `LCS`, and the other commands on parts of a string.
 
-use std::panic::AssertUnwindSafe;
-
-use super::differential::as_in_redis;
+use super::comparison::BlockingServers;
 use super::*;
 
 const OFFSETS: [&str; 12] =
@@ -42,56 +40,40 @@ fn request([kind, first, second, x, y, z]: [u8; 6]) -> String {
     }
 }
 
-/// Returns a function that sends requests to this server and to Redis, and compares the replies.
-fn comparison() -> Option<impl FnMut(&str)> {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let redis = runtime.block_on(Redis::start())?;
-    let listening = AssertUnwindSafe(runtime.block_on(start(server(None))));
-    let theirs = Raw(runtime.block_on(TcpStream::connect(redis.address)).unwrap());
-    let mut connections = [runtime.block_on(Raw::connect(&listening)), theirs];
-    Some(move |requests: &str| {
-        let _servers = (&redis, &listening);
-        let [found, expected] =
-            connections.each_mut().map(|it| runtime.block_on(it.replies_to(requests)));
-        assert_eq!(as_in_redis(found), expected, "{requests}");
-    })
-}
-
 #[test]
 fn bitmaps_match_redis() {
-    let Some(mut compare) = comparison() else { return };
+    let Some(mut servers) = BlockingServers::start(async { Kvs::memory() }) else { return };
     bolero::check!().with_type::<[[u8; 6]; 30]>().with_iterations(60).for_each(|seeds| {
         let state = "STRLEN a\r\nEXPIRETIME a\r\nBITFIELD a GET i64 0 GET i64 64\r\nEXISTS b\r\n";
         let requests = seeds.map(request).join("\r\n");
-        compare(&format!("DEL a b\r\nHSET h f v\r\n{requests}\r\n{state}"));
+        servers.compare(&format!("DEL a b\r\nHSET h f v\r\n{requests}\r\n{state}"));
     });
 }
 
 #[test]
 fn lcs_and_substr_match_redis() {
-    let Some(mut compare) = comparison() else { return };
+    let Some(mut servers) = BlockingServers::start(async { Kvs::memory() }) else { return };
     bolero::check!().with_type::<[Vec<u8>; 2]>().with_iterations(40).for_each(|seeds| {
         // Three letters for each byte, so that rows span several words.
         let letters = |byte: &u8| [0, 2, 4].map(|shift| pick(&["a", "c", "g"], byte >> shift));
         let [a, b] = seeds.each_ref().map(|it| it.iter().flat_map(letters).collect::<String>());
-        compare(&format!(
+        servers.compare(&format!(
             "MSET a '{a}' b '{b}'\r\nLCS a b\r\nLCS b a LEN\r\nLCS a b IDX\r\nSUBSTR a 1 -2\r\n\
              LCS b a IDX MINMATCHLEN 3 WITHMATCHLEN\r\n"
         ));
     });
-    compare(
+    servers.compare(
         "HSET h f v\r\nLCS a h\r\nLCS a none IDX\r\nLCS a b LEN IDX\r\nLCS a b MINMATCHLEN\r\n",
     );
-    compare("SETRANGE long 20000 x\r\nLCS long long\r\n");
-    compare(
+    servers.compare("SETRANGE long 20000 x\r\nLCS long long\r\n");
+    servers.compare(
         "INCRBYFLOAT n inf\r\nHINCRBYFLOAT h n -inf\r\nHINCRBYFLOAT h f 1\r\nINCRBYFLOAT h x\r\n",
     );
 }
 
 #[tokio::test]
 async fn huge_offsets_are_refused_and_change_nothing() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let refused = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n";
     for request in [
         "SETBIT k 4294967295 1",

@@ -131,7 +131,7 @@ async fn a_typed_client_shares_one_subscription_and_renews_it_after_a_failover()
     let kvs = Kvs::memory();
     let mut servers = Vec::new();
     for _ in 0..2 {
-        servers.push(listening(server_of(kvs.clone(), RedisStrings::Entity, None)).await);
+        servers.push(listening(entity_server(kvs.clone())).await);
     }
     let addresses = servers.iter().map(|(_, listening)| listening.address().to_string());
     let remote = Kvs::connect(addresses, None).await.unwrap();

@@ -13,8 +13,7 @@ struct Race {
 impl Race {
     async fn start() -> Self {
         let listening = start(server(None)).await;
-        let url = format!("redis://{}/?protocol=resp3", listening.address());
-        let mut race = Self { redis: client(&url).await.unwrap(), listening };
+        let mut race = Self { redis: resp3(listening.address()).await, listening };
         let declare = "BOARD.DECLARE race COLUMNS points:i64,seconds:f64:low PERIODS season,all";
         assert_eq!((race.query(declare).await, race.query(declare).await), (json!(1), json!(0)));
         race.query("BOARD.MSUBMIT race SET ENTRIES ann 10,1 cid 7,80.5 bob 7,80.5 dan -3,2").await;
@@ -23,9 +22,7 @@ impl Race {
 
     /// Sends a request whose arguments are separated by spaces, and returns the reply as JSON.
     async fn send(&mut self, request: &str) -> RedisResult<Value> {
-        let mut command = redis::Cmd::new();
-        command.arg(request.split(' ').collect::<Vec<_>>());
-        command.query_async(&mut self.redis).await.map(to_json)
+        command_of(request).query_async(&mut self.redis).await.map(to_json)
     }
 
     async fn query(&mut self, request: &str) -> Value {

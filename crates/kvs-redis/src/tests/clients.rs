@@ -128,12 +128,9 @@ async fn a_password_through_a_client_library() {
 #[tokio::test]
 async fn the_read_only_password_allows_only_reads() {
     let passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
-    let kvs = Kvs::memory();
-    let (records, node) = (Arc::new(kvs.records()), Arc::new(StubNode));
-    let strings = RedisStrings::Entity;
-    let server = Server::new(records, kvs, strings, node, passwords, Env::system());
-    let listening = start(server).await;
-    let mut raw = Raw::connect(&listening).await;
+    let mut server = server(None);
+    server.users = passwords.into();
+    let (_listening, mut raw) = start_connected(server).await;
     raw.assert_reply("AUTH some\r\nFEED.LEN f\r\n", "+OK\r\n:0\r\n").await;
     let refused = "-NOPERM this password is read-only; nothing was changed\r\n";
     for request in ["SET k v", "FEED.ADD f v", "FLUSHALL", "RING.COMPACT", "ENTITY.EXEC f x"] {

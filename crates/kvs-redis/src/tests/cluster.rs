@@ -1,7 +1,7 @@
 //! `CLUSTER`, `ROLE` and `WAIT`.
 
 use kvs::cluster::Quorum;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::nodes::start_two_nodes;
 use super::*;
@@ -9,8 +9,7 @@ use crate::state::Topology;
 
 #[tokio::test]
 async fn a_standalone_server_has_no_cluster_support_and_no_replicas() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let disabled = "-ERR This instance has cluster support disabled\r\n";
     for (request, expected) in [
         ("CLUSTER SLOTS", disabled),
@@ -35,12 +34,7 @@ async fn expect_slots(raw: &mut Raw, servers: &[&(String, Listening)]) {
         let port = listening.address().port();
         expected += &format!("*4\r\n$9\r\n127.0.0.1\r\n:{port}\r\n{id}*0\r\n");
     }
-    let agreed = async {
-        while raw.replies_to("CLUSTER SLOTS\r\n").await != expected {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(SOON, agreed).await.unwrap();
+    eventually(async || raw.replies_to("CLUSTER SLOTS\r\n").await == expected).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -49,8 +43,9 @@ async fn servers_agree_on_the_primary_and_on_its_successor() {
     let nodes = start_two_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
     let mut servers = Vec::new();
     for node in &nodes {
-        let server = server_of(node.clone(), RedisStrings::Entity, None);
-        let listening = start(server.with_topology(Some(Topology::new(None)))).await;
+        let mut server = entity_server(node.clone());
+        server.topology = Some(Arc::new(Topology::new(None)));
+        let listening = start(server).await;
         let id = Raw::connect(&listening).await.replies_to("CLUSTER MYID\r\n").await;
         assert!(id.starts_with("$40\r\n"), "{id}");
         servers.push((id, listening));
@@ -93,8 +88,7 @@ async fn servers_agree_on_the_primary_and_on_its_successor() {
 async fn a_weak_quorum_keeps_no_subscriber_on_a_node_that_is_cut_off() {
     let directory = tempfile::tempdir().unwrap();
     let [node, other] = start_two_nodes(directory.path(), Quorum { n: 2, w: 1, r: 1 }).await;
-    let listening = start(server_of(node.clone(), RedisStrings::Entity, None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(entity_server(node.clone())).await;
     raw.assert_reply("SUBSCRIBE c\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n").await;
     other.shutdown().await;
     raw.expect_end().await;

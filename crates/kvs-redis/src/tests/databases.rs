@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use futures_util::future::join_all;
 use kvs::Database;
 use kvs::cluster::Quorum;
-use tokio::time::sleep;
 
 use super::nodes::start_two_nodes;
 use super::*;
@@ -38,12 +37,7 @@ async fn ask(raw: &mut Raw, requests: &str) -> String {
 async fn connect_to(listening: &Listening, database: u8) -> Raw {
     let mut raw = Raw::connect(listening).await;
     assert_eq!(ask(&mut raw, &format!("SELECT {database}")).await, "+OK");
-    let owned = async {
-        while !ask(&mut raw, "DEL none").await.starts_with(':') {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(SOON, owned).await.unwrap();
+    eventually(async || ask(&mut raw, "DEL none").await.starts_with(':')).await;
     raw
 }
 
@@ -86,7 +80,7 @@ async fn assert_commands_are_independent(raw: &mut Raw) {
 #[tokio::test]
 async fn the_script_gets_the_replies_of_redis() {
     let Some(redis) = Redis::start().await else { return };
-    let mut raw = Raw(TcpStream::connect(redis.address).await.unwrap());
+    let mut raw = Raw::connect_to(redis.address).await;
     assert_eq!(ask(&mut raw, "SELECT 1").await, "+OK");
     run_script(&mut raw).await;
 }
@@ -96,7 +90,7 @@ async fn databases_are_separate_on_one_node() {
     let directory = tempfile::tempdir().unwrap();
     let node = node_in(directory.path()).await;
     for kvs in [Kvs::memory(), node.clone()] {
-        let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
+        let listening = start(entity_server(kvs)).await;
         let (mut zero, mut one) =
             (connect_to(&listening, 0).await, connect_to(&listening, 1).await);
         assert_eq!(ask(&mut zero, "SET a zero").await, "+OK");
@@ -110,13 +104,8 @@ async fn databases_are_separate_on_one_node() {
             "*1 $1 a :1 $1 a $4 zero"
         );
         assert!(ask(&mut one, "CLIENT INFO").await.contains(" db=1 "));
-        let counted = async {
-            let expected = "db0:keys=1,expires=0,avg_ttl=0 db1:keys=2,expires=1,avg_ttl=0";
-            while !ask(&mut zero, "INFO keyspace").await.ends_with(expected) {
-                sleep(Duration::from_millis(10)).await;
-            }
-        };
-        timeout(SOON, counted).await.unwrap();
+        let expected = "db0:keys=1,expires=0,avg_ttl=0 db1:keys=2,expires=1,avg_ttl=0";
+        eventually(async || ask(&mut zero, "INFO keyspace").await.ends_with(expected)).await;
         let both = "MULTI|INCR n|SELECT 1|INCR n|SELECT 0|EXEC";
         assert!(ask(&mut zero, both).await.ends_with("*4 :1 +OK :1 +OK"));
         assert_eq!(
@@ -131,7 +120,7 @@ async fn databases_are_separate_on_one_node() {
 async fn a_database_is_atomic_and_ordered_through_every_node() {
     let directory = tempfile::tempdir().unwrap();
     let nodes = start_two_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
-    let servers = nodes.iter().map(|kvs| start(server_of(kvs.clone(), RedisStrings::Entity, None)));
+    let servers = nodes.iter().map(|kvs| start(entity_server(kvs.clone())));
     let servers = join_all(servers).await;
     connect_to(&servers[0], 2).await;
     // One of the nodes isn't the owner.
@@ -163,7 +152,7 @@ async fn a_scan_continues_on_a_server_that_does_not_know_its_cursor() {
     }
     // This name sorts after the keys of database 3.
     kvs.register::<u8>(b"\xFF\xFFz".to_vec()).set(&1).await.unwrap();
-    let servers = [(); 2].map(|()| start(server_of(kvs.clone(), RedisStrings::Entity, None)));
+    let servers = [(); 2].map(|()| start(entity_server(kvs.clone())));
     let servers = join_all(servers).await;
     let mut clients = Vec::new();
     for listening in &servers {
@@ -185,15 +174,14 @@ async fn a_scan_continues_on_a_server_that_does_not_know_its_cursor() {
         assert_eq!(found.iter().eq(&names), servers_used == 1);
         assert_eq!(BTreeSet::from_iter(found), names);
     }
-    let mut zero = client(&format!("redis://{}", servers[0].address())).await.unwrap();
+    let mut zero = resp2(servers[0].address()).await;
     let page: (u64, Vec<Vec<u8>>) = redis::cmd("SCAN").arg(0).query_async(&mut zero).await.unwrap();
     assert_eq!(page, (0, vec![b"\xFF\xFFz".to_vec()]));
 }
 
 #[tokio::test]
 async fn commands_that_would_leave_the_database_are_refused() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(server(None)).await;
     for (requests, expected) in [
         (r#"GET "\xFF\xFFkvsdb\x01a""#, "reserved for databases 1 to 15"),
         ("SWAPDB 0 1", "SWAPDB is not supported"),

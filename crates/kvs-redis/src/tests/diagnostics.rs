@@ -3,6 +3,7 @@
 use kvs::cluster::Quorum;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
+use super::comparison::assert_as_in_redis;
 use super::nodes::start_nodes;
 use super::*;
 
@@ -22,15 +23,9 @@ async fn top(raw: &mut Raw) -> Value {
     serde_json::from_str(reply.lines().nth(1).unwrap_or(&reply)).unwrap()
 }
 
-/// Returns one field of each object in a list.
-fn column(list: &Value, field: &str) -> Value {
-    list.as_array().unwrap().iter().map(|item| item[field].clone()).collect()
-}
-
 #[tokio::test]
 async fn the_slow_log_truncates_requests_and_hides_passwords() {
-    let listening = start(server(Some("secret"))).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(Some("secret"))).await;
     let (value, keys) = ("x".repeat(128), " k".repeat(30));
     raw.replies_to(&format!(
         "AUTH secret\r\nCONFIG SET slowlog-log-slower-than 0\r\nSLOWLOG RESET\r\nAUTH secret\r\nAUHT secret\r\n\
@@ -57,8 +52,7 @@ async fn the_slow_log_truncates_requests_and_hides_passwords() {
 
 #[tokio::test]
 async fn the_slow_log_ignores_time_spent_blocked() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(server(None)).await;
     raw.replies_to("CONFIG SET slowlog-log-slower-than 60000000\r\n").await;
     let mut other = Raw::connect(&listening).await;
     raw.send("BLPOP list 0\r\nRPUSH list pipelined\r\n").await;
@@ -73,21 +67,15 @@ async fn the_slow_log_ignores_time_spent_blocked() {
 
 #[tokio::test]
 async fn settings_and_errors_match_redis() {
-    let Some(redis) = Redis::start().await else { return };
-    let listening = start(server(None)).await;
-    let mut ours = Raw::connect(&listening).await;
-    let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
-    for request in [
+    assert_as_in_redis(&[
         "CONFIG GET slowlog-log-slower-than\r\nCONFIG SET slowlog-log-slower-than -2",
         "CONFIG SET slowlog-max-len 5 slowlog-log-slower-than x\r\nCONFIG GET slowlog-max-len",
         "CONFIG SET slowlog-max-len 1 slowlog-max-len 2\r\nCONFIG SET slowlog-max-len -1",
         "SLOWLOG GET -2\r\nSLOWLOG GET 0\r\nSLOWLOG NOPE\r\nSLOWLOG LEN 1",
         "CLIENT KILL\r\nCLIENT KILL USER nobody\r\nCLIENT KILL USER default\r\nCLIENT KILL ID 9 x",
         "CLIENT KILL SKIPME x\r\nCLIENT KILL TYPE x\r\nCLIENT KILL LADDR nowhere",
-    ] {
-        let request = format!("{request}\r\n");
-        assert_eq!(ours.replies_to(&request).await, theirs.replies_to(&request).await, "{request}");
-    }
+    ])
+    .await;
 }
 
 #[tokio::test]
@@ -148,8 +136,7 @@ async fn a_monitor_that_does_not_read_is_disconnected() {
 async fn a_user_sees_only_the_top_keys_that_it_may_read() {
     let server = server(None);
     server.users.set_for_test("app", "on >pw ~app:* +@all");
-    let listening = start(server).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server).await;
     raw.replies_to("SET other 1234567890\r\nGET other\r\nSET app:1 x\r\n").await;
     while top(&mut raw).await["big"]["complete"].as_bool() == Some(false) {}
     for (login, keys) in [("", json!(["other", "app:1"])), ("AUTH app pw\r\n", json!(["app:1"]))] {
@@ -167,7 +154,7 @@ async fn top_covers_all_nodes() {
     // The third node has no server, like one of an earlier release.
     let mut servers = Vec::new();
     for (kvs, key) in nodes.iter().zip(["first", "second"]) {
-        let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+        let listening = start(entity_server(kvs.clone())).await;
         let requests = format!("RING.GET {key}\r\n").repeat(4) + &"RING.GET both\r\n".repeat(4);
         Raw::connect(&listening).await.replies_to(&requests).await;
         servers.push(listening);

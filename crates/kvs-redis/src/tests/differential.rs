@@ -1,69 +1,7 @@
 //! Differential tests that send the same commands to this server and to a real Redis server.
 
-use std::env;
-use std::process::{Child, Command, Stdio};
-
-use kvs_testkit::{Need, skip};
-
+use super::comparison::{BlockingServers, as_in_redis};
 use super::*;
-
-/// A `redis-server` process, killed on drop.
-pub(crate) struct Redis {
-    process: Child,
-    pub(crate) address: std::net::SocketAddr,
-    _directory: tempfile::TempDir,
-}
-
-impl Redis {
-    /// Starts the server. If it isn't installed, reports the skipped test and returns `None`.
-    pub(crate) async fn start() -> Option<Self> {
-        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = free.local_addr().unwrap();
-        drop(free);
-        let directory = tempfile::tempdir().unwrap();
-        // `cargo xtask test` sets the variable.
-        let binary = env::var_os("TEST_REDIS_SERVER").unwrap_or_else(|| "redis-server".into());
-        let started = Command::new(binary)
-            .args(["--bind", "127.0.0.1", "--port", &address.port().to_string(), "--save", ""])
-            .arg("--dir")
-            .arg(directory.path())
-            // `SORT … ALPHA` compares text in this locale.
-            .env("LC_ALL", "C")
-            .stdout(Stdio::null())
-            .spawn();
-        let process = match started {
-            Ok(process) => process,
-            Err(error) => {
-                skip(Need::Redis, &format!("redis-server is required: {error}"));
-                return None;
-            }
-        };
-        let redis = Self { process, address, _directory: directory };
-        let listens = async {
-            while TcpStream::connect(address).await.is_err() {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        timeout(SOON, listens).await.unwrap();
-        Some(redis)
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-/// Strips the key's type, which this server appends to Redis' `WRONGTYPE` message.
-pub(super) fn as_in_redis(replies: String) -> String {
-    let lines = replies.split_inclusive("\r\n").map(|line| match line.split_once(": ") {
-        Some((text, _)) if text.starts_with("-WRONGTYPE") => format!("{text}\r\n"),
-        _ => line.to_owned(),
-    });
-    lines.collect()
-}
 
 const VALUES: [&str; 11] =
     ["''", "5", "-3", "3.25", "abc", "1e2", "' 1'", "+7", "-0.50", "007", "5.551115123125783e-17"];
@@ -184,17 +122,10 @@ const TIMES: [i64; 4] = [4_102_444_800, 4_102_444_801, 4_102_444_802, 1];
 
 #[test]
 fn strings_and_hashes_match_redis() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let Some(redis) = runtime.block_on(Redis::start()) else { return };
-    let listening = runtime.block_on(start(server(None)));
-    let mut ours = runtime.block_on(Raw::connect(&listening));
-    let mut theirs = Raw(runtime.block_on(TcpStream::connect(redis.address)).unwrap());
+    let Some(mut servers) = BlockingServers::start(async { Kvs::memory() }) else { return };
     bolero::check!().with_type::<Vec<(u8, u8, u8, i8)>>().with_iterations(100).for_each(|seeds| {
         let requests: Vec<_> = seeds.iter().map(|seed| request(*seed)).collect();
-        let all = format!("DEL 0 1 2 0h 1h 2h n m r\r\n{}\r\n", requests.join("\r\n"));
-        let (found, expected) = runtime
-            .block_on(async { (ours.replies_to(&all).await, theirs.replies_to(&all).await) });
-        assert_eq!(as_in_redis(found), expected, "{requests:?}");
+        servers.compare(&format!("DEL 0 1 2 0h 1h 2h n m r\r\n{}\r\n", requests.join("\r\n")));
         // The servers return fields in different orders.
         for question in ["HGETALL", "HKEYS", "HVALS", "HSCAN"] {
             for key in ["0", "0h", "1h", "2h", "m"] {
@@ -206,9 +137,8 @@ fn strings_and_hashes_match_redis() {
                     lines.sort_unstable();
                     lines
                 };
-                let found = sorted(runtime.block_on(ours.replies_to(&asked)));
-                let expected = sorted(runtime.block_on(theirs.replies_to(&asked)));
-                assert_eq!(found, expected, "{asked} after {requests:?}");
+                let (found, expected) = servers.send(&asked);
+                assert_eq!(sorted(found), sorted(expected), "{asked} after {requests:?}");
             }
         }
     });
@@ -240,17 +170,10 @@ const DAY_SECONDS: i64 = 86_400;
 
 #[test]
 fn ttls_on_a_cluster_node_match_redis() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let Some(redis) = runtime.block_on(Redis::start()) else { return };
     let directory = tempfile::tempdir().unwrap();
-    let node = runtime.block_on(node_in(directory.path()));
-    let listening = runtime.block_on(start(server_of(node, RedisStrings::Entity, None)));
-    let theirs = Raw(runtime.block_on(TcpStream::connect(redis.address)).unwrap());
-    let mut servers = [runtime.block_on(Raw::connect(&listening)), theirs];
+    let Some(mut servers) = BlockingServers::start(node_in(directory.path())) else { return };
     bolero::check!().with_type::<[(u8, u8, u8); 10]>().with_iterations(50).for_each(|seeds| {
-        let mut ask = |request: &str| {
-            servers.each_mut().map(|it| runtime.block_on(it.replies_to(&format!("{request}\r\n"))))
-        };
+        let mut ask = |request: &str| <[_; 2]>::from(servers.send(&format!("{request}\r\n")));
         ask("DEL k");
         for request in seeds.map(timed_request) {
             for question in [&request, "GET k"] {

@@ -1,12 +1,8 @@
 //! `DUMP` and `RESTORE`, against a real Redis server.
 
-use redis::{Cmd, Value, cmd};
+use redis::{Value, cmd};
 
 use super::*;
-
-async fn connect(address: std::net::SocketAddr) -> MultiplexedConnection {
-    client(&format!("redis://{address}")).await.unwrap()
-}
 
 /// Sends a request whose arguments are separated by spaces. `@` stands for `payload`.
 async fn send(
@@ -29,8 +25,7 @@ async fn dump(server: &mut MultiplexedConnection, key: &str) -> Vec<u8> {
 async fn every_type_moves_from_redis_and_back() {
     let Some(redis) = Redis::start().await else { return };
     let listening = start(server(None)).await;
-    let (ours, theirs) =
-        (&mut connect(listening.address()).await, &mut connect(redis.address).await);
+    let (ours, theirs) = (&mut resp2(listening.address()).await, &mut resp2(redis.address).await);
     let many = |pattern: &str| {
         (0..1_100).map(|n| pattern.replace('#', &n.to_string())).collect::<Vec<_>>().join(" ")
     };
@@ -80,8 +75,7 @@ async fn every_type_moves_from_redis_and_back() {
 async fn options_and_errors_match_redis() {
     let Some(redis) = Redis::start().await else { return };
     let listening = start(server(None)).await;
-    let (ours, theirs) =
-        (&mut connect(listening.address()).await, &mut connect(redis.address).await);
+    let (ours, theirs) = (&mut resp2(listening.address()).await, &mut resp2(redis.address).await);
     let requests = "DUMP k; RESTORE k 0 @; RESTORE k -1 @; RESTORE k -1 @ REPLACE; RESTORE k x @ REPLACE; \
                     RESTORE k 0 short REPLACE; RESTORE k 0 a-payload-with-a-wrong-checksum REPLACE; GET k; TTL k; \
                     RESTORE n 0 @ IDLETIME -1; RESTORE n 0 @ IDLETIME x; RESTORE n 0 @ FREQ 256; RESTORE n 0 @ FREQ; \
@@ -101,7 +95,7 @@ async fn options_and_errors_match_redis() {
 #[tokio::test]
 async fn refused_requests_change_nothing() {
     let listening = start(server(None)).await;
-    let ours = &mut connect(listening.address()).await;
+    let ours = &mut resp2(listening.address()).await;
     send(ours, "FEED.ADD feed entry", b"").await.unwrap();
     send(ours, "SET k v", b"").await.unwrap();
     let valid = dump(ours, "k").await;

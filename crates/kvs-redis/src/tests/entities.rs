@@ -2,35 +2,9 @@
 
 use kvs::Eid;
 use kvs_core::codec::Bytes;
-use redis::{FromRedisValue, cmd};
+use redis::cmd;
 
 use super::*;
-
-pub(super) async fn connect(listening: &Listening) -> MultiplexedConnection {
-    let url = format!("redis://{}/?protocol=resp3", listening.address());
-    client(&url).await.unwrap()
-}
-
-/// Sends a request whose arguments are separated by spaces.
-async fn try_query<T: FromRedisValue>(
-    redis: &mut MultiplexedConnection,
-    request: &str,
-) -> RedisResult<T> {
-    let mut words = request.split(' ');
-    let mut command = cmd(words.next().unwrap());
-    for word in words {
-        command.arg(word);
-    }
-    command.query_async(redis).await
-}
-
-/// Sends a request and returns its reply, which must not be an error.
-pub(super) async fn query<T: FromRedisValue>(
-    redis: &mut MultiplexedConnection,
-    request: &str,
-) -> T {
-    try_query(redis, request).await.unwrap_or_else(|error| panic!("{request}: {error}"))
-}
 
 /// Asserts that each request fails with an error that contains `expected`.
 pub(super) async fn assert_errors(
@@ -39,7 +13,7 @@ pub(super) async fn assert_errors(
     expected: &str,
 ) {
     for request in requests {
-        let error = try_query::<redis::Value>(redis, request).await.unwrap_err();
+        let error = command_of(request).query_async::<redis::Value>(redis).await.unwrap_err();
         let message = format!("{} {}", error.code().unwrap_or("ERR"), error.detail().unwrap_or(""));
         assert!(message.contains(expected), "{request}: {message}");
     }
@@ -50,8 +24,7 @@ type Pairs = Vec<(u64, String)>;
 #[tokio::test]
 async fn conditional_sets_and_counters() {
     let listening = start(server(None)).await;
-    let mut redis = connect(&listening).await;
-    let redis = &mut redis;
+    let redis = &mut resp3(listening.address()).await;
     let ok = Some("OK".to_owned());
     let nothing = None::<String>;
     for (request, expected) in [
@@ -112,8 +85,7 @@ async fn conditional_sets_and_counters() {
 #[tokio::test]
 async fn decimal_increments_reject_numbers_out_of_range() {
     let listening = start(server(None)).await;
-    let mut redis = connect(&listening).await;
-    let redis = &mut redis;
+    let redis = &mut resp3(listening.address()).await;
     let max = "79228162514264337593543950335";
     assert_eq!(query::<String>(redis, &format!("INCRBYFLOAT most {max}")).await, max);
     assert_eq!(query::<String>(redis, "SET more 1e29").await, "OK");
@@ -135,8 +107,7 @@ async fn decimal_increments_reject_numbers_out_of_range() {
 async fn ring_strings_reject_commands_that_need_ordered_writes() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Ring, None)).await;
-    let mut redis = connect(&listening).await;
-    let redis = &mut redis;
+    let redis = &mut resp3(listening.address()).await;
     let needs =
         "needs ordered writes, which --redis-strings ring does not provide; nothing was changed";
     let requests = ["INCR n", "INCRBY n 1", "DECR n", "DECRBY n 1", "SET n 1 NX", "ZADD z 1 a"];
@@ -155,7 +126,7 @@ async fn concurrent_increments_are_serialized() {
     let listening = start(server(None)).await;
     let mut clients = Vec::new();
     for _ in 0..8 {
-        let mut redis = connect(&listening).await;
+        let mut redis = resp3(listening.address()).await;
         clients.push(async move {
             let mut sums = Vec::new();
             for _ in 0..50 {
@@ -172,9 +143,8 @@ async fn concurrent_increments_are_serialized() {
 #[tokio::test]
 async fn feeds() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut redis = connect(&listening).await;
-    let redis = &mut redis;
+    let listening = start(entity_server(kvs.clone())).await;
+    let redis = &mut resp3(listening.address()).await;
     for (eid, value) in [(1, "a"), (2, "b"), (3, "c"), (4, "d")] {
         assert_eq!(query::<u64>(redis, &format!("FEED.ADD f {value}")).await, eid);
     }
@@ -230,8 +200,8 @@ async fn feeds() {
 #[tokio::test]
 async fn feed_pages_cover_every_entry_once() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut redis = connect(&listening).await;
+    let listening = start(entity_server(kvs.clone())).await;
+    let mut redis = resp3(listening.address()).await;
     let feed = kvs.feed::<String>("f");
     for n in 1..=25 {
         feed.add(&n.to_string()).await.unwrap();
@@ -250,9 +220,8 @@ async fn feed_pages_cover_every_entry_once() {
 #[tokio::test]
 async fn long_replies_are_complete_or_an_error() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut redis = connect(&listening).await;
-    let redis = &mut redis;
+    let listening = start(entity_server(kvs.clone())).await;
+    let redis = &mut resp3(listening.address()).await;
     let (feed, set) = (kvs.feed::<String>("f"), kvs.sorted::<String>("s"));
     for n in 1..=10_100 {
         feed.add(&n.to_string()).await.unwrap();
@@ -279,8 +248,7 @@ async fn long_replies_are_complete_or_an_error() {
 #[tokio::test]
 async fn a_name_is_free_once_it_was_deleted() {
     let listening = start(server(None)).await;
-    let mut redis = connect(&listening).await;
-    let redis = &mut redis;
+    let redis = &mut resp3(listening.address()).await;
     let adds = ["FEED.ADD k a", "SORTED.INSERT k a", "LEADERBOARD.SET k a 1", "INCR k"];
     for add in adds.into_iter().chain(adds.into_iter().rev()) {
         assert_eq!(query::<i64>(redis, "EXISTS k").await, 0, "{add}");
@@ -299,8 +267,7 @@ async fn a_name_is_free_once_it_was_deleted() {
 #[tokio::test]
 async fn an_emptied_collection_is_deleted() {
     let listening = start(server(None)).await;
-    let mut redis = connect(&listening).await;
-    let redis = &mut redis;
+    let redis = &mut resp3(listening.address()).await;
     for (add, empty) in [
         ("LEADERBOARD.SET k a 1", "LEADERBOARD.REMOVE k a"),
         ("LEADERBOARD.SET k a 1", "LEADERBOARD.CLEAR k"),
@@ -323,9 +290,8 @@ async fn an_emptied_collection_is_deleted() {
 #[tokio::test]
 async fn sorted_sets() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut redis = connect(&listening).await;
-    let redis = &mut redis;
+    let listening = start(entity_server(kvs.clone())).await;
+    let redis = &mut resp3(listening.address()).await;
     for (value, inserted) in [("b", 1), ("a", 1), ("b", 0), ("c", 1)] {
         assert_eq!(query::<i64>(redis, &format!("SORTED.INSERT s {value}")).await, inserted);
     }
@@ -352,9 +318,8 @@ async fn sorted_sets() {
 #[tokio::test]
 async fn leaderboards() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut redis = connect(&listening).await;
-    let redis = &mut redis;
+    let listening = start(entity_server(kvs.clone())).await;
+    let redis = &mut resp3(listening.address()).await;
     let text = |text: &str| Some(text.to_owned());
     for (request, expected) in [
         ("LEADERBOARD.SET l ann 30", None),
@@ -393,9 +358,8 @@ async fn leaderboards() {
 #[tokio::test]
 async fn tables() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut redis = connect(&listening).await;
-    let redis = &mut redis;
+    let listening = start(entity_server(kvs.clone())).await;
+    let redis = &mut resp3(listening.address()).await;
     assert_errors(redis, &["TABLE.GET t 7", "TABLE.PUT t 7 {}"], "there is no table").await;
     for _ in 0..2 {
         let created = query::<String>(redis, "TABLE.CREATE t INDEX team,rating UNIQUE name").await;
@@ -437,8 +401,8 @@ async fn tables() {
 #[tokio::test]
 async fn feed_watch_blocks_until_an_entry_is_added() {
     let listening = start(server(None)).await;
-    let (mut watching, mut redis) = (connect(&listening).await, connect(&listening).await);
-    let (watching, redis) = (&mut watching, &mut redis);
+    let watching = &mut resp3(listening.address()).await;
+    let redis = &mut resp3(listening.address()).await;
     for text in ["a", "b", "c"] {
         query::<u64>(redis, &format!("FEED.ADD f {text}")).await;
     }
@@ -470,7 +434,7 @@ async fn feed_watch_blocks_until_an_entry_is_added() {
 #[tokio::test]
 async fn expiretime_rounds_to_the_nearest_second() {
     let listening = start(server(None)).await;
-    let redis = &mut connect(&listening).await;
+    let redis = &mut resp3(listening.address()).await;
     for (ms, seconds) in
         [(9_000_000_000_499_u64, 9_000_000_000), (9_000_000_000_500, 9_000_000_001)]
     {
@@ -483,8 +447,8 @@ async fn expiretime_rounds_to_the_nearest_second() {
 async fn an_addition_that_a_score_would_lose_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let kvs = node_in(directory.path()).await;
-    let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
-    let redis = &mut connect(&listening).await;
+    let listening = start(entity_server(kvs)).await;
+    let redis = &mut resp3(listening.address()).await;
     query::<String>(redis, "LEADERBOARD.ADD cup ann 9007199254740992").await;
     assert_errors(redis, &["LEADERBOARD.ADD cup ann 1"], "new score needs is 16, the limit is 15")
         .await;

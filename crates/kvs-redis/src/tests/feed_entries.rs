@@ -5,19 +5,12 @@ use super::idempotency::assert_everywhere;
 use super::*;
 
 async fn query(redis: &mut MultiplexedConnection, request: &str) -> Value {
-    let mut command = redis::Cmd::new();
-    command.arg(request.split(' ').collect::<Vec<_>>());
-    to_json(command.query_async(redis).await.unwrap_or_else(|error| panic!("{request}: {error}")))
+    to_json(super::query(redis, request).await)
 }
 
 async fn connect() -> (MultiplexedConnection, Listening) {
     let listening = start(server(None)).await;
-    (client(&format!("redis://{}/?protocol=resp3", listening.address())).await.unwrap(), listening)
-}
-
-/// Returns one field of each item.
-fn column(items: &Value, field: &str) -> Value {
-    items.as_array().unwrap().iter().map(|item| item[field].clone()).collect()
+    (resp3(listening.address()).await, listening)
 }
 
 #[tokio::test(flavor = "multi_thread")]

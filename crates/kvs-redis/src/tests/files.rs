@@ -7,7 +7,7 @@ use super::*;
 #[tokio::test]
 async fn files_are_stored_and_read_in_parts() {
     let listening = start(server(None)).await;
-    let mut redis = client(&format!("redis://{}/", listening.address())).await.unwrap();
+    let mut redis = resp2(listening.address()).await;
     let mut ask = async |words: &[&str]| {
         let mut command = cmd(words[0]);
         for word in &words[1..] {
@@ -49,7 +49,7 @@ async fn files_are_stored_and_read_in_parts() {
 #[tokio::test]
 async fn the_files_of_an_index_are_read_only() {
     let listening = start(server(None)).await;
-    let mut redis = client(&format!("redis://{}/", listening.address())).await.unwrap();
+    let mut redis = resp2(listening.address()).await;
     let mut ask = async |request: &str| {
         let words: Vec<_> = request.split(' ').collect();
         cmd(words[0]).arg(&words[1..]).query_async::<Value>(&mut redis).await

@@ -3,14 +3,12 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use redis::FromRedisValue as _;
 
 use super::*;
 
 #[tokio::test]
 async fn hashes_are_found_by_any_client() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let replies = raw
         .replies_to(
             "HSET player:7 name \"Bukayo Saka\" team \"Arsenal, England\" goals 58\r\n\
@@ -60,8 +58,7 @@ async fn hashes_are_found_by_any_client() {
 
 #[tokio::test]
 async fn punctuation_and_stop_words_in_queries_need_no_escaping() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let replies = raw
         .replies_to(
             "FT.CREATE i SCHEMA mail TAG word TAG text TEXT\r\n\
@@ -94,8 +91,7 @@ async fn punctuation_and_stop_words_in_queries_need_no_escaping() {
 
 #[tokio::test]
 async fn a_group_of_ranges_can_be_negated() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let replies = raw
         .replies_to(
             "HSET a n 1 m 0\r\nHSET b n 3 m 0\r\nHSET c n 3 m 0\r\nHSET d n 2 m 1\r\n\
@@ -108,8 +104,7 @@ async fn a_group_of_ranges_can_be_negated() {
 
 #[tokio::test]
 async fn optional_terms_affect_only_the_ranking() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let replies = raw
         .replies_to(
             "HSET a t wien\r\nHSET b t mainz\r\nHSET c t koeln\r\nHSET d t \"mainz koeln\"\r\n\
@@ -131,8 +126,7 @@ async fn optional_terms_affect_only_the_ranking() {
 #[tokio::test]
 async fn an_index_can_be_recreated_while_a_stale_copy_exists() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
     let create = "FT.CREATE i SCHEMA t TEXT\r\n";
     raw.assert_reply(create, "+OK\r\n").await;
     raw.assert_reply("FT.SEARCH i *\r\n", "*1\r\n:0\r\n").await;
@@ -144,8 +138,7 @@ async fn an_index_can_be_recreated_while_a_stale_copy_exists() {
 
 #[tokio::test]
 async fn errors_name_the_unsupported_feature() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     raw.assert_reply("FT.CREATE i SCHEMA t TEXT n NUMERIC\r\n", "+OK\r\n").await;
     for (request, reply) in [
         ("FT.CREATE i SCHEMA t TEXT", "-Index already exists\r\n"),
@@ -268,7 +261,7 @@ proptest! {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         runtime.block_on(async {
             let listening = start(server(None)).await;
-            let mut redis = client(&format!("redis://{}", listening.address())).await.unwrap();
+            let mut redis = resp2(listening.address()).await;
             let mut create = redis::cmd("FT.CREATE");
             create.arg("i").arg("SCHEMA").arg("text").arg("TEXT").arg("tags").arg("TAG");
             create.arg("number").arg("NUMERIC").exec_async(&mut redis).await.unwrap();
@@ -300,8 +293,8 @@ proptest! {
 async fn the_index_follows_every_kind_of_write() {
     let directory = tempfile::tempdir().unwrap();
     let kvs = node_in(directory.path()).await;
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut redis = client(&format!("redis://{}", listening.address())).await.unwrap();
+    let listening = start(entity_server(kvs.clone())).await;
+    let mut redis = resp2(listening.address()).await;
     let mut raw = Raw::connect(&listening).await;
     raw.assert_reply("HSET before n 1\r\nFT.CREATE i SCHEMA n NUMERIC\r\n", ":1\r\n+OK\r\n").await;
     let steps = [
@@ -323,17 +316,12 @@ async fn the_index_follows_every_kind_of_write() {
         search.arg("i").arg("@n:[1 1]").arg("NOCONTENT").arg("SORTBY").arg("n");
         let expected = expected.split(' ').collect::<Vec<_>>();
         // The index catches up within a second or two.
-        let found = async {
-            loop {
-                let answer: Vec<redis::Value> = search.query_async(&mut redis).await.unwrap();
-                let names = answer[1..].iter().map(|it| String::from_redis_value_ref(it).unwrap());
-                if names.collect::<Vec<String>>() == expected {
-                    return;
-                }
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        };
-        timeout(SOON, found).await.unwrap_or_else(|_| panic!("{requests} {expected:?}"));
+        kvs_testkit::until(&format!("{requests} {expected:?}"), async || {
+            let answer: Vec<redis::Value> = search.query_async(&mut redis).await.unwrap();
+            let names = answer[1..].iter().map(|it| String::from_redis_value_ref(it).unwrap());
+            names.collect::<Vec<String>>() == expected
+        })
+        .await;
     }
     kvs.shutdown().await;
 }
@@ -343,8 +331,7 @@ async fn corrupt_indexes_can_be_listed_and_dropped() {
     use futures_util::TryStreamExt;
 
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
     let replies = raw.replies_to("HSET p:1 name Saka\r\nFT.CREATE good SCHEMA name TEXT\r\n").await;
     assert_eq!(replies, ":1\r\n+OK\r\n");
     let list = kvs.index_files("good").read("list").await.unwrap().try_concat().await.unwrap();
@@ -358,7 +345,7 @@ async fn corrupt_indexes_can_be_listed_and_dropped() {
         assert_eq!(raw.replies_to("FT.DROPINDEX bad\r\nEXISTS p:1\r\n").await, "+OK\r\n:1\r\n");
         assert_eq!(kvs.indexes().await.unwrap(), ["good"]);
     }
-    let client = Kvs::connect([listening.address().to_string()], None).await.unwrap();
+    let client = typed_client(&listening).await;
     assert!(client.remove_index("good").await.unwrap());
     assert!(!client.remove_index("good").await.unwrap());
 }
@@ -367,8 +354,7 @@ async fn corrupt_indexes_can_be_listed_and_dropped() {
 async fn an_index_follows_only_the_hashes_of_its_database() {
     let directory = tempfile::tempdir().unwrap();
     for kvs in [Kvs::memory(), node_in(directory.path()).await] {
-        let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
-        let mut raw = Raw::connect(&listening).await;
+        let (_listening, mut raw) = start_connected(entity_server(kvs)).await;
         raw.replies_to(
             "HSET zero t goal\r\nSELECT 1\r\nHSET one t goal\r\nFT.CREATE i SCHEMA t TEXT\r\n\
              SELECT 0\r\nFT.CREATE i SCHEMA t TEXT\r\n",

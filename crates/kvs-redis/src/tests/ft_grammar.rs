@@ -1,6 +1,6 @@
 //! Parameters, quotation marks and infinite bounds in `FT.SEARCH`.
 
-use redis::{FromRedisValue as _, cmd};
+use redis::cmd;
 
 use super::*;
 
@@ -21,8 +21,7 @@ async fn found(
 
 #[tokio::test]
 async fn queries_follow_dialect_2() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(server(None)).await;
     let created = raw
         .replies_to(
             "HSET a name Hamburg league \"first division\" form -2\r\n\
@@ -33,7 +32,7 @@ async fn queries_follow_dialect_2() {
         )
         .await;
     assert!(created.ends_with("+OK\r\n"), "{created}");
-    let redis = &mut client(&format!("redis://{}", listening.address())).await.unwrap();
+    let redis = &mut resp2(listening.address()).await;
     for (query, parameter, expected) in [
         ("$p*", "ham", "a"),
         ("@name:$p*", "ham", "a"),

@@ -20,7 +20,7 @@ pub(super) async fn assert_everywhere(cases: &[(&str, &str)]) {
     let directory = tempfile::tempdir().unwrap();
     let node = node_in(directory.path()).await;
     for kvs in [Kvs::memory(), node.clone()] {
-        let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
+        let listening = start(entity_server(kvs)).await;
         assert_replies(&mut Raw::connect(&listening).await, cases).await;
     }
     node.shutdown().await;
@@ -77,8 +77,7 @@ async fn a_transaction_without_keys_is_applied_once() {
     let directory = tempfile::tempdir().unwrap();
     let node = node_in(directory.path()).await;
     for kvs in [Kvs::memory(), node.clone()] {
-        let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
-        let mut subscriber = Raw::connect(&listening).await;
+        let (listening, mut subscriber) = start_connected(entity_server(kvs)).await;
         subscriber
             .assert_reply("SUBSCRIBE c\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
             .await;
@@ -105,8 +104,7 @@ async fn a_transaction_without_keys_is_applied_once() {
 
 #[tokio::test]
 async fn a_stored_reply_is_never_sent_in_another_protocol() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     assert_replies(&mut raw, &[("MULTI; GET n; EXEC ID a", "*1 $-1 ")]).await;
     raw.replies_to("HELLO 3\r\n").await;
     assert_replies(&mut raw, &[("MULTI; GET n; EXEC ID a", REUSED)]).await;
@@ -115,11 +113,8 @@ async fn a_stored_reply_is_never_sent_in_another_protocol() {
 #[tokio::test(flavor = "multi_thread")]
 async fn ids_need_feature_level_2_and_flushall_forgets_them() {
     let directory = tempfile::tempdir().unwrap();
-    let mut config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
-    config.node.level = Level::BASE;
-    let kvs = Kvs::cluster(config).await.unwrap();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let kvs = node_at(directory.path(), Level::BASE).await;
+    let (_listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
     for requests in ["FEED.ADD f x ID a\r\n", "MULTI\r\nFEED.ADD f x\r\nEXEC ID a\r\n"] {
         let replies = raw.replies_to(requests).await;
         assert!(replies.contains("before `kvs ring upgrade`"), "{replies}");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::differential::Redis;
+use super::comparison::{BlockingServers, assert_as_in_redis};
 use super::*;
 
 const LETTERS: [&str; 12] = ["a", "b", "c", "*", "?", "[", "]", "^", "-", "\\\\", "B", ":"];
@@ -22,11 +22,7 @@ fn sorted(replies: &str) -> Vec<&str> {
 
 #[test]
 fn keys_are_listed_as_in_redis() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let Some(redis) = runtime.block_on(Redis::start()) else { return };
-    let listening = runtime.block_on(start(server(None)));
-    let mut ours = runtime.block_on(Raw::connect(&listening));
-    let mut theirs = Raw(runtime.block_on(TcpStream::connect(redis.address)).unwrap());
+    let Some(mut servers) = BlockingServers::start(async { Kvs::memory() }) else { return };
     let kinds = ["FLUSHALL", "flushdb async", "FLUSHDB SYNC"];
     bolero::check!().with_type::<(Vec<Vec<u8>>, Vec<Vec<u8>>)>().with_iterations(200).for_each(
         |(keys, patterns)| {
@@ -40,9 +36,7 @@ fn keys_are_listed_as_in_redis() {
                 requests.push(format!("SCAN 0 COUNT 1000 MATCH {pattern} TYPE string\r\n"));
             }
             for request in requests {
-                let (found, expected) = runtime.block_on(async {
-                    (ours.replies_to(&request).await, theirs.replies_to(&request).await)
-                });
+                let (found, expected) = servers.send(&request);
                 assert_eq!(sorted(&found), sorted(&expected), "{request} of {keys:?}");
             }
         },
@@ -51,11 +45,7 @@ fn keys_are_listed_as_in_redis() {
 
 #[tokio::test]
 async fn invalid_requests_fail_as_in_redis() {
-    let Some(redis) = Redis::start().await else { return };
-    let listening = start(server(None)).await;
-    let mut ours = Raw::connect(&listening).await;
-    let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
-    for request in [
+    assert_as_in_redis(&[
         "SCAN",
         "SCAN x",
         "SCAN 0 COUNT",
@@ -74,10 +64,8 @@ async fn invalid_requests_fail_as_in_redis() {
         "RANDOMKEY x",
         "FLUSHALL x",
         "FLUSHDB SYNC ASYNC",
-    ] {
-        let request = format!("{request}\r\n");
-        assert_eq!(ours.replies_to(&request).await, theirs.replies_to(&request).await, "{request}");
-    }
+    ])
+    .await;
 }
 
 async fn scanned(redis: &mut MultiplexedConnection, options: &[&str]) -> Vec<String> {
@@ -102,8 +90,8 @@ async fn a_scan_returns_every_key_once() {
     let config = kvs::ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
     let node = Kvs::cluster(config).await.unwrap();
     for kvs in [Kvs::memory(), node.clone()] {
-        let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-        let mut redis = client(&format!("redis://{}", listening.address())).await.unwrap();
+        let listening = start(entity_server(kvs.clone())).await;
+        let mut redis = resp2(listening.address()).await;
         let names: BTreeSet<String> = (0..3_000).map(|n| format!("key/{n}")).collect();
         let mut pipe = redis::pipe();
         for name in &names {
@@ -141,7 +129,7 @@ async fn a_scan_returns_every_key_once() {
 #[tokio::test]
 async fn randomkey_can_return_every_key() {
     let listening = start(server(None)).await;
-    let mut redis = client(&format!("redis://{}", listening.address())).await.unwrap();
+    let mut redis = resp2(listening.address()).await;
     // More keys than one call picks from.
     let names: BTreeSet<String> = (0..150).map(|n| format!("key/{n}")).collect();
     let mut pipe = redis::pipe();
@@ -157,8 +145,7 @@ async fn randomkey_can_return_every_key() {
 
 #[tokio::test]
 async fn flushdb_after_a_failed_select_deletes_nothing() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     raw.send("SET a 1\r\nSELECT 16\r\nFLUSHDB\r\nKEYS *\r\nSELECT 0\r\nKEYS *\r\n").await;
     let replies = raw.replies_to("").await;
     let lines: Vec<_> = replies.lines().collect();

@@ -4,8 +4,7 @@ use super::*;
 
 #[tokio::test]
 async fn keys_of_every_type_expire() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     for write in ["FEED.ADD k v", "SORTED.INSERT k v", "LEADERBOARD.ADD k m 1", "HSET k f v"] {
         let replies = raw.replies_to(&format!("{write}\r\n")).await;
         assert!(!replies.starts_with('-'), "{write}: {replies}");
@@ -22,8 +21,7 @@ async fn keys_of_every_type_expire() {
 
 #[tokio::test]
 async fn set_replaces_a_hash_but_not_a_feed() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     raw.replies_to("FEED.ADD feed v\r\n").await;
     for set in ["SET @ v", "SET @ v XX", "SETEX @ 100 v", "MSET @ v"] {
         raw.assert_reply("HSET h f v\r\nSET h v NX\r\n", ":1\r\n$-1\r\n").await;

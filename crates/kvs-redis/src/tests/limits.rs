@@ -4,8 +4,7 @@ use super::*;
 
 #[tokio::test]
 async fn unauthenticated_clients_can_only_authenticate() {
-    let listening = start(server(Some("secret"))).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(server(Some("secret"))).await;
     let no_auth = "-NOAUTH Authentication required.\r\n";
     for request in ["PING", "GET k", "SET k v", "NOPE", "INCR k", "INFO", "COMMAND", "CLIENT LIST"]
     {
@@ -36,8 +35,7 @@ async fn unauthenticated_clients_can_only_authenticate() {
 
 #[tokio::test]
 async fn a_connection_over_the_limit_gets_an_error() {
-    let listening = start(server(None).clients_max(2)).await;
-    let mut first = Raw::connect(&listening).await;
+    let (listening, mut first) = start_connected(server(None).clients_max(2)).await;
     let mut second = Raw::connect(&listening).await;
     first.assert_reply("PING\r\n", "+PONG\r\n").await;
     second.assert_reply("PING\r\n", "+PONG\r\n").await;
@@ -63,8 +61,8 @@ async fn a_connection_over_the_limit_gets_an_error() {
 
 #[tokio::test]
 async fn idle_unauthenticated_connections_are_evicted() {
-    let listening = start(server(Some("secret")).unauthenticated_max(2)).await;
-    let mut known = Raw::connect(&listening).await;
+    let (listening, mut known) =
+        start_connected(server(Some("secret")).unauthenticated_max(2)).await;
     known.assert_reply("AUTH secret\r\n", "+OK\r\n").await;
     let mut first = Raw::connect(&listening).await;
     let mut second = Raw::connect(&listening).await;
@@ -77,8 +75,7 @@ async fn idle_unauthenticated_connections_are_evicted() {
 
 #[tokio::test]
 async fn a_client_that_does_not_read_blocks_no_other() {
-    let listening = start(server(None)).await;
-    let mut other = Raw::connect(&listening).await;
+    let (listening, mut other) = start_connected(server(None)).await;
     let value = "v".repeat(1 << 20);
     other
         .assert_reply(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048576\r\n{value}\r\n"), "+OK\r\n")
@@ -98,8 +95,7 @@ async fn a_client_that_does_not_read_blocks_no_other() {
 
 #[tokio::test]
 async fn size_errors_report_the_length_that_was_sent() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(server(None)).await;
     let request = |command: &str, bytes: usize| {
         format!(
             "*3\r\n${}\r\n{command}\r\n$1\r\nk\r\n${bytes}\r\n{}\r\n",
@@ -117,8 +113,8 @@ async fn size_errors_report_the_length_that_was_sent() {
 
 #[tokio::test]
 async fn an_oversized_reply_becomes_an_error() {
-    let listening = start(server_of(Kvs::memory(), RedisStrings::Ring, None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) =
+        start_connected(server_of(Kvs::memory(), RedisStrings::Ring, None)).await;
     let value = "v".repeat(16 << 20);
     raw.assert_reply(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16777216\r\n{value}\r\n"), "+OK\r\n")
         .await;

@@ -3,8 +3,7 @@
 use kvs::cluster::Quorum;
 
 use super::blocking::{block_all, listening, until_blocked};
-use super::comparison::{Choices, Servers};
-use super::differential::as_in_redis;
+use super::comparison::{Choices, Servers, as_in_redis};
 use super::nodes::{GROUPS, start_nodes, wait_for_owners};
 use super::*;
 
@@ -110,7 +109,7 @@ async fn lists_and_sets_on_a_cluster_node_match_redis() {
 
 /// Returns the reply of a `BLPOP` that popped `element`.
 fn popped(key: &str, element: char) -> String {
-    format!("*2\r\n${}\r\n{key}\r\n$1\r\n{element}\r\n", key.len())
+    array(&[key, &element.to_string()])
 }
 
 #[tokio::test]
@@ -180,8 +179,8 @@ async fn client_unblock_ends_a_wait() {
 async fn blocked_clients_outlast_a_failover() {
     let directory = tempfile::tempdir().unwrap();
     let nodes: [Kvs; 3] = start_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
-    let (server, here) = listening(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await;
-    let there = start(server_of(nodes[1].clone(), RedisStrings::Entity, None)).await;
+    let (server, here) = listening(entity_server(nodes[0].clone())).await;
+    let there = start(entity_server(nodes[1].clone())).await;
     let mut writer = Raw::connect(&there).await;
     wait_for_owners(&mut writer).await;
     let request = |n: usize| match n % 2 {
@@ -206,8 +205,7 @@ async fn blocked_clients_outlast_a_failover() {
 
 #[tokio::test]
 async fn huge_counts_are_served_or_refused_at_once() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let (huge, many) = (i64::MAX, " x".repeat(12_000));
     for (request, start) in [
         ("SADD s 2 1".to_owned(), ":2\r\n"),
@@ -231,8 +229,7 @@ async fn huge_counts_are_served_or_refused_at_once() {
 
 #[tokio::test]
 async fn hrandfield_reaches_every_field_of_a_small_hash() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let fields = Vec::from_iter('a'..='p');
     let pairs: String = fields.iter().map(|field| format!(" {field} 1")).collect();
     raw.assert_reply(format!("HSET h{pairs}\r\n"), ":16\r\n").await;

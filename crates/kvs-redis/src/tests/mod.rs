@@ -43,6 +43,7 @@ mod transactions;
 mod wire;
 mod zset;
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,8 +54,9 @@ use kvs::{ClusterConfig, Kvs};
 use kvs_frontend::parse::secret::Secret;
 use kvs_frontend::port::RedisStrings;
 use kvs_frontend::status::Node;
+use kvs_testkit::eventually;
 use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, RedisResult};
+use redis::{AsyncConnectionConfig, Cmd, FromRedisValue, RedisResult};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -64,7 +66,7 @@ use crate::call::Server;
 use crate::connection::listener::{Listening, listen};
 use crate::state::Records;
 
-pub(super) use self::differential::Redis;
+pub(super) use self::comparison::Redis;
 
 /// A generous timeout for things that should happen immediately.
 const SOON: Duration = Duration::from_secs(60);
@@ -75,14 +77,25 @@ pub(super) fn server(password: Option<&str>) -> Server {
     server_of(Kvs::memory(), RedisStrings::Entity, password)
 }
 
+/// Returns a server without a password, whose strings are entities of `kvs`.
+fn entity_server(kvs: Kvs) -> Server {
+    server_of(kvs, RedisStrings::Entity, None)
+}
+
 fn server_of(kvs: Kvs, strings: RedisStrings, password: Option<Secret>) -> Server {
-    let records = Arc::new(kvs.records());
-    Server::new(records, kvs, strings, Arc::new(StubNode), password, Env::system())
+    Server::new(kvs, strings, Arc::new(StubNode), password, Env::system())
 }
 
 /// Starts a single-node cluster.
 async fn node_in(directory: &Path) -> Kvs {
     Kvs::cluster(node_config(directory)).await.unwrap()
+}
+
+/// Starts a single-node cluster at the feature level `level`.
+async fn node_at(directory: &Path, level: kvs::cluster::Level) -> Kvs {
+    let mut config = ClusterConfig::new(directory, "127.0.0.1:0".parse().unwrap());
+    config.node.level = level;
+    Kvs::cluster(config).await.unwrap()
 }
 
 /// Configures a node with few buckets, which keep scans and rebalances quick.
@@ -94,9 +107,9 @@ fn node_config(directory: &Path) -> ClusterConfig {
 
 /// Returns a server whose strings are stored in `records`.
 fn server_on(records: impl Records) -> Server {
-    let kvs = Kvs::memory();
-    let strings = RedisStrings::Ring;
-    Server::new(Arc::new(records), kvs, strings, Arc::new(StubNode), None, Env::system())
+    let mut server = server_of(Kvs::memory(), RedisStrings::Ring, None);
+    server.records = Arc::new(records);
+    server
 }
 
 /// A node that is always ready and healthy.
@@ -116,12 +129,59 @@ pub(super) async fn start(server: Server) -> Listening {
     listen("127.0.0.1:0".parse().unwrap(), Arc::new(server)).await.unwrap()
 }
 
+/// Starts `server`, and connects to it.
+async fn start_connected(server: Server) -> (Listening, Raw) {
+    let listening = start(server).await;
+    let raw = Raw::connect(&listening).await;
+    (listening, raw)
+}
+
 /// Connects a client library, with timeouts that tolerate a busy machine.
-pub(super) async fn client(url: &str) -> RedisResult<MultiplexedConnection> {
+async fn client(url: &str) -> RedisResult<MultiplexedConnection> {
     let config = AsyncConnectionConfig::new()
         .set_connection_timeout(Some(SOON))
         .set_response_timeout(Some(SOON));
     redis::Client::open(url)?.get_multiplexed_async_connection_with_config(&config).await
+}
+
+pub(super) async fn resp2(address: SocketAddr) -> MultiplexedConnection {
+    client(&format!("redis://{address}")).await.unwrap()
+}
+
+async fn resp3(address: SocketAddr) -> MultiplexedConnection {
+    client(&format!("redis://{address}/?protocol=resp3")).await.unwrap()
+}
+
+async fn typed_client(listening: &Listening) -> Kvs {
+    Kvs::connect([listening.address().to_string()], None).await.unwrap()
+}
+
+/// Builds a request whose arguments are separated by spaces.
+pub(super) fn command_of(request: &str) -> Cmd {
+    let mut command = Cmd::new();
+    command.arg(Vec::from_iter(request.split(' ')));
+    command
+}
+
+/// Sends such a request and returns its reply, which must not be an error.
+async fn query<T: FromRedisValue>(redis: &mut MultiplexedConnection, request: &str) -> T {
+    let reply = command_of(request).query_async(redis).await;
+    reply.unwrap_or_else(|error| panic!("{request}: {error}"))
+}
+
+/// Returns one field of each object in a list.
+fn column(list: &Value, field: &str) -> Value {
+    list.as_array().unwrap().iter().map(|item| item[field].clone()).collect()
+}
+
+/// Encodes a bulk string.
+fn bulk(text: &str) -> String {
+    format!("${}\r\n{text}\r\n", text.len())
+}
+
+/// Encodes an array of bulk strings, as a request or a reply.
+fn array(words: &[&str]) -> String {
+    format!("*{}\r\n{}", words.len(), words.iter().map(|word| bulk(word)).collect::<String>())
 }
 
 /// A raw TCP connection.
@@ -129,7 +189,11 @@ struct Raw(TcpStream);
 
 impl Raw {
     async fn connect(listening: &Listening) -> Self {
-        Self(TcpStream::connect(listening.address()).await.unwrap())
+        Self::connect_to(listening.address()).await
+    }
+
+    async fn connect_to(address: SocketAddr) -> Self {
+        Self(TcpStream::connect(address).await.unwrap())
     }
 
     async fn send(&mut self, bytes: impl AsRef<[u8]>) {

@@ -4,8 +4,7 @@ use super::*;
 
 #[tokio::test]
 async fn definite_failures_are_not_reported_as_unknown() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     raw.replies_to("FEED.ADD g v\r\nFEED.ADD h v\r\nSET a old\r\nFILE.PUT directory f v\r\n").await;
     let long = "k".repeat(1_025);
     for (request, reply, value) in [

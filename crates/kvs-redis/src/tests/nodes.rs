@@ -2,12 +2,9 @@
 
 use futures_util::future::join_all;
 use kvs::cluster::Quorum;
-use tokio::time::sleep;
 
 use super::*;
 
-/// The polling interval.
-const PAUSE: Duration = Duration::from_millis(10);
 /// With this many hash tags, both nodes own some, except for one chance in a million.
 pub(super) const GROUPS: usize = 20;
 
@@ -27,31 +24,22 @@ pub(super) async fn start_nodes<const N: usize>(directory: &Path, quorum: Quorum
         }
         nodes.push(Kvs::cluster(config).await.unwrap());
     }
-    let converged = async {
-        for kvs in &nodes {
-            let has_converged = async || {
-                let status = kvs.node().unwrap().status().await.unwrap();
-                let up = status.members.iter().filter(|member| member.state.is_some()).count();
-                up == nodes.len() && status.moving.is_none()
-            };
-            while !has_converged().await {
-                sleep(PAUSE).await;
-            }
-        }
-    };
-    timeout(SOON, converged).await.unwrap();
+    for kvs in &nodes {
+        eventually(async || {
+            let status = kvs.node().unwrap().status().await.unwrap();
+            let up = status.members.iter().filter(|member| member.state.is_some()).count();
+            up == N && status.moving.is_none()
+        })
+        .await;
+    }
     std::array::from_fn(|n| nodes[n].clone())
 }
 
 /// Waits until the bucket of every hash tag has an owner.
 pub(super) async fn wait_for_owners(raw: &mut Raw) {
     for n in 0..GROUPS {
-        let owned = async {
-            while !raw.replies_to(&format!("DEL {{{n}}}\r\n")).await.starts_with(':') {
-                sleep(PAUSE).await;
-            }
-        };
-        timeout(SOON, owned).await.unwrap();
+        let request = format!("DEL {{{n}}}\r\n");
+        eventually(async || raw.replies_to(&request).await.starts_with(':')).await;
     }
 }
 
@@ -59,8 +47,7 @@ pub(super) async fn wait_for_owners(raw: &mut Raw) {
 async fn keys_that_an_application_owns_take_part_in_transactions() {
     let directory = tempfile::tempdir().unwrap();
     let [node, application] = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
-    let listening = start(server_of(node.clone(), RedisStrings::Entity, None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(entity_server(node.clone())).await;
     wait_for_owners(&mut raw).await;
     for n in 0..GROUPS {
         for (request, expected) in [
@@ -105,8 +92,8 @@ async fn a_readonly_connection_sees_its_own_transactions() {
     let directory = tempfile::tempdir().unwrap();
     let nodes = start_two_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
     let [listening, _other] = [
-        start(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await,
-        start(server_of(nodes[1].clone(), RedisStrings::Entity, None)).await,
+        start(entity_server(nodes[0].clone())).await,
+        start(entity_server(nodes[1].clone())).await,
     ];
     let mut raw = Raw::connect(&listening).await;
     wait_for_owners(&mut raw).await;

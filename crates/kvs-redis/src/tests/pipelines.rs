@@ -14,8 +14,7 @@ fn set(key: &str, value: &str) -> String {
 
 #[tokio::test]
 async fn large_requests_are_read_while_a_large_reply_waits() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let value = "v".repeat(8 << 20);
     raw.assert_reply(set("k", &value), "+OK\r\n").await;
     raw.send([GET, &set("a", &value), &set("b", &value), GET].concat()).await;
@@ -25,8 +24,7 @@ async fn large_requests_are_read_while_a_large_reply_waits() {
 
 #[tokio::test]
 async fn many_requests_are_read_while_many_replies_wait() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let value = "v".repeat(100);
     raw.assert_reply(set("k", &value), "+OK\r\n").await;
     raw.send(GET.repeat(200_000)).await;
@@ -41,8 +39,7 @@ async fn many_requests_are_read_while_many_replies_wait() {
 async fn commands_run_concurrently_unless_they_share_a_key() {
     let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
     let store = GatedStore { started: started.clone(), allowed: allowed.clone() };
-    let listening = start(server_on(store)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server_on(store)).await;
     raw.send("GET a\r\nMGET b a\r\nGET c\r\nGET b\r\nPING\r\nGET d\r\n").await;
     started.acquire_many(2).await.unwrap().forget();
     raw.assert_no_more_reads(&started).await;
@@ -62,8 +59,7 @@ async fn commands_run_concurrently_unless_they_share_a_key() {
 async fn the_commands_in_flight_are_limited() {
     let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
     let store = GatedStore { started: started.clone(), allowed: allowed.clone() };
-    let listening = start(server_on(store)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server_on(store)).await;
     let count = COMMANDS_MAX + 10;
     let requests = (10..10 + count).map(|n| format!("GET {n}\r\n"));
     raw.send(requests.collect::<String>()).await;
@@ -118,7 +114,7 @@ fn a_pipeline_is_answered_like_its_commands_one_by_one() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let directory = tempfile::tempdir().unwrap();
     let kvs = runtime.block_on(node_in(directory.path()));
-    let server = server_of(kvs.clone(), RedisStrings::Entity, None);
+    let server = entity_server(kvs.clone());
     let listening = runtime.block_on(start(server));
     let mut raw = runtime.block_on(Raw::connect(&listening));
     let mut runs = 0;

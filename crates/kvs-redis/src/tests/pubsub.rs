@@ -7,14 +7,6 @@ use tokio::sync::Notify;
 use super::nodes::{GROUPS, start_two_nodes, wait_for_owners};
 use super::*;
 
-fn bulk(text: &str) -> String {
-    format!("${}\r\n{text}\r\n", text.len())
-}
-
-fn array(words: &[&str]) -> String {
-    format!("*{}\r\n{}", words.len(), words.iter().map(|word| bulk(word)).collect::<String>())
-}
-
 fn message(channel: &str, payload: &str) -> String {
     array(&["message", channel, payload])
 }
@@ -74,7 +66,7 @@ async fn replies_match_redis_in_both_protocols() {
     let requests = requests.join("\r\n") + "\r\n";
     for hello in ["HELLO 2\r\n", "HELLO 3\r\n"] {
         let mut ours = Raw::connect(&listening).await;
-        let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
+        let mut theirs = Raw::connect_to(redis.address).await;
         ours.replies_to(hello).await;
         theirs.replies_to(hello).await;
         assert_eq!(ours.replies_to(&requests).await, theirs.replies_to(&requests).await);
@@ -127,8 +119,7 @@ async fn a_slow_subscriber_is_disconnected_and_delays_nobody() {
 
 #[tokio::test]
 async fn names_and_the_cost_of_patterns_are_limited() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(server(None)).await;
     let too_long = "a".repeat(20_000);
     for request in [array(&["SUBSCRIBE", "a", &too_long]), array(&["PUBLISH", &too_long, "x"])] {
         assert!(raw.replies_to(&request).await.starts_with("-ERR a channel name or pattern"));
@@ -162,13 +153,13 @@ impl RegionHandler for Unresponsive {
 async fn messages_cross_nodes_in_order_and_a_loss_disconnects() {
     let directory = tempfile::tempdir().unwrap();
     let nodes = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
-    let here = start(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await;
+    let here = start(entity_server(nodes[0].clone())).await;
     let mut raw = Raw::connect(&here).await;
     wait_for_owners(&mut raw).await;
     // The other node has no Redis port yet.
     raw.assert_reply("PUBLISH c x\r\nPUBSUB NUMPAT\r\n", ":0\r\n:0\r\n").await;
 
-    let other = Arc::new(server_of(nodes[1].clone(), RedisStrings::Entity, None));
+    let other = Arc::new(entity_server(nodes[1].clone()));
     let there = listen("127.0.0.1:0".parse().unwrap(), other.clone()).await.unwrap();
     let mut readers =
         [subscriber(&here, "subscribe", "c").await, subscriber(&there, "subscribe", "c").await];

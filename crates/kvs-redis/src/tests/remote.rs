@@ -110,7 +110,7 @@ async fn flaky_proxy(to: std::net::SocketAddr, cuts: Arc<AtomicUsize>) -> String
 #[tokio::test]
 async fn retried_commands_are_applied_once_and_in_order() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+    let listening = start(entity_server(kvs.clone())).await;
     let cuts = Arc::<AtomicUsize>::default();
     let remote = remote(&[flaky_proxy(listening.address(), cuts.clone()).await]);
     let feed = remote.feed::<u64>("f");
@@ -127,7 +127,7 @@ async fn retried_commands_are_applied_once_and_in_order() {
 #[tokio::test]
 async fn the_client_fails_over_to_the_next_server() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+    let listening = start(entity_server(kvs.clone())).await;
     let feed = remote(&[closed_address(), at(&listening)]).feed::<u64>("f");
     for n in 1..=3 {
         assert_eq!(feed.add(&n).await.unwrap(), Eid(n));
@@ -142,7 +142,7 @@ async fn the_client_fails_over_to_the_next_server() {
 #[tokio::test]
 async fn a_client_with_a_wrong_clock_can_write_to_a_busy_entity() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+    let listening = start(entity_server(kvs.clone())).await;
     // More commands than an entity keeps results for.
     for n in 1..=1_100 {
         let options = CallOptions::default().command(kvs.command_id());
@@ -169,7 +169,7 @@ async fn a_client_with_a_wrong_clock_can_write_to_a_busy_entity() {
 #[tokio::test]
 async fn encoded_commands_are_checked() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+    let listening = start(entity_server(kvs.clone())).await;
     let url = format!("redis://{}", listening.address());
     let mut redis = client(&url).await.unwrap();
     let mut ask = async |arguments: &[&[u8]]| -> RedisResult<Vec<u8>> {
@@ -216,8 +216,8 @@ async fn encoded_commands_are_checked() {
 async fn keys_are_listed_and_deleted_by_prefix_everywhere() {
     let directory = tempfile::tempdir().unwrap();
     let node = node_in(directory.path()).await;
-    let listening = start(server_of(node.clone(), RedisStrings::Entity, None)).await;
-    let remote = Kvs::connect([listening.address().to_string()], None).await.unwrap();
+    let listening = start(entity_server(node.clone())).await;
+    let remote = typed_client(&listening).await;
     for kvs in [&node, &remote] {
         let keys: Vec<Key> = (0..40).map(|n| Key::from(format!("a/{n:02}"))).collect();
         for key in &keys {
@@ -237,8 +237,8 @@ async fn keys_are_listed_and_deleted_by_prefix_everywhere() {
 async fn puts_fail_over_after_their_server_stops() {
     let directory = tempfile::tempdir().unwrap();
     let node = node_in(directory.path()).await;
-    let gone = start(server_of(node.clone(), RedisStrings::Entity, None)).await;
-    let there = start(server_of(node.clone(), RedisStrings::Entity, None)).await;
+    let gone = start(entity_server(node.clone())).await;
+    let there = start(entity_server(node.clone())).await;
     let addresses = [&gone, &there].map(|it| it.address().to_string());
     let remote = Kvs::connect(addresses, None).await.unwrap();
     remote.put("a", &0).await.unwrap();
@@ -255,7 +255,7 @@ async fn puts_fail_over_after_their_server_stops() {
 async fn a_client_reaches_a_database() {
     let directory = tempfile::tempdir().unwrap();
     let (kvs, one) = (node_in(directory.path()).await, "1".parse().unwrap());
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+    let listening = start(entity_server(kvs.clone())).await;
     let client = Kvs::connect([at(&listening)], None).await.unwrap().database(one);
     let transaction = client.transaction(["a", "b"]).await.unwrap();
     transaction.feed::<u8>("a").add(&7).await.unwrap();

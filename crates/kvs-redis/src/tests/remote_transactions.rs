@@ -9,8 +9,8 @@ use kvs::env::spawn;
 use super::*;
 
 async fn connect(kvs: Kvs) -> (Listening, Kvs) {
-    let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
-    let remote = Kvs::connect([listening.address().to_string()], None).await.unwrap();
+    let listening = start(entity_server(kvs)).await;
+    let remote = typed_client(&listening).await;
     (listening, remote)
 }
 
@@ -94,9 +94,8 @@ async fn the_closure_runs_again_after_a_conflict_only() {
 #[tokio::test(flavor = "multi_thread")]
 async fn below_feature_level_2_conflicts_are_retried() {
     let directory = tempfile::tempdir().unwrap();
-    let mut config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
-    config.node.level = kvs::cluster::Level::BASE;
-    let (_listening, kvs) = connect(Kvs::cluster(config).await.unwrap()).await;
+    let (_listening, kvs) =
+        connect(node_at(directory.path(), kvs::cluster::Level::BASE).await).await;
     let step = kvs.transaction(["count"]).await.unwrap();
     kvs.increment("count", 1).await.unwrap();
     assert!(step.commit().await.unwrap_err().is_conflict());

@@ -8,13 +8,8 @@ use super::comparison::Servers;
 use super::nodes::{GROUPS, start_two_nodes, wait_for_owners};
 use super::*;
 
-fn request(words: &[&str]) -> String {
-    let arguments: String = words.iter().map(|it| format!("${}\r\n{it}\r\n", it.len())).collect();
-    format!("*{}\r\n{arguments}", words.len())
-}
-
 fn eval(script: &str, keys: &[&str]) -> String {
-    request(&[&["EVAL", script, &keys.len().to_string()], keys].concat())
+    array(&[&["EVAL", script, &keys.len().to_string()], keys].concat())
 }
 
 fn digest(script: &str) -> String {
@@ -24,9 +19,7 @@ fn digest(script: &str) -> String {
 /// Starts a server whose scripts may run for `time_max`.
 async fn serve_for(mut server: Server, time_max: Duration) -> (Listening, Raw) {
     server.scripts.time_max = time_max;
-    let listening = start(server).await;
-    let raw = Raw::connect(&listening).await;
-    (listening, raw)
+    start_connected(server).await
 }
 
 async fn serve(server: Server) -> (Listening, Raw) {
@@ -116,8 +109,8 @@ async fn results_and_errors_match_redis() {
     let known = digest("return 7").to_uppercase();
     requests.extend([
         eval("#!lua flags=no-writes\nreturn redis.call('DEL', 's')", &[]),
-        request(&["EVAL_RO", "return redis.call('DEL', 's')", "0"]),
-        request(&["EVAL_RO", "#!lua\nreturn 1", "0"]),
+        array(&["EVAL_RO", "return redis.call('DEL', 's')", "0"]),
+        array(&["EVAL_RO", "#!lua\nreturn 1", "0"]),
         "EVAL x -1\r\nEVAL x 2 a\r\nEVAL x x\r\nEVALSHA x -1\r\n".to_owned(),
         format!("EVALSHA {known} 0\r\nSCRIPT LOAD 'return 7'\r\nEVALSHA {known} 0\r\n"),
         format!("MULTI\r\nEVALSHA_RO {known} 0\r\nEVAL 'error()' 0\r\nSTRLEN s\r\nEXEC\r\n"),
@@ -221,7 +214,7 @@ async fn a_pipelined_script_that_is_killed_does_not_run_again() {
     let endless = "redis.call('INCR', KEYS[1]) while true do end";
     busy.assert_reply("SELECT 1\r\n", "+OK\r\n").await;
     // `SCRIPT KILL` would also stop the compilation of a new script.
-    other.replies_to(&request(&["SCRIPT", "LOAD", endless])).await;
+    other.replies_to(&array(&["SCRIPT", "LOAD", endless])).await;
     busy.send(format!("INCR k\r\n{}INCR k\r\n", eval(endless, &["k"]))).await;
     let killed = async { while other.replies_to("SCRIPT KILL\r\n").await != "+OK\r\n" {} };
     timeout(SOON, killed).await.unwrap();
@@ -243,7 +236,7 @@ async fn scripts_that_discover_each_others_keys_are_atomic_and_publish_once() {
     const ROUNDS: usize = 20;
     let directory = tempfile::tempdir().unwrap();
     let node = node_in(directory.path()).await;
-    let (listening, mut raw) = serve(server_of(node.clone(), RedisStrings::Entity, None)).await;
+    let (listening, mut raw) = serve(entity_server(node.clone())).await;
     raw.assert_reply("SUBSCRIBE c\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n").await;
     let script = "redis.call('PUBLISH', 'c', 'x') \
         return redis.call('INCR', KEYS[1]) - redis.call('INCR', KEYS[1] == 'a' and 'b' or 'a')";
@@ -256,7 +249,7 @@ async fn scripts_that_discover_each_others_keys_are_atomic_and_publish_once() {
     join_all(clients).await;
     let mut other = Raw::connect(listening).await;
     assert_eq!(other.replies_to("INCRBY a 0\r\nPUBLISH c y\r\n").await, ":80\r\n:1\r\n");
-    let message = |text| request(&["message", "c", text]);
+    let message = |text| array(&["message", "c", text]);
     raw.expect(message("x").repeat(4 * ROUNDS) + &message("y")).await;
     node.shutdown().await;
 }
@@ -299,7 +292,9 @@ async fn the_read_only_password_and_the_setting_restrict_scripts() {
     }
     assert!(raw.replies_to("SCRIPT FLUSH\r\n").await.starts_with("-NOPERM"));
 
-    let (_listening, mut raw) = serve(server(None).with_scripts(false)).await;
+    let mut server = server(None);
+    server.scripts.is_enabled = false;
+    let (_listening, mut raw) = serve(server).await;
     let replies = raw.replies_to(&format!("{read}SCRIPT LOAD ''\r\n")).await;
     assert_eq!(replies.matches("-ERR scripts are switched off").count(), 2, "{replies}");
 }
@@ -308,12 +303,12 @@ async fn the_read_only_password_and_the_setting_restrict_scripts() {
 async fn scripts_work_through_any_node() {
     let directory = tempfile::tempdir().unwrap();
     let nodes = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
-    let serve_node = |node: &Kvs| serve(server_of(node.clone(), RedisStrings::Entity, None));
+    let serve_node = |node: &Kvs| serve(entity_server(node.clone()));
     let (_first, mut first) = serve_node(&nodes[0]).await;
     wait_for_owners(&mut first).await;
     let script = "return redis.call('INCR', ARGV[1]) + redis.call('INCR', ARGV[2])";
     let digest = digest(script);
-    first.assert_reply(request(&["SCRIPT", "LOAD", script]), format!("$40\r\n{digest}\r\n")).await;
+    first.assert_reply(array(&["SCRIPT", "LOAD", script]), format!("$40\r\n{digest}\r\n")).await;
     let add = async |raw: &mut Raw, sum: u8| {
         for n in 0..GROUPS {
             let replies =

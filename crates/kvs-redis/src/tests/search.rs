@@ -6,8 +6,7 @@ use super::*;
 
 #[tokio::test]
 async fn documents_are_found_by_any_client() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let replies = raw
         .replies_to(
             "SEARCH.CREATE players TEXT name:english KEYWORD team INTEGER goals\r\n\
@@ -43,8 +42,7 @@ async fn documents_are_found_by_any_client() {
 
 #[tokio::test]
 async fn invalid_requests_are_rejected() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     raw.assert_reply("SEARCH.CREATE notes TEXT text\r\n", "+OK\r\n").await;
     for (request, reply) in [
         (
@@ -83,8 +81,8 @@ async fn invalid_requests_are_rejected() {
 async fn applications_have_the_same_handles_over_the_port() {
     let directory = tempfile::tempdir().unwrap();
     let kvs = node_in(directory.path()).await;
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let remote = Kvs::connect([listening.address().to_string()], None).await.unwrap();
+    let listening = start(entity_server(kvs.clone())).await;
+    let remote = typed_client(&listening).await;
     let fields = Fields::new().text("name").integer("goals");
     let players = remote.index::<Value>("players", &fields).await.unwrap();
     let saka = json!({ "name": "Bukayo Saka", "goals": 14 });
@@ -115,8 +113,8 @@ async fn applications_have_the_same_handles_over_the_port() {
 async fn a_fresh_text_search_sees_the_last_write_to_a_table() {
     let directory = tempfile::tempdir().unwrap();
     let kvs = node_in(directory.path()).await;
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let remote = Kvs::connect([listening.address().to_string()], None).await.unwrap();
+    let listening = start(entity_server(kvs.clone())).await;
+    let remote = typed_client(&listening).await;
     let table = remote.table::<u8, Value>("players", &kvs::Indexes::new()).await.unwrap();
     let fields = Fields::new().text("name").integer("goals");
     let index = remote.index_of_table::<Value>("players", &fields, "players").await.unwrap();
@@ -140,12 +138,9 @@ async fn the_new_analysis_needs_feature_level_2() {
     clubs.put([("1", json!({ "name": "FC東京" }))]).await.unwrap();
     embedded.save(&backup, |_| {}).await.unwrap();
 
-    let mut config =
-        ClusterConfig::new(directory.path().join("node"), "127.0.0.1:0".parse().unwrap());
-    config.node.level = kvs::cluster::Level::BASE;
-    let kvs = Kvs::cluster(config).await.unwrap();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let remote = Kvs::connect([listening.address().to_string()], None).await.unwrap();
+    let kvs = node_at(&directory.path().join("node"), kvs::cluster::Level::BASE).await;
+    let listening = start(entity_server(kvs.clone())).await;
+    let remote = typed_client(&listening).await;
     remote.load(&backup, |_| {}).await.unwrap();
     for name in ["created", "clubs"] {
         let index = remote.index::<Value>(name, &fields).await.unwrap();

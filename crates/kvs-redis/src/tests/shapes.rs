@@ -5,7 +5,7 @@ use kvs::entities::Executor;
 use kvs::{DbaError, Eid};
 use serde::{Deserialize, Serialize};
 
-use super::entities::{assert_errors, connect, query};
+use super::entities::assert_errors;
 use super::*;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -18,8 +18,8 @@ enum Event {
 async fn typed_entities_are_json() {
     let directory = tempfile::tempdir().unwrap();
     let kvs = node_in(directory.path()).await;
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let redis = &mut connect(&listening).await;
+    let listening = start(entity_server(kvs.clone())).await;
+    let redis = &mut resp3(listening.address()).await;
 
     let feed = kvs.feed::<Event>("match");
     feed.add(&Event::Kickoff).await.unwrap();
@@ -62,7 +62,7 @@ async fn a_client_is_checked_like_an_embedded_handle() {
     let address: Address = listening.address().to_string().parse().unwrap();
     let servers = Arc::new(Servers::new(vec![address], None, Env::system()));
     let client = Executor::remote(Arc::new(RemoteEntities::new(servers)));
-    let redis = &mut connect(&listening).await;
+    let redis = &mut resp3(listening.address()).await;
 
     query::<Option<String>>(redis, "LEADERBOARD.SET cup ann 3").await;
     let refused = client.leaderboard::<u64>("cup").rank(&7).await;

@@ -56,8 +56,7 @@ async fn shutdown_finishes_the_requests_in_flight() {
 async fn a_reply_does_not_wait_for_a_later_slow_command() {
     let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(1)));
     let store = GatedStore { started: started.clone(), allowed: allowed.clone() };
-    let listening = start(server_on(store)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server_on(store)).await;
     raw.assert_reply("GET a\r\nPING\r\nGET b\r\nGET c\r\n", "$1\r\na\r\n+PONG\r\n").await;
     allowed.add_permits(2);
     raw.expect("$1\r\nb\r\n$1\r\nc\r\n").await;
@@ -67,8 +66,7 @@ async fn a_reply_does_not_wait_for_a_later_slow_command() {
 async fn store_errors_report_their_outcome() {
     let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(9)));
     let store = GatedStore { started, allowed };
-    let listening = start(server_on(store)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server_on(store)).await;
     let unavailable = |operation| {
         format!(
             "-UNAVAILABLE not applied: {operation}: the deadline passed before it started; \
@@ -81,8 +79,7 @@ async fn store_errors_report_their_outcome() {
 
 #[tokio::test]
 async fn a_blocked_client_does_not_delay_shutdown() {
-    let listening = start(server(None)).await;
-    let mut waiting = Raw::connect(&listening).await;
+    let (listening, mut waiting) = start_connected(server(None)).await;
     waiting.assert_reply("PING\r\nFEED.WATCH f 0\r\n", "+PONG\r\n").await;
     let before = tokio::time::Instant::now();
     listening.stop().await;

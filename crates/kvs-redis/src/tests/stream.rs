@@ -5,8 +5,7 @@ use kvs::collections::stream::{StreamEntry, StreamId, StreamItem};
 use kvs::entities::Bytes;
 
 use super::blocking::{block_all, listening, until_blocked};
-use super::comparison::{Choices, Servers};
-use super::differential::as_in_redis;
+use super::comparison::{Choices, Servers, as_in_redis};
 use super::nodes::{GROUPS, start_nodes, start_two_nodes, wait_for_owners};
 use super::*;
 
@@ -236,8 +235,8 @@ async fn consumers_are_unblocked_when_their_group_goes_away_and_readers_keep_wai
 async fn an_add_on_another_node_wakes_a_blocked_consumer() {
     let directory = tempfile::tempdir().unwrap();
     let nodes = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
-    let (server, here) = listening(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await;
-    let there = start(server_of(nodes[1].clone(), RedisStrings::Entity, None)).await;
+    let (server, here) = listening(entity_server(nodes[0].clone())).await;
+    let there = start(entity_server(nodes[1].clone())).await;
     let (mut blocked, mut writer) = (Raw::connect(&here).await, Raw::connect(&there).await);
     wait_for_owners(&mut blocked).await;
     for key in (0..GROUPS).map(|n| format!("{{{n}}}")) {
@@ -264,8 +263,8 @@ async fn an_add_on_another_node_wakes_a_blocked_consumer() {
 async fn blocked_readers_outlast_a_failover() {
     let directory = tempfile::tempdir().unwrap();
     let nodes: [Kvs; 3] = start_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
-    let (server, here) = listening(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await;
-    let there = start(server_of(nodes[1].clone(), RedisStrings::Entity, None)).await;
+    let (server, here) = listening(entity_server(nodes[0].clone())).await;
+    let there = start(entity_server(nodes[1].clone())).await;
     let mut writer = Raw::connect(&there).await;
     wait_for_owners(&mut writer).await;
     let (keys, mut requests) =
@@ -304,8 +303,7 @@ async fn large_removals_continue_in_steps() {
     }
     stream.group("g").create(Some(StreamId::MIN)).await.unwrap();
     while !stream.group("g").read("c", u64::MAX).await.unwrap().is_empty() {}
-    let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(entity_server(kvs)).await;
     raw.assert_reply("XPENDING s g IDLE 999999999 - + 1\r\n", "*0\r\n").await;
     assert!(raw.replies_to("XRANGE s - +\r\n").await.starts_with("*130000\r\n"));
     raw.assert_reply("XGROUP DELCONSUMER s g c\r\n", ":130000\r\n").await;

@@ -11,9 +11,7 @@ use super::*;
 async fn send(redis: &mut MultiplexedConnection, requests: &str) -> RedisResult<Value> {
     let mut pipeline = redis::pipe();
     for request in requests.split("; ") {
-        let mut command = redis::Cmd::new();
-        command.arg(request.split(' ').collect::<Vec<_>>());
-        pipeline.add_command(command);
+        pipeline.add_command(command_of(request));
     }
     let mut replies: Vec<redis::Value> = pipeline.query_async(redis).await?;
     Ok(to_json(replies.pop().unwrap()))
@@ -22,8 +20,7 @@ async fn send(redis: &mut MultiplexedConnection, requests: &str) -> RedisResult<
 #[tokio::test]
 async fn a_reader_follows_pages_and_marks() {
     let listening = start(server(None)).await;
-    let redis =
-        &mut client(&format!("redis://{}/?protocol=resp3", listening.address())).await.unwrap();
+    let redis = &mut resp3(listening.address()).await;
     let writes = "TIMELINE.FOLLOW home b a; FEED.ADD a one";
     send(redis, writes).await.unwrap();
     // A page waits for the earlier commands of its pipeline, although they have other keys.
@@ -62,9 +59,7 @@ async fn a_reader_follows_pages_and_marks() {
         ("TIMELINE.MERGE 18446744073709551615 a", "syntax error"),
         ("ENTITY.READ a b c", "wrong number of arguments"),
     ] {
-        let mut command = redis::Cmd::new();
-        command.arg(request.split(' ').collect::<Vec<_>>());
-        let error = command.exec_async(redis).await.unwrap_err().to_string();
+        let error = command_of(request).exec_async(redis).await.unwrap_err().to_string();
         assert!(error.contains(expected), "{request}: {error}");
     }
 }
@@ -72,8 +67,8 @@ async fn a_reader_follows_pages_and_marks() {
 #[tokio::test]
 async fn a_typed_client_batches_its_queries() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let remote = Kvs::connect([listening.address().to_string()], None).await.unwrap();
+    let listening = start(entity_server(kvs.clone())).await;
+    let remote = typed_client(&listening).await;
     let feeds: Vec<_> = (10..60).map(|n| format!("match/{n}")).collect();
     for (feed, n) in feeds.iter().zip(10..) {
         kvs.feed::<u32>(&**feed).add(&n).await.unwrap();
@@ -87,7 +82,7 @@ async fn a_typed_client_batches_its_queries() {
     assert!(matches!(merged, Err(DbaError::WrongType { .. })));
 
     // Single queries would have run concurrently, each on its own connection.
-    let mut redis = client(&format!("redis://{}", listening.address())).await.unwrap();
+    let mut redis = resp2(listening.address()).await;
     let clients: String = cmd("CLIENT").arg("LIST").query_async(&mut redis).await.unwrap();
     assert!(clients.lines().count() <= 3, "{clients}");
 

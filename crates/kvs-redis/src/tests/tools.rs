@@ -1,5 +1,6 @@
 //! What monitoring tools, key browsers and libraries ask besides data.
 
+use super::comparison::assert_as_in_redis;
 use super::*;
 
 /// Returns the value of a field in the reply to `INFO`.
@@ -10,8 +11,7 @@ fn field<'a>(info: &'a str, name: &str) -> &'a str {
 
 #[tokio::test]
 async fn info_counts_hits_commands_errors_and_bytes() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(server(None)).await;
     let requests = "SET k v\r\nGET k\r\nGET none\r\nMGET k none none\r\nEXISTS k k none\r\nHLEN none\r\n\
         HGET k f\r\nGET\r\nMULTI\r\nINCR k\r\nGET k\r\nHGETALL none\r\nEXEC\r\n";
     let replies = raw.replies_to(requests).await;
@@ -38,12 +38,8 @@ async fn info_counts_hits_commands_errors_and_bytes() {
 
 #[tokio::test]
 async fn introspection_replies_match_redis() {
-    let Some(redis) = Redis::start().await else { return };
-    let listening = start(server(None)).await;
-    let mut ours = Raw::connect(&listening).await;
-    let mut theirs = Raw(TcpStream::connect(redis.address).await.unwrap());
     let long = "x".repeat(65);
-    for request in [
+    assert_as_in_redis(&[
         "SET k 12345678\r\nOBJECT ENCODING k\r\nSET k v\r\nOBJECT ENCODING k\r\nOBJECT REFCOUNT k",
         format!("SET k {long}\r\nOBJECT ENCODING k").as_str(),
         format!("HSET h a b\r\nOBJECT ENCODING h\r\nHSET h a {long}\r\nOBJECT ENCODING h").as_str(),
@@ -59,16 +55,13 @@ async fn introspection_replies_match_redis() {
         "CLIENT REPLY OFF\r\nSUBSCRIBE a b\r\nPING\r\nUNSUBSCRIBE a b\r\nCLIENT REPLY ON",
         "CONFIG GET list-max-listpack-size\r\nCONFIG SET list-max-ziplist-size 5\r\nEXPIRE k x NX AB",
         "CONFIG SET maxmemory 0\r\nCONFIG SET nope 1\r\nCONFIG GET notify-keyspace-events",
-    ] {
-        let request = format!("{request}\r\n");
-        assert_eq!(ours.replies_to(&request).await, theirs.replies_to(&request).await, "{request}");
-    }
+    ])
+    .await;
 }
 
 #[tokio::test]
 async fn memory_usage_sizes_every_type() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let value = "x".repeat(500);
     for write in [
         "SET k $",
@@ -100,8 +93,7 @@ async fn client_kill_closes_the_selected_connections() {
 
 #[tokio::test]
 async fn missing_features_are_refused_by_name() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     for (request, expected) in [
         ("geoadd k 1 2 m", "-ERR GEOADD is not supported: kvs has no geospatial indexes"),
         ("PFADD k a", "-ERR PFADD is not supported: kvs has no HyperLogLog"),

@@ -4,14 +4,10 @@ use kvs::ClusterConfig;
 
 use super::*;
 
-async fn connect(listening: &Listening) -> MultiplexedConnection {
-    client(&format!("redis://{}", listening.address())).await.unwrap()
-}
-
 #[tokio::test]
 async fn runtime_errors_continue_and_queueing_errors_abort() {
     let listening = start(server(None)).await;
-    let mut redis = connect(&listening).await;
+    let mut redis = resp2(listening.address()).await;
     let mut transaction = redis::pipe();
     transaction.atomic().cmd("FEED.ADD").arg("f").arg("a").cmd("INCR").arg("n");
     transaction.cmd("LEADERBOARD.ADD").arg("b").arg("ann").arg(1.5);
@@ -19,8 +15,8 @@ async fn runtime_errors_continue_and_queueing_errors_abort() {
     let refused = transaction.query_async::<redis::Value>(&mut redis).await.unwrap_err();
     assert!(refused.to_string().contains("is of type feed, not"), "{refused}");
     // The failed command changed nothing, and the others were applied.
-    assert_eq!(ask::<i64>(&mut redis, "EXISTS f n b").await, 3);
-    assert_eq!(ask::<String>(&mut redis, "LEADERBOARD.SCORE b ann").await, "1.5");
+    assert_eq!(query::<i64>(&mut redis, "EXISTS f n b").await, 3);
+    assert_eq!(query::<String>(&mut redis, "LEADERBOARD.SCORE b ann").await, "1.5");
 
     let mut raw = Raw::connect(&listening).await;
     raw.assert_reply(
@@ -38,16 +34,9 @@ async fn runtime_errors_continue_and_queueing_errors_abort() {
     );
 }
 
-async fn ask<T: redis::FromRedisValue>(redis: &mut MultiplexedConnection, request: &str) -> T {
-    let (name, words) = request.split_once(' ').unwrap();
-    let words: Vec<_> = words.split(' ').collect();
-    redis::cmd(name).arg(words).query_async(redis).await.unwrap()
-}
-
 #[tokio::test]
 async fn selecting_an_invalid_database_aborts_the_transaction() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let answers = raw.replies_to("MULTI\r\nSELECT 16\r\nSET a x\r\nEXEC\r\nGET a\r\n").await;
     let lines: Vec<_> = answers.lines().collect();
     assert!(lines[1].starts_with("-ERR DB index is out of range"), "{lines:?}");
@@ -62,8 +51,7 @@ async fn a_single_node_allows_transactions_across_buckets() {
     let directory = tempfile::tempdir().unwrap();
     let config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
     let kvs = Kvs::cluster(config).await.unwrap();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
     for (request, expected) in [
         ("MULTI\r\nINCR a\r\nINCR b\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1\r\n"),
         ("MSETNX a 1 c 2", ":0\r\n"),
@@ -85,8 +73,7 @@ async fn a_single_node_allows_transactions_across_buckets() {
 #[tokio::test]
 async fn keys_of_every_type_can_be_renamed_and_copied() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
     for add in ["SET k v", "FEED.ADD k v", "SORTED.INSERT k v", "LEADERBOARD.SET k v 1"] {
         let found = raw
             .replies_to(&format!(
@@ -116,13 +103,13 @@ async fn keys_of_every_type_can_be_renamed_and_copied() {
 #[tokio::test]
 async fn an_atomic_command_that_fails_midway_changes_nothing() {
     let kvs = Kvs::memory();
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let mut redis = connect(&listening).await;
+    let listening = start(entity_server(kvs.clone())).await;
+    let mut redis = resp2(listening.address()).await;
     let large = vec![b'x'; 16 << 20];
     let mut msetnx = redis::cmd("MSETNX");
     msetnx.arg("a").arg("1").arg("b").arg(large);
     assert!(msetnx.query_async::<i64>(&mut redis).await.is_err());
-    assert_eq!(ask::<i64>(&mut redis, "EXISTS a b").await, 0);
+    assert_eq!(query::<i64>(&mut redis, "EXISTS a b").await, 0);
 
     // A directory can't be renamed or replaced, and keeps its files.
     kvs.files("photos").put_bytes("cat", b"meow").await.unwrap();

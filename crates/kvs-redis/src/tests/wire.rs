@@ -4,8 +4,8 @@ use super::*;
 
 #[tokio::test]
 async fn commands_answer_as_redis_does() {
-    let listening = start(server_of(Kvs::memory(), RedisStrings::Ring, None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) =
+        start_connected(server_of(Kvs::memory(), RedisStrings::Ring, None)).await;
     for (request, reply) in [
         ("PING", "+PONG"),
         ("ping 'a b'", "$3\r\na b"),
@@ -116,8 +116,7 @@ async fn commands_answer_as_redis_does() {
 
 #[tokio::test]
 async fn a_pipeline_is_answered_in_order() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     let (mut requests, mut replies) = (String::new(), String::new());
     for i in 0..1_000 {
         requests.push_str(&format!("SET key{i} {i}\r\nGET key{i}\r\nNOPE\r\n"));
@@ -130,8 +129,7 @@ async fn a_pipeline_is_answered_in_order() {
 
 #[tokio::test]
 async fn fragmented_requests_are_reassembled() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(server(None)).await;
     let mut other = Raw::connect(&listening).await;
     for byte in b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4\r\na\r\nb\r\n" {
         raw.send([*byte]).await;
@@ -147,8 +145,7 @@ async fn fragmented_requests_are_reassembled() {
 
 #[tokio::test]
 async fn malformed_input_closes_only_its_own_connection() {
-    let listening = start(server(None)).await;
-    let mut other = Raw::connect(&listening).await;
+    let (listening, mut other) = start_connected(server(None)).await;
     for (bytes, error) in [
         ("PING\r\n*x\r\n", "+PONG\r\n-ERR Protocol error: invalid multibulk length\r\n"),
         ("*1\r\n$-5\r\n", "-ERR Protocol error: invalid bulk length\r\n"),
@@ -173,8 +170,7 @@ async fn malformed_input_closes_only_its_own_connection() {
 
 #[tokio::test]
 async fn resp3_has_its_own_types() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (listening, mut raw) = start_connected(server(None)).await;
     let version = env!("CARGO_PKG_VERSION");
     let hello = format!(
         "%8\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.2.0\r\n$11\r\nkvs_version\r\n\
@@ -197,8 +193,7 @@ async fn resp3_has_its_own_types() {
 
 #[tokio::test]
 async fn a_failed_select_blocks_data_commands() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     raw.assert_reply("SET k zero\r\n", "+OK\r\n").await;
     let refused = "-ERR this connection selected a database that doesn't exist";
     for (leave, left) in [("SELECT 0", "+OK"), ("RESET", "+RESET")] {

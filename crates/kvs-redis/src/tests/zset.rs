@@ -3,8 +3,7 @@
 use kvs::cluster::Quorum;
 
 use super::blocking::{block_all, listening, until_blocked};
-use super::comparison::{Choices, Servers};
-use super::differential::as_in_redis;
+use super::comparison::{Choices, Servers, as_in_redis};
 use super::nodes::{GROUPS, start_two_nodes, wait_for_owners};
 use super::*;
 
@@ -185,7 +184,7 @@ async fn sorted_sets_on_a_cluster_node_match_redis() {
 
 /// Returns the reply of a `BZPOPMIN` that popped `member` with the score 1.
 fn popped(key: &str, member: char) -> String {
-    format!("*3\r\n${}\r\n{key}\r\n$1\r\n{member}\r\n$1\r\n1\r\n", key.len())
+    array(&[key, &member.to_string(), "1"])
 }
 
 #[tokio::test]
@@ -223,8 +222,8 @@ async fn a_member_that_a_transaction_adds_and_removes_leaves_the_client_blocked(
 async fn a_push_on_another_node_wakes_a_blocked_client() {
     let directory = tempfile::tempdir().unwrap();
     let nodes = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
-    let (server, here) = listening(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await;
-    let there = start(server_of(nodes[1].clone(), RedisStrings::Entity, None)).await;
+    let (server, here) = listening(entity_server(nodes[0].clone())).await;
+    let there = start(entity_server(nodes[1].clone())).await;
     let (mut blocked, mut writer) = (Raw::connect(&here).await, Raw::connect(&there).await);
     wait_for_owners(&mut blocked).await;
     let keys: Vec<_> = (0..GROUPS).map(|n| format!("{{{n}}}")).collect();
@@ -242,8 +241,7 @@ async fn a_push_on_another_node_wakes_a_blocked_client() {
 
 #[tokio::test]
 async fn huge_counts_are_served_or_refused_at_once() {
-    let listening = start(server(None)).await;
-    let mut raw = Raw::connect(&listening).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     raw.assert_reply("ZADD z 2 a 1 b\r\n", ":2\r\n").await;
     let huge = i64::MAX / 2;
     for (request, start) in [

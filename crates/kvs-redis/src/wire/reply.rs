@@ -180,9 +180,13 @@ impl Reply {
     }
 
     /// Writes an array of bulk strings.
-    pub(crate) fn strings(&mut self, strings: Vec<Vec<u8>>) {
+    pub(crate) fn strings(
+        &mut self,
+        strings: impl IntoIterator<Item: AsRef<[u8]>, IntoIter: ExactSizeIterator>,
+    ) {
+        let strings = strings.into_iter();
         self.array(strings.len());
-        strings.into_iter().for_each(|string| self.bulk(string));
+        strings.for_each(|string| self.bulk(string));
     }
 
     /// Writes a map header, which `length` key-value pairs must follow.

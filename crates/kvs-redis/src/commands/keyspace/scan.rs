@@ -6,6 +6,7 @@ use futures_util::TryStreamExt;
 use kvs::EntityName;
 use kvs::entities::Place;
 use kvs_frontend::access;
+use kvs_frontend::access::glob;
 use kvs_frontend::access::users::Categories;
 use kvs_frontend::port::RedisStrings;
 
@@ -15,7 +16,6 @@ use crate::call::Flag::*;
 use crate::call::{Call, Command, Group, Needs, run};
 use crate::commands::util::args::{LIMIT_MAX, args, args_and_options};
 use crate::commands::util::collect::REPLY_BYTES_MAX;
-use crate::commands::util::glob;
 use crate::wire::{CommandResult, ErrorReply, Request, decimal, is};
 
 /// The default `COUNT` of `SCAN`.
@@ -98,8 +98,7 @@ async fn keys(call: &mut Call, request: Request) -> CommandResult {
             )));
         }
     }
-    call.reply.array(found.len());
-    found.into_iter().for_each(|name| call.reply.bulk(name));
+    call.reply.strings(found);
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 //! `COMMAND`: introspection of the command tables.
 
+use kvs_frontend::access::glob;
 use kvs_frontend::access::users::{Categories, CommandInfo};
 
 use crate::call::Flag::*;
@@ -7,7 +8,6 @@ use crate::call::{
     BeginSearch, Client, Command, FindKeys, Flag, Group, Handler, KeyFlag, KeySpec, Needs, Table,
     syntax,
 };
-use crate::commands::util::glob;
 use crate::wire::{CommandResult, ErrorReply, Reply, is};
 
 /// `COMMAND [subcommand [argument…]]`
@@ -58,8 +58,7 @@ fn list(table: &Table, filter: &[Vec<u8>], reply: &mut Reply) -> CommandResult {
         }
         _ => return Err(ErrorReply::syntax()),
     }
-    reply.array(names.len());
-    names.into_iter().for_each(|name| reply.bulk(name));
+    reply.strings(names);
     Ok(())
 }
 

@@ -1,13 +1,13 @@
 //! `CONFIG`, for the few settings that clients and tools query. Only those of the slow log can be changed at run time.
 
 use kvs::Database;
+use kvs_frontend::access::glob;
 use kvs_frontend::access::users::refusals::ACL_LOG_ENTRIES_MAX;
 
 use super::info::{EVICTION_POLICY, max_memory};
 use crate::call::Flag::*;
 use crate::call::{Client, Command, Group, Handler, Needs, Server};
 use crate::commands::unsupported;
-use crate::commands::util::glob;
 use crate::wire::{CommandResult, ErrorReply, Limits, Request, decimal, is, shown};
 
 const NOTIFICATIONS: &str = "notify-keyspace-events";

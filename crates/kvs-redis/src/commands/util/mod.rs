@@ -8,5 +8,3 @@ pub(super) mod pop;
 pub(super) mod precedence;
 pub(super) mod scan;
 pub(super) mod watch;
-
-pub(crate) use kvs_frontend::access::glob;

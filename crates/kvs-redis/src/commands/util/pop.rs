@@ -7,7 +7,6 @@
 
 use std::time::Duration;
 
-use kvs::cluster::Node;
 use kvs::entities::{Command, Entities as _, Executor};
 use kvs::{CallOptions, CommandId, DbaError, IdempotencyKey, Outcome};
 use tokio::time::Instant;
@@ -192,21 +191,17 @@ pub(crate) fn options(call: &Call) -> Result<CallOptions, DbaError> {
 
 /// Returns a new idempotency key for a pop, or `None` if there is no other node to lose its reply.
 pub(crate) fn retry_key(server: &Server) -> Result<Option<IdempotencyKey>, DbaError> {
-    if !has_peers(server) {
+    if !server.has_peers() {
         return Ok(None);
     }
     let key = IdempotencyKey::new(CommandId::new(&server.env).as_bytes())?;
     Ok(Some(key.with_window(REPLY_WINDOW)?))
 }
 
-fn has_peers(server: &Server) -> bool {
-    server.kvs.node().and_then(Node::layout).is_some_and(|layout| layout.members().len() > 1)
-}
-
 /// Waits out a failover of the stored name `name` with a read, and fails if the client has given up by then. A
 /// transaction does this first if it pops, because it can't be undone.
 pub(crate) async fn wait_for_owner(call: &Call, name: &[u8]) -> Result<(), DbaError> {
-    if !has_peers(&call.server) {
+    if !call.server.has_peers() {
         return Ok(());
     }
     let (started, options) = (Instant::now(), call.options());

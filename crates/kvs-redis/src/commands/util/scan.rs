@@ -1,7 +1,8 @@
 //! The arguments of `SSCAN` and `ZSCAN`.
 
+use kvs_frontend::access::glob;
+
 use super::args::{LIMIT_MAX, Options, integer};
-use super::glob;
 use crate::wire::ErrorReply;
 
 pub(crate) fn cursor(word: &[u8]) -> Result<u64, ErrorReply> {

@@ -76,13 +76,6 @@ fn partition(run: Run) -> Vec<u8> {
     [kvs::CHUNKS_PREFIX, &run, &[0; 8]].concat()
 }
 
-async fn node_at(directory: &Path, level: Level) -> Kvs {
-    let mut config = ClusterConfig::new(directory, "127.0.0.1:0".parse().unwrap());
-    config.node.level = level;
-    Kvs::cluster(config).await.unwrap()
-}
-
-/// Returns the run of each stored chunk.
 async fn runs(kvs: &Kvs) -> Vec<Run> {
     let keys = kvs.node().unwrap().ring().keys_after(kvs::CHUNKS_PREFIX, None);
     let run = |key: kvs::Key| *key.partition()[kvs::CHUNKS_PREFIX.len()..].first_chunk().unwrap();

@@ -30,7 +30,7 @@ impl Fixture {
     }
 
     async fn on(kvs: Kvs) -> Self {
-        let (server, listening) = listening(server_of(kvs, RedisStrings::Entity, None)).await;
+        let (server, listening) = listening(entity_server(kvs)).await;
         Self { server, listening }
     }
 
