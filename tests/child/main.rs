@@ -14,7 +14,9 @@ use kvs_core::env::Env;
 use kvs_core::{Durability, RowKind};
 use kvs_tests::{Engine, bank, journal};
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+type ExitResult = Result<(), Box<dyn std::error::Error>>;
+
+fn main() -> ExitResult {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments[..] {
@@ -41,7 +43,7 @@ fn durability_named(name: &str) -> Result<Durability, String> {
 }
 
 /// Opens the directory and prints the result.
-fn open(engine: Engine, dir: &Path) -> Result<(), Box<dyn std::error::Error>> {
+fn open(engine: Engine, dir: &Path) -> ExitResult {
     match engine.open(dir) {
         Ok(_) => writeln!(io::stdout(), "opened")?,
         Err(error) => writeln!(io::stdout(), "{error}")?,
@@ -50,11 +52,7 @@ fn open(engine: Engine, dir: &Path) -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// Appends to the journal in `dir` until killed, and prints each entry's number once it is acknowledged.
-fn write(
-    engine: Engine,
-    dir: &Path,
-    durability: Durability,
-) -> Result<(), Box<dyn std::error::Error>> {
+fn write(engine: Engine, dir: &Path, durability: Durability) -> ExitResult {
     let rows = engine.open_with(dir, durability, Env::system())?.rows(RowKind::Plain);
     tokio::runtime::Runtime::new()?.block_on(async {
         let mut number = journal::check(&rows).await?;
@@ -67,11 +65,7 @@ fn write(
 }
 
 /// Transfers money between the accounts in `dir` until killed, and prints the count after each transfer.
-fn transfer(
-    engine: Engine,
-    dir: &Path,
-    durability: Durability,
-) -> Result<(), Box<dyn std::error::Error>> {
+fn transfer(engine: Engine, dir: &Path, durability: Durability) -> ExitResult {
     let store = engine.open_with(dir, durability, Env::system())?;
     let accounts = bank::of(&store);
     tokio::runtime::Runtime::new()?.block_on(async {

@@ -70,8 +70,7 @@ async fn damaged(
     }
     drop((rows, store));
     DAMAGES.into_iter().map(move |(name, damage)| {
-        let dir = tempdir().unwrap();
-        copy(original.path(), dir.path());
+        let dir = copy_of(original.path());
         let (_, file) =
             largest(&dir.path().join(engine.name()), compacted).expect("there are files");
         let mut bytes = fs::read(&file).unwrap();
@@ -125,17 +124,11 @@ async fn read(store: Result<Damaged>) -> Result<u64> {
     Ok(first)
 }
 
-pub(crate) fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let to = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &to);
-        } else {
-            fs::copy(entry.path(), to).unwrap();
-        }
-    }
+/// Copies a directory to a temporary one.
+pub(crate) fn copy_of(original: &Path) -> TempDir {
+    let dir = tempdir().unwrap();
+    kvs_testkit::copy_directory(original, dir.path());
+    dir
 }
 
 /// Returns the largest file under `dir`, recursively. If `compacted`, skips log files, which the engine may keep for

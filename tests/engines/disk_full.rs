@@ -4,7 +4,6 @@
 //! skipped.
 
 use std::fs::{self, File};
-use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -175,10 +174,7 @@ async fn survives_losing_the_reserve(engine: Engine) {
     for n in 0..32 {
         rows.put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
     }
-    let ballast = disk.path().join("ballast");
-    let mut file = File::create(&ballast).unwrap();
-    while file.write_all(&[0; 4096]).is_ok() {}
-    drop(file);
+    let ballast = disk.fill();
 
     check_rows(&rows, 0..32).await;
     check_error(&rows.put(&key(32), payload::of(32, VALUE_BYTES)).await.unwrap_err(), &dir);
@@ -229,10 +225,7 @@ async fn recovers_when_space_is_freed(engine: Engine) {
         raw.write_unsynced(writes)
     };
     write(0).await.unwrap();
-    let ballast = disk.path().join("ballast");
-    let mut file = File::create(&ballast).unwrap();
-    while file.write_all(&[0; 4096]).is_ok() {}
-    drop(file);
+    let ballast = disk.fill();
     let mut written = 1;
     while write(written).await.is_ok() {
         written += 1;
@@ -240,14 +233,7 @@ async fn recovers_when_space_is_freed(engine: Engine) {
     raw.synced().await.unwrap();
 
     fs::remove_file(ballast).unwrap();
-    let retry = async {
-        while write(written).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, retry)
-        .await
-        .expect("the operation was still rejected at the timeout");
+    kvs_testkit::until("writes resume", async || write(written).await.is_ok()).await;
     raw.synced().await.unwrap();
     drop((raw, store));
     let (_store, rows) = open(engine, &dir);
@@ -267,8 +253,7 @@ async fn reclaims_space_automatically(engine: Engine) {
     for n in 0..256 {
         rows.put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
     }
-    let mut ballast = File::create(disk.path().join("ballast")).unwrap();
-    while ballast.write_all(&[0; 4096]).is_ok() {}
+    let ballast = File::options().write(true).open(disk.fill()).unwrap();
     ballast.set_len(ballast.metadata().unwrap().len().saturating_sub(2 << 20)).unwrap();
     for n in 0..256 {
         with_retries(|| async { rows.delete(&key(n)).await }).await;

@@ -44,11 +44,7 @@ async fn reads_as_absent(engine: Engine) {
         let keys: Vec<Key> = rows.keys(b"").try_collect().await.unwrap();
         let keys: Vec<u8> = keys.iter().map(|key| key.clustering()[0]).collect();
         assert_eq!(keys, expected, "keys");
-        clock.advance(if expected.len() == 6 {
-            Duration::from_millis(10)
-        } else {
-            Duration::from_millis(20)
-        });
+        clock.advance(Duration::from_millis(if expected.len() == 6 { 10 } else { 20 }));
     }
     // An expired row can be written again, and the new row has no TTL.
     rows.put(&Key::new("p", [1]), b"again".to_vec()).await.unwrap();

@@ -10,7 +10,7 @@ use kvs_core::{Dba, DbaError, Durability, Key, Outcome, RowKind, Store};
 use kvs_tests::{Engine, payload};
 use tempfile::{TempDir, tempdir};
 
-use crate::damage::copy;
+use crate::damage::copy_of;
 
 /// The engines that number the writes in their log.
 const ENGINES: [Engine; 2] = [Engine::RocksDb, Engine::Fjall];
@@ -58,8 +58,7 @@ fn log(engine: Engine, dir: &Path) -> (PathBuf, Vec<u8>, usize) {
 
 /// Returns a copy of `original` with one bit of the log flipped.
 fn with_a_bit_flipped(engine: Engine, original: &Path) -> TempDir {
-    let dir = tempdir().unwrap();
-    copy(original, dir.path());
+    let dir = copy_of(original);
     let (path, mut bytes, written) = log(engine, dir.path());
     bytes[written / 2] ^= 1;
     fs::write(path, bytes).unwrap();
@@ -177,8 +176,7 @@ async fn an_older_log_that_is_damaged_leaves_a_gap() {
     {
         let (original, rows) = with_several_logs(engine).await;
         for damage in damages {
-            let dir = tempdir().unwrap();
-            copy(original.path(), dir.path());
+            let dir = copy_of(original.path());
             let [first, _, ..] = &logs(engine, dir.path())[..] else { panic!("one log") };
             damage(first, &fs::read(first).unwrap());
             assert_lost_writes(engine, dir.path());
@@ -210,10 +208,8 @@ async fn a_missing_older_log_can_be_restored() {
 #[tokio::test]
 async fn a_truncated_log_is_detected() {
     for engine in [Engine::RocksDb, Engine::Fjall, Engine::LevelDb] {
-        let original = tempdir().unwrap();
-        write(engine, original.path(), 0..ROWS, Durability::Interval).await;
         let dir = tempdir().unwrap();
-        copy(original.path(), dir.path());
+        write(engine, dir.path(), 0..ROWS, Durability::Interval).await;
         let (path, bytes, written) = log(engine, dir.path());
         fs::write(&path, &bytes[..written / 2]).unwrap();
         assert_lost_writes(engine, dir.path());

@@ -78,13 +78,8 @@ async fn nothing_is_applied_after_a_command_that_could_not_run() {
     step.register::<i64>("a").increment(1).await.unwrap();
     let other = step.register::<i64>("b").increment(1).await.unwrap_err();
     assert!(other.to_string().contains("is not one of the transaction's entities"), "{other}");
-    assert!(
-        step.commit()
-            .await
-            .unwrap_err()
-            .to_string()
-            .contains("not one of the transaction's entities")
-    );
+    let refused = step.commit().await.unwrap_err();
+    assert!(refused.to_string().contains("not one of the transaction's entities"), "{refused}");
     assert_eq!(kvs.register::<i64>("a").get().await.unwrap(), None);
 
     let step = kvs.transaction(["a", "b"]).await.unwrap();

@@ -16,13 +16,19 @@ pub fn until<T>(problem: impl Fn() -> String, mut poll: impl FnMut() -> Option<T
     found
 }
 
+/// Like [`until`], with a fixed message.
+#[track_caller]
+pub fn until_some<T>(problem: &str, poll: impl FnMut() -> Option<T>) -> T {
+    until(|| problem.to_owned(), poll)
+}
+
 /// Polls until `holds` returns `true`.
 #[track_caller]
 pub fn until_true(problem: &str, mut holds: impl FnMut() -> bool) {
-    until(|| problem.to_owned(), || holds().then_some(()));
+    until_some(problem, || holds().then_some(()));
 }
 
-/// Polls until `read` returns a text that contains `part`, and returns that text.
+/// Polls until `read` returns a string that contains `part`, and returns that string.
 #[track_caller]
 pub fn until_contains(part: &str, mut read: impl FnMut() -> String) -> String {
     let attempt = || {

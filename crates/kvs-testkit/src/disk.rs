@@ -1,4 +1,4 @@
-//! A small tmpfs, for tests of full disks.
+//! A small tmpfs for tests of full disks, and copies of data directories.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -90,5 +90,18 @@ impl Drop for Disk {
         // Unmount lazily, because a failed test may still have files open.
         let _ = Command::new("umount").arg("-l").arg(&self.path).status();
         drop(self.temporary.take());
+    }
+}
+
+/// Copies a directory recursively.
+pub fn copy_directory(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        if from.is_dir() {
+            copy_directory(&from, &to);
+        } else {
+            fs::copy(from, to).unwrap();
+        }
     }
 }

@@ -11,10 +11,10 @@ const VALUE_BYTES_MAX: usize = 16 << 20;
 /// Returns a store with data that must survive each test.
 fn store() -> Store {
     let store = Store::new();
-    store.run(["put", "k", "v"]).done();
-    store.run(["feed", "add", "f", "entry"]).done();
-    store.run(["sorted", "insert", "s", "value"]).done();
-    store.run(["leaderboard", "set", "l", "ann", "1"]).done();
+    store.kvs("put k v").done();
+    store.kvs("feed add f entry").done();
+    store.kvs("sorted insert s value").done();
+    store.kvs("leaderboard set l ann 1").done();
     store.run_with(&["file", "put", "d", "n", "-"], b"bytes").done();
     store
 }
@@ -100,13 +100,10 @@ fn values_over_the_limit() {
 fn strings_that_are_not_utf_8() {
     let store = store();
     let no_text = OsStr::from_bytes(b"no\xfftext");
-    for command in [
-        &[OsStr::new("put"), OsStr::new("k"), no_text][..],
-        &[OsStr::new("put"), no_text, OsStr::new("v")],
-        &[OsStr::new("feed"), OsStr::new("add"), OsStr::new("f"), no_text],
-        &[OsStr::new("get"), no_text],
-    ] {
-        store.run(command).failed(2, "invalid UTF-8");
+    for command in ["put k ?", "put ? v", "feed add f ?", "get ?"] {
+        let words =
+            command.split(' ').map(|word| if word == "?" { no_text } else { OsStr::new(word) });
+        store.run(words).failed(2, "invalid UTF-8");
     }
     for command in
         [&["put", "k", "-"][..], &["feed", "add", "f", "-"], &["sorted", "insert", "s", "-"]]
@@ -121,7 +118,7 @@ fn strings_that_are_not_utf_8() {
     store.run(put.into_iter().chain([path.as_os_str()])).done();
     let get = ["--json", "file", "get", "d", "raw", "-o"].map(OsStr::new);
     store.run(get.into_iter().chain([path.as_os_str()])).done();
-    store.run(["file", "rm", "d", "raw"]).done();
+    store.kvs("file rm d raw").done();
     store.play(UNCHANGED);
 }
 
@@ -139,7 +136,7 @@ fn names_of_another_type() {
         ("file put f n /dev/null", "\"f\" is of type feed, not directory"),
         ("file ls f", "kvs: \"f\" is of type feed, not directory"),
     ] {
-        store.run(command.split(' ')).failed(1, error);
+        store.kvs(command).failed(1, error);
     }
     store.play(UNCHANGED);
 }
@@ -150,29 +147,23 @@ fn unusable_data_directories() {
     store.write("file", "text");
     std::fs::create_dir(store.path("other")).unwrap();
     std::fs::write(store.path("other/thesis.txt"), "mine").unwrap();
-    store
-        .run(["put", "k", "v", "--data-dir", "other"])
-        .failed(1, "kvs: data directory other: contains");
-    for command in [&["put", "k", "v"][..], &["get", "k"]] {
-        let refused = store.run(command.iter().chain(&["--data-dir", "file"]));
+    store.kvs("put k v --data-dir other").failed(1, "kvs: data directory other: contains");
+    for command in ["put k v --data-dir file", "get k --data-dir file"] {
+        let refused = store.kvs(command);
         refused.failed(1, "kvs: data directory file: is a file, not a directory");
     }
     std::os::unix::fs::symlink("nowhere", store.path("link")).unwrap();
     store
-        .run(["put", "k", "v", "--data-dir", "link"])
+        .kvs("put k v --data-dir link")
         .failed(1, "kvs: data directory link: is a dangling symbolic link");
-    store
-        .run(["put", "k", "v", "--data-dir", "file/in"])
-        .failed(1, "kvs: data directory file/in: ");
-    store.run(["get", "k", "--data-dir", "file/in"]).failed(1, "kvs: ");
+    store.kvs("put k v --data-dir file/in").failed(1, "kvs: data directory file/in: ");
+    store.kvs("get k --data-dir file/in").failed(1, "kvs: ");
     assert_eq!(std::fs::read(store.path("other/thesis.txt")).unwrap(), b"mine");
     assert_eq!(std::fs::read_dir(store.path("other")).unwrap().count(), 1);
 
     // Not even root can create a directory there.
-    store
-        .run(["put", "k", "v", "--data-dir", "/proc/kvs"])
-        .failed(1, "kvs: data directory /proc/kvs: ");
-    let json = store.run(["put", "k", "v", "--data-dir", "/proc/kvs", "--json"]);
+    store.kvs("put k v --data-dir /proc/kvs").failed(1, "kvs: data directory /proc/kvs: ");
+    let json = store.kvs("put k v --data-dir /proc/kvs --json");
     json.failed(1, r#""retryable":false,"applied":"no"}"#);
 }
 
@@ -199,7 +190,7 @@ fn a_store_that_is_open_elsewhere() {
     out.read_exact(&mut [0]).unwrap();
     let whose =
         format!("kvs: data directory data: is already in use by process {} (kvs)", child.id());
-    store.run(["get", "k"]).failed(1, &whose);
+    store.kvs("get k").failed(1, &whose);
     drop(out);
     ended(child).done();
     store.play(UNCHANGED);
@@ -211,5 +202,5 @@ fn short_commands_at_the_same_time_wait_for_one_another() {
     let adds = (0..6).map(|n| store.command(["feed", "add", "together", &n.to_string()]));
     let adds: Vec<_> = adds.map(|mut add| add.spawn().unwrap()).collect();
     adds.into_iter().for_each(|add| drop(ended(add).done()));
-    assert_eq!(store.run(["feed", "all", "together"]).done().text().lines().count(), 6);
+    assert_eq!(store.kvs("feed all together").done().text().lines().count(), 6);
 }

@@ -103,14 +103,14 @@ no open period is later than the store's time
 ! 3 kvs: board "none" is not declared
 "#,
     );
-    store.run("board close race 1".split(' ')).failed(1, "season:1");
-    store.run("board set race ann 1,1 --period season:1".split(' ')).failed(1, "season:1");
+    store.kvs("board close race 1").failed(1, "season:1");
+    store.kvs("board set race ann 1,1 --period season:1").failed(1, "season:1");
 }
 
 #[test]
 fn a_file_is_submitted_atomically_and_integers_stay_exact() {
     let store = Store::new();
-    store.run("board declare coins --columns coins:i64".split(' ')).done();
+    store.kvs("board declare coins --columns coins:i64").done();
     let submit = ["board", "submit", "coins", "add", "-", "--json"];
     let lines =
         b"{\"member\":\"a\",\"score\":9007199254740992}\n{\"member\":\"b\",\"score\":[9007199254740993]}\n";
@@ -138,7 +138,7 @@ fn a_submit_with_an_id_is_applied_once() {
 #[test]
 fn bad_input_changes_nothing() {
     let store = race();
-    let before = store.run(["board", "top", "race"]).done();
+    let before = store.kvs("board top race").done();
     let (member, data) = ("m".repeat(899), "d".repeat(4_097));
     for (command, code, error) in [
         ("board set race ann 1,nan", 1, "seconds"),
@@ -157,8 +157,8 @@ fn bad_input_changes_nothing() {
         ("board declare new --columns a:i64 --periods day --zone Mars/Olympus", 1, "Mars/Olympus"),
         ("board set new ann 1", 3, "not declared"),
     ] {
-        store.run(command.split(' ')).failed(code, error);
+        store.kvs(command).failed(code, error);
     }
-    assert_eq!(store.run(["board", "top", "race"]).done().text(), before.text());
+    assert_eq!(store.kvs("board top race").done().text(), before.text());
     store.play("> ls\nboard\trace\n");
 }

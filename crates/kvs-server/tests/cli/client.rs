@@ -12,8 +12,7 @@ use crate::store::Store;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn remote_records_pass_the_store_contract() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
+    let (_store, node) = Node::with_client();
     let kvs = Kvs::connect([&node.resp], None).await.unwrap();
     conformance::dba(kvs.records()).await;
 }

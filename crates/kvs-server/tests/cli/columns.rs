@@ -3,20 +3,16 @@
 use serde_json::{Value, json};
 
 use crate::serve::Node;
-use crate::store::{Ended, Store};
+use crate::store::Store;
 
 const MATCHES: &str = "id;date;kickoff;zip;fans;xg\r\n\
     1;14/08/2021;14/08/2021 15:00;02134;12.500;1,5\r\n\
     2;02/09/2021;02/09/2021 20:45;10001;980;0,25\r\n\
     3;21/08/2021;21/08/2021 12:30;94110;3.200\r\n;;;\r\n";
 
-fn run(store: &Store, command: &str) -> Ended {
-    store.run(command.split(' '))
-}
-
 /// Returns the keys that a query finds.
 fn keys(store: &Store, query: &str) -> Value {
-    let found = run(store, &format!("table query {query} --json")).done().json();
+    let found = store.kvs(&format!("table query {query} --json")).done().json();
     found.iter().map(|row| row["key"].clone()).collect()
 }
 
@@ -25,7 +21,7 @@ const CREATE: &str =
 
 fn matches() -> Store {
     let store = Store::new();
-    run(&store, CREATE).done();
+    store.kvs(CREATE).done();
     let put = store.run_with(&["table", "put", "t", "-"], MATCHES.as_bytes()).done();
     assert_eq!(
         put.types,
@@ -52,23 +48,23 @@ fn queries_accept_the_spellings_of_the_file() {
     ] {
         assert_eq!(keys(&store, query), expected, "{query}");
     }
-    run(&store, "table query t fans=many..")
+    store
+        .kvs("table query t fans=many..")
         .failed(2, "\"many\" is not an integer, the type of fans");
-    run(&store, "table query t date=08/31/2021").failed(2, "doesn't fit the date order of date");
+    store.kvs("table query t date=08/31/2021").failed(2, "doesn't fit the date order of date");
 
     // Alone, this file would have an ambiguous date and a numeric zip code.
     store.write("more.csv", "id,date,kickoff,zip,fans\n4,01/08/2021,01/08/2021 15:00,60601,7\n");
-    assert_eq!(run(&store, "table put t more.csv").done().types, "");
-    let record = &run(&store, "table get t 4").done().json()[0];
+    assert_eq!(store.kvs("table put t more.csv").done().types, "");
+    let record = &store.kvs("table get t 4").done().json()[0];
     assert_eq!((&record["date"], &record["zip"]), (&json!("2021-08-01"), &json!("60601")));
 }
 
 #[test]
 fn the_servers_ports_use_the_types() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
-    run(&store, &format!("{CREATE} --connect {}", node.resp)).done();
-    store.run_with(&["table", "put", "t", "-", "--connect", &node.resp], MATCHES.as_bytes()).done();
+    let (store, node) = Node::with_client();
+    store.kvs(CREATE).done();
+    store.run_with(&["table", "put", "t", "-"], MATCHES.as_bytes()).done();
     let put = r#"TABLE.PUT t 4 '{"date":"30/08/2021","zip":60601}'"#;
     let replies =
         node.redis(&format!("{put}\r\nTABLE.QUERY t BY date FROM 22/08/2021 TO 01/09/2021"));
@@ -84,17 +80,15 @@ fn the_servers_ports_use_the_types() {
 
 #[test]
 fn a_table_with_records_but_no_types_keeps_its_behaviour() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
-    let run = |command: &str| run(&store, &format!("{command} --connect {}", node.resp));
+    let (store, node) = Node::with_client();
     node.redis("TABLE.CREATE t KEY id INDEX zip\r\nTABLE.PUT t 1 '{\"zip\":\"10001\"}'");
     store.write("more.csv", "id,zip,date\n2,94110,14/08/2021\n3,02134,\n");
-    assert_eq!(run("table put t more.csv").done().types, "");
+    assert_eq!(store.kvs("table put t more.csv").done().types, "");
     assert_eq!(
-        run("table get t 2").done().json(),
+        store.kvs("table get t 2").done().json(),
         [json!({ "id": 2, "zip": 94_110, "date": "14/08/2021" })]
     );
-    let found = run("table query t zip=10001 --json").noted("zip was compared as a string");
+    let found = store.kvs("table query t zip=10001 --json").noted("zip was compared as a string");
     assert_eq!(found.json()[0]["key"], 1);
 }
 
@@ -102,18 +96,18 @@ fn a_table_with_records_but_no_types_keeps_its_behaviour() {
 fn doubts_are_reported_with_the_option_that_settles_them() {
     let store = Store::new();
     store.write("days.csv", "day,Rating\n01/02/2021,81\n03/02/2021,ill\n");
-    run(&store, "table create t --key day --index rating --type Rating=integer").done();
-    run(&store, "table put t days.csv")
+    store.kvs("table create t --key day --index rating --type Rating=integer").done();
+    store
+        .kvs("table put t days.csv")
         .failed(1, "\"01/02/2021\" is ambiguous; decide with --date-order");
-    run(&store, "table put t days.csv --date-order mdy")
+    store
+        .kvs("table put t days.csv --date-order mdy")
         .failed(1, "line 3: \"ill\" in Rating is not an integer");
-    run(&store, "table put t days.csv --date-order mdy --null ill")
+    store
+        .kvs("table put t days.csv --date-order mdy --null ill")
         .noted("no record has a value for the indexed field \"rating\"; did you mean \"Rating\"?");
     assert_eq!(keys(&store, "t"), json!(["2021-01-02", "2021-03-02"]));
-    assert_eq!(
-        run(&store, "table get t 03/02/2021").done().json(),
-        [json!({ "day": "2021-03-02" })]
-    );
+    assert_eq!(store.kvs("table get t 03/02/2021").done().json(), [json!({ "day": "2021-03-02" })]);
 }
 
 #[test]
@@ -123,35 +117,24 @@ fn nested_keys_and_lists_are_indexed() {
         |id, name| json!({ "team": { "id": id }, "lineup": [{ "name": name }, { "name": "Ida" }] });
     let response = json!({ "errors": [], "response": [team(1, "Kit"), team(2, "Omar")] });
     store.write("teams.json", response.to_string());
-    run(&store, "table create t --key team.id --index lineup.name").done();
-    run(&store, "table put t teams.json").noted("the records are read from response");
+    store.kvs("table create t --key team.id --index lineup.name").done();
+    store.kvs("table put t teams.json").noted("the records are read from response");
     assert_eq!(keys(&store, "t lineup.name=Omar"), json!([2]));
     assert_eq!(keys(&store, "t lineup.name=A..Z"), json!([1, 2]));
-    run(&store, "index create i --text lineup.name").done();
-    run(&store, "index put i teams.json --key team.id --records response").done();
-    assert_eq!(run(&store, "search i omar --json").done().json()[1]["key"], "2");
+    store.kvs("index create i --text lineup.name").done();
+    store.kvs("index put i teams.json --key team.id --records response").done();
+    assert_eq!(store.kvs("search i omar --json").done().json()[1]["key"], "2");
 }
 
 #[test]
 fn a_search_index_gives_its_fields_their_types() {
     let store = Store::new();
     store.write("players.csv", ",Player Name,3P,FG%\n0,Kit Marlow,NA,.5\n1,300,NA\n");
+    store.kvs("index create i --text 'Player Name' --integer 3P --number FG%").done();
     store
-        .run([
-            "index",
-            "create",
-            "i",
-            "--text",
-            "Player Name",
-            "--integer",
-            "3P",
-            "--number",
-            "FG%",
-        ])
-        .done();
-    run(&store, "index put i players.csv --key column1")
+        .kvs("index put i players.csv --key column1")
         .noted("no record has a value for the indexed field \"3P\"");
-    let found = run(&store, "search i marlow --json").done().json();
+    let found = store.kvs("search i marlow --json").done().json();
     assert_eq!(
         found[1]["record"],
         json!({ "column1": 0, "Player Name": "Kit Marlow", "FG%": 0.5 })

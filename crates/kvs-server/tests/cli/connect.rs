@@ -10,80 +10,66 @@ use serde_json::{Value, json};
 
 use crate::demo::record;
 use crate::serve::Node;
-use crate::store::{Ended, Store};
+use crate::store::{Store, ended};
+use crate::support::node::own_address;
 
 /// Returns a loopback address with no listener.
 fn unused_address() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
-
-fn run(store: &Store, node: &Node, args: &[&str]) -> Ended {
-    store.run([args, &["--connect", &node.resp]].concat())
+    TcpListener::bind(own_address()).unwrap().local_addr().unwrap().to_string()
 }
 
 #[test]
 fn records_on_a_server() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
-    let run = |args: &[&str]| run(&store, &node, args);
-    run(&["get", "k"]).failed(3, r#"kvs: there is no record "k""#);
-    run(&["delete", "k"]).failed(3, r#"kvs: there is no record "k""#);
+    let (store, _node) = Node::with_client();
+    store.kvs("get k").failed(3, r#"kvs: there is no record "k""#);
+    store.kvs("delete k").failed(3, r#"kvs: there is no record "k""#);
     for value in ["hello", "", "two\nlines\n", "7 ⚽", "-5"] {
-        assert_eq!(run(&["put", "k", value]).done().text(), "");
-        assert_eq!(run(&["get", "k"]).done().text(), format!("{value}\n"));
-        assert_eq!(run(&["get", "k", "--json"]).done().json(), [json!({ "value": value })]);
+        store.run(["put", "k", value]).prints("");
+        store.kvs("get k").prints(&format!("{value}\n"));
+        assert_eq!(store.kvs("get k --json").done().json(), [json!({ "value": value })]);
     }
-    assert_eq!(run(&["delete", "k", "--json"]).done().json(), [json!({ "deleted": "k" })]);
-    run(&["get", "k"]).failed(3, "there is no record");
-    run(&["get", &"k".repeat(1_025)]).failed(1, "the limit is 1024");
-    run(&["get", ""]).failed(1, "the limit is 1");
+    assert_eq!(store.kvs("delete k --json").done().json(), [json!({ "deleted": "k" })]);
+    store.kvs("get k").failed(3, "there is no record");
+    store.run(["get", &"k".repeat(1_025)]).failed(1, "the limit is 1024");
+    store.run(["get", ""]).failed(1, "the limit is 1");
 }
 
 #[test]
 fn a_server_compacts_its_store() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
-    run(&store, &node, &["put", "k", "hello"]).done();
-    run(&store, &node, &["compact"]).done();
-    assert_eq!(
-        run(&store, &node, &["compact", "--json"]).done().json(),
-        [json!({ "compacted": true })]
-    );
-    assert_eq!(run(&store, &node, &["get", "k"]).done().text(), "hello\n");
+    let (store, _node) = Node::with_client();
+    store.kvs("put k hello").done();
+    store.kvs("compact").done();
+    assert_eq!(store.kvs("compact --json").done().json(), [json!({ "compacted": true })]);
+    store.kvs("get k").prints("hello\n");
 }
 
 #[test]
 fn files_on_a_server() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
+    let (store, _node) = Node::with_client();
     let replay = store.write("replay", "a replay\n");
-    let run = |args: &[&str]| run(&store, &node, args);
-    run(&["file", "put", "match/7", "replay", &replay]).done();
-    run(&["file", "append", "match/7", "replay", &replay]).done();
-    assert_eq!(run(&["file", "ls", "match/7"]).done().text(), "18\treplay\n");
-    assert_eq!(run(&["file", "get", "match/7", "replay"]).done().text(), "a replay\na replay\n");
-    run(&["file", "rm", "match/7", "replay"]).done();
-    run(&["file", "get", "match/7", "replay"]).failed(3, "replay");
+    store.run(["file", "put", "match/7", "replay", &replay]).done();
+    store.run(["file", "append", "match/7", "replay", &replay]).done();
+    store.kvs("file ls match/7").prints("18\treplay\n");
+    store.kvs("file get match/7 replay").prints("a replay\na replay\n");
+    store.kvs("file rm match/7 replay").done();
+    store.kvs("file get match/7 replay").failed(3, "replay");
 }
 
 #[test]
 fn typed_and_raw_records_on_a_server() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
-    run(&store, &node, &["put", "plain", "three", "--raw"]).done();
+    let (store, node) = Node::with_client();
+    store.kvs("put plain three --raw").done();
     assert_eq!(node.redis("RING.GET plain"), "$5\r\nthree\r\n+OK\r\n");
     assert_eq!(node.redis("RING.PUT other four"), "+OK\r\n+OK\r\n");
     // Redis strings are separate from records.
     assert_eq!(node.redis("GET plain"), "$-1\r\n+OK\r\n");
-    run(&store, &node, &["get", "other"]).failed(1, "holds a value of another type, not a string");
-    assert_eq!(run(&store, &node, &["get", "other", "--raw"]).done().text(), "four");
+    store.kvs("get other").failed(1, "holds a value of another type, not a string");
+    store.kvs("get other --raw").prints("four");
 }
 
 #[test]
 fn entities_on_a_server() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
-    let run = |command: &str| run(&store, &node, &command.split(' ').collect::<Vec<_>>());
+    let (store, node) = Node::with_client();
     for (command, expected) in [
         ("feed add goals Saka", "1\n"),
         ("feed add goals Rice", "2\n"),
@@ -100,53 +86,49 @@ fn entities_on_a_server() {
         ("leaderboard rank cup ann", "2\n"),
         ("leaderboard around cup ann -n 1", "1  bob  4\n2  ann  3\n"),
     ] {
-        assert_eq!(run(command).done().text(), expected, "{command}");
+        assert_eq!(store.kvs(command).done().text(), expected, "{command}");
     }
     assert_eq!(node.redis("FEED.GET goals 2"), "$4\r\nRice\r\n+OK\r\n");
-    let listed = run("ls").done();
+    let listed = store.kvs("ls").done();
     let listed: BTreeSet<_> = listed.text().lines().map(str::to_owned).collect();
     let expected = ["feed\tgoals", "leaderboard\tcup", "sorted\tteams"];
     assert_eq!(listed, expected.map(str::to_owned).into());
-    assert_eq!(run("ls go --json").done().json(), [json!({ "name": "goals", "type": "feed" })]);
-    run("feed get goals 9").failed(3, "feed \"goals\" has no entry 9");
-    run("feed len cup").failed(1, "leaderboard");
-    run("leaderboard set cup ann inf").failed(1, "finite");
+    assert_eq!(
+        store.kvs("ls go --json").done().json(),
+        [json!({ "name": "goals", "type": "feed" })]
+    );
+    store.kvs("feed get goals 9").failed(3, "feed \"goals\" has no entry 9");
+    store.kvs("feed len cup").failed(1, "leaderboard");
+    store.kvs("leaderboard set cup ann inf").failed(1, "finite");
 }
 
 #[test]
 fn node_and_embedded_directories_are_not_confused() {
     let store = Store::new();
     Node::start(&store, &[]).stop("-TERM");
-    store.run(["get", "k"]).failed(1, "node");
+    store.kvs("get k").failed(1, "node");
 
     let store = Store::new();
-    store.run(["put", "k", "v"]).done();
+    store.kvs("put k v").done();
     let any = "127.0.0.1:0";
     let failed = store.run(["serve", "--rpc-addr", any, "--http-addr", any]);
     assert!(failed.code == 1 && failed.err.contains("embedded"), "{failed:?}");
-    assert_eq!(store.run(["get", "k"]).done().text(), "v\n");
+    store.kvs("get k").prints("v\n");
 }
 
 #[test]
 fn the_password_file_authenticates() {
     let store = Store::new();
     let right = store.write("right", "pass word\n");
-    let wrong = store.write("wrong", "password\n");
+    store.write("wrong", "password\n");
     let node = Node::start(&store, &["--password-file", &right]);
-    let run = |args: &[&str]| run(&store, &node, args);
-    for command in [
-        &["put", "k", "v"][..],
-        &["get", "k"],
-        &["load"],
-        &["ring", "status"],
-        &["feed", "add", "f", "v"],
-        &["demo"],
-    ] {
-        run(command).failed(1, "--password-file");
-        run(&[command, &["--password-file", &wrong]].concat()).failed(1, "--password-file");
+    let store = node.client(&store);
+    for command in ["put k v", "get k", "load", "ring status", "feed add f v", "demo"] {
+        store.kvs(command).failed(1, "--password-file");
+        store.kvs(&format!("{command} --password-file wrong")).failed(1, "--password-file");
     }
-    run(&["put", "k", "v", "--password-file", &right]).done();
-    let mut from_env = store.command(["get", "k", "--connect", &node.resp]);
+    store.run(["put", "k", "v", "--password-file", &right]).done();
+    let mut from_env = store.command(["get", "k"]);
     assert_eq!(from_env.env("KVS_PASSWORD_FILE", &right).output().unwrap().stdout, b"v\n");
 }
 
@@ -154,16 +136,9 @@ fn the_password_file_authenticates() {
 fn an_unreachable_server_is_named() {
     let store = Store::new();
     let unreachable = unused_address();
-    for command in [
-        &["get", "k"][..],
-        &["put", "k", "v"],
-        &["load"],
-        &["ring", "status"],
-        &["leaderboard", "top", "l"],
-        &["demo"],
-    ] {
+    for command in ["get k", "put k v", "load", "ring status", "leaderboard top l", "demo"] {
         let problem = format!("kvs: {unreachable} can't be reached");
-        store.run([command, &["--connect", &unreachable]].concat()).failed(1, &problem);
+        store.with(&["--connect", &unreachable]).kvs(command).failed(1, &problem);
     }
     let failed = store.run(["put", "k", "v", "--json", "--connect", &unreachable]);
     let error: Value = serde_json::from_str(&failed.err).unwrap();
@@ -172,17 +147,14 @@ fn an_unreachable_server_is_named() {
     let node = Node::start(&store, &[]);
     let both = ["--connect", &unreachable, "--connect", &node.resp];
     store.run([&["put", "k", "v"][..], &both].concat()).done();
-    assert_eq!(store.run([&["get", "k"][..], &both].concat()).done().text(), "v\n");
+    store.run([&["get", "k"][..], &both].concat()).prints("v\n");
     let both = format!("{unreachable}, {}", node.resp);
-    assert_eq!(store.run(["get", "k", "--connect", &both]).done().text(), "v\n");
+    store.run(["get", "k", "--connect", &both]).prints("v\n");
 
-    for command in [&["get", "k"][..], &["put", "k", "v"], &["feed", "len", "f"]] {
+    let advice = "doesn't speak the Redis protocol, or requires TLS: use the port of --resp-addr";
+    for command in ["get k", "put k v", "feed len f"] {
         for port in [&node.http, &node.rpc] {
-            let refused = store.run([command, &["--connect", port]].concat());
-            refused.failed(
-                1,
-                "doesn't speak the Redis protocol, or requires TLS: use the port of --resp-addr",
-            );
+            store.with(&["--connect", port]).kvs(command).failed(1, advice);
         }
     }
 }
@@ -216,12 +188,11 @@ fn matches(count: usize) -> Vec<u8> {
 
 #[test]
 fn matches_are_loaded_and_read_back() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
+    let (store, _node) = Node::with_client();
     let file = store.write("matches.json", matches(100));
     let load = ["load", "--file", &file, "--verify", "--acknowledged", "keys", "--json"];
     for clients in ["1", "3", "256"] {
-        let ended = run(&store, &node, &[&load[..], &["--clients", clients]].concat()).done();
+        let ended = store.run([&load[..], &["--clients", clients]].concat()).done();
         let summary = &ended.json()[0];
         for (name, expected) in
             [("found", 100), ("loaded", 100), ("failed", 0), ("retried", 0), ("verified", 100)]
@@ -233,10 +204,10 @@ fn matches_are_loaded_and_read_back() {
         assert_eq!(keys.len(), 100);
         let key = "match/Division/1899-00/1900-01-02/Home-Away";
         assert!(keys.contains(key), "{keys:?}");
-        let value = run(&store, &node, &["get", key, "--raw"]).done();
+        let value = store.run(["get", key, "--raw"]).done();
         assert_eq!(value.json()[0]["score"], json!({ "home": 2, "away": 1 }));
     }
-    let plain = run(&store, &node, &["load", "--file", &file]).done();
+    let plain = store.run(["load", "--file", &file]).done();
     assert!(plain.text().starts_with("loaded 100 records in "), "{plain:?}");
 }
 
@@ -250,7 +221,7 @@ fn only_acknowledged_records_count() {
     let acknowledged = || std::fs::read_to_string(store.path("keys")).unwrap_or_default();
     until_true("nothing is loaded", || acknowledged().len() >= 1_000);
     drop(node);
-    let ended = crate::store::ended(load).failed(1, "records were not loaded");
+    let ended = ended(load).failed(1, "records were not loaded");
     let summary = &ended.json()[0];
     let keys = acknowledged();
     assert_eq!(summary["loaded"], keys.lines().count());
@@ -259,7 +230,7 @@ fn only_acknowledged_records_count() {
 
     let node = Node::start(&store, &[]);
     for key in keys.lines().step_by(keys.lines().count() / 20 + 1) {
-        run(&store, &node, &["get", key, "--raw"]).done();
+        node.client(&store).run(["get", key, "--raw"]).done();
     }
 }
 
@@ -275,7 +246,7 @@ fn a_load_outlives_its_server() {
         std::fs::read(store.path("keys")).is_ok_and(|keys| keys.len() >= 1_000)
     });
     drop(first);
-    let summary = &crate::store::ended(load).done().json()[0];
+    let summary = &ended(load).done().json()[0];
     assert_eq!((&summary["loaded"], &summary["failed"]), (&json!(6_000), &json!(0)));
     assert!(summary["retried"].as_u64().unwrap() > 0, "{summary}");
 }
@@ -284,28 +255,27 @@ fn a_load_outlives_its_server() {
 fn the_ring_as_a_table() {
     let store = Store::new();
     let node = Node::named(&store, "n1", &[]);
-    let table = run(&store, &node, &["ring", "status"]).done();
+    let table = node.client(&store).kvs("ring status").done();
     let lines: Vec<_> = table.text().lines().collect();
     assert!(lines.iter().any(|line| line.starts_with("state") && line.contains("effective")));
     assert!(lines.iter().any(|line| line.starts_with("quorum") && line.contains("1,1,1")));
     assert!(lines.iter().any(|line| line.starts_with("hash tags") && line.contains("yes")));
     let header = lines.iter().position(|line| line.starts_with("NAME")).unwrap();
     assert!(lines[header].contains("BUCKETS") && lines[header + 1].starts_with("n1 "), "{lines:?}");
-    let json = run(&store, &node, &["ring", "status", "--json"]).done().json();
+    let json = node.client(&store).kvs("ring status --json").done().json();
     assert_eq!((&json[0]["members"][0]["name"], &json[0]["groups"]), (&json!("n1"), &json!(true)));
 }
 
 #[test]
 fn a_feed_is_watched_on_a_server() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
-    run(&store, &node, &["feed", "add", "goals", "Saka"]).done();
-    let args = ["feed", "watch", "goals", "--json", "--after", "0", "--connect", &node.resp];
+    let (store, _node) = Node::with_client();
+    store.kvs("feed add goals Saka").done();
+    let args = ["feed", "watch", "goals", "--json", "--after", "0"];
     let mut watch = Process::spawn(&mut store.command(args));
     let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
     assert_eq!(lines.next().unwrap().unwrap(), r#"{"eid":1,"value":"Saka"}"#);
-    run(&store, &node, &["feed", "add", "goals", "Rice"]).done();
+    store.kvs("feed add goals Rice").done();
     assert_eq!(lines.next().unwrap().unwrap(), r#"{"eid":2,"value":"Rice"}"#);
     // `watch` needs a server, because no other process could write to an open data directory.
-    store.run(["feed", "watch", "goals"]).failed(2, "feed watch needs a server");
+    store.with(&[]).kvs("feed watch goals").failed(2, "feed watch needs a server");
 }

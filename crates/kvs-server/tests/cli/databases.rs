@@ -19,14 +19,11 @@ fn commands_use_the_selected_database() {
 feed	copy
 "#,
     );
-    store.run(["put", "k", "v", "--db", "1"]).failed(2, "records exist only in database 0");
-    store.run(["dump", "save", "all.zip", "--db", "1"]).failed(2, "applies to all databases");
-    store.run(["dump", "save", "all.zip"]).done();
+    store.kvs("put k v --db 1").failed(2, "records exist only in database 0");
+    store.kvs("dump save all.zip --db 1").failed(2, "applies to all databases");
+    store.kvs("dump save all.zip").done();
 
-    let node_store = Store::new();
-    let node = Node::start(&node_store, &[]);
-    let run = |args: &[&str]| store.run([args, &["--connect", &node.resp]].concat()).done();
-    run(&["dump", "load", "all.zip"]);
-    assert_eq!(run(&["feed", "all", "copy", "--db", "2"]).text(), "1\tone\n");
-    assert_eq!(run(&["ls"]).text(), "");
+    let node = Node::named(&store, "node", &[]);
+    node.client(&store).kvs("dump load all.zip").done();
+    node.client(&store).play("> feed all copy --db 2\n1\tone\n> ls\n");
 }

@@ -1,5 +1,8 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::process::Stdio;
+
+use kvs_testkit::blocking::until_true;
 
 use crate::store::{Store, ended};
 
@@ -16,7 +19,7 @@ fn filled() -> Store {
         "leaderboard set l ann 3",
         "file put d n local",
     ] {
-        store.run(command.split(' ')).done();
+        store.kvs(command).done();
     }
     store
 }
@@ -40,19 +43,19 @@ a
 #[test]
 fn a_saved_store_loads_into_another() {
     let store = filled();
-    let saved = store.run(["dump", "save", "all.zip", "--json"]).done().json();
+    let saved = store.kvs("dump save all.zip --json").done().json();
     let rows = saved[0]["rows"].as_u64().unwrap();
     assert!(rows > 6, "{rows}");
-    let again = store.run(["dump", "save", "all.zip"]).done();
+    let again = store.kvs("dump save all.zip").done();
     assert_eq!(again.text(), format!("saved {rows} rows\n"));
 
     let other = Store::new();
     std::fs::copy(store.path("all.zip"), other.path("all.zip")).unwrap();
-    let loaded = other.run(["dump", "load", "all.zip"]).done();
+    let loaded = other.kvs("dump load all.zip").done();
     assert_eq!(loaded.text(), format!("loaded {rows} rows\n"));
     other.play(EVERYTHING);
     // Loading again overwrites the later changes.
-    assert_eq!(other.run(["--json", "dump", "load", "all.zip"]).done().json(), saved);
+    assert_eq!(other.kvs("--json dump load all.zip").done().json(), saved);
     other.play(EVERYTHING);
     store.play(EVERYTHING);
 }
@@ -60,15 +63,15 @@ fn a_saved_store_loads_into_another() {
 /// The zip library must not print an error of its own.
 #[test]
 fn a_full_disk_is_reported_in_one_line() {
-    let saved = filled().run(["dump", "save", "/dev/full"]).failed(1, "No space left on device");
+    let saved = filled().kvs("dump save /dev/full").failed(1, "No space left on device");
     assert!(saved.err.starts_with("kvs: archive /dev/full: "), "{}", saved.err);
-    filled().run(["dump", "save", "/dev/null"]).done();
+    filled().kvs("dump save /dev/null").done();
 }
 
 #[test]
 fn an_archive_passes_through_pipes() {
     let (store, other) = (filled(), Store::new());
-    let archive = store.run(["dump", "save", "-"]).noted("saved ").out;
+    let archive = store.kvs("dump save -").noted("saved ").out;
     other.run_with(&["dump", "load", "-"], &archive[..99]).failed(1, "archive - is refused");
     other.run_with(&["dump", "load", "-"], &archive).done();
     other.play(EVERYTHING);
@@ -76,7 +79,7 @@ fn an_archive_passes_through_pipes() {
     let (fifo, other) = (store.path("fifo"), Store::new());
     assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
     let loading = other.command(["dump", "load", fifo.to_str().unwrap()]).spawn().unwrap();
-    store.run(["dump", "save", "fifo"]).done();
+    store.kvs("dump save fifo").done();
     ended(loading).done();
     other.play(EVERYTHING);
 
@@ -89,8 +92,6 @@ fn an_archive_passes_through_pipes() {
 
 #[test]
 fn an_interrupted_download_removes_its_temporary_file() {
-    use std::process::Stdio;
-
     let store = Store::new();
     let temporary = store.path("tmp");
     std::fs::create_dir(&temporary).unwrap();
@@ -99,9 +100,7 @@ fn an_interrupted_download_removes_its_temporary_file() {
         let mut command = store.command(["dump", subcommand, "-"]);
         let mut child = command.env("TMPDIR", &temporary).stdin(Stdio::piped()).spawn().unwrap();
         let _open_pipe = child.stdin.take();
-        while is_empty() && child.try_wait().unwrap().is_none() {
-            std::thread::yield_now();
-        }
+        until_true("nothing is downloaded", || !is_empty() || child.try_wait().unwrap().is_some());
         kvs_testkit::signal(&child, "-INT");
         ended(child).failed(1, "stopped by SIGINT; nothing was changed");
         assert!(is_empty());
@@ -111,20 +110,20 @@ fn an_interrupted_download_removes_its_temporary_file() {
 #[test]
 fn a_listing_tells_clusters_apart() {
     let store = Store::new();
-    store.run(["dump", "list", "."]).noted("there are no archives");
+    store.kvs("dump list .").noted("there are no archives");
     store.write("kvs-bbbbbbbbbbbb-20200101T000000Z.zip", "full of data");
     store.write("kvs-aaaaaaaaaaaa-20200102T000000Z.zip", "empty");
     store.write("kvs-aaaaaaaaaaaa-20200103T000000Z.zip.partial", "");
     store.write("manual.zip", "");
-    let listing = store.run(["dump", "list", "."]).noted("from 2 clusters");
+    let listing = store.kvs("dump list .").noted("from 2 clusters");
     let rows: Vec<Vec<_>> =
         listing.text().lines().map(|it| it.split_whitespace().collect()).collect();
     assert_eq!(rows.len(), 4, "{rows:?}");
     assert_eq!(rows[1][..5], ["2020-01-01T00:00:00Z", "kvs", "bbbbbbbbbbbb", "12", "B"]);
     assert_eq!(rows[3][1..], ["-", "-", "0", "B", "./manual.zip"]);
-    store.run(["dump", "list", "none"]).failed(1, "cannot list none: No such file");
-    store.run(["dump", "save", "s3://bucket/"]).failed(2, "is not an archive");
-    store.run(["dump", "status"]).failed(2, "needs a server");
+    store.kvs("dump list none").failed(1, "cannot list none: No such file");
+    store.kvs("dump save s3://bucket/").failed(2, "is not an archive");
+    store.kvs("dump status").failed(2, "needs a server");
 }
 
 #[test]
@@ -156,7 +155,7 @@ fn the_first_failure_of_a_retried_s3_request_is_printed() {
 #[test]
 fn an_invalid_archive_changes_nothing() {
     let store = filled();
-    store.run(["dump", "save", "all.zip"]).done();
+    store.kvs("dump save all.zip").done();
     let mut bytes = std::fs::read(store.path("all.zip")).unwrap();
     store.write("cut.zip", &bytes[..bytes.len() / 2]);
     let middle = bytes.len() / 2;
@@ -171,21 +170,21 @@ fn an_invalid_archive_changes_nothing() {
         let error = format!("kvs: archive {name} is refused: {cause}");
         store.run(["dump", "load", name]).failed(1, &error);
     }
-    store.run(["dump", "load", "none.zip"]).failed(1, "kvs: archive none.zip: No such file");
-    store.run(["dump", "save", "none/all.zip"]).failed(1, "kvs: archive none/all.zip: No such");
+    store.kvs("dump load none.zip").failed(1, "kvs: archive none.zip: No such file");
+    store.kvs("dump save none/all.zip").failed(1, "kvs: archive none/all.zip: No such");
     store.play(EVERYTHING);
 }
 
 #[test]
 fn verify_reports_the_contents_without_a_store() {
     let (store, other) = (filled(), Store::new());
-    store.run(["dump", "save", "all.zip"]).done();
+    store.kvs("dump save all.zip").done();
     let bytes = std::fs::read(store.path("all.zip")).unwrap();
     let report = other.run_with(&["dump", "verify", "-"], &bytes).done();
     for part in ["- is intact", "taken: 2", "database 0: ", "feed 1", "records: 1", "10 B"] {
         assert!(report.text().contains(part), "{part}: {}", report.text());
     }
-    let json = store.run(["dump", "verify", "all.zip", "--json"]).done().json();
+    let json = store.kvs("dump verify all.zip --json").done().json();
     assert_eq!(json[0]["entities"]["0"]["leaderboard"], 1);
     other.run_with(&["dump", "verify", "-"], &bytes[..100]).failed(1, "archive - is refused");
     assert!(!other.data().exists());
@@ -194,17 +193,16 @@ fn verify_reports_the_contents_without_a_store() {
 #[test]
 fn a_part_is_restored_and_replacing_needs_confirmation() {
     let store = filled();
-    let run = |command: &str| store.run(command.split(' '));
-    run("dump save all.zip").done();
-    run("put key changed").done();
-    run("put keyhole new").done();
-    run("dump load all.zip --name ke").failed(3, r#"has no key named "ke" in database 0"#);
-    run("dump load all.zip --name f --db 1").failed(3, "in database 1");
-    run("dump load all.zip --db 1").failed(2, "add --name or --prefix");
-    run("dump load all.zip --replace").failed(1, "add --delete-current-data");
-    assert_eq!(run("dump load all.zip --name key").done().text(), "loaded 1 rows\n");
-    assert_eq!(run("get keyhole").done().text(), "new\n");
-    run("dump load all.zip --prefix key --replace --delete-current-data").done();
-    assert_eq!(run("get keyhole").code, 3);
+    store.kvs("dump save all.zip").done();
+    store.kvs("put key changed").done();
+    store.kvs("put keyhole new").done();
+    store.kvs("dump load all.zip --name ke").failed(3, r#"has no key named "ke" in database 0"#);
+    store.kvs("dump load all.zip --name f --db 1").failed(3, "in database 1");
+    store.kvs("dump load all.zip --db 1").failed(2, "add --name or --prefix");
+    store.kvs("dump load all.zip --replace").failed(1, "add --delete-current-data");
+    store.kvs("dump load all.zip --name key").prints("loaded 1 rows\n");
+    store.kvs("get keyhole").prints("new\n");
+    store.kvs("dump load all.zip --prefix key --replace --delete-current-data").done();
+    assert_eq!(store.kvs("get keyhole").code, 3);
     store.play(EVERYTHING);
 }

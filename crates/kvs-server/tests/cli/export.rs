@@ -30,14 +30,14 @@ rank,member,score
 "#,
     );
     let file = std::fs::read(store.path("l.csv")).unwrap();
-    assert_eq!(store.run_with(&["import", "piped", "-"], &file).done().text(), "2\n");
+    store.run_with(&["import", "piped", "-"], &file).prints("2\n");
 }
 
 #[test]
 fn several_pages_round_trip_through_a_server() {
-    let (store, node_store) = (Store::new(), Store::new());
-    let node = Node::start(&node_store, &[]);
-    let run = |args: &[&str]| store.run([args, &["--connect", &node.resp]].concat()).done();
+    let store = Store::new();
+    let node = Node::named(&store, "node", &[]);
+    let run = |args: &[&str]| node.client(&store).run(args).done();
     let rows: String = (0..1_100).map(|n| format!("m{n},{}\n", n % 3)).collect();
     store.write("rows.csv", format!("member,score\n{rows}"));
     run(&["board", "declare", "board", "--columns", "score"]);
@@ -54,8 +54,8 @@ fn several_pages_round_trip_through_a_server() {
 fn search_results_go_into_an_index_or_a_table() {
     let store = Store::new();
     store.write("films.json", r#"[{"id":1,"title":"The Final"},{"id":2,"title":"Mill Lane"}]"#);
-    store.run(["index", "create", "films", "--text", "title"]).done();
-    store.run(["index", "put", "films", "films.json", "--key", "id"]).done();
+    store.kvs("index create films --text title").done();
+    store.kvs("index put films films.json --key id").done();
     store.play(
         r#"
 > export films --query final --bare
@@ -77,6 +77,6 @@ fn search_results_go_into_an_index_or_a_table() {
 #[test]
 fn load_is_hidden_but_has_help() {
     let store = Store::new();
-    assert!(!store.run(["--help"]).done().text().contains("\n  load "));
-    assert!(store.run(["load", "--help"]).done().text().contains("kvs dump load"));
+    assert!(!store.kvs("--help").done().text().contains("\n  load "));
+    assert!(store.kvs("load --help").done().text().contains("kvs dump load"));
 }

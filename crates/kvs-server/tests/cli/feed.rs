@@ -1,5 +1,6 @@
 use std::io::{BufRead, BufReader};
 
+use kvs_testkit::Process;
 use serde_json::Value;
 
 use crate::serve::Node;
@@ -119,7 +120,7 @@ fn feeds_as_json() {
 #[test]
 fn an_entry_can_come_from_the_standard_input() {
     let store = Store::new();
-    assert_eq!(store.run_with(&["feed", "add", "f", "-"], b"from outside").done().text(), "1\n");
+    store.run_with(&["feed", "add", "f", "-"], b"from outside").prints("1\n");
     store.play("> feed all f\n1\tfrom outside\n");
 }
 
@@ -154,40 +155,33 @@ fn entries_have_keys_revisions_and_a_retention() {
 ! 3 kvs: feed "f" has no entry with the key "k"
 "#,
     );
-    let entry = &store.run(["feed", "get", "f", "2", "--long", "--json"]).done().json()[0];
+    let entry = &store.kvs("feed get f 2 --long --json").done().json()[0];
     let time = jiff::Timestamp::from_millisecond(entry["time_ms"].as_i64().unwrap()).unwrap();
     store.play(&format!("> feed all f -l\n2\t{time:.3}\t1\t2\t-2\n"));
-    let info = store.run(["feed", "info", "f"]).done();
+    let info = store.kvs("feed info f").done();
     assert!(info.text().starts_with("len\t1\nhead\t2\nmax_entries\t1\nmax_age_ms\t604800000\n"));
-    assert_eq!(store.run(["feed", "retain", "f"]).code, 2);
+    assert_eq!(store.kvs("feed retain f").code, 2);
     store.play("> feed retain f --all\n0\n> --json feed remove f --key 1\n{\"removed\":2}\n");
 }
 
 #[test]
 fn changes_are_followed_and_resumed() {
-    let store = Store::new();
-    let node = Node::start(&store, &[]);
-    let connect = ["--connect", node.resp.as_str()];
-    let run = |args: &[&str]| drop(store.run([&["feed"], args, &connect].concat()).done());
+    let (store, _node) = Node::with_client();
     let follow = |start: &[&str]| {
-        let args = [&["feed", "changes", "f", "--json"], start, &connect].concat();
-        let mut child = store.command(args).spawn().unwrap();
+        let args = [&["feed", "changes", "f", "--json"], start].concat();
+        let mut child = Process::spawn(&mut store.command(args));
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         (child, move || serde_json::from_str::<Value>(&lines.next().unwrap().unwrap()).unwrap())
     };
-    run(&["put", "f", "k", "goal"]);
-    let (first, mut next) = follow(&["--all"]);
+    store.kvs("feed put f k goal").done();
+    let (_first, mut next) = follow(&["--all"]);
     assert_eq!(next()["event"], "add");
-    run(&["put", "f", "k", "disallowed"]);
+    store.kvs("feed put f k disallowed").done();
     let edit = next();
     assert!(edit["event"] == "edit" && edit["value"] == "disallowed", "{edit}");
 
-    run(&["remove", "f", "--key", "k"]);
-    let (second, mut next) = follow(&["--after", edit["position"].as_str().unwrap()]);
+    store.kvs("feed remove f --key k").done();
+    let (_second, mut next) = follow(&["--after", edit["position"].as_str().unwrap()]);
     let removal = next();
     assert!(removal["event"] == "remove" && removal["key"] == "k", "{removal}");
-    for mut child in [first, second] {
-        child.kill().unwrap();
-        child.wait().unwrap();
-    }
 }

@@ -11,16 +11,16 @@ fn bytes() -> Vec<u8> {
 fn files_round_trip() {
     let store = Store::new();
     store.write("local.bin", bytes());
-    store.run(["file", "put", "dir", "a/local", "local.bin"]).done();
-    assert!(store.run(["file", "get", "dir", "a/local"]).done().out == bytes());
-    store.run(["file", "get", "dir", "a/local", "-o", "copy.bin"]).done();
+    store.kvs("file put dir a/local local.bin").done();
+    assert!(store.kvs("file get dir a/local").done().out == bytes());
+    store.kvs("file get dir a/local -o copy.bin").done();
     assert!(std::fs::read(store.path("copy.bin")).unwrap() == bytes());
 
     store.run_with(&["file", "put", "dir", "a/stdin", "-"], &bytes()).done();
-    assert!(store.run(["file", "get", "dir", "a/stdin", "--json"]).done().out == bytes());
+    assert!(store.kvs("file get dir a/stdin --json").done().out == bytes());
     store.run_with(&["file", "append", "dir", "a/stdin", "-"], b"and more").done();
     let longer = [&bytes(), b"and more".as_slice()].concat();
-    assert!(store.run(["file", "get", "dir", "a/stdin"]).done().out == longer);
+    assert!(store.kvs("file get dir a/stdin").done().out == longer);
 
     store.write("empty", "");
     store.play(
@@ -66,13 +66,13 @@ fn a_download_replaces_the_local_file_atomically() {
     }
     let store = Store::new();
     store.write("large", vec![7; 5 << 20]);
-    store.run(["file", "put", "dir", "large", "large", "--backend", "fs"]).done();
+    store.kvs("file put dir large large --backend fs").done();
     store.write("mine", "precious");
     let limited = store.run_within(1_500, &["file", "get", "dir", "large", "-o", "mine"]);
     limited.failed(1, "kvs: mine: File too large");
     assert_eq!(std::fs::read(store.path("mine")).unwrap(), b"precious");
     assert!(!store.path("mine.partial").exists());
-    store.run(["file", "get", "dir", "large", "-o", "mine"]).done();
+    store.kvs("file get dir large -o mine").done();
     assert_eq!(std::fs::read(store.path("mine")).unwrap().len(), 5 << 20);
 }
 
@@ -92,14 +92,14 @@ fn files_as_json() {
 ! 3 {"error":"there is no file \"nothing\"","retryable":false,"applied":"no"}
 "#,
     );
-    let stat = store.run(["--json", "file", "stat", "dir", "greeting"]).done().json();
-    let list = store.run(["--json", "file", "ls", "dir"]).done().json();
+    let stat = store.kvs("--json file stat dir greeting").done().json();
+    let list = store.kvs("--json file ls dir").done().json();
     assert_eq!(stat, list);
     let [stat] = stat.as_slice() else { panic!("{stat:?}") };
     assert_eq!((&stat["name"], &stat["size"]), (&json!("greeting"), &json!(10)));
     assert!(stat["created_ms"].as_u64() <= stat["modified_ms"].as_u64());
 
-    let plain = store.run(["file", "stat", "dir", "greeting"]).done();
+    let plain = store.kvs("file stat dir greeting").done();
     let lines: Vec<_> = plain.text().lines().collect();
     assert_eq!(lines[..2], ["name\tgreeting", "size\t10"]);
 
@@ -117,7 +117,7 @@ fn files_as_json() {
 fn local_io_errors_name_the_path() {
     let store = Store::new();
     store.write("text", "hello");
-    store.run(["file", "put", "dir", "name", "text"]).done();
+    store.kvs("file put dir name text").done();
     for (command, error) in [
         ("file put dir name none", "kvs: none: No such file"),
         ("file put dir name .", "kvs: .: is a directory"),
@@ -125,8 +125,8 @@ fn local_io_errors_name_the_path() {
         ("file get dir name -o none/out", "kvs: none/out: No such file"),
         ("file get dir name -o .", "kvs: .: Is a directory"),
     ] {
-        store.run(command.split(' ')).failed(1, error);
+        store.kvs(command).failed(1, error);
     }
     store.play("> file ls dir\n5\tname\n");
-    assert_eq!(store.run(["file", "get", "dir", "name", "-o", "-"]).done().text(), "hello");
+    store.kvs("file get dir name -o -").prints("hello");
 }

@@ -3,20 +3,16 @@
 use serde_json::{Value, json};
 
 use crate::serve::Node;
-use crate::store::{Ended, Store};
+use crate::store::Store;
 
 /// Ann has played twice.
 const POINTS: &str = "id,member,score\n7,ann,9\n8,bob,4\n7,ann,2\n";
-
-fn run(store: &Store, command: &str) -> Ended {
-    store.run(command.split(' '))
-}
 
 #[test]
 fn replaced_and_skipped_records_are_reported() {
     let store = Store::new();
     store.write("p.csv", POINTS);
-    run(&store, "board declare board --columns score").done();
+    store.kvs("board declare board --columns score").done();
     for (kind, options, fate) in [
         ("leaderboard", "", "replaced"),
         ("board", "", "replaced"),
@@ -29,18 +25,19 @@ fn replaced_and_skipped_records_are_reported() {
         ("timeline", " --value member", "skipped"),
     ] {
         let command = format!("import {kind} p.csv --as {kind} --json{options}");
-        let first = run(&store, &command).noted(fate).noted("the first repeat is line 4");
+        let first = store.kvs(&command).noted(fate).noted("the first repeat is line 4");
         assert_eq!(first.json(), [json!({ "type": kind, "records": 3, fate: 1 })]);
-        assert_eq!(run(&store, &command).json()[0][fate], 3, "{kind}");
+        assert_eq!(store.kvs(&command).json()[0][fate], 3, "{kind}");
     }
-    run(&store, "import feed p.csv --key id")
+    store
+        .kvs("import feed p.csv --key id")
         .noted("2 of 3 records are skipped, because their key exists");
     assert_eq!(
-        run(&store, "table put table p.csv --json").json(),
+        store.kvs("table put table p.csv --json").json(),
         [json!({ "records": 3, "replaced": 3 })]
     );
-    run(&store, "board declare podium --columns score --limit 1").done();
-    run(&store, "import podium p.csv --mode best").noted("keeps only its best 1 members");
+    store.kvs("board declare podium --columns score --limit 1").done();
+    store.kvs("import podium p.csv --mode best").noted("keeps only its best 1 members");
 }
 
 #[cfg(feature = "search")]
@@ -48,31 +45,29 @@ fn replaced_and_skipped_records_are_reported() {
 fn an_index_reports_replaced_documents_and_totals() {
     let store = Store::new();
     store.write("p.csv", format!("{POINTS}9,Total,15\n"));
-    run(&store, "index create i --text member").done();
+    store.kvs("index create i --text member").done();
     for replaced in [1, 4] {
-        let put = run(&store, "index put i p.csv --key ID --json").noted("looks like the total");
+        let put = store.kvs("index put i p.csv --key ID --json").noted("looks like the total");
         assert_eq!(put.json(), [json!({ "documents": 4, "replaced": replaced })]);
     }
 }
 
 #[test]
 fn scores_are_added_or_the_best_is_kept() {
-    let (store, node_store) = (Store::new(), Store::new());
-    let node = Node::start(&node_store, &[]);
+    let (store, _node) = Node::with_client();
     store.write("p.csv", POINTS);
-    let run = |command: &str| run(&store, &format!("{command} --connect {}", node.resp));
-    run("board declare board --columns score").done();
+    store.kvs("board declare board --columns score").done();
     for kind in ["leaderboard", "board", "zset"] {
         for (mode, merged, ann) in [("best", 1, 9.0), ("add", 3, 20.0), ("best", 3, 20.0)] {
             let imported =
-                run(&format!("import {kind} p.csv --as {kind} --mode {mode} --json")).done();
+                store.kvs(&format!("import {kind} p.csv --as {kind} --mode {mode} --json")).done();
             assert_eq!(imported.json()[0]["merged"], merged, "{kind} {mode}");
-            let rows = run(&format!("export {kind} --bare")).done().json();
+            let rows = store.kvs(&format!("export {kind} --bare")).done().json();
             let row = rows.iter().find(|row| row["member"] == "ann").unwrap();
             assert_eq!(row["score"].as_f64(), Some(ann), "{kind} {mode}");
         }
     }
-    run("import s p.csv --as set --mode add").failed(2, "the option `mode` does not apply");
+    store.kvs("import s p.csv --as set --mode add").failed(2, "the option `mode` does not apply");
 }
 
 #[test]
@@ -80,7 +75,7 @@ fn a_row_of_totals_gets_a_warning() {
     let store = Store::new();
     store.write("p.csv", "member,score\nann,9\nbob,4\nTotal,13\n");
     for options in ["l p.csv --as leaderboard", "t p.csv --as table --key member"] {
-        run(&store, &format!("import {options}")).noted("line 4: \"Total\" looks like the total");
+        store.kvs(&format!("import {options}")).noted("line 4: \"Total\" looks like the total");
     }
 }
 
@@ -90,9 +85,8 @@ fn future_times_need_consent() {
     let export = |kind: &str, declaration: &str, row: &str| {
         format!(r#"{{"_kvs":{{"export":1,"type":"{kind}"{declaration}}},{row}}}"#)
     };
-    run(&store, "board declare b --columns score --periods season").done();
-    let board =
-        run(&store, "export b").done().text().replace(r#""starts_ms":"#, r#""starts_ms":9"#);
+    store.kvs("board declare b --columns score --periods season").done();
+    let board = store.kvs("export b").done().text().replace(r#""starts_ms":"#, r#""starts_ms":9"#);
     let files = [
         ("at,text\n2999-05-30 15:00,Final\n".to_owned(), " --as feed --time at"),
         (export("feed", r#","head":1"#, r#""eid":1,"time_ms":32000000000000,"value":"a""#), ""),
@@ -103,8 +97,8 @@ fn future_times_need_consent() {
     for (name, (file, options)) in files.into_iter().enumerate() {
         store.write("file", file);
         let command = format!("import {name} file{options}");
-        run(&store, &command).failed(1, "is in the future").failed(1, "nothing was changed");
-        run(&store, &format!("{command} --allow-future")).done();
+        store.kvs(&command).failed(1, "is in the future").failed(1, "nothing was changed");
+        store.kvs(&format!("{command} --allow-future")).done();
     }
 }
 
@@ -112,7 +106,7 @@ fn future_times_need_consent() {
 fn imports_and_ranges_read_times_alike() {
     let store = Store::new();
     store.write("f.csv", "at,value\n2020-01-01,old\n2020-06-01,new\n");
-    run(&store, "import f f.csv --as feed --time at --value value").done();
+    store.kvs("import f f.csv --as feed --time at --value value").done();
     let since = |time: &str| store.run(["feed", "all", "f", "--since", time]);
     let import = |time: &str| {
         store.write("t.csv", format!("at,value\n{time},x\n"));
@@ -135,26 +129,22 @@ fn imports_and_ranges_read_times_alike() {
 fn months_are_ordered_by_time() {
     let store = Store::new();
     store.write("g.csv", "id,released\n1,02/2006\n2,04/2013\n3,07/2002\n4,12/2006\n");
-    run(&store, "table create g --key id --index released").done();
-    run(&store, "table put g g.csv").noted("stored as their first day");
+    store.kvs("table create g --key id --index released").done();
+    store.kvs("table put g g.csv").noted("stored as their first day");
     for (condition, expected) in [
         ("01/2006..12/2006", json!([1, 4])),
         ("2006-01-01..2006-11-30", json!([1])),
         ("02/2006", json!([1])),
         ("2006", json!([1, 4])),
     ] {
-        let found =
-            run(&store, &format!("table query g released={condition} --json")).done().json();
-        assert_eq!(
-            Value::from_iter(found.iter().map(|row| row["key"].clone())),
-            expected,
-            "{condition}"
-        );
+        let found = store.kvs(&format!("table query g released={condition} --json")).done().json();
+        let keys = Value::from_iter(found.iter().map(|row| row["key"].clone()));
+        assert_eq!(keys, expected, "{condition}");
     }
-    run(&store, "table create text --key id --index released --type released=string").done();
-    run(&store, "table put text g.csv").done();
-    run(&store, "table query text released=01/2006..12/2006").noted("alphabetical");
-    run(&store, "table query text released=2006-01..2006-12").noted("alphabetical");
+    store.kvs("table create text --key id --index released --type released=string").done();
+    store.kvs("table put text g.csv").done();
+    store.kvs("table query text released=01/2006..12/2006").noted("alphabetical");
+    store.kvs("table query text released=2006-01..2006-12").noted("alphabetical");
 }
 
 #[test]
@@ -162,9 +152,9 @@ fn columns_are_found_in_any_case() {
     let store = Store::new();
     store.write("g.csv", "ID,Player,Goals\n1,ann,3\n");
     store.write("g.json", r#"[{"Id": 2, "Goals": NaN}]"#);
-    run(&store, "table create t --key id").done();
+    store.kvs("table create t --key id").done();
     for file in ["g.csv", "g.json"] {
-        run(&store, &format!("table put t {file}")).noted("in another case");
+        store.kvs(&format!("table put t {file}")).noted("in another case");
     }
     store.play(
         r#"

@@ -70,7 +70,7 @@ fn leaderboards_as_json() {
 #[test]
 fn a_score_has_to_be_a_finite_number() {
     let store = Store::new();
-    store.run(["leaderboard", "set", "cup", "ann", "1e308"]).done();
+    store.kvs("leaderboard set cup ann 1e308").done();
     for score in ["much", "", "1,5", "0x10"] {
         let refused = store.run(["leaderboard", "set", "cup", "ann", score]);
         refused.failed(2, &format!("invalid value '{score}' for '<SCORE>'"));

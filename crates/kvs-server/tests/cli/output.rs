@@ -10,7 +10,7 @@ fn a_broken_pipe_is_not_an_error() {
     // Larger than the pipe buffer.
     let line = "x".repeat(1 << 20);
     store.run_with(&["feed", "add", "f", "-"], line.as_bytes()).done();
-    store.run(["feed", "add", "f", "newest"]).done();
+    store.kvs("feed add f newest").done();
     store.run_with(&["file", "put", "d", "n", "-"], line.as_bytes()).done();
     for command in
         [&["feed", "all", "f"][..], &["feed", "all", "f", "--json"], &["file", "get", "d", "n"]]
@@ -26,7 +26,7 @@ fn a_broken_pipe_is_not_an_error() {
 #[test]
 fn unwritable_output_is_an_error() {
     let store = Store::new();
-    store.run(["put", "k", "v"]).done();
+    store.kvs("put k v").done();
     let full = || Stdio::from(File::options().write(true).open("/dev/full").unwrap());
     let plain = ended(store.command(["get", "k"]).stdout(full()).spawn().unwrap());
     plain.failed(1, "kvs: cannot write the output: No space left on device");
@@ -101,7 +101,7 @@ fn long_work_shows_its_progress_on_a_terminal_only() {
         let seen = store.run_on_terminal(80, command);
         assert!(seen.contains(shown), "{command}: {seen}");
         // Without a terminal, no progress is drawn.
-        store.run(command.split(' ')).done();
+        store.kvs(command).done();
     }
 }
 
@@ -124,16 +124,12 @@ fn a_table_is_no_wider_than_the_terminal() {
         assert!(row.is_some_and(|row| row.len() <= 52 && row.ends_with(['3', '0'])), "{seen}");
     }
     // Piped output is not wrapped.
-    assert_eq!(
-        store.run(["leaderboard", "top", "l"]).done().text(),
-        format!("1  {name}  1234.5\n")
-    );
+    store.kvs("leaderboard top l").prints(&format!("1  {name}  1234.5\n"));
 }
 
 #[test]
 fn control_characters_do_not_break_a_table() {
     let store = Store::new();
     store.run(["leaderboard", "set", "l", "a\nb \u{1b}[31mred\ttab", "1"]).done();
-    let top = store.run(["leaderboard", "top", "l"]).done();
-    assert_eq!(top.text(), "1  a\\nb \\u{1b}[31mred\\ttab  1\n");
+    store.kvs("leaderboard top l").prints("1  a\\nb \\u{1b}[31mred\\ttab  1\n");
 }

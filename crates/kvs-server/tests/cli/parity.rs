@@ -8,25 +8,19 @@ use crate::support::football;
 
 /// An embedded store, and a server with its own data directory.
 struct Both {
-    embedded: Store,
     node: Node,
-    _node_store: Store,
+    embedded: Store,
 }
 
 impl Both {
     fn new() -> Self {
-        let node_store = Store::new();
-        Self {
-            embedded: Store::new(),
-            node: Node::start(&node_store, &[]),
-            _node_store: node_store,
-        }
+        let embedded = Store::new();
+        Self { node: Node::named(&embedded, "node", &[]), embedded }
     }
 
     /// Runs a command on the embedded store and then on the server.
-    fn run(&self, args: &[&str]) -> [Ended; 2] {
-        [&[][..], &["--connect", &self.node.resp]]
-            .map(|target| self.embedded.run([args, target].concat()))
+    fn kvs(&self, command: &str) -> [Ended; 2] {
+        [self.embedded.kvs(command), self.node.client(&self.embedded).kvs(command)]
     }
 }
 
@@ -50,7 +44,7 @@ fn entity_commands_match() {
                     board set b ann 1; board set b ann nan,1; board top b --period week; \
                     board declare b --columns laps:f64; board top l; leaderboard top b";
     for command in commands.split("; ") {
-        let [local, remote] = both.run(&command.split(' ').collect::<Vec<_>>());
+        let [local, remote] = both.kvs(command);
         assert_eq!(
             (local.code, local.text(), &local.err),
             (remote.code, remote.text(), &remote.err),
@@ -58,8 +52,8 @@ fn entity_commands_match() {
         );
     }
     // An entity that does not exist is empty.
-    for run in both.run(&["feed", "len", "none"]) {
-        assert_eq!(run.done().text(), "0\n");
+    for run in both.kvs("feed len none") {
+        run.prints("0\n");
     }
 }
 
@@ -75,7 +69,7 @@ fn a_command_with_an_id_is_applied_once() {
         ("leaderboard add l ann 2 --id k", Some("2\n")),
         ("leaderboard add l ann 2 --id k", Some("2\n")),
     ] {
-        for run in both.run(&command.split(' ').collect::<Vec<_>>()) {
+        for run in both.kvs(command) {
             match expected {
                 Some(text) => assert_eq!(run.done().text(), text, "{command}"),
                 None => assert!(run.text().is_empty() && !run.err.is_empty(), "{command}"),
@@ -87,7 +81,7 @@ fn a_command_with_an_id_is_applied_once() {
 #[test]
 fn the_demo_matches() {
     let both = Both::new();
-    let file = both.embedded.write("football.json", football::sample());
+    both.embedded.write("football.json", football::sample());
     let without_timings = |run: Ended| -> Vec<Value> {
         let mut lines = run.done().json();
         for fields in lines.iter_mut().filter_map(Value::as_object_mut) {
@@ -97,14 +91,12 @@ fn the_demo_matches() {
     };
     // The second run finds everything loaded.
     for _ in 0..2 {
-        let [local, remote] = both.run(&["demo", "--json", "--file", &file]).map(without_timings);
+        let [local, remote] = both.kvs("demo --json --file football.json").map(without_timings);
         assert_eq!(local, remote);
         assert!(remote.iter().any(|line| line["team"] == "Leicester City"));
     }
-    let [local, remote] =
-        both.run(&["demo", "--team", "Arsenal", "--file", &file]).map(Ended::done);
+    let [local, remote] = both.kvs("demo --team Arsenal --file football.json").map(Ended::done);
     assert_eq!(local.text(), remote.text());
-    let feed = "division/English Premier League";
-    let len = both.embedded.run(["feed", "len", feed, "--connect", &both.node.resp]);
-    assert_eq!(len.done().text(), "381\n");
+    let [_, remote] = both.kvs("feed len 'division/English Premier League'");
+    remote.prints("381\n");
 }

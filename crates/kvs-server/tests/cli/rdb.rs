@@ -30,7 +30,7 @@ fn save_with_redis(store: &Store, commands: &str) -> bool {
 
 #[test]
 fn a_file_of_redis_moves_into_a_server() {
-    let (store, node_store) = (Store::new(), Store::new());
+    let store = Store::new();
     let members: String = (0..2_100).map(|n| format!(" {n} m{n}")).collect();
     let commands = format!(
         "SET s v PXAT 99999999999999\r\nRPUSH l a b\r\nPEXPIREAT l 99999999999998\r\nSADD set 1 2\r\nHSET h f v\r\n\
@@ -40,10 +40,8 @@ fn a_file_of_redis_moves_into_a_server() {
     if !save_with_redis(&store, &commands) {
         return;
     }
-    let node = Node::start(&node_store, &[]);
-    let import = |more: &[&str]| {
-        store.run([&["import", "dump.rdb", "--connect", &node.resp], more].concat())
-    };
+    let node = Node::start(&store, &[]);
+    let import = |more: &[&str]| node.client(&store).run([&["import", "dump.rdb"], more].concat());
     let check = || {
         let reads = "GET s\r\nPEXPIRETIME s\r\nLRANGE l 0 -1\r\nPEXPIRETIME l\r\nSCARD set\r\nHLEN h\r\n\
                      ZRANK z m2050\r\nPEXPIRETIME z\r\nXACK x g 1-1\r\nDBSIZE\r\nSELECT 3\r\nGET s";
@@ -81,7 +79,7 @@ fn losses_are_named_before_anything_changes() {
     let rest = b"\xF5\x0E#!lua name=lib\0\0\x01v\xFC\x01\0\0\0\0\0\0\0\0\x03old\x01v";
     let bytes = file(&[&hash[..], rest].concat());
     store.write("snapshot", &bytes);
-    let refused = store.run(["import", "snapshot"]);
+    let refused = store.kvs("import snapshot");
     assert_eq!(refused.code, 1);
     for text in [
         "TTLs of hash fields: \"h\"",
@@ -98,10 +96,7 @@ fn losses_are_named_before_anything_changes() {
         imported.text(),
         "imported 1 key\ndatabase 0: 1 key\nhash: 1\nexpired: 1\nskipped: 1\n"
     );
-    assert_eq!(
-        store.run(["export", "h", "--bare"]).done().text(),
-        "{\"field\":\"f\",\"value\":\"v\"}\n"
-    );
+    store.kvs("export h --bare").prints("{\"field\":\"f\",\"value\":\"v\"}\n");
 }
 
 #[test]
@@ -121,10 +116,10 @@ fn other_files_are_identified() {
     ] {
         store.run(["import", &store.write("dump.rdb", bytes)]).failed(code, error);
     }
-    store.run(["import", "."]).failed(1, "appendonlydir");
+    store.kvs("import .").failed(1, "appendonlydir");
     store.run(["import", "name", &store.write("dump.rdb", &valid)]).failed(2, "is an RDB file");
-    store.run(["import", "dump.rdb", "--as", "hash"]).failed(2, "<PATH>");
-    store.run(["import", "name", "rows.csv", "--replace"]).failed(2, "--replace");
+    store.kvs("import dump.rdb --as hash").failed(2, "<PATH>");
+    store.kvs("import name rows.csv --replace").failed(2, "--replace");
     assert!(!store.data().exists());
 }
 
@@ -149,6 +144,6 @@ fn an_interrupted_import_removes_its_temporary_directory() {
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() || error.contains("again with --keep-existing"), "{error}");
     assert!(is_empty());
-    store.run(["import", "dump.rdb", "--keep-existing"]).done();
-    assert_eq!(store.run(["export", "l", "--bare"]).done().text().lines().count(), 8_192);
+    store.kvs("import dump.rdb --keep-existing").done();
+    assert_eq!(store.kvs("export l --bare").done().text().lines().count(), 8_192);
 }

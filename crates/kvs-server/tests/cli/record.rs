@@ -57,8 +57,8 @@ fn a_value_can_come_from_the_standard_input_and_stays_as_it_is() {
     let store = Store::new();
     for text in ["", "one\n", "two\nlines\n\n", "-", "tab\there, no line end"] {
         store.run_with(&["put", "text", "-"], text.as_bytes()).done();
-        assert_eq!(store.run(["get", "text"]).done().text(), format!("{text}\n"));
-        let json = store.run(["get", "text", "--json"]).done().json();
+        store.kvs("get text").prints(&format!("{text}\n"));
+        let json = store.kvs("get text --json").done().json();
         assert_eq!(json, [serde_json::json!({ "value": text })]);
     }
 }
@@ -92,7 +92,7 @@ fn each_durability_keeps_what_was_put() {
         store.run(["put", durability, "kept", "--durability", durability]).done();
     }
     for durability in ["always", "interval", "os"] {
-        assert_eq!(store.run(["get", durability]).done().text(), "kept\n");
+        store.run(["get", durability]).prints("kept\n");
     }
 }
 
@@ -123,7 +123,7 @@ fn reading_creates_no_store() {
         "compact",
     ];
     for command in commands {
-        store.run(command.split(' ')).failed(1, "kvs: ");
+        store.kvs(command).failed(1, "kvs: ");
         assert!(!store.data().exists(), "{command}");
         assert!(!store.path("all.zip").exists(), "{command}");
     }

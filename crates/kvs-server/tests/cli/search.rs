@@ -13,24 +13,16 @@ use crate::store::{Store, files_below};
 use crate::support::football;
 
 /// Checks that searches return the demo's matches with their records.
-fn finds_matches(store: &Store, run: impl Fn(&[&str]) -> crate::store::Ended) {
-    run(&["demo", "--json", "--file", &store.write("football.json", football::sample())]).done();
-    let found =
-        run(&["search", "matches", "salzburg AND home_score:[5 TO *]", "--limit", "20", "--json"]);
+fn finds_matches(store: &Store) {
+    store.write("football.json", football::sample());
+    store.kvs("demo --json --file football.json").done();
+    let found = store.kvs("search matches 'salzburg AND home_score:[5 TO *]' --limit 20 --json");
     let found = found.done().json();
     assert_eq!((&found[0], found.len()), (&json!({ "total": 14 }), 15));
     assert!(found[1..].iter().all(|hit| hit["record"]["home_score"].as_i64() >= Some(5)));
-    let found = run(&[
-        "search",
-        "matches",
-        "salzbrug~ home_score:[5 TO *]",
-        "--sort=date",
-        "--descending",
-        "--limit=1",
-        "--count=division",
-        "--highlight",
-    ]);
-    let found = found.done();
+    let options = "--sort=date --descending --limit=1 --count=division --highlight";
+    let found =
+        store.kvs(&format!("search matches 'salzbrug~ home_score:[5 TO *]' {options}")).done();
     let lines: Vec<_> = found.text().lines().map(str::to_owned).collect();
     assert!(
         lines[1].contains(r#""date":"2017-03-18""#) && lines[2].contains("home_team: "),
@@ -42,66 +34,54 @@ fn finds_matches(store: &Store, run: impl Fn(&[&str]) -> crate::store::Ended) {
     );
     let typed = ["search", "matches", "--text", "salzbrug (", "--filter=home_score:>=5", "--json"];
     let options = ["--weight=home_team:2", "--tie-break=home_score", "--fresh", "--limit=1"];
-    let found = run(&[&typed[..], &options].concat()).done().json();
+    let found = store.run([&typed[..], &options].concat()).done().json();
     assert_eq!((&found[0], found.len()), (&json!({ "total": 14 }), 2));
-    assert_eq!(run(&["index", "rebuild", "matches"]).done().text(), "already up to date\n");
-    run(&["search", "matches", "salzburg AND"])
+    store.kvs("index rebuild matches").prints("already up to date\n");
+    store
+        .kvs("search matches 'salzburg AND'")
         .failed(1, "at character 10: there is nothing after AND");
-    run(&["search", "none", "salzburg"])
+    store
+        .kvs("search none salzburg")
         .failed(3, "there is no index \"none\": create it with `kvs index create`");
 }
 
 /// Creates an index and fills it from a file.
-fn indexes_a_file(run: impl Fn(&[&str]) -> crate::store::Ended, path: &str) {
-    run(&[
-        "index",
-        "create",
-        "players",
-        "--text",
-        "name:english",
-        "--keyword",
-        "team",
-        "--integer",
-        "goals",
-    ])
-    .done();
-    run(&["index", "create", "both", "--text", "name", "--integer", "name"])
+fn indexes_a_file(store: &Store) {
+    store.kvs("index create players --text name:english --keyword team --integer goals").done();
+    store
+        .kvs("index create both --text name --integer name")
         .failed(1, "a field must be exactly one of text, keyword, integer and number");
-    run(&["index", "put", "players", path, "--key", "team"]).failed(1, r#"no field "team""#);
+    store.kvs("index put players players.json --key team").failed(1, r#"no field "team""#);
     // Two documents with the same key, one of which would be lost.
-    let alike = std::path::Path::new(path).with_file_name("alike.json");
-    std::fs::write(&alike, r#"[{"a": "x/y", "b": "z"}, {"a": "x", "b": "y/z"}]"#).unwrap();
-    run(&["index", "put", "players", alike.to_str().unwrap(), "--key", "a,b"])
+    store.write("alike.json", r#"[{"a": "x/y", "b": "z"}, {"a": "x", "b": "y/z"}]"#);
+    store
+        .kvs("index put players alike.json --key a,b")
         .failed(1, r#"record 2: its key "x/y/z" is the same as that of record 1"#);
     for _ in 0..2 {
-        assert_eq!(run(&["index", "put", "players", path, "--key", "name"]).done().text(), "2\n");
+        store.kvs("index put players players.json --key name").prints("2\n");
     }
-    assert_eq!(run(&["index", "list"]).done().text(), "matches\nplayers\n");
-    let verified = run(&["index", "verify", "players", "--json"]).done().json();
+    store.kvs("index list").prints("matches\nplayers\n");
+    let verified = store.kvs("index verify players --json").done().json();
     assert_eq!((&verified[0]["documents"], &verified[0]["mended"]), (&json!(2), &json!([])));
-    run(&["index", "put", "players", path, "--key", "name", "--replace"]).done();
-    let status = run(&["index", "status", "players"]).done();
-    assert_eq!(
-        status.text(),
-        "documents\t2\nfields\tgoals: integer, name: text in english, team: keyword\n"
-    );
-    let found = run(&["search", "players", "bukayo OR goals:9"]).done();
-    assert_eq!(found.text().lines().next(), Some("2 found"));
-    run(&["index", "drop", "players"]).done();
-    run(&["index", "drop", "players"]).failed(3, "there is no index");
+    store.kvs("index put players players.json --key name --replace").done();
+    store
+        .kvs("index status players")
+        .prints("documents\t2\nfields\tgoals: integer, name: text in english, team: keyword\n");
+    assert_eq!(total(store, "players", "bukayo OR goals:9"), "2 found");
+    store.kvs("index drop players").done();
+    store.kvs("index drop players").failed(3, "there is no index");
 }
 
 /// Indexes a table in which one of two records does not fit the index's fields.
-fn counts_what_does_not_fit(run: impl Fn(&[&str]) -> crate::store::Ended, path: &str) {
-    run(&["table", "create", "transfers", "--key", "name"]).done();
-    run(&["table", "put", "transfers", path]).done();
-    let create = ["index", "create", "found", "--table", "transfers", "--text", "name"];
-    run(&[&create[..], &["--integer", "team"]].concat()).noted("1 of 2 records are left out");
-    let status = run(&["index", "status", "found"]).done();
-    assert_eq!(
-        status.text(),
-        "documents\t1\nfields\tname: text, team: integer\ntable\ttransfers\nrecords\t2\n"
-    );
+fn counts_what_does_not_fit(store: &Store) {
+    store.kvs("table create transfers --key name").done();
+    store.kvs("table put transfers players.json").done();
+    store
+        .kvs("index create found --table transfers --text name --integer team")
+        .noted("1 of 2 records are left out");
+    store
+        .kvs("index status found")
+        .prints("documents\t1\nfields\tname: text, team: integer\ntable\ttransfers\nrecords\t2\n");
 }
 
 /// Counts the entries in the directories of local index copies.
@@ -112,25 +92,23 @@ fn copied(store: &Store) -> usize {
 
 #[test]
 fn on_an_embedded_store() {
-    let store = Store::new();
-    let players = players(&store);
     // The demo uses its own data directory by default.
-    let run = |args: &[&str]| store.run([args, &["--data-dir", "data"]].concat());
-    finds_matches(&store, run);
+    let store = with_players().with(&["--data-dir", "data"]);
+    finds_matches(&store);
     let before = copied(&store);
-    indexes_a_file(run, &players);
+    indexes_a_file(&store);
     assert_eq!(copied(&store), before);
-    counts_what_does_not_fit(run, &players);
+    counts_what_does_not_fit(&store);
 }
 
 #[test]
 fn on_a_server() {
-    let store = Store::new();
-    let (node, players) = (Node::start(&store, &[]), players(&store));
-    let run = |args: &[&str]| store.run([args, &["--connect", &node.resp]].concat());
-    finds_matches(&store, run);
-    indexes_a_file(run, &players);
-    counts_what_does_not_fit(run, &players);
+    let store = with_players();
+    let node = Node::start(&store, &[]);
+    let store = node.client(&store);
+    finds_matches(&store);
+    indexes_a_file(&store);
+    counts_what_does_not_fit(&store);
     let (_, log) = node.stop("-TERM");
     let left_out = log.lines().find(|line| line.contains("skipped a record")).expect(&log);
     for part in [r#"index="found" table="transfers""#, "team: \"Arsenal\" is not a 64-bit integer"]
@@ -182,16 +160,14 @@ fn pass(mut client: TcpStream, mut server: TcpStream, word: &[u8], is_broken: &A
 
 #[test]
 fn indexing_is_retried_after_an_unknown_outcome() {
-    let store = Store::new();
-    let (node, players) = (Node::start(&store, &[]), players(&store));
+    let store = with_players();
+    let node = Node::start(&store, &[]);
     let relay = FlakyProxy::at(&node.resp, "Bukayo");
-    let run = |args: &[&str]| store.run([args, &["--connect", &relay.address]].concat());
-    run(&["index", "create", "players", "--text", "name"]).done();
-    let put = ["index", "put", "players", &players, "--key", "name"];
-    assert_eq!(run(&put).done().text(), "2\n");
+    let store = store.with(&["--connect", &relay.address]);
+    store.kvs("index create players --text name").done();
+    store.kvs("index put players players.json --key name").prints("2\n");
     assert!(relay.is_broken.load(Ordering::Relaxed));
-    let found = run(&["search", "players", "saka"]).done();
-    assert_eq!(found.text().lines().next(), Some("1 found"));
+    assert_eq!(total(&store, "players", "saka"), "1 found");
 }
 
 /// The last commit survives, whether tantivy's files or the store's fail to be written.
@@ -205,8 +181,8 @@ fn a_disk_that_fills_during_a_commit() {
     };
     let many = (0..1_000).map(|n| json!({ "name": n.to_string(), "text": text(n) }).to_string());
     store.write("many.json", many.collect::<Vec<_>>().join("\n"));
-    store.run(["index", "create", "notes", "--text", "name,text"]).done();
-    store.run(["index", "put", "notes", "first.json", "--key", "name"]).done();
+    store.kvs("index create notes --text name,text").done();
+    store.kvs("index put notes first.json --key name").done();
 
     let (mut kilobytes, mut failures) = (200, Vec::new());
     loop {
@@ -216,27 +192,26 @@ fn a_disk_that_fills_during_a_commit() {
             break;
         }
         failures.push(put.failed(1, "File too large").err);
-        assert_eq!(
-            store.run(["search", "notes", "*"]).done().text().lines().next(),
-            Some("1 found")
-        );
-        let verified = store.run(["index", "verify", "notes", "--json"]).done().json();
+        assert_eq!(total(&store, "notes", "*"), "1 found");
+        let verified = store.kvs("index verify notes --json").done().json();
         assert_eq!((&verified[0]["documents"], &verified[0]["mended"]), (&json!(1), &json!([])));
         kilobytes *= 2;
     }
     let begins = "kvs: can't access the local copy of the index: ";
     assert!(failures.len() > 1 && failures[0].starts_with(begins), "{failures:?}");
-    let found = store.run(["search", "notes", "precious"]).done();
-    assert_eq!(found.text().lines().next(), Some("1 found"));
-    assert_eq!(
-        store.run(["search", "notes", "*"]).done().text().lines().next(),
-        Some("1001 found")
-    );
+    assert_eq!(total(&store, "notes", "precious"), "1 found");
+    assert_eq!(total(&store, "notes", "*"), "1001 found");
 }
 
-fn players(store: &Store) -> String {
-    store.write(
-        "players.json",
-        r#"{"name": "Bukayo Saka", "team": "Arsenal"} {"name": "Ann", "goals": 9}"#,
-    )
+/// Returns a store with the file `players.json`.
+fn with_players() -> Store {
+    let store = Store::new();
+    let players = r#"{"name": "Bukayo Saka", "team": "Arsenal"} {"name": "Ann", "goals": 9}"#;
+    store.write("players.json", players);
+    store
+}
+
+/// Returns the first line of a search, which has the number of matches.
+fn total(store: &Store, index: &str, query: &str) -> String {
+    store.run(["search", index, query]).done().text().lines().next().unwrap().to_owned()
 }

@@ -4,11 +4,11 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use crate::store::Store;
-use crate::support::{exchange, node};
+use crate::support::{assert_fails, node};
 
 /// A running node, with its addresses as command-line arguments. It is killed on drop.
 pub(crate) struct Node {
-    process: node::Node,
+    pub(crate) process: node::Node,
     pub(crate) rpc: String,
     pub(crate) resp: String,
     pub(crate) http: String,
@@ -30,8 +30,20 @@ impl Node {
         Self { process, rpc, resp, http }
     }
 
+    /// Starts a node, and returns a store whose commands connect to it.
+    pub(crate) fn with_client() -> (Store, Self) {
+        let store = Store::new();
+        let node = Self::start(&store, &[]);
+        (node.client(&store), node)
+    }
+
+    /// Returns a handle to the directory of `store` whose commands connect to this node.
+    pub(crate) fn client(&self, store: &Store) -> Store {
+        store.with(&["--connect", &self.resp])
+    }
+
     pub(crate) fn redis(&self, commands: &str) -> String {
-        exchange(&self.resp, &format!("{commands}\r\nQUIT\r\n"))
+        self.process.redis(commands)
     }
 
     pub(crate) fn http(&self, path: &str) -> String {
@@ -119,15 +131,11 @@ fn a_node_that_cannot_start_says_why() {
 #[test]
 fn environment_variables_replace_flags() {
     let store = Store::new();
-    let mut command = store.command(["serve"]);
-    let output = command.env("KVS_QUORUM", "3,1,1").output().unwrap();
-    let error = String::from_utf8(output.stderr).unwrap();
-    assert!(error.contains("--quorum: quorum 3,1,1"), "{error}");
-    let output = store.command(["serve"]).env("KVS_LOG", "DEBG").output().unwrap();
-    let error = String::from_utf8(output.stderr).unwrap();
-    assert!(error.contains("KVS_LOG: \"DEBG\" is not a log level; use off, error"), "{error}");
-    let mut command = store.command(["serve", "--quorum", "4,1,1"]);
-    let output = command.env("KVS_QUORUM", "3,1,1").output().unwrap();
-    let error = String::from_utf8(output.stderr).unwrap();
-    assert!(error.contains("--quorum: quorum 4,1,1"), "{error}");
+    for (args, variable, value, error) in [
+        (&["serve"][..], "KVS_QUORUM", "3,1,1", "--quorum: quorum 3,1,1"),
+        (&["serve"], "KVS_LOG", "DEBG", "KVS_LOG: \"DEBG\" is not a log level; use off, error"),
+        (&["serve", "--quorum", "4,1,1"], "KVS_QUORUM", "3,1,1", "--quorum: quorum 4,1,1"),
+    ] {
+        assert_fails(&store.command(args).env(variable, value).output().unwrap(), error);
+    }
 }

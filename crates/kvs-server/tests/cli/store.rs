@@ -4,12 +4,15 @@ use std::ffi::OsStr;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 
 use tempfile::TempDir;
 
 /// A temporary directory that holds a store and input files.
 pub(crate) struct Store {
-    dir: TempDir,
+    dir: Arc<TempDir>,
+    /// The flags that are appended to every command.
+    flags: Vec<String>,
 }
 
 /// The exit code and output of one run.
@@ -39,6 +42,12 @@ impl Ended {
         self
     }
 
+    /// Asserts that the run succeeded with exactly this output.
+    #[track_caller]
+    pub(crate) fn prints(self, expected: &str) {
+        assert_eq!(self.done().text(), expected);
+    }
+
     /// Asserts that the run succeeded with a note that contains `note`.
     pub(crate) fn noted(self, note: &str) -> Self {
         assert!(self.code == 0 && self.err.contains(note), "{self:?} does not note {note:?}");
@@ -56,7 +65,12 @@ impl Ended {
 
 impl Store {
     pub(crate) fn new() -> Self {
-        Self { dir: TempDir::new().unwrap() }
+        Self { dir: Arc::new(TempDir::new().unwrap()), flags: Vec::new() }
+    }
+
+    /// Returns a handle to the same directory that appends `flags` to every command.
+    pub(crate) fn with(&self, flags: &[&str]) -> Self {
+        Self { dir: self.dir.clone(), flags: flags.iter().map(ToString::to_string).collect() }
     }
 
     /// Returns a path next to the store.
@@ -86,6 +100,7 @@ impl Store {
     ) -> Command {
         command
             .args(args)
+            .args(&self.flags)
             .current_dir(self.dir.path())
             .env_remove("KVS_DATA_DIR")
             .env_remove("KVS_PASSWORD_FILE")
@@ -97,6 +112,11 @@ impl Store {
 
     pub(crate) fn run<A: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = A>) -> Ended {
         ended(self.command(args).spawn().unwrap())
+    }
+
+    /// Runs a command whose arguments are separated by spaces, except within single quotes.
+    pub(crate) fn kvs(&self, command: &str) -> Ended {
+        self.run(words(command))
     }
 
     /// Runs the binary with a file size limit of `kilobytes`, which simulates a full disk.
@@ -133,7 +153,7 @@ impl Store {
 
     /// Runs a script.
     ///
-    /// A line that starts with `> ` is a command. Its arguments are separated by spaces, except within single quotes.
+    /// A line that starts with `> ` is a command, written as for [`kvs`](Self::kvs).
     /// The following lines are its expected output. For a failure they end with `! `, the exit code and the error.
     /// `$DIR` stands for the temporary directory.
     pub(crate) fn play(&self, script: &str) {
@@ -141,7 +161,7 @@ impl Store {
         let dir = self.dir.path().to_str().unwrap();
         let mut played = String::new();
         for command in script.lines().filter_map(|line| line.strip_prefix("> ")) {
-            let ended = self.run(words(&command.replace("$DIR", dir)));
+            let ended = self.kvs(&command.replace("$DIR", dir));
             played += &format!("> {command}\n{}", ended.text().replace(dir, "$DIR"));
             match ended.code {
                 0 => assert_eq!(ended.err, "", "{command}"),
@@ -157,12 +177,8 @@ pub(crate) fn ended(child: Child) -> Ended {
     let output = child.wait_with_output().unwrap();
     let err = String::from_utf8(output.stderr).unwrap();
     let (types, err) = err.split_inclusive('\n').partition(|line| line.contains("column types: "));
-    Ended {
-        code: output.status.code().expect("the process was not killed by a signal"),
-        out: output.stdout,
-        err,
-        types,
-    }
+    let code = output.status.code().expect("the process was not killed by a signal");
+    Ended { code, out: output.stdout, err, types }
 }
 
 /// Returns the backends that are compiled in.

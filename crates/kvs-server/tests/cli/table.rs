@@ -1,12 +1,12 @@
 //! Tables, on an embedded store and on a server.
 
 use crate::serve::Node;
-use crate::store::{Ended, Store};
+use crate::store::Store;
 
 const PLAYERS: &str = "id,name,team,rating\n7,Saka,Arsenal,87\n41,Rice,Arsenal,88\n20,Palmer,Chelsea,86\n9,Jesus,Arsenal,\n";
 
 /// Checks each command's output, its note, or its exit code and error.
-fn play(run: impl Fn(&[&str]) -> Ended) {
+fn play(store: &Store) {
     let script = [
         ("table create players --key id --index team,rating --unique name", ""),
         ("table create players --key id --index team,rating --unique name", ""),
@@ -73,45 +73,45 @@ fn play(run: impl Fn(&[&str]) -> Ended) {
         ("ls", ""),
     ];
     for (command, expected) in script {
-        let words: Vec<_> = command.split(' ').collect();
+        let ended = store.kvs(command);
         match expected.strip_prefix("! ").and_then(|failure| failure.split_once(' ')) {
-            Some((code, error)) => drop(run(&words).failed(code.parse().unwrap(), error)),
-            None if let Some(note) = expected.strip_prefix("? ") => drop(run(&words).noted(note)),
-            None => assert_eq!(run(&words).done().text(), expected, "{command}"),
+            Some((code, error)) => drop(ended.failed(code.parse().unwrap(), error)),
+            None if let Some(note) = expected.strip_prefix("? ") => drop(ended.noted(note)),
+            None => assert_eq!(ended.done().text(), expected, "{command}"),
         }
     }
 }
 
 /// An invalid file imports nothing, or the error says how much was imported.
-fn check_first(store: &Store, run: impl Fn(&[&str]) -> Ended) {
+fn check_first(store: &Store) {
     let rows = |odd: &str| {
         let row = |n| if n == 501 { odd.to_owned() } else { format!("{n},Player {n}") };
         format!("id,name\n{}\n", (1..=600).map(row).collect::<Vec<_>>().join("\n"))
     };
-    run(&["table", "create", "t", "--key", "id", "--unique", "name"]).done();
+    store.kvs("table create t --key id --unique name").done();
     for (odd, problem) in [
         (",Ann", "odd.csv: line 502 has no field \"id\""),
         ("501,Player 7", "odd.csv: line 502: line 8 has the same name"),
     ] {
         store.write("odd.csv", rows(odd));
-        run(&["table", "put", "t", "odd.csv"]).failed(1, problem);
-        let refused = run(&["table", "put", "t", "odd.csv", "--json"]);
+        store.kvs("table put t odd.csv").failed(1, problem);
+        let refused = store.kvs("table put t odd.csv --json");
         refused.failed(1, r#""applied":"no""#);
-        assert_eq!(run(&["table", "query", "t"]).done().text(), "");
+        store.kvs("table query t").prints("");
     }
 
     store.write("ann.json", r#"{"id": 0, "name": "Ann"}"#);
-    run(&["table", "put", "t", "ann.json"]).done();
+    store.kvs("table put t ann.json").done();
     store.write("odd.csv", rows("501,Ann"));
     let part = "500 of 600 records were stored; it is safe to run the command again";
-    run(&["table", "put", "t", "odd.csv"]).failed(1, part);
-    let again = run(&["table", "put", "t", "odd.csv", "--json"]);
+    store.kvs("table put t odd.csv").failed(1, part);
+    let again = store.kvs("table put t odd.csv --json");
     again.failed(1, r#""applied":"unknown""#);
-    assert_eq!(run(&["table", "query", "t", "--json"]).done().json().len(), 501);
+    assert_eq!(store.kvs("table query t --json").done().json().len(), 501);
 }
 
 /// Two records can swap unique values, however far apart they are in the file.
-fn swap_values(store: &Store, run: impl Fn(&[&str]) -> Ended) {
+fn swap_values(store: &Store) {
     let put = |ranks: [usize; 2]| {
         let rank = |id: usize| match id {
             499 => ranks[0],
@@ -120,59 +120,48 @@ fn swap_values(store: &Store, run: impl Fn(&[&str]) -> Ended) {
         };
         let rows: String = (0..600).map(|id| format!("{id},{}\n", rank(id))).collect();
         store.write("ranks.csv", format!("id,rank\n{rows}"));
-        assert_eq!(run(&["table", "put", "ranks", "ranks.csv"]).done().text(), "600\n");
+        store.kvs("table put ranks ranks.csv").prints("600\n");
     };
-    run(&["table", "create", "ranks", "--key", "id", "--unique", "rank"]).done();
+    store.kvs("table create ranks --key id --unique rank").done();
     put([499, 500]);
     put([500, 499]);
-    let swapped = run(&["table", "get", "ranks", "499"]).done();
-    assert_eq!(swapped.text(), "{\"id\":499,\"rank\":500}\n");
+    store.kvs("table get ranks 499").prints("{\"id\":499,\"rank\":500}\n");
 }
 
 /// An indexed column stays numeric despite a few strings.
-fn read_numbers(store: &Store, run: impl Fn(&[&str]) -> Ended) {
-    run(&["table", "create", "ratings", "--key", "name", "--index", "rating"]).done();
+fn read_numbers(store: &Store) {
+    store.kvs("table create ratings --key name --index rating").done();
     store.write("ratings.csv", "name, rating\nSaka,87\nRice,n/a\nKai,100\nAnn,ill\n");
-    let put = run(&["table", "put", "ratings", "ratings.csv"]);
-    assert_eq!(
-        put.noted("line 5: \"ill\" in rating is not an integer; it is kept as it is").text(),
-        "4\n"
-    );
-    let best = run(&["table", "query", "ratings", "rating=80.."]).done();
-    assert_eq!(best.text(), "name  rating\nSaka      87\nKai      100\n");
+    let put = store.kvs("table put ratings ratings.csv");
+    let put = put.noted("line 5: \"ill\" in rating is not an integer; it is kept as it is");
+    assert_eq!(put.text(), "4\n");
+    store
+        .kvs("table query ratings rating=80..")
+        .prints("name  rating\nSaka      87\nKai      100\n");
 
-    run(&["table", "create", "long", "--key", "id"]).done();
+    store.kvs("table create long --key id").done();
     store.write("long.json", r#"[{"id": 18446744073709551616}, {"id": 18446744073709551617}]"#);
-    run(&["table", "put", "long", "long.json"]).done();
-    let long = run(&["table", "get", "long", "18446744073709551617"]).done();
-    assert_eq!(long.text(), "{\"id\":\"18446744073709551617\"}\n");
-    assert_eq!(run(&["table", "query", "long", "--json"]).done().json().len(), 2);
+    store.kvs("table put long long.json").done();
+    store.kvs("table get long 18446744073709551617").prints("{\"id\":\"18446744073709551617\"}\n");
+    assert_eq!(store.kvs("table query long --json").done().json().len(), 2);
 }
 
-fn store() -> Store {
-    let store = Store::new();
+fn check_tables(store: &Store) {
     store.write("players.csv", PLAYERS);
     store.write("twice.json", r#"{"id": 8, "name": "Saka", "team": "Arsenal", "rating": 1}"#);
-    store
+    play(store);
+    check_first(store);
+    swap_values(store);
+    read_numbers(store);
 }
 
 #[test]
 fn on_an_embedded_store() {
-    let store = store();
-    let run = |args: &[&str]| store.run(args);
-    play(run);
-    check_first(&store, run);
-    swap_values(&store, run);
-    read_numbers(&store, run);
+    check_tables(&Store::new());
 }
 
 #[test]
 fn on_a_server() {
-    let store = store();
-    let node = Node::start(&store, &[]);
-    let run = |args: &[&str]| store.run([args, &["--connect", &node.resp]].concat());
-    play(run);
-    check_first(&store, run);
-    swap_values(&store, run);
-    read_numbers(&store, run);
+    let (store, _node) = Node::with_client();
+    check_tables(&store);
 }

@@ -20,12 +20,12 @@ b
 ! 3 kvs: timeline "home" has no read marker
 "#,
     );
-    let first = store.run(["timeline", "page", "home", "--limit", "1"]);
+    let first = store.kvs("timeline page home --limit 1");
     let (cursor, entry) = first.text().split_once('\t').unwrap();
     assert!(entry.starts_with("b\t1\t") && entry.ends_with("\ttwo\n"), "{entry}");
     let rest = store.run(["timeline", "merge", "a", "b", "--cursor", cursor, "--json"]).json();
     assert_eq!((rest.len(), &rest[0]["feed"], &rest[0]["value"]), (1, &"a".into(), &"one".into()));
-    assert_eq!(store.run(["timeline", "mark", "home", "nonsense"]).code, 2);
+    assert_eq!(store.kvs("timeline mark home nonsense").code, 2);
     store.play(&format!(
         r#"
 > timeline mark home {cursor}

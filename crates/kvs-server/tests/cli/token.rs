@@ -2,7 +2,6 @@
 
 use crate::serve::Node;
 use crate::store::Store;
-use crate::support::exchange;
 
 #[test]
 fn a_token_allows_reads_and_stays_out_of_the_log() {
@@ -18,8 +17,7 @@ fn a_token_allows_reads_and_stays_out_of_the_log() {
     for (request, status) in
         [("GET /v1/feeds/b", 200), ("GET /v1/feeds/c", 403), ("POST /v1/feeds/a", 403)]
     {
-        let request = format!("{request}?token={token} HTTP/1.1\r\nConnection: close\r\n\r\n");
-        let response = exchange(&node.http, &request);
+        let response = node.process.request(&format!("{request}?token={token}"), "", "");
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response}");
     }
     let (_, log) = node.stop("-TERM");

@@ -8,19 +8,19 @@ use crate::store::Store;
 #[test]
 fn an_embedded_store_shows_its_biggest_keys_safely() {
     let store = Store::new();
-    store.run(["put", "small", "x"]).done();
+    store.kvs("put small x").done();
     store.run(["feed", "add", "big\x1b[2J", &"x".repeat(5_000)]).done();
-    let screen = store.run(["top", "--limit", "1"]).done();
+    let screen = store.kvs("top --limit 1").done();
     let screen = screen.text();
     assert!(screen.contains(r#""big\x1b[2J""#) && !screen.contains("small"), "{screen}");
-    let report = &store.run(["top", "--json"]).done().json()[0]["big"];
+    let report = &store.kvs("top --json").done().json()[0]["big"];
     assert_eq!((&report["complete"], &report["keys"][1]["type"]), (&json!(true), &json!("record")));
 }
 
 #[test]
 fn a_server_reports_requests_from_both_ports() {
-    let node_store = Store::new();
-    let node = Node::start(&node_store, &["--slowlog-log-slower-than", "0", "--buckets", "16"]);
+    let store = Store::new();
+    let node = Node::start(&store, &["--slowlog-log-slower-than", "0", "--buckets", "16"]);
     node.redis("SET redis 1");
     for _ in 0..5 {
         node.http("/v1/registers/http?db=3");
@@ -33,8 +33,8 @@ fn a_server_reports_requests_from_both_ports() {
     assert_eq!(get("/v1/slowlog")["entries"][1]["command"], json!(["SET", "redis", "1"]));
     assert!(get("/v1/nodes")["nodes"][0]["stats"]["disk_free_bytes"].is_u64());
 
-    Store::new().run(["ls", "--connect", &node.resp]).done();
-    let screen = Store::new().run(["top", "--connect", &node.resp]).done();
+    node.client(&store).kvs("ls").done();
+    let screen = node.client(&store).kvs("top").done();
     assert!(!screen.text().contains("\"names\""), "a listing is no hot key: {}", screen.text());
     for expected in [env!("CARGO_PKG_VERSION"), "\"http\"", "\"redis\"", "Biggest keys"] {
         assert!(screen.text().contains(expected), "{}", screen.text());

@@ -1,31 +1,19 @@
 //! The audit log of client activity.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
-
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use tempfile::TempDir;
-
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::support::{exchange, write};
+use crate::raw::Raw;
+use crate::support::{basic_auth, write};
 
 #[test]
 fn clients_are_logged_and_cannot_forge_lines() {
-    let directory = TempDir::new().unwrap();
-    let password = write(directory.path(), "password", "secret");
-    let node = Node::started_in(directory.path(), "n", &["--password-file", &password]);
-    let (http, resp) = (node.addresses().http, node.addresses().resp);
+    let node = Node::with_password();
     for login in ["ann\nFORGED \x1b[31m status=200:secret", "ann:guess"] {
-        let login = STANDARD.encode(login);
-        let head =
-            format!("Host: kvs\r\nConnection: close\r\nAuthorization: Basic {login}\r\n\r\n");
-        exchange(http, &format!("DELETE /v1/ring/members/n8?gone HTTP/1.1\r\n{head}"));
+        node.request("DELETE /v1/ring/members/n8?gone", &basic_auth(login), "");
     }
-    exchange(resp, "AUTH guess\r\nAUTH secret\r\nRING.REMOVE n9 ACCEPT-LOSS\r\nQUIT\r\n");
+    node.redis("AUTH guess\r\nAUTH secret\r\nRING.REMOVE n9 ACCEPT-LOSS");
     node.get("/v1/users");
-    exchange(resp, "FLUSHALL\r\nHELLO 3\r\nsecret\r\nQUIT\r\n");
+    node.redis("FLUSHALL\r\nHELLO 3\r\nsecret");
     let log = node.log();
     for expected in [
         r#"user="ann\nFORGED \u{1b}[31m status=200""#,
@@ -51,27 +39,23 @@ fn a_change_is_logged_when_its_client_disconnects() {
     // Without a quorum, the handler is still waiting when the client disconnects.
     cluster[1].freeze();
     cluster[2].freeze();
-    let mut stream = TcpStream::connect(cluster[0].addresses().http).unwrap();
-    let head = "PUT /v1/registers/left HTTP/1.1\r\nHost: kvs\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n";
-    stream.write_all(head.as_bytes()).unwrap();
-    stream.read_exact(&mut [0; b"HTTP/1.1 100 Continue\r\n\r\n".len()]).unwrap();
-    stream.write_all(b"v").unwrap();
-    drop(stream);
+    let head = "PUT /v1/registers/left HTTP/1.1\r\nHost: kvs\r\nExpect: 100-continue\r\nContent-Length: 3\r\n";
+    let mut client = Raw::send(cluster[0].addresses().http, head);
+    client.skip_through("");
+    client.write("v");
+    drop(client);
     cluster[0].wait_for_log("method=PUT path=/v1/registers/left ");
 }
 
 #[test]
 fn administrative_requests_and_refusals_are_logged_without_secrets() {
-    let temporary = TempDir::new().unwrap();
-    let directory = temporary.path();
-    let node = Node::started_in(directory, "n", &["--buckets", "8"]);
-    let (http, resp) = (node.addresses().http, node.addresses().resp);
-    exchange(
-        resp,
+    let node = Node::started(&["--buckets", "8"]);
+    let directory = node.directory();
+    node.redis(
         "ACL SETUSER carol on >secret ~* &* +@all\r\nACL SETUSER app on >secret ~app:* +@all\r\nACL SETUSER app secret\r\n\
          AUTH carol secret\r\nSET key secret\r\nCONFIG SET tls-key-file-pass secret\r\nCLIENT KILL ID 999\r\n\
          AUTH secret secret\r\nAUTH app secret\r\nSET other secret\r\nFLUSHALL\r\n\
-         EVAL \"return redis.call('GET', 'hidden')\" 0\r\nQUIT\r\n",
+         EVAL \"return redis.call('GET', 'hidden')\" 0",
     );
     let (file, archive) = (write(directory, "carol", "secret"), directory.join("backup.zip"));
     let archive = archive.to_str().unwrap();
@@ -92,10 +76,7 @@ fn administrative_requests_and_refusals_are_logged_without_secrets() {
         ("app:secret", "/v1/registers/other"),
         ("app:secret", "/v1/feeds/other?token=secret"),
     ] {
-        let login = STANDARD.encode(login);
-        let head =
-            format!("Host: kvs\r\nConnection: close\r\nAuthorization: Basic {login}\r\n\r\n");
-        exchange(http, &format!("GET {url} HTTP/1.1\r\n{head}"));
+        node.request(&format!("GET {url}"), &basic_auth(login), "");
     }
     let log = node.log();
     for expected in [
@@ -118,6 +99,6 @@ fn administrative_requests_and_refusals_are_logged_without_secrets() {
     }
     assert!(!log.contains("secret") && !log.contains("pbkdf2"), "{log}");
 
-    exchange(resp, &format!("AUTH app secret\r\n{}QUIT\r\n", "GET other\r\n".repeat(1_000)));
+    node.redis(&format!("AUTH app secret{}", "\r\nGET other".repeat(1_000)));
     assert!(node.log().matches("refused a request").count() <= 200);
 }

@@ -24,11 +24,7 @@ fn serves(mut cluster: Cluster) {
 
 #[test]
 fn with_a_key() {
-    let directory = TempDir::new().unwrap();
-    let key = write(directory.path(), "key", "the key of this cluster\n");
-    serves(Cluster::start_with(directory, 3, |_, _| {
-        vec!["--cluster-key-file".to_owned(), key.clone()]
-    }));
+    serves(Cluster::start_with_key(&[]));
 }
 
 #[test]

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::raw::Raw;
-use crate::{until, until_contains};
+use crate::support::assert_contains;
+use crate::{until_contains, until_some};
 
 #[track_caller]
 fn wait_for_status(node: &Node, path: &str, status: u16) -> String {
@@ -21,7 +22,7 @@ fn wait_for_reply(address: SocketAddr, request: &str, part: &str) {
 fn waiting_clients(address: SocketAddr, request: &str) -> (Raw, Raw) {
     wait_for_reply(address, "LLEN jobs", ":0");
     let mut subscriber = Raw::send(address, "SUBSCRIBE goals");
-    while subscriber.line() != ":1\r\n" {}
+    subscriber.skip_through(":1");
     let worker = Raw::send(address, request);
     wait_for_reply(address, "INFO clients", "blocked_clients:1\r\n");
     (subscriber, worker)
@@ -52,10 +53,7 @@ fn nodes_serve_until_half_of_the_buckets_are_unavailable() {
     let response = wait_for_status(&cluster[0], "/servez", 503);
     assert!(response.contains("reaches a quorum for only"), "{response}");
     let text = cluster.run(&["ring", "status"]);
-    assert!(
-        text.contains("kvs ring recover-voters") && text.contains("permanently lost"),
-        "{text}"
-    );
+    assert_contains(&text, &["kvs ring recover-voters", "permanently lost"]);
     cluster[0].wait_for_log("kvs ring recover-voters");
 }
 
@@ -67,8 +65,7 @@ fn a_node_that_is_cut_off_sends_cluster_clients_to_the_others() {
     }
     let is_primary =
         |it: &&Node| Raw::ask(it.addresses().resp, "CLUSTER NODES").contains("myself,master");
-    let primary =
-        until(|| "there is no primary".to_owned(), || cluster.nodes().iter().find(is_primary));
+    let primary = until_some("there is no primary", || cluster.nodes().iter().find(is_primary));
     let others = || cluster.nodes().iter().filter(|node| node.name != primary.name);
     let address = primary.addresses().resp;
     let (subscriber, worker) = waiting_clients(address, "XREAD BLOCK 0 STREAMS jobs $");

@@ -6,18 +6,18 @@ use std::thread::{scope, sleep};
 use std::time::Duration;
 
 use kvs::{Kvs, Raw};
+use kvs_testkit::StopOnDrop;
 use redis::{Cmd, cmd, pipe};
 
 use crate::client::{Client, connect};
 use crate::cluster::Cluster;
 use crate::support::{assert_fails, football, kvs_command, stdout_of, write};
-use crate::{retry, until};
+use crate::{retry, until_some, until_true};
 
 #[test]
 fn a_backup_restores_to_a_larger_cluster_and_to_an_embedded_store() {
     let cluster = Cluster::start(3, &[]);
-    let file = cluster.directory().join("all.zip");
-    let file = file.to_str().unwrap();
+    let file: &str = &cluster.file("all.zip");
     cluster.run(&["put", "greeting", "hello"]);
     for n in 0..10 {
         cluster.run(&["feed", "add", "posts/ada", &n.to_string()]);
@@ -74,7 +74,7 @@ fn write_in_order(addr: SocketAddr, writer: usize, written: &AtomicU64, stop: &A
             cmd("HSET").arg(format!("d/{writer}")).arg("n").arg(number).to_owned(),
         ];
         for step in &steps {
-            while !matches!(client.call::<redis::Value>(step), kvs_check::history::Outcome::Ok(_)) {
+            while client.send::<redis::Value>(step).is_err() {
                 if stop.load(Ordering::Relaxed) {
                     return;
                 }
@@ -105,26 +105,23 @@ fn a_backup_is_point_in_time_while_clients_write() {
     let cluster = Cluster::start(3, &[]);
     let resp_addrs = cluster.resp_addrs();
     let (written, stop) = (AtomicU64::new(0), AtomicBool::new(false));
-    let files: Vec<_> = (0..3)
-        .map(|n| cluster.directory().join(format!("{n}.zip")).display().to_string())
-        .collect();
+    let files: Vec<_> = (0..3).map(|n| cluster.file(&format!("{n}.zip"))).collect();
     scope(|scope| {
         for (writer, addr) in resp_addrs.iter().copied().enumerate() {
             let (written, stop) = (&written, &stop);
             scope.spawn(move || write_in_order(addr, writer, written, stop));
         }
+        let _stop = StopOnDrop(&stop);
         for file in &files {
             let before = written.load(Ordering::Relaxed);
-            let writes = || (written.load(Ordering::Relaxed) > before + 5).then_some(());
-            until(|| "the writers make no progress".to_owned(), writes);
+            until_true("the writers make no progress", || {
+                written.load(Ordering::Relaxed) > before + 5
+            });
             // With snapshots, an online backup is point-in-time too.
             let online = file.ends_with("1.zip").then_some("--online");
             let words: Vec<&str> = ["dump", "save", file].into_iter().chain(online).collect();
-            let saved = cluster.output(&words);
-            stop.store(!saved.status.success(), Ordering::Relaxed);
-            stdout_of(saved);
+            cluster.run(&words);
         }
-        stop.store(true, Ordering::Relaxed);
     });
     assert!((0..3).any(|n| cluster[n].log().contains("took a snapshot")));
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -149,22 +146,19 @@ fn a_backup_is_point_in_time_while_clients_write() {
 /// Starts backups until one is seen to block writes.
 #[cfg(feature = "leveldb")]
 fn start_backup(cluster: &Cluster, client: &mut Client) -> std::process::Child {
-    let file = cluster.directory().join("unsaved.zip");
+    let file = cluster.file("unsaved.zip");
     let save = || {
-        let mut save = cluster.command_line(&["dump", "save", file.to_str().unwrap()]);
+        let mut save = cluster.command_line(&["dump", "save", &file]);
         save.stderr(std::process::Stdio::piped()).spawn().unwrap()
     };
     let mut saver = save();
-    until(
-        || "no write is refused".to_owned(),
-        || {
-            if saver.try_wait().unwrap().is_some() {
-                saver = save();
-            }
-            let refused = client.put("a", "b").err()?;
-            refused.text.contains("the ring is read-only while kvs").then_some(())
-        },
-    );
+    until_some("no write is refused", || {
+        if saver.try_wait().unwrap().is_some() {
+            saver = save();
+        }
+        let refused = client.put("a", "b").err()?;
+        refused.text.contains("the ring is read-only while kvs").then_some(())
+    });
     saver
 }
 
@@ -174,12 +168,8 @@ fn a_backup_without_snapshots_blocks_writes_until_it_is_interrupted() {
     // Many buckets make a backup last long enough to be interrupted.
     let cluster = Cluster::start(3, &["--backend", "leveldb", "--buckets", "1024"]);
     let matches = serde_json::to_vec(&football::matches()[..2_000]).unwrap();
-    cluster.run(&[
-        "load",
-        "--json",
-        "--file",
-        &write(cluster.directory(), "matches.json", matches),
-    ]);
+    let matches = write(cluster.directory(), "matches.json", matches);
+    cluster.run(&["load", "--json", "--file", &matches]);
     let mut client = cluster[0].client();
     let mut writes = || retry("no write is accepted", || client.put("a", "b"));
     writes();
@@ -198,7 +188,7 @@ fn a_backup_without_snapshots_blocks_writes_until_it_is_interrupted() {
     let shown = String::from_utf8_lossy(&shown.stdout);
     assert!(shown.contains("blocked while somebody, through n2, backs up the cluster"), "{shown}");
     assert!(shown.contains("readonly"), "{shown}");
-    let file = cluster.directory().join("all.zip").display().to_string();
+    let file = cluster.file("all.zip");
     let refused = cluster.output(&["dump", "save", &file]);
     assert_fails(&refused, "somebody, through n2, is already backing up");
     assert_fails(&refused, "--online");

@@ -8,7 +8,6 @@
 #![allow(clippy::print_stdout, reason = "the test reports its timings")]
 
 use std::env;
-use std::net::SocketAddr;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -17,12 +16,12 @@ use std::time::{Duration, Instant};
 
 use kvs::env::{Random, SeededRandom};
 use kvs_testkit::StopOnDrop;
-use redis::{Connection, RedisResult, cmd, pipe};
+use redis::{cmd, pipe};
 
+use crate::client::Failover;
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::support::get;
-use crate::{PERIOD, TIMEOUT, until_true};
+use crate::{PERIOD, until_true};
 
 const VALUE_BYTES: u64 = 32_000;
 /// The number of writes in one pipeline.
@@ -42,51 +41,13 @@ fn value(number: u64) -> Vec<u8> {
     (0..VALUE_BYTES / 8).flat_map(|_| random.next_u64().to_le_bytes()).collect()
 }
 
-/// A client of one database, which tries one node after another until a request succeeds.
-struct Failover<'a> {
-    addresses: &'a [SocketAddr],
-    database: u8,
-    attempts: usize,
-    connection: Option<Connection>,
-}
-
-impl<'a> Failover<'a> {
-    fn new(addresses: &'a [SocketAddr], database: u8) -> Self {
-        Self { addresses, database, attempts: 0, connection: None }
+/// Makes the writes with these numbers, which cycle through `keys` keys.
+fn write(client: &mut Failover<'_>, numbers: Range<u64>, keys: u64) {
+    let mut writes = pipe();
+    for number in numbers {
+        writes.cmd("SET").arg(key(number, keys)).arg(value(number));
     }
-
-    fn connect(&mut self) -> RedisResult<Connection> {
-        self.attempts += 1;
-        let address = self.addresses[self.attempts % self.addresses.len()];
-        let client = redis::Client::open(format!("redis://{address}/{}", self.database))?;
-        let connection = client.get_connection_with_timeout(OUTAGE_MAX)?;
-        connection.set_read_timeout(Some(OUTAGE_MAX))?;
-        Ok(connection)
-    }
-
-    fn run<T>(&mut self, request: impl Fn(&mut Connection) -> RedisResult<T>) -> T {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
-            let connection = self.connection.take().map_or_else(|| self.connect(), Ok);
-            match connection.and_then(|mut it| Ok((request(&mut it)?, it))) {
-                Ok((reply, connection)) => {
-                    self.connection = Some(connection);
-                    return reply;
-                }
-                Err(error) => assert!(Instant::now() < deadline, "{error}"),
-            }
-            sleep(PERIOD);
-        }
-    }
-
-    /// Makes the writes with these numbers, which cycle through `keys` keys.
-    fn write(&mut self, numbers: Range<u64>, keys: u64) {
-        let mut writes = pipe();
-        for number in numbers {
-            writes.cmd("SET").arg(key(number, keys)).arg(value(number));
-        }
-        self.run(|connection| writes.exec(connection));
-    }
+    client.retry(|connection| writes.exec(connection));
 }
 
 /// Returns the key of a write. Consecutive writes are far apart, so they land on both sides of a snapshot's cursor.
@@ -124,8 +85,7 @@ fn restart(cluster: &mut Cluster, n: usize, written: &AtomicU64) {
     let target = written.load(SeqCst) + MISSED;
     step(&format!("n{n} is down"), || written.load(SeqCst) >= target);
     cluster[n].start();
-    let http = cluster[n].addresses().http;
-    step(&format!("n{n} catches up"), || get(http, "/readyz").starts_with("HTTP/1.1 200"));
+    step(&format!("n{n} catches up"), || cluster[n].get("/readyz").starts_with("HTTP/1.1 200"));
     cluster.wait_for_all();
     let replayed = megabytes(cluster.nodes(), "kvs_entity_replayed_bytes_total");
     let snapshots = megabytes(cluster.nodes(), "kvs_entity_received_bytes_total");
@@ -170,10 +130,10 @@ fn a_big_database_survives_a_rolling_restart_and_a_join() {
     let (small_writes, outage) = scope(|scope| {
         let stop = StopOnDrop(&is_stopped);
         scope.spawn(|| {
-            let mut client = Failover::new(&addresses, 1);
+            let mut client = Failover::new(&addresses, 1, 0);
             while !is_stopped.load(SeqCst) {
                 let first = written.load(SeqCst);
-                client.write(first..first + BATCH, keys);
+                write(&mut client, first..first + BATCH, keys);
                 written.store(first + BATCH, SeqCst);
                 if first >= keys {
                     sleep(PAUSE);
@@ -183,10 +143,10 @@ fn a_big_database_survives_a_rolling_restart_and_a_join() {
         step(&format!("writing {size} MB"), || written.load(SeqCst) >= keys);
         let small = scope.spawn(|| {
             let (mut client, mut count, mut outage) =
-                (Failover::new(&addresses, 0), 0_u64, Duration::ZERO);
+                (Failover::new(&addresses, 0, 0), 0_u64, Duration::ZERO);
             while !is_stopped.load(SeqCst) {
                 let began = Instant::now();
-                client.run(|connection| cmd("SET").arg(count).arg(count).exec(connection));
+                client.retry(|connection| cmd("SET").arg(count).arg(count).exec(connection));
                 (count, outage) = (count + 1, outage.max(began.elapsed()));
                 sleep(PAUSE);
             }
@@ -209,14 +169,14 @@ fn a_big_database_survives_a_rolling_restart_and_a_join() {
     // The data is read without one of the original nodes.
     cluster[0].kill();
     let (began, addresses, written) = (Instant::now(), cluster.resp_addrs(), written.into_inner());
-    let mut client = Failover::new(&addresses[1..], 1);
+    let mut client = Failover::new(&addresses[1..], 1, 0);
     for number in written - keys..written {
-        let found: Option<Vec<u8>> = client.run(|it| cmd("GET").arg(key(number, keys)).query(it));
+        let found: Option<Vec<u8>> = client.retry(|it| cmd("GET").arg(key(number, keys)).query(it));
         assert!(found == Some(value(number)), "write {number} of {written} is lost");
     }
-    let mut client = Failover::new(&addresses[1..], 0);
+    let mut client = Failover::new(&addresses[1..], 0, 0);
     for number in 0..small_writes {
-        let found: Option<u64> = client.run(|it| cmd("GET").arg(number).query(it));
+        let found: Option<u64> = client.retry(|it| cmd("GET").arg(number).query(it));
         assert_eq!(found, Some(number));
     }
     println!("verifying {written} writes: {:.1?}", began.elapsed());

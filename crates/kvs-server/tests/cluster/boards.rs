@@ -9,20 +9,16 @@ use serde_json::{Value, json};
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::support::stdout_of;
-use crate::{retry, until};
+use crate::until;
 
 /// An `f64` can't tell this number from its neighbours.
 const LARGE: i64 = 1 << 60;
 
 /// Adds to a member's score, with an id, and retries until a node replies.
 fn add(address: SocketAddr, id: usize, member: &str, delta: [i64; 2]) -> Reply {
-    let mut submit = cmd("BOARD.SUBMIT");
-    submit
-        .arg(&["race", "ADD", member])
-        .arg(format!("{},{}", delta[0], delta[1]))
-        .arg("ID")
-        .arg(id);
-    retry(&format!("submit {id} fails"), || Client::new(address).send(&submit))
+    let delta = format!("{},{}", delta[0], delta[1]);
+    let words = ["race", "ADD", member, &delta, "ID"];
+    Client::new(address).retry(cmd("BOARD.SUBMIT").arg(&words).arg(id))
 }
 
 #[test]

@@ -39,8 +39,8 @@ fn running_nodes_switch_to_a_new_authority() {
     let directory = TempDir::new().unwrap();
     let ca = write(directory.path(), "ca.pem", old.pem());
     let [cert, key] = issue(directory.path(), "node", "kvs", &old);
-    let flags = ["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key].map(str::to_owned);
-    let mut cluster = Cluster::start_with(directory, 3, |_, _| flags.to_vec());
+    let flags = ["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key];
+    let mut cluster = Cluster::start_in(directory, 3, &flags);
 
     // The other nodes would refuse this certificate: it is not signed by the CA in the file.
     issue(cluster.directory(), "node", "kvs", &new);

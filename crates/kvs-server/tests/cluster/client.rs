@@ -38,6 +38,11 @@ impl Node {
         })
     }
 
+    /// Returns the node's own entry in a reply to `RING.STATUS`.
+    pub(crate) fn member<'a>(&self, ring: &'a Value) -> Option<&'a Value> {
+        members(ring).iter().find(|member| member["name"] == self.name.as_str())
+    }
+
     /// Waits until the node sees all members as voters.
     #[track_caller]
     pub(crate) fn wait_for_voters(&self) {
@@ -56,6 +61,44 @@ pub(crate) fn connect(address: SocketAddr, database: u8) -> RedisResult<Connecti
     let connection = Redis::open(format!("redis://{address}/{database}"))?.get_connection()?;
     connection.set_read_timeout(Some(TIMEOUT))?;
     Ok(connection)
+}
+
+/// A client of one database, which moves to the next node after an error.
+pub(crate) struct Failover<'a> {
+    addresses: &'a [SocketAddr],
+    database: u8,
+    next: usize,
+    connection: Option<Connection>,
+}
+
+impl<'a> Failover<'a> {
+    /// Creates a client that starts at the node with the index `first`.
+    pub(crate) fn new(addresses: &'a [SocketAddr], database: u8, first: usize) -> Self {
+        Self { addresses, database, next: first, connection: None }
+    }
+
+    pub(crate) fn attempt<T>(
+        &mut self,
+        request: impl FnOnce(&mut Connection) -> RedisResult<T>,
+    ) -> RedisResult<T> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => {
+                let address = self.addresses[self.next % self.addresses.len()];
+                self.next += 1;
+                connect(address, self.database)?
+            }
+        };
+        let reply = request(&mut connection)?;
+        self.connection = Some(connection);
+        Ok(reply)
+    }
+
+    /// Repeats a request until it succeeds.
+    #[track_caller]
+    pub(crate) fn retry<T>(&mut self, request: impl Fn(&mut Connection) -> RedisResult<T>) -> T {
+        retry("no node serves the database", || self.attempt(&request))
+    }
 }
 
 /// A client of one node, which reconnects after a connection failure.

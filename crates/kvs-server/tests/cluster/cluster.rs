@@ -12,7 +12,7 @@ use crate::client::members;
 use crate::links::Links;
 use crate::node::Node;
 use crate::retry;
-use crate::support::{kvs_command, stdout_of};
+use crate::support::{kvs_command, stdout_of, write};
 
 /// Enough for every node to own some. More would slow down each join, repair and backup.
 const BUCKETS: u32 = 16;
@@ -27,13 +27,22 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts `count` nodes and waits until they have formed a cluster.
     pub(crate) fn start(count: usize, flags: &[&str]) -> Self {
-        Self::start_with(TempDir::new().unwrap(), count, |_, _| {
-            flags.iter().map(ToString::to_string).collect()
-        })
+        Self::start_in(TempDir::new().unwrap(), count, flags)
     }
 
-    /// Starts a cluster in an existing directory. `flags` gets that directory and a node's index, and returns the
-    /// node's flags.
+    /// Starts a cluster in an existing directory.
+    pub(crate) fn start_in(directory: TempDir, count: usize, flags: &[&str]) -> Self {
+        Self::start_with(directory, count, |_, _| flags.iter().map(ToString::to_string).collect())
+    }
+
+    /// Starts three nodes that share the cluster key in the file `key`.
+    pub(crate) fn start_with_key(flags: &[&str]) -> Self {
+        let directory = TempDir::new().unwrap();
+        let key = write(directory.path(), "key", "the key of this cluster\n");
+        Self::start_in(directory, 3, &[&["--cluster-key-file", &key], flags].concat())
+    }
+
+    /// Like `start_in`, but `flags` gets the directory and a node's index, and returns that node's flags.
     pub(crate) fn start_with(
         directory: TempDir,
         count: usize,
@@ -64,7 +73,7 @@ impl Cluster {
         let mut nodes = nodes(directory.path(), count);
         for (n, node) in nodes.iter_mut().enumerate() {
             node.rpc_addr(links.own(n));
-            node.advertise(links.relay(n));
+            node.flags.extend(["--advertise-addr".to_owned(), links.relay(n).to_string()]);
         }
         nodes[0].start();
         (Self::form(directory, nodes, links.relay(0)), links)
@@ -81,11 +90,8 @@ impl Cluster {
     fn form(directory: TempDir, mut nodes: Vec<Node>, founder: SocketAddr) -> Self {
         for node in &mut nodes[1..] {
             node.flags.extend(["--join".to_owned(), founder.to_string()]);
-            node.spawn();
         }
-        for node in &mut nodes[1..] {
-            node.wait_until_serving();
-        }
+        start_together(&mut nodes[1..]);
         let cluster = Self { nodes, directory };
         cluster.wait_for_all();
         cluster.wait_for_rebalance();
@@ -103,6 +109,11 @@ impl Cluster {
 
     pub(crate) fn nodes_mut(&mut self) -> &mut [Node] {
         &mut self.nodes
+    }
+
+    /// Returns the path of a file next to the data directories.
+    pub(crate) fn file(&self, name: &str) -> String {
+        self.directory().join(name).display().to_string()
     }
 
     /// Returns the nodes' Redis addresses.
@@ -165,15 +176,20 @@ impl Cluster {
         self.wait_for(&all);
     }
 
+    /// Waits until all other nodes see exactly this one as down, and returns their Redis addresses.
+    #[track_caller]
+    pub(crate) fn wait_until_down(&self, down: usize) -> Vec<SocketAddr> {
+        let up: Vec<usize> = (0..self.nodes.len()).filter(|n| *n != down).collect();
+        self.wait_for(&up);
+        up.iter().map(|n| self[*n].addresses().resp).collect()
+    }
+
     /// Waits until each node in `up` sees exactly those nodes as up, and all other members as down.
     #[track_caller]
     pub(crate) fn wait_for(&self, up: &[usize]) {
-        let expected: Vec<(String, &str)> = self
-            .nodes
-            .iter()
-            .enumerate()
-            .map(|(n, node)| (node.name.clone(), if up.contains(&n) { "up" } else { "down" }))
-            .collect();
+        let state = |n| if up.contains(&n) { "up" } else { "down" };
+        let expected: Vec<(&str, &str)> =
+            self.nodes.iter().enumerate().map(|(n, node)| (&*node.name, state(n))).collect();
         for n in up {
             self[*n].wait_for_ring(&format!("n{n} should see {expected:?}"), |ring| {
                 states(ring) == expected && ring["state"] == "effective"
@@ -207,6 +223,15 @@ impl Cluster {
     }
 }
 
+/// Starts stopped nodes concurrently, and waits until all of them serve.
+#[track_caller]
+pub(crate) fn start_together(nodes: &mut [Node]) {
+    nodes.iter_mut().for_each(Node::spawn);
+    for node in nodes {
+        node.wait_until_serving();
+    }
+}
+
 /// Creates nodes without starting them.
 fn nodes(directory: &Path, count: usize) -> Vec<Node> {
     let node = |n| {
@@ -232,14 +257,10 @@ impl IndexMut<usize> for Cluster {
 }
 
 /// Returns each member's name and state, sorted by name.
-fn states(ring: &Value) -> Vec<(String, &str)> {
-    let mut states: Vec<_> = members(ring)
-        .iter()
-        .map(|member| {
-            let state = member["state"].as_str().unwrap_or_default();
-            (member["name"].as_str().unwrap_or_default().to_owned(), state)
-        })
-        .collect();
+fn states(ring: &Value) -> Vec<(&str, &str)> {
+    let members = members(ring).iter().map(|it| (it["name"].as_str(), it["state"].as_str()));
+    let mut states: Vec<_> =
+        members.map(|(name, state)| (name.unwrap_or(""), state.unwrap_or(""))).collect();
     states.sort_unstable();
     states
 }

@@ -1,52 +1,40 @@
 //! Runs the browser tests of the console, which are in `tests/console`.
 
-use std::path::Path;
 use std::process::Command;
 
-use tempfile::TempDir;
-
-use crate::browser::{Script, browser};
+use crate::browser::browser;
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::retry;
-use crate::support::write;
+use crate::script::Script;
 
 /// Runs a browser script against a node's console, and asserts that it succeeds.
 #[track_caller]
-fn run_script(mut program: Command, directory: &Path, node: &Node) {
+fn run_script(mut program: Command, node: &Node) {
     program.env("CONSOLE", format!("http://{}/", node.addresses().http));
-    Script::start(program, directory).finish();
+    Script::start(&mut program).finish();
 }
 
 #[test]
 fn the_data_pages_work_in_a_browser() {
     let Some(program) = browser("console.mjs") else { return };
-    let directory = TempDir::new().unwrap();
-    let node = Node::started_in(directory.path(), "n", &["--buckets", "64"]);
+    let node = Node::started(&[]);
     node.run(&["feed", "add", "match/7", "12' Saka"]);
-    run_script(program, directory.path(), &node);
+    run_script(program, &node);
 }
 
 #[test]
 fn each_user_gets_a_console_that_matches_its_rights() {
     let Some(mut program) = browser("users.mjs") else { return };
-    let directory = TempDir::new().unwrap();
-    let password = write(directory.path(), "password", "secret");
-    let flags = ["--password-file", &password, "--buckets", "64"];
-    let node = Node::started_in(directory.path(), "n", &flags);
     program.env("PASSWORD", "secret");
-    run_script(program, directory.path(), &node);
+    run_script(program, &Node::with_password());
 }
 
 #[test]
 fn the_console_works_behind_a_reverse_proxy() {
     let Some(mut program) = browser("proxy.mjs") else { return };
-    let directory = TempDir::new().unwrap();
-    let password = write(directory.path(), "password", "secret");
-    let node =
-        Node::started_in(directory.path(), "n", &["--password-file", &password, "--buckets", "8"]);
     program.env("PASSWORD", "secret");
-    run_script(program, directory.path(), &node);
+    run_script(program, &Node::with_password());
 }
 
 #[test]
@@ -60,5 +48,5 @@ fn an_operator_changes_the_ring() {
         ring["quorum"]["n"] == 2 && ring["moving"].is_null()
     });
     cluster[1].kill();
-    run_script(program, cluster.directory(), &cluster[0]);
+    run_script(program, &cluster[0]);
 }

@@ -1,40 +1,28 @@
 //! The routes of the console's key browser and command line.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
 use crate::node::Node;
-use crate::support::{exchange, write};
+use crate::support::basic_auth;
 
 const ADMIN: &str = "default:admin-secret";
 const READ_ONLY: &str = "default:read-secret";
 const APP: &str = "app:app-secret";
 
-struct Server {
-    node: Node,
-    _directory: TempDir,
-}
+struct Server(Node);
 
 impl Server {
     fn start() -> Self {
-        let directory = TempDir::new().unwrap();
-        let full = write(directory.path(), "full", "admin-secret");
-        let read = write(directory.path(), "read", "read-secret");
-        let flags = ["--password-file", &full, "--read-password-file", &read, "--buckets", "64"];
-        let node = Node::started_in(directory.path(), "n", &flags);
-        Self { node, _directory: directory }
+        let mut node = Node::temporary(&[]);
+        node.add_file("--password-file", "full", "admin-secret");
+        node.add_file("--read-password-file", "read", "read-secret");
+        node.start();
+        Self(node)
     }
 
     /// Sends `request`, a method and a URL, and returns the status and the JSON body.
     fn ask(&self, login: &str, request: &str, body: &str) -> (u16, Value) {
-        let (login, length) = (STANDARD.encode(login), body.len());
-        let request = format!(
-            "{request} HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\nAuthorization: Basic {login}\r\n\
-             Content-Length: {length}\r\n\r\n{body}"
-        );
-        let response = exchange(self.node.addresses().http, &request);
+        let response = self.0.request(request, &basic_auth(login), body);
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
         let status = head.split(' ').nth(1).unwrap().parse().unwrap();
         (status, serde_json::from_str(body).unwrap_or_default())
@@ -186,7 +174,7 @@ fn commands_run_with_the_callers_rights() {
     assert_eq!(server.run(APP, 0, "LLEN app:list"), "(integer) 2");
     assert!(server.run(ADMIN, 0, "GET large").ends_with("is not shown)"));
 
-    let log = server.node.log();
+    let log = server.0.log();
     assert!(log.contains(r#"command="RPUSH" key="app:list""#), "{log}");
     assert!(!log.contains("path=/v1/commands") && !log.contains(r#"command="GET""#), "{log}");
     assert!(!log.contains("-secret") && !log.contains("private-value"), "{log}");

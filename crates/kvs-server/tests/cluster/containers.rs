@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::libraries::{command, libraries};
 use crate::node::own_address;
+use crate::support::stdout_of;
 
 const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/deploy/containers.py");
 
@@ -23,7 +24,5 @@ fn run(platform: &str) {
     let addresses = (0..9).map(|_| own_address().ip().to_string());
     let mut program = command(Path::new(PROGRAM), &libraries).unwrap();
     let output = program.args([env!("CARGO_BIN_EXE_kvs"), platform]).args(addresses).output();
-    let output = output.unwrap();
-    let shown = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&shown));
+    stdout_of(output.unwrap());
 }

@@ -1,14 +1,14 @@
 //! A thousand concurrent clients of one entity whose owner is paused.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
 use redis::cmd;
 
 use crate::client::Client;
 use crate::cluster::Cluster;
-use crate::{TIMEOUT, until};
+use crate::history::shown;
+use crate::raw::Raw;
 
 const CALLERS: usize = 1_000;
 const FEED: &str = "cup/crowd";
@@ -39,11 +39,7 @@ fn every_client_of_a_paused_owner_gets_a_reply() {
         let callers = call(&resp_addrs, &format!("{frozen:?}"));
         for addr in &resp_addrs {
             // The node still serves other clients.
-            let pong: String = redis::Client::open(format!("redis://{addr}"))
-                .and_then(|redis| redis.get_connection_with_timeout(TIMEOUT))
-                .and_then(|mut connection| cmd("PING").query(&mut connection))
-                .unwrap();
-            assert_eq!(pong, "PONG");
+            assert_eq!(Raw::ask(*addr, "PING"), "+PONG\r\n");
         }
         let round = callers.into_iter().map(|(value, stream)| (value, read_reply(stream)));
         let round: Vec<_> = round.collect();
@@ -60,55 +56,31 @@ fn every_client_of_a_paused_owner_gets_a_reply() {
         frozen.iter().for_each(|n| cluster[*n].thaw());
         cluster.wait_for_all();
         // Wait until the requests in flight have been committed or dropped.
-        let mut client = Client::new(resp_addrs[0]);
-        until(
-            || "the feed accepts no entries".to_owned(),
-            || {
-                let value = format!("after {frozen:?}");
-                let added = client.call(cmd("FEED.ADD").arg(FEED).arg(value));
-                matches!(added, kvs_check::history::Outcome::Ok(0_u64..)).then_some(())
-            },
-        );
+        let value = format!("after {frozen:?}");
+        Client::new(resp_addrs[0]).retry::<u64>(cmd("FEED.ADD").arg(FEED).arg(value));
     }
-    assert_matches_replies(&entries(resp_addrs[0]), &replies);
+    assert_matches_replies(&shown(&resp_addrs[0], FEED).into_iter().collect(), &replies);
     cluster.assert_healthy();
 }
 
 /// Sends every client's request without waiting for replies.
-fn call(resp_addrs: &[SocketAddr], round: &str) -> Vec<(String, TcpStream)> {
+fn call(resp_addrs: &[SocketAddr], round: &str) -> Vec<(String, Raw)> {
     let callers = (0..CALLERS).map(|n| {
-        let mut stream = TcpStream::connect(resp_addrs[n % resp_addrs.len()]).unwrap();
-        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let value = format!("{round}/{n}");
-        let length = value.len();
-        write!(stream, "*3\r\n$8\r\nFEED.ADD\r\n$9\r\n{FEED}\r\n${length}\r\n{value}\r\n").unwrap();
-        (value, stream)
+        let request = format!("FEED.ADD {FEED} \"{value}\"");
+        (value, Raw::send(resp_addrs[n % resp_addrs.len()], &request))
     });
     callers.collect()
 }
 
-fn read_reply(stream: TcpStream) -> Reply {
-    let mut line = String::new();
-    BufReader::new(stream).read_line(&mut line).unwrap();
+fn read_reply(mut caller: Raw) -> Reply {
+    let line = caller.line();
     match line.trim_end().split_at(1) {
         (":", number) => Reply::Added(number.parse().unwrap()),
         ("-", error) if error.starts_with("UNAVAILABLE not applied: ") => Reply::NotApplied,
         ("-", error) if error.starts_with("UNKNOWN it may have been applied: ") => Reply::Unknown,
         _ => panic!("unexpected reply: {line:?}"),
     }
-}
-
-/// Returns all entries by id.
-fn entries(addr: SocketAddr) -> BTreeMap<u64, String> {
-    let mut client = Client::new(addr);
-    let entries = until(
-        || "the feed can't be read".to_owned(),
-        || match client.call::<Vec<(u64, String)>>(cmd("FEED.ALL").arg(FEED)) {
-            kvs_check::history::Outcome::Ok(entries) => Some(entries),
-            _ => None,
-        },
-    );
-    entries.into_iter().collect()
 }
 
 fn assert_matches_replies(entries: &BTreeMap<u64, String>, replies: &BTreeMap<String, Reply>) {

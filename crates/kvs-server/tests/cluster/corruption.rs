@@ -3,13 +3,13 @@
 use std::fs;
 use std::path::Path;
 
-use kvs_check::history::Outcome;
 use redis::cmd;
 
 use crate::client::Client;
 use crate::cluster::Cluster;
+use crate::load::Written;
 use crate::node::Node;
-use crate::{retry, until};
+use crate::retry;
 
 const ENTRIES: u64 = 300;
 
@@ -34,19 +34,12 @@ fn a_node_recovers_lost_writes_from_its_peers() {
     cluster[2].terminate();
     cluster.wait_for(&[0, 1]);
     let add = |client: &mut Client, n: u64| {
-        let add = cmd("FEED.ADD").arg("feed").arg(format!("entry {n}")).to_owned();
-        until(
-            || format!("entry {n} can't be added"),
-            || match client.call::<u64>(&add) {
-                Outcome::Ok(eid) => Some(eid),
-                _ => None,
-            },
-        )
+        client.retry::<u64>(cmd("FEED.ADD").arg("feed").arg(format!("entry {n}")))
     };
     let mut client = cluster[1].client();
     for n in 1..=ENTRIES {
         assert_eq!(add(&mut client, n), n);
-        client.put(&format!("record {n}"), &n.to_string()).unwrap();
+        retry("no write is accepted", || client.put(&format!("record {n}"), &n.to_string()));
     }
 
     cluster[1].terminate();
@@ -59,15 +52,9 @@ fn a_node_recovers_lost_writes_from_its_peers() {
 
     let mut client = cluster[1].client();
     assert_eq!(add(&mut client, ENTRIES + 1), ENTRIES + 1);
-    for n in 1..=ENTRIES {
-        let found =
-            retry(&format!("record {n} can't be read"), || client.get(&format!("record {n}")));
-        assert_eq!(found, Some(n.to_string()));
-    }
-    match client.call::<u64>(&cmd("FEED.LEN").arg("feed").to_owned()) {
-        Outcome::Ok(entries) => assert_eq!(entries, ENTRIES + 1),
-        other => panic!("{other:?}"),
-    }
+    let records = (1..=ENTRIES).map(|n| (format!("record {n}"), n.to_string()));
+    Written::of(records).assert_readable_on(&[cluster[1].addresses().resp]);
+    assert_eq!(client.retry::<u64>(cmd("FEED.LEN").arg("feed")), ENTRIES + 1);
 }
 
 /// No other replica has the lost writes.

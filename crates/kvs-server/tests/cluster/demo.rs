@@ -40,10 +40,8 @@ fn load_twice(matches: Vec<u8>, count: u64, premier_league_len: &str) {
     let line = plain.lines().find(|line| line.contains("68:36")).unwrap();
     let words: Vec<_> = line.split_whitespace().collect();
     assert_eq!(words, ["1", "Leicester", "City", "38", "23", "12", "3", "68:36", "+32", "81"]);
-    assert_eq!(
-        cluster.run(&["feed", "len", "division/English Premier League"]),
-        premier_league_len
-    );
+    let len = cluster.run(&["feed", "len", "division/English Premier League"]);
+    assert_eq!(len, premier_league_len);
     let rank = ["leaderboard", "rank", "table/English Premier League/2015/16", "Arsenal"];
     assert_eq!(cluster.run(&rank), "2\n");
     let entry = ["board", "get", "table/English Premier League/2015/16", "Arsenal", "--json"];

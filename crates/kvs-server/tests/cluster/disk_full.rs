@@ -3,8 +3,7 @@
 //! Each test mounts its own small tmpfs, which requires root. Without that permission, the test reports that it is
 //! skipped.
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use kvs::env::{Random, SeededRandom};
@@ -13,15 +12,15 @@ use kvs_testkit::Disk;
 use redis::{Cmd, Value, cmd};
 use tempfile::TempDir;
 
-use crate::client::{Client, connect};
+use crate::client::{Client, connect, members};
 use crate::cluster::Cluster;
 use crate::history::shown;
 use crate::load::{Load, Written};
 use crate::node::Node;
 use crate::pops::wait_for_put_back;
 use crate::raw::Raw;
-use crate::support::{assert_fails, kvs_command};
-use crate::{retry, until};
+use crate::support::{assert_contains, assert_fails, kvs_command};
+use crate::{retry, until, until_some, until_true};
 
 /// Enough feeds that each node owns some.
 const FEEDS: u64 = 30;
@@ -40,36 +39,34 @@ fn deletions_work_on_a_full_disk() {
     let node = Node::started_in(directory.path(), "n", &[]);
     let mut client = node.client();
     let value = incompressible(48 << 10);
-    let mut done = |words: &[&str]| client.send::<Value>(Cmd::new().arg(words));
-    let removals: [&[&str]; 6] = [
-        &["FEED.CLEAR", "feed"],
-        &["FEED.REMOVE", "other", "1"],
-        &["DEL", "string"],
-        &["RING.DELETE", "record"],
-        &["SORTED.CLEAR", "sorted"],
-        &["LEADERBOARD.CLEAR", "board"],
-    ];
-    let made: [&[&str]; 6] = [
-        &["FEED.ADD", "feed", &value],
-        &["FEED.ADD", "other", &value],
-        &["SET", "string", &value],
-        &["RING.PUT", "record", &value],
-        &["SORTED.INSERT", "sorted", "element"],
-        &["LEADERBOARD.SET", "board", "ada", "1"],
-    ];
-    for words in made {
-        done(words).unwrap();
+    let mut send = |line: &str| {
+        let words = line.split(' ').map(|word| if word == "$" { value.as_str() } else { word });
+        client.send::<Value>(Cmd::new().arg(Vec::from_iter(words)))
+    };
+    for line in [
+        "FEED.ADD feed $",
+        "FEED.ADD other $",
+        "SET string $",
+        "RING.PUT record $",
+        "SORTED.INSERT sorted element",
+        "LEADERBOARD.SET board ada 1",
+    ] {
+        send(line).unwrap();
     }
-    while done(&["FEED.ADD", "many", &value]).is_ok() {}
+    while send("FEED.ADD many $").is_ok() {}
+    for line in [
+        "FEED.CLEAR feed",
+        "FEED.REMOVE other 1",
+        "DEL string",
+        "RING.DELETE record",
+        "SORTED.CLEAR sorted",
+        "LEADERBOARD.CLEAR board",
+    ] {
+        retry(line, || send(line));
+    }
     // Deleted data occupies disk space until cleanup and compaction.
-    let reclaiming: [&[&str]; 4] = [
-        &["FEED.CLEAR", "many"],
-        &["FEED.CLEANUP", "many"],
-        &["RING.COMPACT"],
-        &["FEED.ADD", "many", &value],
-    ];
-    for words in removals.into_iter().chain(reclaiming) {
-        retry(&format!("{} keeps failing", words[0]), || done(words));
+    for line in ["FEED.CLEAR many", "FEED.CLEANUP many", "RING.COMPACT", "FEED.ADD many $"] {
+        retry(line, || send(line));
     }
 }
 
@@ -97,7 +94,7 @@ fn reads_and_removals_work_when_all_disks_are_full() {
     let directory = TempDir::new().unwrap();
     let mount = |n| Disk::mount_at(&directory.path().join(format!("n{n}")), 256);
     let Some(disks) = (0..3).map(mount).collect::<Option<Vec<_>>>() else { return };
-    let mut cluster = Cluster::start_with(directory, 3, |_, _| vec![]);
+    let mut cluster = Cluster::start_in(directory, 3, &[]);
     let addrs = cluster.resp_addrs();
     let mut connection = database(addrs[0]);
     let mut data = vec![
@@ -115,14 +112,13 @@ fn reads_and_removals_work_when_all_disks_are_full() {
         data.push("FT.CREATE index PREFIX 1 hash SCHEMA a TAG");
     }
     for line in data {
-        until(|| line.to_owned(), || command(line).exec(&mut connection).ok());
+        retry(line, || command(line).exec(&mut connection));
     }
 
     let search = |connection: &mut redis::Connection| {
         if cfg!(feature = "search") {
-            let found =
-                || command("FT.SEARCH index * LIMIT 0 0").query::<[u64; 1]>(connection).ok();
-            until(|| "the index can't be searched".to_owned(), found);
+            let search = command("FT.SEARCH index * LIMIT 0 0");
+            retry("the index can't be searched", || search.query::<[u64; 1]>(connection));
         }
     };
     search(&mut database(addrs[2]));
@@ -191,18 +187,6 @@ fn reads_and_removals_work_when_all_disks_are_full() {
     drop((cluster, disks));
 }
 
-/// Sends a request, and returns the response. The server may answer before it has read the whole body.
-fn request(addr: SocketAddr, line: &str, body: &[u8]) -> String {
-    let (mut stream, length) = (TcpStream::connect(addr).unwrap(), body.len());
-    let headers = format!("Content-Type: application/json\r\nContent-Length: {length}");
-    write!(stream, "{line} HTTP/1.1\r\nHost: {addr}\r\nConnection: close\r\n{headers}\r\n\r\n")
-        .unwrap();
-    let mut response = Vec::new();
-    drop(stream.write_all(body));
-    drop(stream.read_to_end(&mut response));
-    String::from_utf8(response).unwrap()
-}
-
 #[test]
 fn archives_leave_the_space_that_writes_need() {
     const REFUSAL: &str = "would use disk space that the store needs";
@@ -233,10 +217,10 @@ fn archives_leave_the_space_that_writes_need() {
         node.terminate();
     }
     node.start();
-    let (http, resp) = (node.addresses().http, node.addresses().resp);
-    let upload = request(http, "PUT /v1/archives/up.zip", b"archive");
+    let resp = node.addresses().resp;
+    let upload = node.request("PUT /v1/archives/up.zip", "", "archive");
     assert!(upload.starts_with("HTTP/1.1 507 ") && upload.contains(REFUSAL), "{upload}");
-    request(http, "POST /v1/jobs", br#"{"job":"save","archive":"job.zip"}"#);
+    node.request("POST /v1/jobs", "", r#"{"job":"save","archive":"job.zip"}"#);
     node.wait_for_http("/v1/jobs", REFUSAL);
     let save = |path: PathBuf| node.output(&["dump", "save", path.to_str().unwrap()]);
     assert_fails(&save(here.join("manual.zip")), REFUSAL);
@@ -285,11 +269,7 @@ fn a_node_starts_once_there_is_disk_space() {
     node.spawn();
     let logged = || node.log().matches("not ready: the node cannot start: the disk of").count();
     until(|| node.log(), || (logged() == 1).then_some(()));
-    let response = node.get("/readyz");
-    assert!(
-        response.starts_with("HTTP/1.1 503 ") && response.contains("free up disk space"),
-        "{response}"
-    );
+    assert_contains(&node.get("/readyz"), &["HTTP/1.1 503 ", "free up disk space"]);
     std::fs::remove_file(ballast).unwrap();
     let addr = node.wait_until_serving().resp;
     assert_eq!(Client::new(addr).get("greeting").ok().flatten().as_deref(), Some("hello"));
@@ -300,7 +280,7 @@ fn a_node_starts_once_there_is_disk_space() {
 fn the_cluster_tolerates_one_full_disk() {
     let directory = TempDir::new().unwrap();
     let Some(disk) = Disk::mount_at(&directory.path().join("n2"), 128) else { return };
-    let mut cluster = Cluster::start_with(directory, 3, |_, _| vec![]);
+    let mut cluster = Cluster::start_in(directory, 3, &[]);
     let mut client = cluster[0].client();
     let before = Written::fill(&mut client, "before", 50, 1000);
 
@@ -310,8 +290,7 @@ fn the_cluster_tolerates_one_full_disk() {
     // More than the space that the engine has preallocated.
     let during = Written::fill(&mut client, "during", 200, 60_000);
     load.wait_for_progress(100);
-    let full = cluster[2].log();
-    assert!(full.contains("this replica can't write"), "the full disk is not logged:\n{full}");
+    assert_contains(&cluster[2].log(), &["this replica can't write"]);
     cluster[2].wait_for_http("/readyz", "free up disk space");
     let serving = cluster[2].get("/servez");
     assert!(serving.starts_with("HTTP/1.1 200 "), "{serving}");
@@ -339,35 +318,29 @@ fn consensus_resumes_after_all_disks_were_full() {
     let directory = TempDir::new().unwrap();
     let mount = |n| Disk::mount_at(&directory.path().join(format!("n{n}")), 128);
     let Some(disks) = (0..3).map(mount).collect::<Option<Vec<_>>>() else { return };
-    let mut cluster = Cluster::start_with(directory, 3, |_, _| vec![]);
+    let mut cluster = Cluster::start_in(directory, 3, &[]);
     let resp_addrs = cluster.resp_addrs();
     let leader = |addr| {
         let ring = Client::new(addr).ring().ok()?;
-        let leader =
-            ring["members"].as_array()?.iter().find(|member| member["role"] == "leader")?;
+        let leader = members(&ring).iter().find(|member| member["role"] == "leader")?;
         (0..3).find(|n| leader["name"] == format!("n{n}"))
     };
     cluster.nodes().iter().for_each(Node::wait_for_voters);
-    let first = until(|| "there is no leader".to_owned(), || leader(resp_addrs[0]));
+    let first = until_some("there is no leader", || leader(resp_addrs[0]));
 
     let ballast: Vec<_> = disks.iter().map(Disk::fill).collect();
     let others: Vec<usize> = (0..3).filter(|n| *n != first).collect();
     let mut client = Client::new(resp_addrs[others[0]]);
-    until(
-        || "the disks do not fill up".to_owned(),
-        || {
-            let _ = client.put("large", &"x".repeat(100_000));
-            let is_full = |n: &usize| cluster[*n].log().contains("this replica can't write");
-            others.iter().all(is_full).then_some(())
-        },
-    );
+    until_true("the disks do not fill up", || {
+        let _ = client.put("large", &"x".repeat(100_000));
+        others.iter().all(|n| cluster[*n].log().contains("this replica can't write"))
+    });
     cluster[first].kill();
     others.iter().for_each(|n| cluster[*n].wait_for_log("layout consensus can't write"));
     ballast.iter().for_each(|ballast| std::fs::remove_file(ballast).unwrap());
-    until(
-        || "there is no new leader".to_owned(),
-        || leader(resp_addrs[others[0]]).filter(|leader| *leader != first),
-    );
+    until_some("there is no new leader", || {
+        leader(resp_addrs[others[0]]).filter(|leader| *leader != first)
+    });
     cluster.start_node(first);
     cluster.assert_healthy();
     drop((cluster, disks));
@@ -378,7 +351,7 @@ fn consensus_resumes_after_all_disks_were_full() {
 fn an_owner_with_a_full_disk_hands_over_its_entities() {
     let directory = TempDir::new().unwrap();
     let Some(disk) = Disk::mount_at(&directory.path().join("n2"), 128) else { return };
-    let mut cluster = Cluster::start_with(directory, 3, |_, _| vec![]);
+    let mut cluster = Cluster::start_in(directory, 3, &[]);
     let resp_addrs = cluster.resp_addrs();
     let mut added: Vec<Vec<(u64, String)>> = vec![vec![]; FEEDS as usize];
     let mut add = |bytes: usize, rounds: usize| {
@@ -398,8 +371,7 @@ fn an_owner_with_a_full_disk_hands_over_its_entities() {
     add(10, 2);
     let ballast = disk.fill();
     add(50_000, 10);
-    let full = cluster[2].log();
-    assert!(full.contains("can't write its logs"), "the full disk is not logged:\n{full}");
+    assert_contains(&cluster[2].log(), &["can't write its logs"]);
 
     std::fs::remove_file(ballast).unwrap();
     if cluster[2].is_running() {

@@ -27,10 +27,7 @@ fn histories(killed: &[usize], frozen: &[usize]) {
         }
         for &frozen in frozen {
             cluster[frozen].freeze();
-            let others: Vec<usize> = (0..5).filter(|n| *n != frozen).collect();
-            cluster.wait_for(&others);
-            let others: Vec<_> = others.iter().map(|n| resp_addrs[*n]).collect();
-            wait_until_readable(&others);
+            wait_until_readable(&cluster.wait_until_down(frozen));
             // Fewer calls, because each client soon picks the paused node and waits for its timeout.
             history.wait_for_calls(40);
             cluster[frozen].thaw();

@@ -13,7 +13,7 @@ use kvs::{Kvs, Retention};
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::{TIMEOUT, retry, until};
+use crate::{TIMEOUT, retry, until, until_some};
 
 const FEEDS: [&str; 2] = ["a", "b"];
 /// The number of writes before, during and after the outage.
@@ -125,16 +125,10 @@ fn replayed_states_equal_the_feeds_across_a_failover() {
             };
             let deadline = Instant::now() + 2 * TIMEOUT;
             while expected.get().map(own_feeds).as_ref() != Some(&reader.entries) {
-                assert!(
-                    Instant::now() < deadline,
-                    "{query}: {:?}, not {expected:?}",
-                    reader.entries
-                );
-                reader.read(
-                    nodes[(random.next_u64() % 3) as usize],
-                    query,
-                    2 + random.next_u64() % 20,
-                );
+                let found = &reader.entries;
+                assert!(Instant::now() < deadline, "{query}: {found:?}, not {expected:?}");
+                let node = nodes[(random.next_u64() % 3) as usize];
+                reader.read(node, query, 2 + random.next_u64() % 20);
             }
         })
     });
@@ -170,7 +164,7 @@ fn a_node_without_a_quorum_ends_its_streams() {
         let mut lines = BufReader::new(stream).lines();
         lines.next()?.ok()?.contains(" 200 ").then_some(lines)
     };
-    let lines = until(|| "the stream can't start".to_owned(), open);
+    let lines = until_some("the stream can't start", open);
     cluster[1].kill();
     cluster[2].kill();
     let keep_alives = lines.map(Result::unwrap).filter(|line| line == ": keep-alive");

@@ -4,10 +4,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use kvs_testkit::StopOnDrop;
+
 use crate::client::Client;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, start_together};
 use crate::load::Load;
-use crate::until;
+use crate::node::Node;
+use crate::{retry, until_true};
 
 /// The number of acknowledged writes to wait for between two faults.
 const WRITES_PER_STEP: u64 = 60;
@@ -24,16 +27,16 @@ fn killed_and_paused_nodes_lose_no_acknowledged_write() {
     cluster[1].start();
     load.wait_for_progress(WRITES_PER_STEP);
     cluster[0].kill();
-    cluster.wait_for(&[1, 2, 3, 4]);
+    cluster.wait_until_down(0);
     load.wait_for_progress(WRITES_PER_STEP);
     cluster.start_node(0);
 
     // Pause a node until all others have marked it down.
     for frozen in [3, 0] {
         cluster[frozen].freeze();
-        let others: Vec<usize> = (0..5).filter(|n| *n != frozen).collect();
-        cluster.wait_for(&others);
-        load.wait_for_progress(WRITES_PER_STEP);
+        cluster.wait_until_down(frozen);
+        // Fewer writes, because every fifth waits for its timeout at the paused node.
+        load.wait_for_progress(WRITES_PER_STEP / 2);
         cluster[frozen].thaw();
         cluster.wait_for_all();
         load.wait_for_progress(WRITES_PER_STEP);
@@ -50,15 +53,8 @@ fn all_nodes_may_die_at_once() {
     let load = Load::start(2, &cluster.resp_addrs());
     load.wait_for_progress(5 * WRITES_PER_STEP);
     let written = load.stop();
-    for node in cluster.nodes_mut() {
-        node.kill();
-    }
-    for node in cluster.nodes_mut() {
-        node.spawn();
-    }
-    for node in cluster.nodes_mut() {
-        node.wait_until_serving();
-    }
+    cluster.nodes_mut().iter_mut().for_each(Node::kill);
+    start_together(cluster.nodes_mut());
     written.assert_readable_on(&cluster.resp_addrs());
     cluster.assert_healthy();
     written.assert_readable_on(&cluster.resp_addrs());
@@ -121,12 +117,13 @@ fn max_latency_after_killing(cluster: &mut Cluster, victim: usize) -> Duration {
                 scope.spawn(move || latencies(*n, Client::new(addr), replies, stop))
             })
             .collect();
-        let are_running = || (replies.load(Ordering::Relaxed) > KEYS).then_some(());
-        until(|| "the clients get no replies".to_owned(), are_running);
+        // Stop the clients even if a wait panics.
+        let stop = StopOnDrop(&stop);
+        until_true("the clients get no replies", || replies.load(Ordering::Relaxed) > KEYS);
         cluster[victim].kill();
         let killed = Instant::now();
         cluster.wait_for(&others);
-        stop.store(true, Ordering::Relaxed);
+        drop(stop);
         let latencies = clients.into_iter().flat_map(|client| client.join().unwrap());
         latencies.filter(|(begun, _)| *begun >= killed).map(|(_, took)| took).max().unwrap()
     })
@@ -151,16 +148,9 @@ fn latencies(
         let key = format!("{name}-{}", n % KEYS);
         let begun = Instant::now();
         // A write that was in flight to the dead node has an unknown outcome, so retry it.
-        until(
-            || format!("{key} gets no reply"),
-            || {
-                if n % 2 == 0 {
-                    client.put(&key, "value").ok()
-                } else {
-                    client.get(&key).ok().map(drop)
-                }
-            },
-        );
+        retry(&format!("{key} gets no reply"), || {
+            if n % 2 == 0 { client.put(&key, "value") } else { client.get(&key).map(drop) }
+        });
         latencies.push((begun, begun.elapsed()));
         replies.fetch_add(1, Ordering::Relaxed);
     }

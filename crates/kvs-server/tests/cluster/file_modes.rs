@@ -8,8 +8,8 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use crate::node::Node;
-use crate::support::{exchange, stdout_of};
-use crate::until;
+use crate::support::stdout_of;
+use crate::until_some;
 
 fn mode(path: impl AsRef<Path>) -> u32 {
     fs::metadata(path).unwrap().permissions().mode() & 0o777
@@ -56,13 +56,12 @@ fn a_node_writes_private_files() {
     let flags =
         ["--buckets", "8", "--backup-every", "1s", "--backup-to", to, "--archive-dir", archive_dir];
     let node = Node::started_in(directory.path(), "n", &flags);
-    let upload = "PUT /v1/archives/old.zip HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\nContent-Length: 1\r\n\r\nz";
-    assert!(exchange(node.addresses().http, upload).starts_with("HTTP/1.1 201"));
+    assert!(node.request("PUT /v1/archives/old.zip", "", "z").starts_with("HTTP/1.1 201"));
     let first_backup = || {
         let mut files = fs::read_dir(&backups).ok()?.flatten().map(|file| file.path());
         files.find(|file| file.extension().is_some_and(|it| it == "zip"))
     };
-    let backup = until(|| "no backup".to_owned(), first_backup);
+    let backup = until_some("no backup", first_backup);
     assert_eq!([&node.data, &archives, &backups].map(mode), [0o700; 3]);
     assert_eq!([backup, archives.join("old.zip")].map(mode), [0o600; 2]);
     assert_eq!(mode(node.data.join("KVS")) & 0o007, 0);

@@ -43,17 +43,11 @@ pub(crate) struct History {
     records: Mutex<Vec<Record>>,
 }
 
-impl Default for History {
-    fn default() -> Self {
-        let (successes, stop, records) = Default::default();
-        Self { start: Instant::now(), successes, stop, records }
-    }
-}
-
 impl History {
     /// Records the operations of clients on these nodes while `scenario` runs.
     pub(crate) fn of(resp_addrs: &[SocketAddr], scenario: impl FnOnce(&Self)) -> Self {
-        let history = Self::default();
+        let (successes, stop, records) = Default::default();
+        let history = Self { start: Instant::now(), successes, stop, records };
         thread::scope(|scope| {
             for number in 0..CLIENTS {
                 let caller = Caller::new(number, resp_addrs, &history);
@@ -221,12 +215,8 @@ impl<'a> Caller<'a> {
         let name = COUNTERS[usize::from(self.random(2) == 0)];
         let request = cmd("INCR").arg(name).to_owned();
         let command = counter::Command::Add { by: 1 };
-        self.call(
-            name,
-            &request,
-            |sum: i64| sum,
-            |outcome| Call::Counter(Exchange { command, outcome }),
-        );
+        let call = |outcome| Call::Counter(Exchange { command, outcome });
+        self.call(name, &request, |sum: i64| sum, call);
     }
 
     fn register(&mut self, value: &str) {

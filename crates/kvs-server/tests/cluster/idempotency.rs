@@ -6,7 +6,7 @@ use redis::{Pipeline, RedisResult, Value, pipe};
 
 use crate::client::connect;
 use crate::cluster::Cluster;
-use crate::{retry, until};
+use crate::{retry, until_some};
 
 /// The number of hash tags, so that the keys are spread over several buckets.
 const GROUPS: usize = 8;
@@ -67,8 +67,5 @@ fn ids_survive_failovers_restarts_and_a_rebalance() {
     let mut other = pipe();
     other.cmd("FEED.ADD").arg("{0}feed").arg("card").arg("ID").arg("round 1");
     let is_refused = |error: &redis::RedisError| error.to_string().contains("already used");
-    until(
-        || "other arguments are not refused".to_owned(),
-        || send(newest, &other).err().filter(is_refused),
-    );
+    until_some("other arguments are not refused", || send(newest, &other).err().filter(is_refused));
 }

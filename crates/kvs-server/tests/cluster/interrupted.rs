@@ -7,20 +7,15 @@ use serde_json::Value;
 
 use crate::client::members;
 use crate::cluster::Cluster;
-use crate::history::{History, shown};
-use crate::load::{Load, Written};
+use crate::history::shown;
+use crate::load::Written;
 use crate::membership::assert_nothing_lost;
-use crate::{retry, until, until_contains};
+use crate::{retry, until, until_contains, until_some};
 
 #[test]
 fn removal_and_decommissioning_survive_a_cancel_and_crashes() {
     // With fewer buckets, a rebalance might move none to the node that is down.
-    let mut cluster = Cluster::start(5, &["--buckets", "64"]);
-    let resp_addrs = cluster.resp_addrs();
-    let load = Load::start(2, &resp_addrs);
-    load.wait_for_progress(200);
-    let history = History::of(&resp_addrs, |history| {
-        history.wait_for_progress();
+    assert_nothing_lost(Cluster::start(5, &["--buckets", "64"]), |cluster, load, _| {
         cluster[4].kill();
         drop(cluster.remove(4));
         // Retry, because the removal is refused while a remaining node has not confirmed that it has all data.
@@ -46,10 +41,7 @@ fn removal_and_decommissioning_survive_a_cancel_and_crashes() {
         let gone = cluster.remove(1);
         cluster.wait_for_rebalance();
         drop(gone);
-        load.wait_for_progress(100);
-        history.wait_for_progress();
     });
-    assert_nothing_lost(&mut cluster, load, &history);
 }
 
 /// Returns the one node of four that is not a voter.
@@ -64,13 +56,8 @@ fn learner(cluster: &Cluster) -> usize {
 
 #[test]
 fn an_interrupted_repair_resumes() {
-    let mut cluster = Cluster::start(4, &[]);
-    let resp_addrs = cluster.resp_addrs();
-    let load = Load::start(2, &resp_addrs);
-    load.wait_for_progress(200);
-    let history = History::of(&resp_addrs, |history| {
-        history.wait_for_progress();
-        let wiped = learner(&cluster);
+    assert_nothing_lost(Cluster::start(4, &[]), |cluster, _, _| {
+        let wiped = learner(cluster);
         // Buckets that these two nodes share have only one replica left, which is not enough for a repair.
         let away = if wiped == 1 { 2 } else { 1 };
         cluster[away].kill();
@@ -80,17 +67,13 @@ fn an_interrupted_repair_resumes() {
             cluster[wiped].start();
             let node = &cluster[wiped];
             node.wait_for_ring("the wiped node isn't being repaired", |ring| {
-                let me = members(ring).iter().find(|member| member["name"] == node.name.as_str());
-                me.is_some_and(|me| me["state"] == "recovering")
+                node.member(ring).is_some_and(|me| me["state"] == "recovering")
             });
             cluster[wiped].kill();
         }
         cluster[wiped].start();
         cluster.start_node(away);
-        load.wait_for_progress(100);
-        history.wait_for_progress();
     });
-    assert_nothing_lost(&mut cluster, load, &history);
 }
 
 /// More entries than a restore writes in one batch.
@@ -111,13 +94,13 @@ fn start_restore(cluster: &Cluster, file: &str, record: &str) -> Child {
         until(|| format!("{record} isn't loaded"), || client.get(record).ok().flatten());
         loader.try_wait().unwrap().is_none().then_some(loader)
     };
-    until(|| "every restore finishes too quickly".to_owned(), load)
+    until_some("every restore finishes too quickly", load)
 }
 
 #[test]
 fn an_interrupted_restore_can_be_repeated() {
     let mut cluster = Cluster::start(3, &["--buckets", "64"]);
-    let file = cluster.directory().join("all.zip").display().to_string();
+    let file = cluster.file("all.zip");
     let posts: Vec<_> = (1..=POSTS).map(|n| n.to_string()).collect();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {

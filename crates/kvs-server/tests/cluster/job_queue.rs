@@ -1,7 +1,6 @@
 //! A job queue and a lock in one database, while every node is killed in turn.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
@@ -9,9 +8,9 @@ use std::thread;
 use kvs_testkit::StopOnDrop;
 use redis::{Cmd, Connection, FromRedisValue, RedisResult, cmd};
 
-use crate::client::connect;
+use crate::client::Failover;
 use crate::cluster::Cluster;
-use crate::{retry, until, until_true};
+use crate::until_true;
 
 const ACQUIRE: &str =
     "redis.call('SET', KEYS[1], ARGV[1], 'NX') return redis.call('GET', KEYS[1]) == ARGV[1]";
@@ -20,31 +19,18 @@ const RELEASE: &str =
 /// Declares only one of its keys.
 const FINISH: &str = "redis.call('SADD', 'done', ARGV[1]) redis.call('LREM', KEYS[1], 0, ARGV[1])";
 
-/// A client that moves to the next node after an error.
-struct Client<'a> {
-    nodes: &'a [SocketAddr],
-    next: usize,
-    connection: Option<Connection>,
+/// Sends a command, which may fail only because of an outage.
+fn send<T: FromRedisValue>(command: &Cmd, connection: &mut Connection) -> RedisResult<T> {
+    command.query(connection).inspect_err(|error| {
+        assert!(matches!(error.code(), None | Some("UNAVAILABLE" | "UNKNOWN")), "{error}");
+    })
 }
 
-impl Client<'_> {
-    fn attempt<T: FromRedisValue>(&mut self, command: &Cmd) -> RedisResult<T> {
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => {
-                self.next = (self.next + 1) % self.nodes.len();
-                connect(self.nodes[self.next], 1)?
-            }
-        };
-        let reply = command.query(&mut connection).inspect_err(|error| {
-            assert!(matches!(error.code(), None | Some("UNAVAILABLE" | "UNKNOWN")), "{error}");
-        })?;
-        self.connection = Some(connection);
-        Ok(reply)
-    }
+struct Client<'a>(Failover<'a>);
 
+impl Client<'_> {
     fn retry<T: FromRedisValue>(&mut self, command: &Cmd) -> T {
-        retry("no node serves the database", || self.attempt(command))
+        self.0.retry(|connection| send(command, connection))
     }
 
     fn script<T: FromRedisValue>(&mut self, script: &str, key: &str, argument: &str) -> T {
@@ -55,8 +41,7 @@ impl Client<'_> {
     fn work(&mut self, holders: &AtomicUsize) -> Option<()> {
         let take = ["waiting", "active", "RIGHT", "LEFT", "0.05"];
         let job = self.retry::<Option<String>>(cmd("BLMOVE").arg(&take))?;
-        let acquired = || self.script::<bool>(ACQUIRE, "lock", &job).then_some(());
-        until(|| "the lock is never released".to_owned(), acquired);
+        until_true("the lock is never released", || self.script(ACQUIRE, "lock", &job));
         assert_eq!(holders.fetch_add(1, SeqCst), 0, "the lock has two holders");
         self.script::<()>(FINISH, "active", &job);
         holders.fetch_sub(1, SeqCst);
@@ -69,13 +54,13 @@ impl Client<'_> {
 fn every_acknowledged_job_is_done_and_no_lock_has_two_holders() {
     let mut cluster = Cluster::start(3, &[]);
     let nodes = cluster.resp_addrs();
-    let client = |next| Client { nodes: &nodes, next, connection: None };
+    let client = |first| Client(Failover::new(&nodes, 1, first));
     let (holders, finished) = (AtomicUsize::new(0), AtomicUsize::new(0));
     let is_stopped = AtomicBool::new(false);
     let run = |n: usize| {
         let (mut client, mut acknowledged) = (client(n), Vec::new());
         for job in (n..).step_by(nodes.len()).take_while(|_| !is_stopped.load(SeqCst)) {
-            if client.attempt::<()>(cmd("LPUSH").arg("waiting").arg(job)).is_ok() {
+            if client.0.attempt(|it| send::<()>(cmd("LPUSH").arg("waiting").arg(job), it)).is_ok() {
                 acknowledged.push(job);
             }
             finished.fetch_add(usize::from(client.work(&holders).is_some()), SeqCst);

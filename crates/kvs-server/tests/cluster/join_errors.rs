@@ -1,7 +1,5 @@
 //! Nodes that must not join. Each reports why, and the cluster is unaffected.
 
-use tempfile::TempDir;
-
 use crate::cluster::Cluster;
 use crate::load::Written;
 use crate::node::Node;
@@ -35,17 +33,12 @@ fn assert_logs(node: &mut Node, expected: &str) {
     }
 }
 
-fn secured(directory: TempDir, count: usize) -> (Cluster, String) {
-    let key = write(directory.path(), "key", "the key of this cluster\n");
-    let flags = vec![KEY.to_owned(), key.clone(), "--cluster-name".to_owned(), "league".to_owned()];
-    (Cluster::start_with(directory, count, |_, _| flags.clone()), key)
-}
-
 #[test]
 fn nodes_with_the_wrong_key_or_cluster_name_do_not_join() {
-    let (mut cluster, key) = secured(TempDir::new().unwrap(), 3);
-    let other = write(cluster.directory(), "other", "the key of another cluster\n");
     let league = ["--cluster-name", "league"];
+    let mut cluster = Cluster::start_with_key(&league);
+    let key = cluster.file("key");
+    let other = write(cluster.directory(), "other", "the key of another cluster\n");
 
     let mut keyless = cluster.new_member("keyless", &league);
     assert_logs(&mut keyless, "handshake");

@@ -1,13 +1,12 @@
 //! What counts as latency in the metrics and in `INFO commandstats`.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
 use std::time::Instant;
 
 use redis::cmd;
 
 use crate::node::Node;
-use crate::until;
+use crate::raw::Raw;
+use crate::{until, until_contains};
 
 /// Returns the number that follows `label` in `text`.
 fn number_after(text: &str, label: &str) -> Option<f64> {
@@ -27,15 +26,10 @@ fn blocked_time_is_no_latency() {
     let mut info = |section| client.send::<String>(cmd("INFO").arg(section)).unwrap();
 
     // `LLEN` starts only after the pop.
-    let requests = ["BLPOP a 0\r\nLLEN a\r\n", "BZPOPMIN c 0\r\n", "XREAD BLOCK 0 STREAMS d $\r\n"];
+    let requests = ["BLPOP a 0\r\nLLEN a", "BZPOPMIN c 0", "XREAD BLOCK 0 STREAMS d $"];
     let started = Instant::now();
-    let workers = requests.map(|request| {
-        let mut worker = TcpStream::connect(node.addresses().resp).unwrap();
-        worker.write_all(request.as_bytes()).unwrap();
-        worker
-    });
-    let all_are_blocked = || info("clients").contains("blocked_clients:3").then_some(());
-    until(|| "the workers don't block".to_owned(), all_are_blocked);
+    let mut workers = requests.map(|request| Raw::send(node.addresses().resp, request));
+    until_contains("blocked_clients:3", || info("clients"));
     let blocked_since = Instant::now();
     // This command blocks for its whole timeout.
     let mut writer = node.client();
@@ -45,8 +39,8 @@ fn blocked_time_is_no_latency() {
         let (name, arguments) = wake.split_once(' ').unwrap();
         writer.send::<()>(cmd(name).arg(arguments.split(' ').collect::<Vec<_>>())).unwrap();
     }
-    for (worker, last_line) in workers.iter().zip([":0", "one", "field"]) {
-        assert!(BufReader::new(worker).lines().any(|line| line.unwrap() == last_line));
+    for (worker, last_line) in workers.iter_mut().zip([":0", "one", "field"]) {
+        worker.skip_through(last_line);
     }
     let unblocked = (started.elapsed() - blocked).as_secs_f64();
 
@@ -63,8 +57,8 @@ fn blocked_time_is_no_latency() {
 #[test]
 fn an_event_stream_is_timed_only_until_it_starts() {
     let node = Node::started(&["--buckets", "8"]);
-    let mut stream = TcpStream::connect(node.addresses().http).unwrap();
-    stream.write_all(b"GET /v1/events?feed=idle HTTP/1.1\r\nHost: kvs\r\n\r\n").unwrap();
+    let request = "GET /v1/events?feed=idle HTTP/1.1\r\nHost: kvs\r\n";
+    let _stream = Raw::send(node.addresses().http, request);
     let series =
         r#"kvs_http_request_duration_seconds_count{method="get",route="/v1/events",status="200"}"#;
     assert_eq!(metric(&node, series), 1.0);

@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use kvs_testkit::{Need, skip};
-use tempfile::{NamedTempFile, TempDir};
 
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::support::write;
-use crate::until;
+use crate::script::Script;
+use crate::support::stdout_of;
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/libraries");
 
@@ -24,16 +23,10 @@ pub(crate) fn libraries() -> Option<PathBuf> {
     libraries.map(PathBuf::from)
 }
 
-/// Starts a node with the password `secret`.
-fn node(directory: &Path) -> Node {
-    Node::started_in(directory, "n", &["--password-file", &write(directory, "password", "secret")])
-}
-
 #[test]
 fn programs_of_other_languages_run_unchanged() {
     let Some(libraries) = libraries() else { return };
-    let directory = TempDir::new().unwrap();
-    let node = node(directory.path());
+    let node = Node::with_password();
     let url = format!("redis://:secret@{}", node.addresses().resp);
     assert_eq!(run_all(Path::new(PROGRAMS), &libraries, &[url]), 9);
 }
@@ -50,29 +43,25 @@ fn job_queues_and_locks_run_unchanged_in_a_database_of_three_nodes() {
 #[test]
 fn a_client_generated_from_the_openapi_document_works() {
     let Some(libraries) = libraries() else { return };
-    let directory = TempDir::new().unwrap();
-    let node = node(directory.path());
+    let node = Node::with_password();
     let url = format!("http://{}", node.addresses().http);
     let program = Path::new(PROGRAMS).join("http/generated-client.py");
     let mut command = command(&program, &libraries).unwrap();
-    run(command.env("KVS_URL", url).env("KVS_PASSWORD", "secret"), &program);
+    Script::start(command.env("KVS_URL", url).env("KVS_PASSWORD", "secret")).finish();
 }
 
 #[test]
 #[ignore = "takes a minute: cargo xtask test --thorough"]
 fn schemathesis_finds_no_mismatch_with_the_openapi_document() {
     let Some(libraries) = libraries() else { return };
-    let directory = TempDir::new().unwrap();
-    let node = node(directory.path());
+    let node = Node::with_password();
     let document = format!("http://{}/v1/openapi.json", node.addresses().http);
     let output = Command::new(libraries.join("bin/schemathesis"))
         .args(["--config-file", &format!("{PROGRAMS}/http/schemathesis.toml")])
         .args(["run", &document, "--header", "Authorization: Bearer secret"])
-        .current_dir(directory.path())
-        .output()
-        .unwrap();
-    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
-    assert!(output.status.success(), "{stdout}{stderr}");
+        .current_dir(node.directory())
+        .output();
+    stdout_of(output.unwrap());
 }
 
 /// Runs each program in `directory` against one of `urls`, and returns how many there are.
@@ -81,20 +70,11 @@ fn run_all(directory: &Path, libraries: &Path, urls: &[String]) -> usize {
     let commands = files.filter_map(|program| Some((command(&program, libraries)?, program)));
     let mut count = 0;
     for ((mut command, program), url) in commands.zip(urls.iter().cycle()) {
-        run(command.env("REDIS_URL", url), &program);
+        eprintln!("running {}", program.display());
+        Script::start(command.env("REDIS_URL", url)).finish();
         count += 1;
     }
     count
-}
-
-/// Runs `program`, and shows its output if it fails.
-fn run(command: &mut Command, program: &Path) {
-    let output = NamedTempFile::new().unwrap();
-    let file = output.reopen().unwrap();
-    let mut child = command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
-    let shown = || format!("{}:\n{}", program.display(), fs::read_to_string(&output).unwrap());
-    let status = until(shown, || child.try_wait().unwrap());
-    assert!(status.success(), "{}", shown());
 }
 
 /// Returns the command that runs a Python or JavaScript program with the installed libraries, or `None` for other

@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::browser::{Script, browser};
+use crate::browser::browser;
 use crate::cluster::Cluster;
 use crate::retry;
+use crate::script::Script;
 use crate::support::{kvs_command, stdout_of, write};
 
 #[derive(Serialize, Deserialize)]
@@ -33,7 +34,7 @@ fn the_page_shows_a_season_until_its_final_table() {
     let line: Value = serde_json::from_str(&line).unwrap();
     assert_eq!(line["replaying"], "English Premier League 2015/16");
     program.env("PAGE", line["page"].as_str().unwrap());
-    Script::start(program, directory.path()).finish();
+    Script::start(&mut program).finish();
 }
 
 #[test]
@@ -62,7 +63,7 @@ fn a_copy_of_the_page_resumes_at_another_node() {
     put("edited", None);
     put("removed", None);
     score("Ants");
-    let mut script = Script::start(program, directory.path());
+    let mut script = Script::start(&mut program);
     script.wait_for("streaming");
     cluster[0].kill();
     put("edited", Some((2, 2)));

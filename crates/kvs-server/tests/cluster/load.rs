@@ -111,18 +111,15 @@ fn write(
         let value = format!("{number:0100}");
         let written_now = (!deletes).then(|| value.clone());
         let expected = written.0.entry(key.clone()).or_default();
-        until(
-            || format!("{key} can't be written"),
-            || {
-                let at = usize::try_from(below(clients.len() as u64)).unwrap();
-                let client = &mut clients[at];
-                let answer = if deletes { client.delete(&key) } else { client.put(&key, &value) };
-                if answer.is_err() && !expected.unanswered.contains(&written_now) {
-                    expected.unanswered.push(written_now.clone());
-                }
-                answer.ok()
-            },
-        );
+        retry(&format!("{key} can't be written"), || {
+            let at = usize::try_from(below(clients.len() as u64)).unwrap();
+            let client = &mut clients[at];
+            let reply = if deletes { client.delete(&key) } else { client.put(&key, &value) };
+            if reply.is_err() && !expected.unanswered.contains(&written_now) {
+                expected.unanswered.push(written_now.clone());
+            }
+            reply
+        });
         expected.acknowledged = written_now;
         acknowledged.fetch_add(1, Ordering::Relaxed);
         thread::sleep(PAUSE);
@@ -138,14 +135,10 @@ impl Written {
 
     /// Writes `count` keys with values of `bytes` bytes.
     pub(crate) fn fill(client: &mut Client, prefix: &str, count: u64, bytes: usize) -> Self {
-        let value = |n: u64| Some(format!("{n:0bytes$}"));
-        let written: BTreeMap<_, Expected> =
-            (0..count).map(|n| (format!("{prefix}-{n}"), value(n).into())).collect();
-        for (key, expected) in &written {
-            let value = expected.acknowledged.as_deref().unwrap();
+        let written = (0..count).map(|n| (format!("{prefix}-{n}"), format!("{n:0bytes$}")));
+        Self::of(written.inspect(|(key, value)| {
             retry(&format!("{key} can't be written"), || client.put(key, value));
-        }
-        Self(written)
+        }))
     }
 
     /// Merges in newer writes.
@@ -158,19 +151,17 @@ impl Written {
     #[track_caller]
     pub(crate) fn assert_readable_on(&self, resp_addrs: &[SocketAddr]) {
         assert!(!self.0.is_empty());
+        let verify = |addr: SocketAddr| {
+            let mut client = Client::new(addr);
+            for (key, expected) in &self.0 {
+                let found = retry(&format!("{key} can't be read"), || client.get(key));
+                let last = &expected.acknowledged;
+                assert!(expected.allows(&found), "{key} at {addr}: {found:?}, not {last:?}");
+            }
+        };
         thread::scope(|scope| {
-            for addr in resp_addrs {
-                scope.spawn(move || {
-                    let mut client = Client::new(*addr);
-                    for (key, expected) in &self.0 {
-                        let found = retry(&format!("{key} can't be read"), || client.get(key));
-                        let last = &expected.acknowledged;
-                        assert!(
-                            expected.allows(&found),
-                            "{key} at {addr}: {found:?}, not {last:?}"
-                        );
-                    }
-                });
+            for &addr in resp_addrs {
+                scope.spawn(move || verify(addr));
             }
         });
     }

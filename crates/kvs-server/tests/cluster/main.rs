@@ -63,6 +63,7 @@ mod reload;
 mod reply_memory;
 mod restore;
 mod scheduled_backups;
+mod script;
 #[cfg(feature = "search")]
 mod search;
 mod seaweedfs;
@@ -76,5 +77,7 @@ mod users;
 mod voters_lost;
 mod watch;
 
-use kvs_testkit::blocking::{PERIOD, TIMEOUT, retry, until, until_contains, until_true};
+use kvs_testkit::blocking::{
+    PERIOD, TIMEOUT, retry, until, until_contains, until_some, until_true,
+};
 use support::{node, raw};

@@ -1,15 +1,15 @@
 //! Malformed, truncated, oversized and slow input on every port, while well-behaved clients write.
 
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
-use tempfile::TempDir;
+use redis::cmd;
 
+use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::load::Load;
 use crate::node::Addresses;
-use crate::support::write;
 
 /// The memory growth that this input may cause.
 #[cfg(target_os = "linux")]
@@ -30,10 +30,7 @@ fn malformed_input_does_not_affect_other_clients() {
 
 #[test]
 fn malformed_input_does_not_affect_a_cluster_with_a_key() {
-    let directory = TempDir::new().unwrap();
-    let key = write(directory.path(), "key", "the key of this cluster\n");
-    let flags = vec!["--cluster-key-file".to_owned(), key];
-    send_malformed_input(Cluster::start_with(directory, 3, |_, _| flags.clone()));
+    send_malformed_input(Cluster::start_with_key(&[]));
 }
 
 fn send_malformed_input(mut cluster: Cluster) {
@@ -146,14 +143,7 @@ impl BadClients {
 
 /// Opens connections that request large replies and never read them.
 fn request_without_reading(bad_clients: &mut BadClients, port: SocketAddr) {
-    let value = vec![b'v'; 64 << 10];
-    let mut stream = TcpStream::connect(port).unwrap();
-    stream.set_read_timeout(Some(crate::TIMEOUT)).unwrap();
-    write!(stream, "*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n${}\r\n", value.len()).unwrap();
-    stream.write_all(&value).unwrap();
-    stream.write_all(b"\r\n").unwrap();
-    let mut answer = [0; 5];
-    stream.read_exact(&mut answer).unwrap();
+    Client::new(port).retry::<()>(cmd("SET").arg("large").arg(vec![b'v'; 64 << 10]));
     for _ in 0..NON_READERS {
         bad_clients.send(port, &b"*2\r\n$3\r\nGET\r\n$5\r\nlarge\r\n".repeat(1_000));
     }

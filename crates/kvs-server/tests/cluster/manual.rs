@@ -3,15 +3,15 @@
 //! Every command must succeed, and every `curl` must get status 2xx. A comment after a command can state its
 //! result: in `HTTP.md` the status, and on the task pages text that `kvs` or `curl` prints.
 
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
 use crate::node::{Node, own_address};
-use crate::until;
+use crate::script::Script;
 
 const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
 
@@ -67,10 +67,8 @@ fn task_pages() -> Vec<String> {
 
 /// Runs task pages in one shell, on a new practice cluster.
 fn run_tasks(pages: Vec<String>) {
-    let check = |command: &str, comment: &str| match ["kvs ", "curl "]
-        .iter()
-        .any(|it| command.starts_with(it))
-    {
+    let is_checked = |command: &str| command.starts_with("kvs ") || command.starts_with("curl ");
+    let check = |command: &str, comment: &str| match is_checked(command) {
         true => format!("{command} | prints \"{comment}\""),
         false => command.to_owned(),
     };
@@ -95,34 +93,22 @@ fn script(page: &str, check: impl Fn(&str, &str) -> String) -> String {
 /// Runs `script` in an empty directory, with the `kvs` of this build.
 fn run(script: &str) {
     let directory = TempDir::new().unwrap();
-    let log = directory.path().join("output");
-    let output = File::create(&log).unwrap();
     let binaries = Path::new(env!("CARGO_BIN_EXE_kvs")).parent().unwrap();
     let mut bash = Command::new("bash");
     bash.args(["-c", &format!("{PRELUDE}{script}")]).current_dir(&directory).process_group(0);
     bash.env_clear()
         .env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()));
-    bash.stdin(Stdio::null()).stdout(output.try_clone().unwrap()).stderr(output);
-    let mut shell = ProcessGroup(bash.spawn().unwrap());
-    let shown = || String::from_utf8_lossy(&fs::read(&log).unwrap()).into_owned();
-    // A page has many steps, so the timeout starts again whenever it prints something.
-    let (mut status, mut printed) = (None, 0);
-    while status.is_none() {
-        (status, printed) = until(shown, || {
-            let now = (shell.0.try_wait().unwrap(), fs::metadata(&log).unwrap().len());
-            (now != (None, printed)).then_some(now)
-        });
-    }
-    assert!(status.unwrap().success(), "{}", shown());
+    let shell = Script::start(bash.stdin(Stdio::null()));
+    let _nodes = ProcessGroup(shell.process.id());
+    shell.finish();
 }
 
-/// A process group, which is killed on drop.
-struct ProcessGroup(Child);
+/// The id of a process group, which is killed on drop.
+struct ProcessGroup(u32);
 
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
         // The processes may already have exited.
-        let _ = Command::new("kill").args(["-KILL", "--", &format!("-{}", self.0.id())]).output();
-        let _ = self.0.wait();
+        let _ = Command::new("kill").args(["-KILL", "--", &format!("-{}", self.0)]).output();
     }
 }

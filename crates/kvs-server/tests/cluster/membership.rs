@@ -6,8 +6,21 @@ use crate::load::Load;
 use crate::retry;
 use crate::support::assert_fails;
 
-/// Asserts that every node returns all acknowledged writes, and that the history is linearizable.
-pub(crate) fn assert_nothing_lost(cluster: &mut Cluster, load: Load, history: &History) {
+/// Runs `scenario` under load. Then asserts that every node returns all acknowledged writes, and that the history is
+/// linearizable.
+pub(crate) fn assert_nothing_lost(
+    mut cluster: Cluster,
+    scenario: impl FnOnce(&mut Cluster, &Load, &History),
+) {
+    let resp_addrs = cluster.resp_addrs();
+    let load = Load::start(2, &resp_addrs);
+    load.wait_for_progress(200);
+    let history = History::of(&resp_addrs, |history| {
+        history.wait_for_progress();
+        scenario(&mut cluster, &load, history);
+        load.wait_for_progress(100);
+        history.wait_for_progress();
+    });
     let written = load.stop();
     written.assert_readable_on(&cluster.resp_addrs());
     wait_until_readable(&cluster.resp_addrs());
@@ -18,12 +31,7 @@ pub(crate) fn assert_nothing_lost(cluster: &mut Cluster, load: Load, history: &H
 
 #[test]
 fn three_nodes_become_five_and_then_four() {
-    let mut cluster = Cluster::start(3, &[]);
-    let resp_addrs = cluster.resp_addrs();
-    let load = Load::start(2, &resp_addrs);
-    load.wait_for_progress(200);
-    let history = History::of(&resp_addrs, |history| {
-        history.wait_for_progress();
+    assert_nothing_lost(Cluster::start(3, &[]), |cluster, load, history| {
         for name in ["n3", "n4"] {
             cluster.join(name);
         }
@@ -42,10 +50,7 @@ fn three_nodes_become_five_and_then_four() {
         let gone = cluster.remove(1);
         cluster.wait_for_rebalance();
         drop(gone);
-        load.wait_for_progress(100);
-        history.wait_for_progress();
     });
-    assert_nothing_lost(&mut cluster, load, &history);
 }
 
 #[test]

@@ -2,9 +2,6 @@
 
 use std::net::TcpStream;
 
-use tempfile::TempDir;
-
-use crate::client::Client;
 use crate::node::Node;
 
 const CLIENTS: usize = 300;
@@ -15,12 +12,11 @@ const RECORDS: usize = 150;
 #[test]
 fn connections_leave_file_descriptors_for_the_store() {
     for limit in ["-S -n 256", "-n 256"] {
-        let directory = TempDir::new().unwrap();
-        let mut node = Node::new(directory.path(), "n", &[]);
+        let mut node = Node::temporary(&[]);
         node.open_files = Some(limit);
         node.start();
         let addr = node.addresses().resp;
-        let mut client = Client::new(addr);
+        let mut client = node.client();
         client.put("first", "value").unwrap();
         // The node may reject the last ones.
         let idle: Vec<_> = (0..CLIENTS).map(|_| TcpStream::connect(addr).unwrap()).collect();

@@ -33,11 +33,8 @@ fn histories(
         history.wait_for_progress();
         // Isolate one node until all others have noticed.
         for &isolated in isolated {
-            let others = all_but(isolated);
-            links.partition(&[isolated], &others);
-            cluster.wait_for(&others);
-            let others: Vec<_> = others.iter().map(|n| resp_addrs[*n]).collect();
-            wait_until_readable(&others);
+            links.partition(&[isolated], &all_but(isolated));
+            wait_until_readable(&cluster.wait_until_down(isolated));
             history.wait_for_calls(CALLS_PER_PARTITION);
             links.heal();
             history.wait_for_progress();
@@ -96,7 +93,7 @@ fn partitions_lose_no_acknowledged_write() {
     load.wait_for_progress(WRITES_PER_STEP);
     for isolated in [0, 3] {
         links.partition(&[isolated], &all_but(isolated));
-        cluster.wait_for(&all_but(isolated));
+        cluster.wait_until_down(isolated);
         load.wait_for_progress(WRITES_PER_STEP);
         links.heal();
         load.wait_for_progress(WRITES_PER_STEP);

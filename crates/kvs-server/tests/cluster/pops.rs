@@ -11,7 +11,7 @@ use crate::client::connect;
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::raw::Raw;
-use crate::{retry, until, until_contains};
+use crate::{retry, until, until_contains, until_true};
 
 const QUEUES: usize = 16;
 const JOBS: usize = 100;
@@ -45,8 +45,7 @@ fn pops_neither_lose_nor_repeat_members_when_the_owner_is_killed() {
     thread::scope(|scope| {
         let workers = (0..QUEUES).map(|queue| scope.spawn(move || drain(address, queue, progress)));
         let workers: Vec<_> = workers.collect();
-        let has_started = || (progress.load(Ordering::Relaxed) > JOBS).then_some(());
-        until(|| "the workers don't start".to_owned(), has_started);
+        until_true("the workers don't start", || progress.load(Ordering::Relaxed) > JOBS);
         cluster[1].kill();
         for worker in workers {
             assert_eq!(worker.join().unwrap(), Vec::from_iter(0..JOBS));
@@ -105,10 +104,7 @@ fn a_closed_connection_takes_nothing_and_a_half_closed_one_gets_its_items() {
         let [fill, read] = fill_and_read(kind);
         let [closed, half] = ["closed", "half"].map(|name| format!("{name}{n}"));
         for key in [&closed, &half] {
-            until(
-                || node.log(),
-                || Raw::ask(address, &on(key, fill)).ends_with(":3\r\n").then_some(()),
-            );
+            until_contains(":3\r\n", || Raw::ask(address, &on(key, fill)));
         }
         cases.push((pop, read, Raw::ask(address, &on(&closed, read)), closed, half));
     }
@@ -118,7 +114,7 @@ fn a_closed_connection_takes_nothing_and_a_half_closed_one_gets_its_items() {
         let (hello, pop) =
             pop.strip_prefix("HELLO 3\r\n").map_or(("", pop), |pop| ("HELLO 3\r\n", pop));
         let mut raw = Raw::send(address, &format!("{hello}SELECT 1\r\nPING"));
-        while raw.line() != "+PONG\r\n" {}
+        raw.skip_through("+PONG");
         (raw, pop.replace(" K", &format!(" {key}")))
     };
     let leaving = Vec::from_iter(cases.iter().map(|(pop, _, _, closed, _)| prepare(closed, pop)));
@@ -138,10 +134,8 @@ fn a_closed_connection_takes_nothing_and_a_half_closed_one_gets_its_items() {
     node.thaw();
     for (raw, (pop, ..)) in staying.into_iter().zip(&cases) {
         let replies = raw.rest();
-        assert!(
-            ["\na\r", "\nb\r", "\nc\r"].iter().any(|it| replies.contains(it)),
-            "{pop}: {replies}"
-        );
+        let has_item = ["\na\r", "\nb\r", "\nc\r"].iter().any(|it| replies.contains(it));
+        assert!(has_item, "{pop}: {replies}");
     }
     until_contains("connected_clients:1\r\n", || Raw::ask(address, "INFO clients"));
     for (pop, read, before, closed, half) in &cases {
@@ -168,7 +162,7 @@ fn workers_that_time_out_while_the_cluster_hangs_take_nothing() {
         assert_eq!(worker.line(), "+OK\r\n");
     }
     let mut transaction = Raw::send(address, "SELECT 1\r\nMULTI\r\nRPOP list\r\nEXEC");
-    while transaction.line() != "+QUEUED\r\n" {}
+    transaction.skip_through("+QUEUED");
     workers[0].wait(Duration::from_millis(1_500));
     workers.iter().chain([&transaction]).for_each(Raw::half_close);
     cluster.nodes()[1..].iter().for_each(Node::thaw);

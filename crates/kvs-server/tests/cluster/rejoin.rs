@@ -1,12 +1,13 @@
 //! Nodes that restart with an empty or stale data directory.
 
 use std::fs;
-use std::path::Path;
+
+use kvs_testkit::copy_directory;
 
 use crate::client::members;
 use crate::cluster::Cluster;
 use crate::load::{Load, Written};
-use crate::until;
+use crate::until_contains;
 
 #[test]
 fn wiped_nodes_rejoin_without_data_loss() {
@@ -18,7 +19,8 @@ fn wiped_nodes_rejoin_without_data_loss() {
     let join = others.iter().flat_map(|other| ["--join".to_owned(), other.to_string()]);
     cluster[0].flags.extend(join);
     for victim in [3, 0, 3] {
-        let old = id_of(&cluster, victim);
+        let ring = cluster[victim].client().ring().unwrap();
+        let old = cluster[victim].member(&ring).unwrap()["id"].as_str().unwrap();
         cluster[victim].kill();
         cluster[victim].wipe();
         load.wait_for_progress(100);
@@ -27,7 +29,7 @@ fn wiped_nodes_rejoin_without_data_loss() {
         for node in cluster.nodes() {
             node.wait_for_ring(&format!("{} remembers the old node {old}", node.name), |ring| {
                 let is_current =
-                    |it: &serde_json::Value| it["id"] != old.as_str() && it["role"] != "learner";
+                    |it: &serde_json::Value| it["id"] != old && it["role"] != "learner";
                 members(ring).len() == 5 && members(ring).iter().all(is_current)
             });
         }
@@ -38,20 +40,9 @@ fn wiped_nodes_rejoin_without_data_loss() {
     // The data doesn't depend on the nodes that were never wiped.
     for away in [1, 2] {
         cluster[away].kill();
-        let up: Vec<usize> = (0..5).filter(|n| *n != away).collect();
-        cluster.wait_for(&up);
-        let resp_addrs: Vec<_> = up.iter().map(|n| cluster[*n].addresses().resp).collect();
-        written.assert_readable_on(&resp_addrs);
+        written.assert_readable_on(&cluster.wait_until_down(away));
         cluster.start_node(away);
     }
-}
-
-/// Returns a node's id.
-fn id_of(cluster: &Cluster, n: usize) -> String {
-    let node = &cluster[n];
-    let ring = node.client().ring().unwrap();
-    let member = members(&ring).iter().find(|member| member["name"] == node.name.as_str()).unwrap();
-    member["id"].as_str().unwrap().to_owned()
 }
 
 /// A wiped node without `--join` bootstraps a new cluster. Its former cluster must not accept it as a member.
@@ -98,27 +89,12 @@ fn a_stale_data_directory_is_detected() {
     cluster[2].spawn();
     let load = Load::start(1, &cluster.resp_addrs()[..2]);
     let mut client = cluster[0].client();
-    until(
-        || format!("the stale directory is not detected:\n{}", cluster[2].log()),
-        || {
-            // Reads and writes show the node the versions that its peers have.
-            let _ = (0..20).map(|n| client.get(&format!("same-{n}"))).collect::<Vec<_>>();
-            cluster[2].log().contains("is a stale copy").then_some(())
-        },
-    );
+    until_contains("is a stale copy", || {
+        // Reads and writes show the node the versions that its peers have.
+        (0..20).for_each(|n| drop(client.get(&format!("same-{n}"))));
+        cluster[2].log()
+    });
     load.wait_for_progress(100);
     let written = load.stop().and(before).and(since);
     written.assert_readable_on(&cluster.resp_addrs()[..2]);
-}
-
-fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let (from, name) = entry.map(|entry| (entry.path(), entry.file_name())).unwrap();
-        if from.is_dir() {
-            copy_directory(&from, &to.join(name));
-        } else {
-            fs::copy(&from, to.join(name)).unwrap();
-        }
-    }
 }

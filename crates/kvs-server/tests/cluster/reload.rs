@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::support::{exchange, kvs_command, stdout_of, write};
+use crate::support::{kvs_command, stdout_of, write};
 use crate::{retry, until_contains, until_true};
 
 /// Sends SIGHUP, and returns what the node logs until the reload has finished.
@@ -72,9 +72,8 @@ fn the_cluster_key_is_rotated_without_a_failed_request() {
             }
         };
         assert!(step(0, new, Some(old)).contains("doesn't accept the key"));
-        assert!(
-            step(0, old, Some("short")).contains("--alt-cluster-key-file: a cluster key has 5")
-        );
+        let log = step(0, old, Some("short"));
+        assert!(log.contains("--alt-cluster-key-file: a cluster key has 5"), "{log}");
         assert_eq!(fingerprints(&cluster[0]), before);
         everywhere(old, Some(new));
         assert!(step(0, new, None).contains("still sends with the key"));
@@ -94,22 +93,15 @@ fn the_cluster_key_is_rotated_without_a_failed_request() {
 
 #[test]
 fn each_file_is_reloaded_or_kept_separately() {
-    let directory = TempDir::new().unwrap();
-    let file = |name: &str, content: &str| write(directory.path(), name, content);
-    let (password, reader) = (file("password", "first"), file("reader", "first reader"));
-    let (token_key, config) = (file("token.key", &"a".repeat(32)), file("kvs.toml", ""));
-    let mut node = Node::new(directory.path(), "n", &["--config", &config]);
-    for (flag, path) in [
-        ("--password-file", &password),
-        ("--read-password-file", &reader),
-        ("--token-key-file", &token_key),
-    ] {
-        node.flags.extend([flag.to_owned(), path.clone()]);
-    }
+    let mut node = Node::temporary(&[]);
+    node.add_file("--config", "kvs.toml", "");
+    let password = node.add_file("--password-file", "password", "first");
+    node.add_file("--read-password-file", "reader", "first reader");
+    let token_key = node.add_file("--token-key-file", "token.key", &"a".repeat(32));
     node.start();
+    let file = |name: &str, content: &str| write(node.directory(), name, content);
     let get = |path: &str, secret: &str| {
-        let head = format!("Host: kvs\r\nAuthorization: Bearer {secret}\r\nConnection: close");
-        exchange(node.addresses().http, &format!("GET {path} HTTP/1.1\r\n{head}\r\n\r\n"))
+        node.request(&format!("GET {path}"), &format!("Authorization: Bearer {secret}\r\n"), "")
     };
     let is_accepted = |secret: &str| !get("/v1/feeds/goals", secret).starts_with("HTTP/1.1 401");
     let issue = ["token", "--key-file", &token_key, "--prefix", "goals"];

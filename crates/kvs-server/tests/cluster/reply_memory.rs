@@ -2,6 +2,7 @@
 
 use redis::{Cmd, Connection, RedisResult, Value, cmd};
 
+use crate::client::connect;
 use crate::node::Node;
 use crate::retry;
 
@@ -21,13 +22,13 @@ fn send(connection: &mut Connection, request: &Cmd) -> RedisResult<Value> {
 #[test]
 fn no_reply_takes_a_node_far_past_its_budget() {
     let node = Node::started(&["--memory", &format!("{BUDGET_MIB}MiB")]);
-    let url = format!("redis://{}", node.addresses().resp);
-    let connection = &mut redis::Client::open(url).unwrap().get_connection().unwrap();
+    let connection = &mut connect(node.addresses().resp, 0).unwrap();
     let large = vec![b'v'; 4 << 20];
     retry("no writes", || send(connection, cmd("SET").arg("s").arg(&large)));
     retry("no writes", || send(connection, cmd("HSET").arg("h").arg("f").arg(&large)));
     let assert_peak = |what: &str| {
-        assert!(node.peak_memory_mib() < 2 * BUDGET_MIB, "{what}: {} MiB", node.peak_memory_mib());
+        let peak = node.status_mib("VmHWM:");
+        assert!(peak < 2 * BUDGET_MIB, "{what}: {peak} MiB");
     };
 
     let script = "return redis.call('HRANDFIELD', 'h', -150, 'WITHVALUES')";

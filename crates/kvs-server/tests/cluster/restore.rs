@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{scope, sleep};
 use std::time::Duration;
 
+use kvs_testkit::Process;
 use redis::{Value, cmd};
 
 use crate::client::{Client, members};
 use crate::cluster::Cluster;
-use crate::support::{exchange, stdout_of};
-use crate::until;
+use crate::support::{assert_fails, stdout_of};
 
 const KEYS: usize = 20;
 const REPLACE: [&str; 2] = ["--replace", "--delete-current-data"];
@@ -39,7 +39,7 @@ fn assert_restored(addr: SocketAddr) {
 
 /// Saves a backup, and then changes and adds keys. Returns the archive's path.
 fn backup_and_accident(cluster: &Cluster) -> String {
-    let file = cluster.directory().join("all.zip").display().to_string();
+    let file = cluster.file("all.zip");
     let mut client = cluster[0].client();
     fill(&mut client, KEYS, "saved");
     cluster.run(&["dump", "save", &file]);
@@ -88,15 +88,14 @@ fn a_killed_restore_is_repeated_and_a_node_that_missed_it_revives_nothing() {
     let file = backup_and_accident(&cluster);
     let words = [&["dump", "load", &file][..], &REPLACE].concat();
     let (mut first, mut second) = (cluster.command_line(&words), cluster.command_line(&words));
-    let mut client = cluster[0].client();
-    let mut wait_for = |text: &str| {
-        let shows = || client.ring().ok()?["restore"].as_str()?.contains(text).then_some(());
-        until(|| format!("the status doesn't say {text:?}"), shows);
+    let wait_for = |text: &str| {
+        cluster[0].wait_for_ring(&format!("the status doesn't say {text:?}"), |ring| {
+            ring["restore"].as_str().is_some_and(|restore| restore.contains(text))
+        });
     };
-    let mut killed = first.stdout(Stdio::null()).spawn().unwrap();
+    let killed = Process::spawn(first.stdout(Stdio::null()));
     wait_for("during a restore");
-    killed.kill().unwrap();
-    killed.wait().unwrap();
+    drop(killed);
     wait_for("kvs dump abort");
 
     cluster[2].kill();
@@ -113,22 +112,19 @@ fn a_killed_restore_is_repeated_and_a_node_that_missed_it_revives_nothing() {
 #[test]
 fn a_restore_says_whether_it_kept_the_users() {
     let cluster = Cluster::start(3, &[]);
-    let file = cluster.directory().join("users.zip").to_str().unwrap().to_owned();
-    let run = |words: &[&str]| cluster.run(words);
-    let load = |flags: &[&str]| run(&[&["dump", "load", &file][..], flags].concat());
-    let address = cluster.resp_addrs()[0];
-    let send = |request: &str| exchange(address, &format!("{request}\r\nQUIT\r\n"));
+    let file = cluster.file("users.zip");
+    let load = |flags: &[&str]| cluster.run(&[&["dump", "load", &file][..], flags].concat());
+    let send = |requests: &str| cluster[0].redis(requests);
     let logs_in = |login: &str| send(&format!("AUTH {login}")).starts_with("+OK");
     send("SET search/arsenal cached\r\nACL SETUSER former on >leaked ~* +@all");
-    run(&["dump", "save", &file]);
+    cluster.run(&["dump", "save", &file]);
     send("ACL DELUSER former\r\nACL SETUSER newer on >fresh ~* +@all");
 
     assert!(load(&[]).contains("users: kept"));
     let replace = ["--replace", "--delete-current-data", "--keep-users", "--json"];
     assert!(load(&replace).contains(r#""users":"kept""#));
     assert!(logs_in("newer fresh") && !logs_in("former leaked"));
-    let unconfirmed = cluster.output(&["dump", "load", &file, "--replace"]);
-    assert!(String::from_utf8_lossy(&unconfirmed.stderr).contains("--keep-users"));
+    assert_fails(&cluster.output(&["dump", "load", &file, "--replace"]), "--keep-users");
 
     assert!(load(&["--replace-users"]).contains("users: replaced"));
     assert!(logs_in("former leaked"));

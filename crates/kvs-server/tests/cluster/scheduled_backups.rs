@@ -19,8 +19,8 @@ use tempfile::TempDir;
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::seaweedfs::{self, SeaweedFs};
-use crate::support::{get, kvs_command, stdout_of};
-use crate::{retry, until, until_true};
+use crate::support::{assert_fails, kvs_command, stdout_of, write};
+use crate::{retry, until_true};
 
 /// Returns the flags of a small ring that is backed up every second.
 fn schedule(to: &str) -> [&str; 6] {
@@ -28,21 +28,34 @@ fn schedule(to: &str) -> [&str; 6] {
 }
 
 /// Runs the CLI against a node, in that node's environment.
-fn run(node: &Node, words: &[&str]) -> Output {
+fn output(node: &Node, words: &[&str]) -> Output {
     let mut command = kvs_command(words);
     command.args(["--connect", &node.addresses().resp.to_string()]);
     command.env_clear().envs(node.variables.clone()).output().unwrap()
 }
 
+/// Like [`output`], but asserts success, and returns the standard output.
+#[track_caller]
+fn run(node: &Node, words: &[&str]) -> String {
+    stdout_of(output(node, words))
+}
+
+/// Starts a node whose S3 client has this environment.
+#[track_caller]
+fn start(flags: &[&str], variables: Vec<(&'static str, String)>) -> Node {
+    let mut node = Node::temporary(flags);
+    node.variables = variables;
+    node.start();
+    node
+}
+
 /// Waits until a node's backup status satisfies `is_reached`, and returns it.
 #[track_caller]
 fn wait_for(node: &Node, is_reached: impl Fn(&Value) -> bool) -> Value {
-    let status = || -> Value {
-        let mut client = node.client();
-        let json: String = client.send(&cmd("RING.BACKUPS")).unwrap();
-        serde_json::from_str(&json).unwrap()
-    };
-    until(|| format!("unexpected status {}", status()), || Some(status()).filter(&is_reached))
+    retry("unexpected status", || {
+        let json: String = node.client().send(&cmd("RING.BACKUPS")).map_err(|error| error.text)?;
+        serde_json::from_str::<Value>(&json).ok().filter(&is_reached).ok_or(json)
+    })
 }
 
 /// Waits for a good backup that is later than the last one and than the running one, and returns it.
@@ -56,7 +69,7 @@ fn next_backup(node: &Node) -> Value {
 
 /// Returns the locations of the archives in a directory, oldest first.
 fn list(node: &Node, directory: &str) -> Vec<String> {
-    let listing = stdout_of(run(node, &["dump", "list", directory, "--json"]));
+    let listing = run(node, &["dump", "list", directory, "--json"]);
     let archives = listing.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     archives.map(|archive| archive["location"].as_str().unwrap().to_owned()).collect()
 }
@@ -75,7 +88,7 @@ fn a_cluster_runs_each_backup_once_and_hides_its_state() {
     let names = fs::read_to_string(log).unwrap();
     assert_eq!(names.lines().collect::<BTreeSet<_>>().len(), names.lines().count(), "{names}");
     for database in ["0", "14"] {
-        assert_eq!(stdout_of(run(&cluster[2], &["ls", "--db", database])), "");
+        assert_eq!(run(&cluster[2], &["ls", "--db", database]), "");
     }
 
     fs::write(broken, "").unwrap();
@@ -84,26 +97,22 @@ fn a_cluster_runs_each_backup_once_and_hides_its_state() {
         let error = status["last_failure"]["error"].as_str().unwrap_or_default();
         status["failures"] != 0 && error.starts_with("the command failed (exit status: 3)")
     });
-    let mut client = cluster[0].client();
-    retry("no flush", || client.send::<()>(&cmd("FLUSHALL")));
+    cluster[0].client().retry::<()>(&cmd("FLUSHALL"));
     let seconds = failed["last_good"]["started_ms"].as_f64().unwrap() / 1_000.0;
     let metric = format!("\nkvs_backup_last_success_timestamp_seconds {seconds}\n");
     for node in cluster.nodes() {
         node.wait_for_http("/metrics", &metric);
     }
-    let status = stdout_of(run(&cluster[0], &["dump", "status"]));
+    let status = run(&cluster[0], &["dump", "status"]);
     assert!(status.contains("every 1s to pipe\n") && status.contains("last failure:"), "{status}");
 }
 
 #[test]
 fn a_cluster_that_restarts_empty_keeps_its_predecessors_backups() {
     let Some(s3) = SeaweedFs::start() else { return };
-    let (directory, to) = (TempDir::new().unwrap(), "s3://backups/kvs");
-    let flags = [&schedule(to)[..], &["--backup-keep", "1"]].concat();
-    let mut node = Node::new(directory.path(), "n0", &flags);
-    node.variables = s3.variables();
-    node.start();
-    stdout_of(run(&node, &["put", "greeting", "hello"]));
+    let to = "s3://backups/kvs";
+    let mut node = start(&[&schedule(to)[..], &["--backup-keep", "1"]].concat(), s3.variables());
+    run(&node, &["put", "greeting", "hello"]);
     next_backup(&node);
     assert_eq!(node.terminate(), Some(0));
     let before = list(&node, to);
@@ -113,15 +122,13 @@ fn a_cluster_that_restarts_empty_keeps_its_predecessors_backups() {
     let first = next_backup(&node)["location"].as_str().unwrap().to_owned();
     until_true(&format!("{first} is not deleted"), || !list(&node, to).contains(&first));
     assert!(list(&node, to).starts_with(&before));
-    stdout_of(run(&node, &["dump", "load", before.last().unwrap()]));
-    assert_eq!(stdout_of(run(&node, &["get", "greeting"])), "hello\n");
+    run(&node, &["dump", "load", before.last().unwrap()]);
+    assert_eq!(run(&node, &["get", "greeting"]), "hello\n");
 
-    let error = |node: &Node| {
-        String::from_utf8(run(node, &["dump", "load", "s3://backups/none.zip"]).stderr).unwrap()
-    };
-    assert!(error(&node).contains("does not exist"), "{}", error(&node));
+    let load = ["dump", "load", "s3://backups/none.zip"];
+    assert_fails(&output(&node, &load), "does not exist");
     node.variables.push(("AWS_SECRET_ACCESS_KEY", "wrong".to_owned()));
-    assert!(error(&node).contains("access is denied"), "{}", error(&node));
+    assert_fails(&output(&node, &load), "access is denied");
     assert!(!node.log().contains("test-secret"));
 }
 
@@ -129,35 +136,28 @@ fn a_cluster_that_restarts_empty_keeps_its_predecessors_backups() {
 #[ignore = "compresses 20 MB"]
 fn a_large_archive_moves_to_and_from_s3_in_parts() {
     let Some(s3) = SeaweedFs::start() else { return };
-    let directory = TempDir::new().unwrap();
-    let mut node = Node::new(directory.path(), "n0", &["--buckets", "8"]);
-    node.variables = s3.variables();
-    node.start();
+    let node = start(&["--buckets", "8"], s3.variables());
     let mut bytes = vec![0; 20_000_000];
     kvs::env::Env::manual(0, 1).0.random.fill(&mut bytes);
-    let file = directory.path().join("noise");
-    fs::write(&file, &bytes).unwrap();
-    stdout_of(run(&node, &["file", "put", "files", "noise", file.to_str().unwrap()]));
-    stdout_of(run(&node, &["dump", "save", "s3://backups/large.zip"]));
+    let file = write(node.directory(), "noise", &bytes);
+    run(&node, &["file", "put", "files", "noise", &file]);
+    run(&node, &["dump", "save", "s3://backups/large.zip"]);
     node.client().send::<()>(&cmd("FLUSHALL")).unwrap();
-    stdout_of(run(&node, &["dump", "load", "s3://backups/large.zip"]));
-    assert!(run(&node, &["file", "get", "files", "noise"]).stdout == bytes);
+    run(&node, &["dump", "load", "s3://backups/large.zip"]);
+    assert!(output(&node, &["file", "get", "files", "noise"]).stdout == bytes);
 }
 
 #[test]
 fn a_node_serves_and_stops_while_the_object_store_hangs() {
     let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
     hanging.set_nonblocking(true).unwrap();
-    let directory = TempDir::new().unwrap();
-    let mut node = Node::new(directory.path(), "n0", &schedule("s3://backups"));
-    node.variables = seaweedfs::variables(&format!("http://{}", hanging.local_addr().unwrap()));
-    node.variables.push(("AWS_TIMEOUT", "1h".to_owned()));
-    node.start();
+    let mut variables = seaweedfs::variables(&format!("http://{}", hanging.local_addr().unwrap()));
+    variables.push(("AWS_TIMEOUT", "1h".to_owned()));
+    let mut node = start(&schedule("s3://backups"), variables);
     let _upload = retry("no upload starts", || hanging.accept());
-    stdout_of(run(&node, &["put", "greeting", "hello"]));
-    let http = node.addresses().http;
-    assert!(get(http, "/v1/backups").contains(r#""running":{"node":"n0""#));
-    assert!(get(http, "/metrics").contains("\nkvs_backup_last_success_timestamp_seconds 0\n"));
+    run(&node, &["put", "greeting", "hello"]);
+    assert!(node.get("/v1/backups").contains(r#""running":{"node":"n""#));
+    assert!(node.get("/metrics").contains("\nkvs_backup_last_success_timestamp_seconds 0\n"));
     let archives = node.data.join("archives");
     let staged = || fs::read_dir(&archives).unwrap().count();
     assert_eq!((node.terminate(), staged()), (Some(0), 0));
@@ -188,33 +188,27 @@ fn failed_retention_is_reported_until_it_succeeds() {
     });
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
-    let directory = TempDir::new().unwrap();
-    let mut node = Node::new(directory.path(), "n0", &schedule("s3://backups"));
-    node.variables = seaweedfs::variables(&format!("http://{}", listener.local_addr().unwrap()));
+    let variables = seaweedfs::variables(&format!("http://{}", listener.local_addr().unwrap()));
     runtime.spawn(axum::serve(listener, s3).into_future());
-    node.start();
+    let node = start(&schedule("s3://backups"), variables);
     let wait_for_gauge = |value: u8| {
         node.wait_for_http("/metrics", &format!("\nkvs_backup_retention_failing {value}\n"))
     };
 
     wait_for_gauge(1);
-    let status = stdout_of(run(&node, &["dump", "status"]));
+    let status = run(&node, &["dump", "status"]);
     let retention = status.lines().find(|line| line.starts_with("retention:    failed at"));
     assert!(retention.is_some_and(|line| line.contains("access is denied")), "{status}");
     may_list.store(true, Ordering::Relaxed);
     wait_for_gauge(0);
-    assert!(!stdout_of(run(&node, &["dump", "status"])).contains("retention"));
+    assert!(!run(&node, &["dump", "status"]).contains("retention"));
 }
 
 #[test]
 fn a_directory_keeps_the_newest_backups_and_other_files() {
     let directory = TempDir::new().unwrap();
     let to = directory.path().join("backups").to_str().unwrap().to_owned();
-    let mut node = Node::started_in(
-        directory.path(),
-        "n0",
-        &[&schedule(&to)[..], &["--backup-keep", "2"]].concat(),
-    );
+    let mut node = Node::started(&[&schedule(&to)[..], &["--backup-keep", "2"]].concat());
     let first = next_backup(&node)["location"].as_str().unwrap().to_owned();
     let copy = format!("{first}.copy");
     fs::write(&copy, "").unwrap();

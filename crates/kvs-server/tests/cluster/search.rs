@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::client::connect;
 use crate::cluster::Cluster;
-use crate::{retry, until, until_true};
+use crate::{retry, until_some, until_true};
 
 /// Connects to every node except `dead`.
 fn connect_all(cluster: &Cluster, dead: Option<usize>) -> Vec<Connection> {
@@ -32,23 +32,17 @@ fn an_index_outlives_the_node_that_writes_it() {
     retry("the index can't be created", || create.query::<String>(&mut connection));
 
     // Several clients per node, whose writes share the commits of one index writer.
-    let put = |connection: &mut Connection, number: usize| -> Option<()> {
+    let put = |connection: &mut Connection, number: usize| {
         let note = json!({ "text": format!("note number{number}"), "number": number }).to_string();
-        let key = number.to_string();
-        cmd("SEARCH.PUT").arg("notes").arg(key).arg(note).query::<u64>(connection).ok().map(drop)
+        let put = cmd("SEARCH.PUT").arg("notes").arg(number).arg(note).to_owned();
+        retry("a note can't be written", || put.query::<u64>(connection));
     };
-    let clients = (0..12).map(|client| {
-        let mut connection = connect_all(&cluster, None).swap_remove(client % 3);
-        thread::spawn(move || {
-            for n in 0..3 {
-                until(
-                    || "a note can't be written".to_owned(),
-                    || put(&mut connection, 3 * client + n),
-                );
-            }
-        })
+    thread::scope(|scope| {
+        for client in 0..12 {
+            let mut connection = connect_all(&cluster, None).swap_remove(client % 3);
+            scope.spawn(move || (0..3).for_each(|n| put(&mut connection, 3 * client + n)));
+        }
     });
-    clients.collect::<Vec<_>>().into_iter().for_each(|client| client.join().unwrap());
     for connection in &mut connect_all(&cluster, None) {
         until_true("not all notes are found", || found(connection, "note") == Some(36));
     }
@@ -59,10 +53,7 @@ fn an_index_outlives_the_node_that_writes_it() {
         cluster[victim].kill();
         for mut connection in connect_all(&cluster, Some(victim)) {
             all += 1;
-            until(
-                || "a note can't be written after a node was killed".to_owned(),
-                || put(&mut connection, all),
-            );
+            put(&mut connection, all);
             until_true(&format!("not all {all} notes are found"), || {
                 found(&mut connection, "note") == Some(all as u64)
             });
@@ -82,12 +73,16 @@ pub(crate) fn assert_every_node_finds_the_matches(cluster: &Cluster) {
     assert!(answers.first().unwrap().starts_with("14 found\n"), "{answers:?}");
 }
 
-/// Returns the keys of the hashes that match `query` on one node.
-fn hashes(connection: &mut Connection, query: &str) -> Option<BTreeSet<String>> {
+/// Waits until exactly the `expected` hashes match `query` on one node.
+#[track_caller]
+fn wait_for_hashes(connection: &mut Connection, query: &str, expected: &BTreeSet<String>) {
     let mut search = cmd("FT.SEARCH");
     search.arg("hashes").arg(query).arg("NOCONTENT").arg("LIMIT").arg(0).arg(1_000);
-    let reply: Vec<Value> = search.query(connection).ok()?;
-    reply.get(1..)?.iter().map(|it| String::from_redis_value_ref(it).ok()).collect()
+    let mut found = || -> Option<BTreeSet<String>> {
+        let reply: Vec<Value> = search.query(connection).ok()?;
+        reply.get(1..)?.iter().map(|it| String::from_redis_value_ref(it).ok()).collect()
+    };
+    until_true(&format!("{query} finds other hashes"), || found().as_ref() == Some(expected));
 }
 
 #[test]
@@ -100,45 +95,32 @@ fn every_node_finds_the_hashes_that_were_acknowledged() {
         Ok(_) => Some(()),
         Err(error) => error.to_string().contains("already exists").then_some(()),
     };
-    until(|| "the index can't be created".to_owned(), || created(&mut connection));
+    until_some("the index can't be created", || created(&mut connection));
 
     // Kill each node in sequence, and write while it is down.
-    let mut expected = BTreeSet::new();
+    let mut expected = BTreeSet::<String>::new();
     for victim in 0..3 {
         cluster[victim].kill();
         for (client, mut connection) in connect_all(&cluster, Some(victim)).into_iter().enumerate()
         {
             for n in 0..40 {
                 let name = format!("h:{victim}-{client}-{n}");
-                let set = |connection: &mut Connection| {
-                    cmd("HSET").arg(&name).arg("n").arg(n).query::<u64>(connection).ok()
-                };
-                until(|| "a hash can't be written".to_owned(), || set(&mut connection));
+                let set = cmd("HSET").arg(&name).arg("n").arg(n).to_owned();
+                retry("a hash can't be written", || set.query::<u64>(&mut connection));
                 expected.insert(name);
             }
         }
         for connection in &mut connect_all(&cluster, Some(victim)) {
-            until(
-                || format!("not all {} hashes are found", expected.len()),
-                || (hashes(connection, "*")? == expected).then_some(()),
-            );
+            wait_for_hashes(connection, "*", &expected);
         }
         cluster.start_node(victim);
     }
     // Deleted hashes disappear from the index.
     let mut connection = connect_all(&cluster, None).swap_remove(1);
-    expected.retain(|name| {
-        let is_removed = name.ends_with('7');
-        if is_removed {
-            let removed = || cmd("DEL").arg(name).query::<u64>(&mut connection).ok();
-            until(|| "a hash isn't removed".to_owned(), removed);
-        }
-        !is_removed
-    });
+    for name in expected.extract_if(.., |name| name.ends_with('7')) {
+        retry("a hash isn't removed", || cmd("DEL").arg(&name).query::<u64>(&mut connection));
+    }
     for connection in &mut connect_all(&cluster, None) {
-        until(
-            || "deleted hashes are still found".to_owned(),
-            || (hashes(connection, "@n:[0 100]")? == expected).then_some(()),
-        );
+        wait_for_hashes(connection, "@n:[0 100]", &expected);
     }
 }

@@ -9,7 +9,7 @@ use std::{env, fs};
 use kvs_testkit::{Need, Process, skip};
 use tempfile::TempDir;
 
-use crate::until;
+use crate::until_some;
 
 const SERVICES: [&str; 4] = ["master", "volume", "filer", "s3"];
 const IDENTITIES: &str = r#"{"identities": [{
@@ -62,15 +62,12 @@ impl SeaweedFs {
             .stderr(Stdio::null());
         let mut server =
             Self { process: Process::spawn(&mut command), ports, _directory: directory };
-        let is_running = until(
-            || "SeaweedFS does not accept writes".to_owned(),
-            || {
-                if server.process.try_wait().unwrap().is_some() {
-                    return Some(false);
-                }
-                server.create_bucket().ok()?.starts_with("HTTP/1.1 201").then_some(true)
-            },
-        );
+        let is_running = until_some("SeaweedFS does not accept writes", || {
+            if server.process.try_wait().unwrap().is_some() {
+                return Some(false);
+            }
+            server.create_bucket().ok()?.starts_with("HTTP/1.1 201").then_some(true)
+        });
         is_running.then_some(server)
     }
 

@@ -7,8 +7,8 @@ use tempfile::TempDir;
 
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::support::{assert_fails, get, stdout_of};
-use crate::{retry, until};
+use crate::support::{assert_contains, assert_fails, get, stdout_of};
+use crate::{retry, until, until_some};
 
 #[test]
 fn a_joining_node_is_healthy_but_not_ready() {
@@ -23,15 +23,10 @@ fn a_joining_node_is_healthy_but_not_ready() {
     let port_in = |line: &str| -> Option<SocketAddr> {
         serde_json::from_str::<Value>(line).ok()?["http"].as_str()?.parse().ok()
     };
-    let http = until(|| "no HTTP port".to_owned(), || joiner.log().lines().find_map(port_in));
+    let http = until_some("no HTTP port", || joiner.log().lines().find_map(port_in));
     assert!(get(http, "/healthz").starts_with("HTTP/1.1 200 "));
-    let response = get(http, "/readyz");
-    assert!(
-        response.starts_with("HTTP/1.1 503 ") && response.contains("waiting to join"),
-        "{response}"
-    );
-    let metrics = || get(http, "/metrics");
-    assert!(metrics().contains("\nkvs_ready 0\n"), "{}", metrics());
+    assert_contains(&get(http, "/readyz"), &["HTTP/1.1 503 ", "waiting to join"]);
+    assert_contains(&get(http, "/metrics"), &["\nkvs_ready 0\n"]);
 
     founder.start();
     assert_eq!(joiner.wait_until_serving().http, http);

@@ -7,13 +7,12 @@ use std::process::Output;
 
 use redis::cmd;
 
-use crate::client::Client;
+use crate::client::{Client, connect};
 use crate::cluster::Cluster;
-use crate::history::History;
-use crate::load::Load;
 use crate::membership::assert_nothing_lost;
-use crate::support::{exchange, stdout_of};
-use crate::{until, until_contains, until_true};
+use crate::raw::Raw;
+use crate::support::{assert_fails, stdout_of};
+use crate::{until, until_contains, until_some, until_true};
 
 #[test]
 #[ignore = "`cargo xtask test --thorough` builds the release for it"]
@@ -43,16 +42,11 @@ fn the_demo_works_before_during_and_after_an_upgrade() {
         kvs(&["leaderboard", "top", "table/English Premier League/2015/16", "-n", "1"])
     };
     assert_eq!(leader_after_demo(&cluster), "1  Leicester City  81.50320068\n");
-    for n in 0..3 {
-        cluster[n].terminate();
-        cluster[n].program = env!("CARGO_BIN_EXE_kvs").into();
-        cluster.start_node(n);
-    }
+    (0..3).for_each(|n| restart_with_this_build(&mut cluster, n));
     assert_eq!(leader_after_demo(&cluster), "1  Leicester City  81.50320068\n");
     until_true("no upgrade", || upgrade(&cluster).status.success());
-    for address in cluster.resp_addrs() {
-        let is_upgraded = || Client::new(address).ring().ok().filter(|ring| ring["level"] == 3);
-        until(|| format!("{address} stays at level 1"), is_upgraded);
+    for node in cluster.nodes() {
+        node.wait_for_ring("a node stays at level 1", |ring| ring["level"] == 3);
     }
     assert_eq!(leader_after_demo(&cluster), "1  Leicester City  81\n");
 }
@@ -61,34 +55,34 @@ fn the_demo_works_before_during_and_after_an_upgrade() {
 #[ignore = "`cargo xtask test --thorough` builds the release for it"]
 fn passwords_are_salted_only_after_an_upgrade() {
     let mut cluster = Cluster::start_program(&release("KVS_THIRD_RELEASE"), 3);
-    let restart = |cluster: &mut Cluster, n: usize| {
-        cluster[n].terminate();
-        cluster[n].program = env!("CARGO_BIN_EXE_kvs").into();
-        cluster.start_node(n);
-    };
     let nodes = cluster.resp_addrs();
     let wait_for_reply = |n: usize, requests: &str, part: &str| {
-        until_contains(part, || exchange(nodes[n], &format!("{requests}\r\nQUIT\r\n")));
+        until_contains(part, || Raw::ask(nodes[n], requests));
     };
-    restart(&mut cluster, 0);
-    wait_for_reply(0, "ACL SETUSER app on >pw ~* +@all -pfcount -config|rewrite", "+OK\r\n+OK");
+    restart_with_this_build(&mut cluster, 0);
+    wait_for_reply(0, "ACL SETUSER app on >pw ~* +@all -pfcount -config|rewrite", "+OK\r\n");
     let salted = format!("ACL SETUSER app #pbkdf2:1:{}:{}", "0".repeat(32), "0".repeat(64));
     wait_for_reply(0, &salted, "kvs ring upgrade");
     wait_for_reply(1, "AUTH app pw\r\nACL LIST", "+@all -pfcount -config|rewrite");
 
     let newer = Cluster::start(3, &["--buckets", "8"]);
-    let archive = newer.directory().join("backup.zip").to_str().unwrap().to_owned();
-    exchange(newer.resp_addrs()[0], "ACL SETUSER ops on >pw\r\nQUIT\r\n");
+    let archive = newer.file("backup.zip");
+    newer[0].redis("ACL SETUSER ops on >pw");
     newer.run(&["dump", "save", &archive]);
-    let refused = cluster.output(&["dump", "load", &archive]);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("salted passwords"), "{refused:?}");
+    assert_fails(&cluster.output(&["dump", "load", &archive]), "salted passwords");
 
-    restart(&mut cluster, 1);
-    restart(&mut cluster, 2);
+    restart_with_this_build(&mut cluster, 1);
+    restart_with_this_build(&mut cluster, 2);
     until_true("no upgrade", || upgrade(&cluster).status.success());
     wait_for_reply(1, "AUTH app pw\r\nACL WHOAMI", "$3\r\napp");
     wait_for_reply(0, "ACL SETUSER app >pw\r\nACL LIST", "user app on #pbkdf2:");
     wait_for_reply(2, "AUTH app pw\r\nACL WHOAMI", "$3\r\napp");
+}
+
+fn restart_with_this_build(cluster: &mut Cluster, n: usize) {
+    cluster[n].terminate();
+    cluster[n].program = env!("CARGO_BIN_EXE_kvs").into();
+    cluster.start_node(n);
 }
 
 fn release(variable: &str) -> PathBuf {
@@ -99,10 +93,8 @@ fn release(variable: &str) -> PathBuf {
 /// say so.
 fn assert_hashes_work_or_name_the_upgrade(address: SocketAddr) {
     // `Client` panics on a refusal.
-    let redis = redis::Client::open(format!("redis://{address}")).unwrap();
     for n in 0..32 {
-        let len =
-            || cmd("HLEN").arg(format!("hash/{n}")).query::<u64>(&mut redis.get_connection()?);
+        let len = || cmd("HLEN").arg(format!("hash/{n}")).query::<u64>(&mut connect(address, 0)?);
         let is_clear = || match len() {
             Ok(len) => len == 0,
             Err(error) => error.to_string().contains("upgrade all nodes first"),
@@ -114,11 +106,8 @@ fn assert_hashes_work_or_name_the_upgrade(address: SocketAddr) {
 /// Upgrades a ring of the release `old`, which supports the feature level `level`.
 fn upgrade_from(old: &Path, level: u16) {
     let new = Path::new(env!("CARGO_BIN_EXE_kvs"));
-    let mut cluster = Cluster::start_program(old, 3);
-    let resp_addrs = cluster.resp_addrs();
-    let load = Load::start(2, &resp_addrs);
-    load.wait_for_progress(200);
-    let history = History::of(&resp_addrs, |history| {
+    assert_nothing_lost(Cluster::start_program(old, 3), |cluster, load, history| {
+        let resp_addrs = cluster.resp_addrs();
         let restart = |cluster: &mut Cluster, n: usize, binary: &Path| {
             cluster[n].terminate();
             cluster[n].program = binary.to_owned();
@@ -127,38 +116,34 @@ fn upgrade_from(old: &Path, level: u16) {
             load.wait_for_progress(100);
             history.wait_for_progress();
         };
-        restart(&mut cluster, 0, new);
+        restart(cluster, 0, new);
         assert_hashes_work_or_name_the_upgrade(resp_addrs[0]);
-        restart(&mut cluster, 1, new);
-        is_refused(
-            &cluster,
-            &format!("n2 runs a release that only supports feature level {level}"),
-        );
+        restart(cluster, 1, new);
+        let reason = format!("n2 runs a release that only supports feature level {level}");
+        is_refused(cluster, &reason);
         cluster[2].terminate();
-        is_refused(&cluster, "n2 must confirm");
+        is_refused(cluster, "n2 must confirm");
         cluster.start_node(2);
 
         // Until the level is raised, a node can be rolled back.
-        restart(&mut cluster, 1, old);
-        restart(&mut cluster, 1, new);
-        restart(&mut cluster, 2, new);
+        restart(cluster, 1, old);
+        restart(cluster, 1, new);
+        restart(cluster, 2, new);
         let ring = || Client::new(resp_addrs[0]).ring().unwrap();
         assert_eq!(ring()["level"], level);
-        let upgraded = || Some(upgrade(&cluster)).filter(|it| it.status.success());
-        assert!(stdout_of(until(|| "no upgrade".to_owned(), upgraded)).contains("feature level 3"));
+        let upgraded = || Some(upgrade(cluster)).filter(|it| it.status.success());
+        assert!(stdout_of(until_some("no upgrade", upgraded)).contains("feature level 3"));
         assert_eq!(ring()["level"], 3);
 
         cluster.join("n3");
         cluster.wait_for_rebalance();
-        load.wait_for_progress(100);
-        history.wait_for_progress();
+
+        let mut late = cluster.new_member("late", &[]);
+        late.program = old.to_owned();
+        late.spawn();
+        assert!(!late.wait_for_exit().success());
+        assert!(late.log().contains("needs a newer release"), "{}", late.log());
     });
-    let mut late = cluster.new_member("late", &[]);
-    late.program = old.to_owned();
-    late.spawn();
-    assert!(!late.wait_for_exit().success());
-    assert!(late.log().contains("needs a newer release"), "{}", late.log());
-    assert_nothing_lost(&mut cluster, load, &history);
 }
 
 /// Runs `kvs ring upgrade` on node 0, which is the first to get the new release.
@@ -168,10 +153,9 @@ fn upgrade(cluster: &Cluster) -> Output {
 
 #[track_caller]
 fn is_refused(cluster: &Cluster, reason: &str) {
-    let refused = || {
+    until_contains(reason, || {
         let output = upgrade(cluster);
         assert!(!output.status.success());
-        String::from_utf8_lossy(&output.stderr).contains(reason).then_some(())
-    };
-    until(|| format!("{:?}", upgrade(cluster)), refused);
+        String::from_utf8(output.stderr).unwrap()
+    });
 }

@@ -6,8 +6,8 @@ use redis::{Connection, RedisResult, cmd};
 
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::support::{exchange, stdout_of, write};
-use crate::{retry, until};
+use crate::support::{assert_fails, stdout_of, write};
+use crate::{retry, until_some};
 
 fn connect(address: SocketAddr, login: &str) -> RedisResult<Connection> {
     redis::Client::open(format!("redis://{login}{address}"))?.get_connection()
@@ -22,8 +22,7 @@ fn key_count(connection: &mut Connection) -> u64 {
 }
 
 fn requires_login(node: &Node) -> bool {
-    exchange(node.addresses().resp, "PING\r\nQUIT\r\n").starts_with("-NOAUTH")
-        && node.get("/v1/ring").starts_with("HTTP/1.1 401")
+    node.redis("PING").starts_with("-NOAUTH") && node.get("/v1/ring").starts_with("HTTP/1.1 401")
 }
 
 #[test]
@@ -42,8 +41,7 @@ fn users_hold_on_every_node_and_are_backed_up() {
     let added = run("user add ops --admin --new-password-file", &[&ops_file]);
     assert!(String::from_utf8_lossy(&added.stderr).contains("kvs user disable default"));
     stdout_of(as_ops("user disable default", &[]));
-    let refused = as_ops("user remove ops", &[]);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("the last admin"));
+    assert_fails(&as_ops("user remove ops", &[]), "the last admin");
 
     let old = stdout_of(as_ops("user add shop --write --home 15 --prefix shop:", &[]));
     let new = stdout_of(as_ops("user rotate shop", &[]));
@@ -60,7 +58,7 @@ fn users_hold_on_every_node_and_are_backed_up() {
     assert!(String::from_utf8_lossy(&repeated.stderr).contains("already has this password"));
     let mut shop = connect(nodes[2], &old).unwrap();
     stdout_of(as_ops("user rotate shop --finish", &[]));
-    until(|| "the old password still works".to_owned(), || connect(nodes[2], &old).err());
+    until_some("the old password still works", || connect(nodes[2], &old).err());
     assert_eq!(send(&mut shop, "ACL WHOAMI").unwrap(), "shop");
     for request in ["SET other 1", "FLUSHALL", "ACL LIST", "ACL SETUSER shop allkeys"] {
         assert_eq!(send(&mut shop, request).unwrap_err().code(), Some("NOPERM"), "{request}");
@@ -72,11 +70,11 @@ fn users_hold_on_every_node_and_are_backed_up() {
     let mut ops = connect(nodes[1], "ops:ops-secret@").unwrap();
     retry("no flush", || send(&mut ops, "FLUSHALL"));
     assert_eq!(key_count(&mut shop), 0);
-    let archive = directory.join("backup.zip").to_str().unwrap().to_owned();
+    let archive = cluster.file("backup.zip");
     stdout_of(as_ops("dump save", &[&archive]));
 
     stdout_of(as_ops("user disable shop", &[]));
-    until(|| "the connection stays open".to_owned(), || send(&mut shop, "PING").err());
+    until_some("the connection stays open", || send(&mut shop, "PING").err());
     let shown = stdout_of(as_ops("user show shop --json", &[]));
     assert!(shown.contains(r#""enabled":false"#) && !shown.contains('#'), "{shown}");
     assert!(cluster.nodes().iter().all(|node| !node.log().contains("ops-secret")));

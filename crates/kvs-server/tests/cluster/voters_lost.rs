@@ -1,16 +1,19 @@
 //! Recovery after a majority of the voters is permanently lost.
 
-use std::process::Output;
-
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, start_together};
 use crate::load::Load;
 use crate::node::Node;
-use crate::support::kvs_command;
-use crate::until;
+use crate::support::{assert_contains, kvs_command};
+use crate::until_true;
 
-fn recover(node: &Node, flags: &[&str]) -> Output {
+/// Runs `kvs ring recover-voters`, and asserts its exit code and parts of its output or error.
+#[track_caller]
+fn recover(node: &Node, flags: &[&str], code: i32, parts: &[&str]) {
     let mut command = kvs_command(&["ring", "recover-voters", "--data-dir"]);
-    command.arg(&node.data).args(flags).output().unwrap()
+    let output = command.arg(&node.data).args(flags).output().unwrap();
+    assert_eq!(output.status.code(), Some(code), "{output:?}");
+    let shown = if code == 0 { output.stdout } else { output.stderr };
+    assert_contains(&String::from_utf8_lossy(&shown), parts);
 }
 
 #[test]
@@ -29,14 +32,9 @@ fn the_survivor_recovers_and_accepts_new_voters() {
     let confirmation = ["--majority-is-lost-for-good"];
 
     // Recovery is refused while the node runs.
-    let refused = recover(&cluster[2], &confirmation);
-    assert_eq!(refused.status.code(), Some(1), "{refused:?}");
-    for n in [0, 1, 2] {
-        cluster[n].kill();
-    }
-    for n in [0, 1] {
-        cluster[n].wipe();
-    }
+    recover(&cluster[2], &confirmation, 1, &[]);
+    cluster.nodes_mut().iter_mut().for_each(Node::kill);
+    cluster.nodes()[..2].iter().for_each(Node::wipe);
     // The survivor has no quorum without the others, which will rejoin through it.
     let joins: Vec<_> = cluster.nodes().iter().map(|node| node.addresses().rpc).collect();
     for n in [0, 1] {
@@ -44,33 +42,13 @@ fn the_survivor_recovers_and_accepts_new_voters() {
         cluster[n].flags.retain(|flag| flag != "--join" && *flag != joins[0].to_string());
         cluster[n].flags.extend(join);
     }
-    let unconfirmed = recover(&cluster[2], &[]);
-    let output = String::from_utf8_lossy(&unconfirmed.stderr).into_owned();
-    assert_eq!(unconfirmed.status.code(), Some(1), "{output}");
-    assert!(
-        output.contains("Nothing was changed") && output.contains("permanently lost"),
-        "{output}"
-    );
-    let done = recover(&cluster[2], &confirmation);
-    let output = String::from_utf8_lossy(&done.stdout).into_owned();
-    assert_eq!(done.status.code(), Some(0), "{done:?}");
-    assert!(
-        output.contains("only voter") && output.contains("Never restart the lost voters"),
-        "{output}"
-    );
+    recover(&cluster[2], &[], 1, &["Nothing was changed", "permanently lost"]);
+    recover(&cluster[2], &confirmation, 0, &["only voter", "Never restart the lost voters"]);
 
     cluster[2].start();
-    for n in [0, 1] {
-        cluster[n].spawn();
-    }
-    for n in [0, 1] {
-        cluster[n].wait_until_serving();
-    }
+    start_together(&mut cluster.nodes_mut()[..2]);
     cluster.wait_for_all();
-    until(
-        || "the layout does not change".to_owned(),
-        || (version(&cluster[2])? >= before + 2).then_some(()),
-    );
+    until_true("the layout does not change", || version(&cluster[2]) >= Some(before + 2));
     cluster[0].wait_for_voters();
     written.assert_readable_on(&cluster.resp_addrs());
     cluster.assert_healthy();
@@ -85,13 +63,8 @@ fn the_survivor_recovers_and_accepts_new_voters() {
 
 #[test]
 fn recover_voters_requires_the_data_directory_of_a_node() {
-    let directory = tempfile::TempDir::new().unwrap();
-    let node = Node::new(directory.path(), "nobody", &[]);
-    let refused = recover(&node, &["--majority-is-lost-for-good"]);
-    let output = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert_eq!(refused.status.code(), Some(1), "{output}");
-    assert!(output.contains("doesn't belong to a cluster member"), "{output}");
+    let node = Node::temporary(&[]);
+    recover(&node, &["--majority-is-lost-for-good"], 1, &["doesn't belong to a cluster member"]);
     assert!(!node.data.exists());
-    let refused = recover(&node, &["--connect", "127.0.0.1:1"]);
-    assert_eq!(refused.status.code(), Some(2), "{refused:?}");
+    recover(&node, &["--connect", "127.0.0.1:1"], 2, &[]);
 }

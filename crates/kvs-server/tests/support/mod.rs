@@ -8,10 +8,12 @@ pub(crate) mod node;
 pub(crate) mod raw;
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Output};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 
 /// Builds a command for the binary that ignores the developer's own store and password.
 pub(crate) fn kvs_command(words: &[&str]) -> Command {
@@ -23,8 +25,8 @@ pub(crate) fn kvs_command(words: &[&str]) -> Command {
 /// Asserts that a command succeeded, and returns its standard output.
 #[track_caller]
 pub(crate) fn stdout_of(output: Output) -> String {
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{error}");
+    let shown = [&output.stdout[..], &output.stderr[..]].concat();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&shown));
     String::from_utf8(output.stdout).unwrap()
 }
 
@@ -35,6 +37,14 @@ pub(crate) fn assert_fails(output: &Output, reason: &str) {
     assert!(!output.status.success() && error.contains(reason), "not {reason:?}: {output:?}");
 }
 
+/// Asserts that `text` contains each of `parts`.
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is missing:\n{text}");
+    }
+}
+
 /// Writes a file and returns its path.
 pub(crate) fn write(directory: &Path, name: &str, content: impl AsRef<[u8]>) -> String {
     let path = directory.join(name);
@@ -42,16 +52,18 @@ pub(crate) fn write(directory: &Path, name: &str, content: impl AsRef<[u8]>) -> 
     path.to_str().unwrap().to_owned()
 }
 
-/// Sends a request that makes the server close the connection, and returns the response.
-pub(crate) fn exchange(port: impl ToSocketAddrs, request: &str) -> String {
-    let mut stream = TcpStream::connect(port).unwrap();
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    response
+/// Sends `request`, a method and a URL, and returns the whole response. Each of `headers` ends with a line break.
+pub(crate) fn http(port: SocketAddr, request: &str, headers: &str, body: &str) -> String {
+    let fixed = format!("Host: kvs\r\nConnection: close\r\nContent-Length: {}", body.len());
+    raw::Raw::open(port, &format!("{request} HTTP/1.1\r\n{headers}{fixed}\r\n\r\n{body}")).rest()
 }
 
 /// Sends an HTTP `GET` and returns the whole response.
 pub(crate) fn get(port: SocketAddr, path: &str) -> String {
-    exchange(port, &format!("GET {path} HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n"))
+    http(port, &format!("GET {path}"), "", "")
+}
+
+/// Returns the HTTP header that logs in as `user:password`.
+pub(crate) fn basic_auth(login: &str) -> String {
+    format!("Authorization: Basic {}\r\n", STANDARD.encode(login))
 }

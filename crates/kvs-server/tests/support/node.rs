@@ -9,11 +9,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::thread;
 
-use kvs_testkit::blocking::{until, until_contains};
+use kvs_testkit::blocking::{until, until_contains, until_true};
 use kvs_testkit::{Process, signal};
 use tempfile::TempDir;
 
-use super::{get, kvs_command, stdout_of};
+use super::raw::Raw;
+use super::{get, http, kvs_command, stdout_of, write};
 
 /// The number of log lines that a failed test prints.
 const LOG_LINES_SHOWN: usize = 40;
@@ -80,13 +81,41 @@ impl Node {
         node
     }
 
+    /// Creates a stopped node in its own temporary directory.
+    pub(crate) fn temporary(flags: &[&str]) -> Self {
+        let directory = TempDir::new().unwrap();
+        let mut node = Self::new(directory.path(), "n", flags);
+        node.temporary = Some(directory);
+        node
+    }
+
     /// Starts a node in its own temporary directory.
     #[track_caller]
     pub(crate) fn started(flags: &[&str]) -> Self {
-        let directory = TempDir::new().unwrap();
-        let mut node = Self::started_in(directory.path(), "n", flags);
-        node.temporary = Some(directory);
+        let mut node = Self::temporary(flags);
+        node.start();
         node
+    }
+
+    /// Starts a node with the password `secret`.
+    #[track_caller]
+    pub(crate) fn with_password() -> Self {
+        let mut node = Self::temporary(&[]);
+        node.add_file("--password-file", "password", "secret");
+        node.start();
+        node
+    }
+
+    /// Returns the directory of its log.
+    pub(crate) fn directory(&self) -> &Path {
+        self.log.parent().unwrap()
+    }
+
+    /// Writes a file next to its log, passes it as `flag`, and returns its path.
+    pub(crate) fn add_file(&mut self, flag: &str, name: &str, content: &str) -> String {
+        let path = write(self.directory(), name, content);
+        self.flags.extend([flag.to_owned(), path.clone()]);
+        path
     }
 
     /// Starts the process without waiting for it. A restarted node reuses its addresses.
@@ -169,6 +198,16 @@ impl Node {
         stdout_of(self.output(words))
     }
 
+    /// Sends inline `requests` and `QUIT` to the Redis port, and returns all replies.
+    pub(crate) fn redis(&self, requests: &str) -> String {
+        Raw::send(self.addresses.resp, &format!("{requests}\r\nQUIT")).rest()
+    }
+
+    /// Sends an HTTP request, as [`http`] does.
+    pub(crate) fn request(&self, request: &str, headers: &str, body: &str) -> String {
+        http(self.addresses.http, request, headers, body)
+    }
+
     /// Sends an HTTP `GET` and returns the whole response.
     pub(crate) fn get(&self, path: &str) -> String {
         get(self.addresses.http, path)
@@ -183,11 +222,6 @@ impl Node {
     /// Sets the listen address for other nodes.
     pub(crate) fn rpc_addr(&mut self, rpc: SocketAddr) {
         self.addresses.rpc = rpc;
-    }
-
-    /// Sets the address that the node advertises to its peers.
-    pub(crate) fn advertise(&mut self, relay: SocketAddr) {
-        self.flags.extend(["--advertise-addr".to_owned(), relay.to_string()]);
     }
 
     /// Sets the listen address for Redis clients.
@@ -249,10 +283,7 @@ impl Node {
     /// Waits until its log contains `text`.
     #[track_caller]
     pub(crate) fn wait_for_log(&self, text: &str) {
-        until(
-            || format!("{} does not log {text}", self.name),
-            || self.log().contains(text).then_some(()),
-        );
+        until_true(&format!("{} does not log {text}", self.name), || self.log().contains(text));
     }
 
     /// Sends SIGHUP.
@@ -266,14 +297,9 @@ impl Node {
         self.status_mib("VmRSS:")
     }
 
-    /// Returns the highest resident set size so far in MiB.
+    /// Returns a size from `/proc/PID/status` in MiB.
     #[cfg(target_os = "linux")]
-    pub(crate) fn peak_memory_mib(&self) -> u64 {
-        self.status_mib("VmHWM:")
-    }
-
-    #[cfg(target_os = "linux")]
-    fn status_mib(&self, field: &str) -> u64 {
+    pub(crate) fn status_mib(&self, field: &str) -> u64 {
         let id = self.child.as_ref().expect("the node is running").id();
         let status = fs::read_to_string(format!("/proc/{id}/status")).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix(field)).unwrap();
@@ -304,9 +330,9 @@ pub(crate) fn own_address() -> SocketAddr {
     let node = NODES.fetch_add(1, Ordering::Relaxed);
     if cfg!(target_os = "linux") {
         // Linux routes all of 127.0.0.0/8. The second and third octets separate concurrent test processes.
-        let [_, _, high, low] = std::process::id().to_be_bytes();
+        let [_, _, high, low] = (std::process::id() % 0xFF00 + 0x100).to_be_bytes();
         let last = u8::try_from(node % 254 + 1).unwrap();
-        SocketAddr::from(([127, high | 1, low, last], 0))
+        SocketAddr::from(([127, high, low, last], 0))
     } else {
         SocketAddr::from(([127, 0, 0, 1], 0))
     }

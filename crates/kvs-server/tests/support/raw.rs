@@ -9,13 +9,17 @@ use kvs_testkit::blocking::TIMEOUT;
 pub(crate) struct Raw(BufReader<TcpStream>);
 
 impl Raw {
+    /// Connects, and sends exactly `input`.
+    pub(crate) fn open(address: SocketAddr, input: &str) -> Self {
+        let mut stream = TcpStream::connect(address).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.write_all(input.as_bytes()).unwrap();
+        Self(BufReader::new(stream))
+    }
+
     /// Connects, and sends `requests` and a line break.
     pub(crate) fn send(address: SocketAddr, requests: &str) -> Self {
-        let stream = TcpStream::connect(address).unwrap();
-        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-        let mut raw = Self(BufReader::new(stream));
-        raw.write(requests);
-        raw
+        Self::open(address, &format!("{requests}\r\n"))
     }
 
     /// Sends `requests` and a line break.
@@ -25,17 +29,21 @@ impl Raw {
 
     /// Returns the replies to `requests`.
     pub(crate) fn ask(address: SocketAddr, requests: &str) -> String {
-        Self::send(address, &format!("{requests}\r\nQUIT"))
-            .rest()
-            .strip_suffix("+OK\r\n")
-            .unwrap()
-            .to_owned()
+        let replies = Self::send(address, &format!("{requests}\r\nQUIT")).rest();
+        replies.strip_suffix("+OK\r\n").unwrap().to_owned()
     }
 
     pub(crate) fn line(&mut self) -> String {
         let mut line = String::new();
         self.0.read_line(&mut line).unwrap();
         line
+    }
+
+    /// Reads up to and including the line `last`.
+    #[track_caller]
+    pub(crate) fn skip_through(&mut self, last: &str) {
+        let mut lines = self.0.by_ref().lines();
+        assert!(lines.any(|line| line.unwrap() == last), "the connection closed before {last:?}");
     }
 
     /// Waits for input like a client with this timeout, without consuming any.

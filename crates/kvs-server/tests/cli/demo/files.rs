@@ -30,15 +30,11 @@ fn defaults_fit_another_file() {
     // A second file in the same store: its matches are shown, and the earlier ones are kept.
     let records = [record("2024-08-01", "Liga C", ["Fox", "Gnu"], Some([2, 0]))];
     let shown = DemoOutput::run(&store, &records, &[]);
-    assert_eq!(
-        (shown.loaded(), shown.table()),
-        ([1, 1, 3], vec!["1 Fox 3".into(), "2 Gnu 0".into()])
-    );
+    assert_eq!(shown.loaded(), [1, 1, 3]);
+    assert_eq!(shown.table(), ["1 Fox 3", "2 Gnu 0"]);
     let shown = DemoOutput::run(&store, &records, &["--team", "Dia"]);
-    assert_eq!(
-        (shown.loaded(), shown.table()),
-        ([1, 0, 0], vec!["1 Eos 4".into(), "2 Dia 1".into()])
-    );
+    assert_eq!(shown.loaded(), [1, 0, 0]);
+    assert_eq!(shown.table(), ["1 Eos 4", "2 Dia 1"]);
 }
 
 #[test]
@@ -75,7 +71,7 @@ fn matches_that_were_not_played_count_for_nothing() {
     let not_played = "not played";
     let all = [("2022-09-03", not_played), ("2022-09-02", "0:2"), ("2022-09-01", not_played)];
     assert_eq!(shown.matches(), matches(&all));
-    let plain = store.run(["demo", "--file", "matches.json", "--team", "Ant"]).done();
+    let plain = store.kvs("demo --file matches.json --team Ant").done();
     assert_eq!(plain.text().matches("not played").count(), 2, "{}", plain.text());
     assert!(plain.text().contains("unplayed matches (no score): 2"), "{}", plain.text());
 }
@@ -116,7 +112,7 @@ fn duplicate_records_count_once() {
     let shown = DemoOutput::run(&store, &records, &[]);
     assert_eq!((shown.loaded(), &shown.one("load")["repeated"]), ([3, 3, 9], &json!(2)));
     assert_eq!(shown.table(), ["1 Ant 6", "2 Bee 3"]);
-    let plain = store.run(["demo", "--file", "matches.json"]).done();
+    let plain = store.kvs("demo --file matches.json").done();
     assert!(plain.text().contains("duplicate records: 2"), "{}", plain.text());
 }
 
@@ -163,10 +159,10 @@ fn a_file_with_a_mistake_is_refused_and_nothing_is_loaded() {
         ),
     ] {
         store.write("matches.json", text);
-        store.run(["demo", "--file", "matches.json"]).failed(1, error);
+        store.kvs("demo --file matches.json").failed(1, error);
     }
-    store.run(["demo", "--file", "none.json"]).failed(1, "kvs: none.json: No such file");
-    store.run(["demo", "--file", "."]).failed(1, "kvs: .: is a directory");
+    store.kvs("demo --file none.json").failed(1, "kvs: none.json: No such file");
+    store.kvs("demo --file .").failed(1, "kvs: .: is a directory");
     assert!(!store.data().exists());
 }
 
@@ -185,7 +181,7 @@ fn a_name_used_by_another_type_is_reported() {
     let records = [record("2022-09-01", CUP, ["Ant", "Bee"], Some([1, 0]))];
     store.write("matches.json", serde_json::to_vec(&records).unwrap());
     let demo = ["demo", "--file", "matches.json", "--data-dir", "data"];
-    store.run(["sorted", "insert", "team/Ant", "x"]).done();
+    store.kvs("sorted insert team/Ant x").done();
     store
         .run(demo)
         .failed(1, "kvs: loading \"Ant\" was interrupted: \"team/Ant\" is of type sorted");
@@ -200,14 +196,14 @@ fn foreign_entries_are_left_alone() {
     for feed in ["team/Ant", "division/Cup"] {
         store.run(["feed", "add", feed, "a text"].iter().chain(&data)).done();
     }
-    store.run(["sorted", "insert", "tables", "a text"]).done();
+    store.kvs("sorted insert tables 'a text'").done();
     let records = [record("2022-09-01", CUP, ["Ant", "Bee"], Some([1, 0]))];
     for loaded in [1, 0] {
         let shown = DemoOutput::run(&store, &records, &["--team", "Ant", "--data-dir", "data"]);
         assert_eq!(shown.loaded(), [1, loaded, 3 * loaded]);
         assert_eq!(shown.table(), ["1 Ant 3", "2 Bee 0"]);
     }
-    assert!(store.run(["feed", "get", "team/Ant", "1"]).done().text().contains("a text"));
+    assert!(store.kvs("feed get team/Ant 1").done().text().contains("a text"));
 }
 
 #[test]
@@ -250,12 +246,8 @@ fn a_league_of_four_rounds_may_come_in_parts() {
     let shown = DemoOutput::run(&store, &[on("2023-03-01", [1, 0])], &[]);
     assert_eq!(shown.table(), ["1 Ant 6", "2 Bee 0"]);
     let notes = shown.one("load")["notes"].to_string();
-    assert!(
-        notes.contains(
-            "Ant - Bee is counted on 2023-03-01 and, from an earlier load, on 2022-09-01"
-        ),
-        "{notes}"
-    );
+    let note = "Ant - Bee is counted on 2023-03-01 and, from an earlier load, on 2022-09-01";
+    assert!(notes.contains(note), "{notes}");
 }
 
 #[test]
@@ -266,10 +258,8 @@ fn seasons_are_those_of_the_league() {
     let next = [one("2020-09-20", "Dog", "Ant"), one("2021-05-10", "Dog", "Bee")];
     assert_eq!(DemoOutput::run(&store, &late, &[]).table(), ["1 Ant 6", "2 Bee 0", "3 Cat 0"]);
     let shown = DemoOutput::run(&store, &next, &[]);
-    assert_eq!(
-        (&shown.one("rank")["season"], shown.table()[0].as_str()),
-        (&json!("2020/21"), "1 Dog 6")
-    );
+    assert_eq!(shown.one("rank")["season"], "2020/21");
+    assert_eq!(shown.table()[0], "1 Dog 6");
     let shown = DemoOutput::run(&store, &next, &["--season", "2019", "--division", CUP]);
     assert_eq!(shown.table()[0], "1 Ant 6");
 
@@ -284,7 +274,7 @@ fn seasons_are_those_of_the_league() {
     let shown = DemoOutput::run(&store, &year, &[]);
     assert_eq!(shown.one("load")["notes"], json!([]));
     assert_eq!((&shown.one("rank")["season"], shown.table().len()), (&json!("2025"), 3));
-    let seasons = store.run(["demo", "--file", "matches.json", "--season", "2024/25"]);
+    let seasons = store.kvs("demo --file matches.json --season 2024/25");
     seasons.failed(3, "the file has no season 2024/25; it has: 2025");
 }
 

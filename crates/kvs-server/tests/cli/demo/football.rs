@@ -11,22 +11,18 @@ use crate::support::football;
 #[test]
 fn the_demo_loads_once_and_shows_what_is_asked_for() {
     let store = Store::new();
-    let shown = DemoOutput::of(store.run(["demo", "--json"]));
+    let shown = DemoOutput::of(store.kvs("demo --json"));
     assert_eq!(shown.loaded(), [6_508, 6_508, 3 * 6_508]);
     let load = shown.one("load");
     assert_eq!((&load["not_played"], &load["repeated"]), (&json!(4), &json!(0)));
     assert_eq!(load["tables"], 20);
     assert!(load["seconds"].as_f64().unwrap() > 0.0);
 
-    let top = ["1 Leicester City 81", "2 Arsenal 71", "3 Tottenham Hotspur 70"];
-    // On points alone the two would be the other way round.
-    let next = ["4 Manchester City 66", "5 Manchester United 66"];
     let table = shown.table();
     assert_eq!(table.len(), 20);
-    assert_eq!(
-        (&table[..3], &table[3..5]),
-        (&top.map(str::to_owned)[..], &next.map(str::to_owned)[..])
-    );
+    assert_eq!(table[..3], ["1 Leicester City 81", "2 Arsenal 71", "3 Tottenham Hotspur 70"]);
+    // On points alone the two would be the other way round.
+    assert_eq!(table[3..5], ["4 Manchester City 66", "5 Manchester United 66"]);
     assert_eq!(table[19], "20 Aston Villa 17");
     let leicester = shown.all("table").next().unwrap();
     let fields = ["played", "won", "drawn", "lost", "goals_for", "goals_against", "difference"];
@@ -57,7 +53,7 @@ fn the_demo_loads_once_and_shows_what_is_asked_for() {
 }
 
 fn again(store: &Store) {
-    let plain = store.run(["demo"]).done();
+    let plain = store.kvs("demo").done();
     let mut lines = plain.text().lines();
     assert_eq!(lines.next(), Some("found 6,508 matches, nothing to load"));
     assert_eq!(lines.next(), Some("unplayed matches (no score): 4"));
@@ -82,76 +78,53 @@ fn choices(store: &Store) {
         let month = &game["date"].as_str().unwrap()[..7];
         month.ends_with("-09") && tables.insert(format!("{} {month}", game["division"]))
     });
-    let file = store.write("one of each.json", serde_json::to_vec(&matches).unwrap());
-    let demo = |args: &[&str]| store.run([&["demo", "--file", &file], args].concat());
+    store.write("some.json", serde_json::to_vec(&matches).unwrap());
+    let demo = |flags: &str| store.kvs(&format!("demo --file some.json {flags}"));
     let premier_league = "English Premier League";
-    for (asked, division, season, team, rank, first) in [
-        (&["--team", "Juventus"][..], "Serie A", "2016/17", "Juventus", 1, "1 Juventus 91"),
+    let (leicester, juventus) = ("1 Leicester City 81", "1 Juventus 91");
+    for (asked, expected, rank, first) in [
+        ("--team Juventus", ["Serie A", "2016/17", "Juventus"], 1, juventus),
+        ("--team Arsenal --season 2015/16", [premier_league, "2015/16", "Arsenal"], 2, leicester),
+        ("--team 'Aston Villa'", [premier_league, "2015/16", "Aston Villa"], 20, leicester),
+        ("--division 'Serie A'", ["Serie A", "2016/17", "Juventus"], 1, juventus),
         (
-            &["--team", "Arsenal", "--season", "2015/16"],
-            premier_league,
-            "2015/16",
-            "Arsenal",
-            2,
-            "1 Leicester City 81",
-        ),
-        (
-            &["--team", "Aston Villa"],
-            premier_league,
-            "2015/16",
-            "Aston Villa",
-            20,
-            "1 Leicester City 81",
-        ),
-        (&["--division", "Serie A"], "Serie A", "2016/17", "Juventus", 1, "1 Juventus 91"),
-        (
-            &["--division", "Primera Division", "--season", "2013-14"],
-            "Primera Division",
-            "2013/14",
-            "Atletico",
+            "--division 'Primera Division' --season 2013-14",
+            ["Primera Division", "2013/14", "Atletico"],
             1,
             "1 Atletico 90",
         ),
         (
-            &["--season", "2013"],
-            premier_league,
-            "2013/14",
-            "Manchester City",
+            "--season 2013",
+            [premier_league, "2013/14", "Manchester City"],
             1,
             "1 Manchester City 86",
         ),
     ] {
-        let shown = DemoOutput::of(demo(&[&["--json"], asked].concat()));
+        let shown = DemoOutput::of(demo(&format!("--json {asked}")));
         let place = shown.one("rank");
         let found = ["division", "season", "team"].map(|field| place[field].as_str().unwrap());
-        assert_eq!(found, [division, season, team], "{asked:?}");
+        assert_eq!(found, expected, "{asked:?}");
         assert_eq!((shown.table()[0].as_str(), &place["rank"]), (first, &json!(rank)), "{asked:?}");
     }
 
     // Both the unplayed match and its replay are listed.
-    let villa = DemoOutput::of(demo(&["--json", "--team", "Aston Villa"]));
+    let villa = DemoOutput::of(demo("--json --team 'Aston Villa'"));
     let matches = villa.matches();
     for (date, score) in [("2016-04-30", "not played"), ("2016-05-07", "0:0")] {
         assert!(matches.contains(&(date.to_owned(), score.to_owned())), "{matches:?}");
     }
 
     for (asked, error) in [
+        ("--team Leicester", "there is no team \"Leicester\"; similar names: Leicester City, "),
+        ("--division 'premier league'", "similar names: English Premier League, "),
+        ("--season 1966", "the file has no season 1966; it has: 2013/14, 2014/15, 2015/16"),
+        ("--division 'Serie A' --season 2012", "Serie A has no season 2012; it has: 2013"),
         (
-            &["--team", "Leicester"][..],
-            "there is no team \"Leicester\"; similar names: Leicester City, ",
-        ),
-        (&["--division", "premier league"], "similar names: English Premier League, "),
-        (&["--season", "1966"], "the file has no season 1966; it has: 2013/14, 2014/15, 2015/16"),
-        (
-            &["--division", "Serie A", "--season", "2012"],
-            "Serie A has no season 2012; it has: 2013",
-        ),
-        (
-            &["--team", "Arsenal", "--division", "Serie A"],
+            "--team Arsenal --division 'Serie A'",
             "\"Arsenal\" has no matches in Serie A; it has matches in: English",
         ),
         (
-            &["--team", "Leicester City", "--season", "2013"],
+            "--team 'Leicester City' --season 2013",
             "in 2013; it has matches in: English Premier League 2016/17",
         ),
     ] {
@@ -163,23 +136,18 @@ fn choices(store: &Store) {
 fn feeds_and_leaderboards(store: &Store) {
     let backend = store.path("demo-data").read_dir().unwrap().next().unwrap().unwrap();
     let dir = backend.path();
-    let kvs = |args: &[&str]| {
-        store.run(args.iter().copied().chain(["--data-dir", dir.to_str().unwrap()]))
-    };
-    assert_eq!(kvs(&["feed", "len", "division/Serie A"]).done().text(), "1523\n");
-    assert_eq!(kvs(&["feed", "len", "team/Leicester City"]).done().text(), "114\n");
-    assert_eq!(kvs(&["sorted", "len", "teams"]).done().text(), "116\n");
-    let top = kvs(&["leaderboard", "top", "table/English Premier League/2015/16", "-n", "1"]);
-    assert_eq!(top.done().text(), "1  Leicester City  81\n");
-    let top = kvs(&["board", "top", "table/English Premier League/2015/16", "-n", "1"]);
-    assert_eq!(
-        top.done().text(),
-        "rank  member          points  difference  goals\n   1  Leicester City      81          32     68\n"
-    );
+    let demo = store.with(&["--data-dir", dir.to_str().unwrap()]);
+    demo.kvs("feed len 'division/Serie A'").prints("1523\n");
+    demo.kvs("feed len 'team/Leicester City'").prints("114\n");
+    demo.kvs("sorted len teams").prints("116\n");
+    let top = demo.kvs("leaderboard top 'table/English Premier League/2015/16' -n 1");
+    top.prints("1  Leicester City  81\n");
+    let top = demo.kvs("board top 'table/English Premier League/2015/16' -n 1");
+    top.prints("rank  member          points  difference  goals\n   1  Leicester City      81          32     68\n");
     // Other commands use a different default data directory.
-    store.run(["put", "key", "value"]).done();
+    store.kvs("put key value").done();
     // The entries are matches, which are shown as JSON.
-    let head = kvs(&["feed", "head", "team/Leicester City"]).done();
+    let head = demo.kvs("feed head 'team/Leicester City'").done();
     let game: serde_json::Value =
         serde_json::from_str(head.text().split_once('\t').unwrap().1).unwrap();
     assert!(
@@ -187,6 +155,6 @@ fn feeds_and_leaderboards(store: &Store) {
         "{game}"
     );
     assert!(game["date"].is_string() && game["score"]["home"].is_u64(), "{game}");
-    kvs(&["feed", "add", "team/Leicester City", "a text"])
+    demo.kvs("feed add 'team/Leicester City' 'a text'")
         .failed(1, "holds values of type Match (version 2), not strings");
 }

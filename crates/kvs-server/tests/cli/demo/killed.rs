@@ -8,7 +8,7 @@ use kvs_testkit::blocking::until_true;
 use serde_json::Value;
 
 use super::{DemoOutput, record};
-use crate::store::{Store, backends, ended, files_below};
+use crate::store::{Store, backends, files_below};
 
 const DIVISIONS: usize = 3;
 const TEAMS: usize = 20;
@@ -53,39 +53,32 @@ fn a_killed_load_resumes_without_duplicates() {
     for backend in backends() {
         // The `fs` backend, with one file per row, is slow.
         let count = if backend == "fs" { 300 } else { 2_500 };
-        let file = store.write("matches.json", serde_json::to_vec(&records(count)).unwrap());
+        store.write("matches.json", serde_json::to_vec(&records(count)).unwrap());
         let count = count as u64;
-        let demo_of = |file: &str, dir: &str, args: &[&str]| {
-            let demo = ["--json", "--backend", backend, "--data-dir", dir, "demo", "--file", file];
-            store.command(demo.into_iter().chain(args.iter().copied()))
-        };
-        let demo = |dir: &str| demo_of(&file, dir, &[]);
+        let on = |dir: &str| store.with(&["--json", "--backend", backend, "--data-dir", dir]);
+        let demo = ["demo", "--file", "matches.json"];
         let (clean, killed) = (format!("{backend}-clean"), format!("{backend}-killed"));
-        let shown = DemoOutput::of(ended(demo(&clean).spawn().unwrap()));
+        let shown = DemoOutput::of(on(&clean).run(demo));
         assert_eq!(shown.loaded(), [count, count, 3 * count], "{backend}");
 
         let bytes = bytes_below(&store.path(&clean));
         for _ in 0..3 {
-            load_and_kill(&mut demo(&killed), &store.path(&killed), bytes / 8);
+            load_and_kill(&mut on(&killed).command(demo), &store.path(&killed), bytes / 8);
         }
-        let [found, loaded, entries] =
-            DemoOutput::of(ended(demo(&killed).spawn().unwrap())).loaded();
+        let [found, loaded, entries] = DemoOutput::of(on(&killed).run(demo)).loaded();
         assert!(
             found == count && 0 < loaded && entries < 3 * count,
             "{backend}: {loaded} {entries}"
         );
 
-        let again = DemoOutput::of(ended(demo(&killed).spawn().unwrap()));
+        let again = DemoOutput::of(on(&killed).run(demo));
         assert_eq!(again.loaded(), [count, 0, 0], "{backend}");
         // With a file of one match, a run reads few feeds.
-        let first = store.write("first.json", serde_json::to_vec(&records(1)).unwrap());
+        store.write("first.json", serde_json::to_vec(&records(1)).unwrap());
         for team in ["Team 0-0", "Team 1-7", "Team 2-19"] {
-            let [clean, killed] = [&clean, &killed].map(|dir| {
-                let shown =
-                    DemoOutput::of(ended(demo_of(&first, dir, &["--team", team]).spawn().unwrap()));
-                shown.0[1..].to_vec()
-            });
-            assert_eq!(clean, killed, "{backend} {team}");
+            let demo = ["demo", "--file", "first.json", "--team", team];
+            let shown = |dir: &str| DemoOutput::of(on(dir).run(demo)).0.split_off(1);
+            assert_eq!(shown(&clean), shown(&killed), "{backend} {team}");
         }
         for feed in ["division/Division 0", "division/Division 2", "team/Team 0-0", "team/Team 1-7"]
         {
