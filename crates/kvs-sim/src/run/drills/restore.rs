@@ -24,13 +24,15 @@ const NOTICING_MS: u64 = 30_000;
 const DETECTING_MS: u64 = 3_000;
 
 /// The archive, and the cluster's contents when it was saved.
-type Saved = Arc<OnceLock<(Archive, Contents)>>;
+type Saved = Arc<(OnceLock<Archive>, OnceLock<Contents>)>;
 
 impl Driver<'_> {
     pub(super) fn restore(&mut self) -> Result<(), Violation> {
         let [first, second, ..] = *self.shuffled_nodes() else { return Ok(()) };
         let saved = Saved::default();
-        self.probe(with(&saved, save_and_change).at(first), "a healthy cluster can be saved")?;
+        self.probe(with(&saved, save).at(first), "a healthy cluster can be saved")?;
+        self.collect_garbage()?;
+        self.probe(with(&saved, read_and_change).at(first), "a saved cluster serves")?;
 
         if self.draw.chance(70) {
             self.interrupt(first, with(&saved, restore))?;
@@ -42,7 +44,14 @@ impl Driver<'_> {
         self.probe(with(&saved, restore).at(second), "a restore finishes")?;
         self.apply(Fault::Start(first));
         self.until_healthy()?;
+        self.collect_garbage()?;
         self.probe(with(&saved, compare).at(first), "a replacing restore yields what was saved")
+    }
+
+    /// An archive may hold the rows of cleared items, which GC deletes at any time. Comparisons must not see them.
+    fn collect_garbage(&mut self) -> Result<(), Violation> {
+        let compact = Probe::new(|_, kvs| async move { Ok(kvs.compact().await?) });
+        self.probe(compact, "a healthy node can be compacted")
     }
 
     /// Starts `restore` at `node`, and interrupts it.
@@ -73,10 +82,15 @@ fn with<F: Future<Output = Probed> + 'static>(saved: &Saved, task: fn(Saved, Kvs
     Probe::new(move |_, kvs| task(saved.clone(), kvs))
 }
 
-async fn save_and_change(saved: Saved, kvs: Kvs) -> Probed {
+async fn save(saved: Saved, kvs: Kvs) -> Probed {
     let archive = Archive::new()?;
     kvs.save(archive.path(), |_| {}).await?;
-    let _ = saved.set((archive, with_retries(|| Contents::read(&kvs)).await?));
+    let _ = saved.0.set(archive);
+    Ok(())
+}
+
+async fn read_and_change(saved: Saved, kvs: Kvs) -> Probed {
+    let _ = saved.1.set(with_retries(|| Contents::read(&kvs)).await?);
     with_retries(|| change(&kvs)).await
 }
 
@@ -96,7 +110,7 @@ async fn change(kvs: &Kvs) -> Probed {
 }
 
 async fn restore(saved: Saved, kvs: Kvs) -> Probed {
-    let (archive, _) = saved.get().ok_or("there is no archive")?;
+    let archive = saved.0.get().ok_or("there is no archive")?;
     let options = RestoreOptions::default().replace(true);
     with_retries(|| kvs.restore(archive.path(), &options, |_| {})).await?;
     Ok(())
@@ -112,7 +126,7 @@ async fn expect_refusal(_: usize, kvs: Kvs) -> Probed {
 }
 
 async fn compare(saved: Saved, kvs: Kvs) -> Probed {
-    let (_, saved) = saved.get().ok_or("there is no archive")?;
+    let saved = saved.1.get().ok_or("the saved contents were not read")?;
     let found = with_retries(|| Contents::read(&kvs)).await?;
     let differences = saved.differences(&found, kvs.now_ms());
     if differences.is_empty() { Ok(()) } else { Err(differences.join("; ").into()) }
