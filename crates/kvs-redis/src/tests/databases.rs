@@ -181,7 +181,7 @@ async fn a_scan_continues_on_a_server_that_does_not_know_its_cursor() {
 
 #[tokio::test]
 async fn commands_that_would_leave_the_database_are_refused() {
-    let (listening, mut raw) = start_connected(server(None)).await;
+    let (_listening, mut raw) = start_connected(server(None)).await;
     for (requests, expected) in [
         (r#"GET "\xFF\xFFkvsdb\x01a""#, "reserved for databases 1 to 15"),
         ("SWAPDB 0 1", "SWAPDB is not supported"),
