@@ -8,6 +8,18 @@ use super::*;
 const HASH: &str = "30c952fab122c3f9759f02a6d95c3758b246b4fee239957b2d4fee46e26170c4";
 
 #[tokio::test]
+async fn a_connection_works_once_a_new_node_has_read_the_users() {
+    let server = server(None);
+    let users = server.users.clone();
+    users.forget_for_test();
+    let (_listening, mut raw) = start_connected(server).await;
+    let refused = ask(&mut raw, "GET a").await;
+    assert!(refused.starts_with("-UNAVAILABLE not applied"), "{refused}");
+    users.set_for_test("app", "on >pw");
+    assert_eq!(ask(&mut raw, "GET a").await, "$-1");
+}
+
+#[tokio::test]
 async fn users_are_created_described_and_removed() {
     let (_listening, mut raw) = start_connected(server(None)).await;
     let described = format!(

@@ -105,6 +105,12 @@ impl Users {
         self.0.state.read().passwords.are_required()
     }
 
+    /// Returns whether the node can't tell yet if clients must authenticate, because it hasn't read the users.
+    pub fn is_login_undecided(&self) -> bool {
+        let state = self.0.state.read();
+        state.list.is_none() && !state.passwords.are_required()
+    }
+
     /// Returns the user of a client that hasn't authenticated, or `None` if it must.
     pub fn anonymous(&self) -> Option<Arc<User>> {
         let state = self.0.state.read();

@@ -36,6 +36,11 @@ impl Users {
         self.set_list(Some(list));
     }
 
+    /// Forgets the users, like a new node that can't reach the ring.
+    pub fn forget_for_test(&self) {
+        self.set_list(None);
+    }
+
     pub fn remove_for_test(&self, name: &str) {
         let mut list = UserList::clone(&self.list());
         list.remove(&[name]).unwrap();
