@@ -13,10 +13,10 @@ async fn a_connection_works_once_a_new_node_has_read_the_users() {
     let users = server.users.clone();
     users.forget_for_test();
     let (_listening, mut raw) = start_connected(server).await;
-    let refused = ask(&mut raw, "GET a").await;
+    let refused = raw.replies_to("GET a\r\n").await;
     assert!(refused.starts_with("-UNAVAILABLE not applied"), "{refused}");
     users.set_for_test("app", "on >pw");
-    assert_eq!(ask(&mut raw, "GET a").await, "$-1");
+    assert_eq!(raw.replies_to("GET a\r\n").await, "$-1\r\n");
 }
 
 #[tokio::test]
