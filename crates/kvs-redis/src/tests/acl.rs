@@ -13,10 +13,11 @@ async fn a_connection_works_once_a_new_node_has_read_the_users() {
     let users = server.users.clone();
     users.forget_for_test();
     let (_listening, mut raw) = start_connected(server).await;
-    let refused = raw.replies_to("GET a\r\n").await;
-    assert!(refused.starts_with("-UNAVAILABLE not applied"), "{refused}");
+    let refusal =
+        "-UNAVAILABLE not applied: this node hasn't read the users from the ring yet; retry\r\n";
+    raw.assert_reply("GET a\r\n", refusal).await;
     users.set_for_test("app", "on >pw");
-    assert_eq!(raw.replies_to("GET a\r\n").await, "$-1\r\n");
+    raw.assert_reply("GET a\r\n", "$-1\r\n").await;
 }
 
 #[tokio::test]
