@@ -13,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_PAD_INDIFFERENT;
 use futures_util::future::OptionFuture;
+use kvs::Outcome;
 use kvs_frontend::access::token::Grant;
 use kvs_frontend::access::users::refusals::{NO_USER, Reason};
 use kvs_frontend::access::users::{Credentials, DEFAULT, LoginError, User, Users};
@@ -43,6 +44,9 @@ pub(super) async fn check(
     // This comes first, so that a foreign page can't make a browser guess passwords.
     if let Err(error) = origin::check(&request, true) {
         return refuse(error);
+    }
+    if let Err(error) = users.known().await {
+        return ApiError::from_outcome(&error, Outcome::NotApplied, true).into_response();
     }
     let header = request.headers().get(AUTHORIZATION);
     let user = match header.and_then(|header| parse_credentials(header.as_bytes())) {

@@ -43,6 +43,14 @@ async fn run_example(at: &Listening, user: &str, route: &Route) -> (u16, String)
 }
 
 #[tokio::test]
+async fn a_node_that_cant_read_the_users_asks_clients_to_retry() {
+    let (users, at) = serve(&Kvs::memory(), Passwords::default());
+    users.forget_for_test();
+    let (status, _, body) = ask(&at, "get", "/v1/whoami", "", "").await;
+    assert_eq!(status, 503, "{body}");
+}
+
+#[tokio::test]
 async fn every_route_refuses_a_user_without_its_keys_or_its_right() {
     let kvs = Kvs::memory();
     let (users, at) = serve(&kvs, Passwords::default());

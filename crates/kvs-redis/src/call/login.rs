@@ -65,22 +65,6 @@ impl Client {
         }
     }
 
-    /// Lets an unauthenticated client in if no password is needed anymore, as when a new node has read the users.
-    pub(crate) fn retry_anonymous_login(&mut self) -> Result<(), ErrorReply> {
-        // This comes first, because the users may arrive between the two lookups.
-        let is_undecided = self.server.users.is_login_undecided();
-        match self.server.users.anonymous().filter(|_| !self.closing) {
-            Some(user) => {
-                self.log_in(user);
-                Ok(())
-            }
-            None if is_undecided => Err(ErrorReply::new(
-                "UNAVAILABLE not applied: this node hasn't read the users from the ring yet; retry",
-            )),
-            None => Err(ErrorReply::new("NOAUTH Authentication required.")),
-        }
-    }
-
     fn log_out(&mut self) {
         self.authenticated = false;
         self.set_user(User::nobody());

@@ -129,7 +129,7 @@ fn check(
         return Err(error);
     }
     if !client.authenticated && !command.is_some_and(|command| command.has(Flag::NoAuth)) {
-        client.retry_anonymous_login()?;
+        return Err(ErrorReply::new("NOAUTH Authentication required."));
     }
     let Some(command) = command else {
         return Err(unknown(client, request));

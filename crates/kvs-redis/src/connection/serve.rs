@@ -83,6 +83,9 @@ where
         login_deadline: None,
         request_deadline: None,
     };
+    if !connection.client.authenticated {
+        connection.wait_for_users().await?;
+    }
     let mut stopped = pin!(stopped(&mut stop));
     let info = connection.client.info.clone();
     while !connection.client.closing {
@@ -139,6 +142,15 @@ struct Connection<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    /// Admits a client that needs no password, once a new node has read the users. Closes the connection if it can't read them.
+    async fn wait_for_users(&mut self) -> io::Result<()> {
+        match self.client.server.users.known().await {
+            Ok(()) => self.client.log_in_anonymously(),
+            Err(error) => self.close_with(&format!("UNAVAILABLE not applied: {error}")),
+        }
+        self.send().await
+    }
+
     async fn read(&mut self) -> io::Result<usize> {
         if self.client.authenticated {
             (self.slot, self.login_deadline) = (None, None);

@@ -8,16 +8,18 @@ use super::*;
 const HASH: &str = "30c952fab122c3f9759f02a6d95c3758b246b4fee239957b2d4fee46e26170c4";
 
 #[tokio::test]
-async fn a_connection_works_once_a_new_node_has_read_the_users() {
+async fn a_connection_waits_until_a_new_node_has_read_the_users() {
     let server = server(None);
     let users = server.users.clone();
     users.forget_for_test();
-    let (_listening, mut raw) = start_connected(server).await;
+    let (listening, mut refused) = start_connected(server).await;
     let refusal =
         "-UNAVAILABLE not applied: this node hasn't read the users from the ring yet; retry\r\n";
-    raw.assert_reply("GET a\r\n", refusal).await;
+    refused.expect_last(refusal).await;
+
+    let mut waiting = Raw::connect(&listening).await;
     users.set_for_test("app", "on >pw");
-    raw.assert_reply("GET a\r\n", "$-1\r\n").await;
+    waiting.assert_reply("GET a\r\n", "$-1\r\n").await;
 }
 
 #[tokio::test]

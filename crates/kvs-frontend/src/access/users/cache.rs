@@ -3,9 +3,11 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, watch};
+use tokio::time::timeout;
 
 use super::guesses::Guesses;
 use super::hash_queue::HashQueue;
@@ -17,6 +19,14 @@ use super::replication::LocalCopy;
 use super::user::{DEFAULT, Origin, User};
 use crate::access::auth::{Access, Passwords};
 use crate::parse::secret::Secret;
+
+/// How long a client waits for a new node to read the users.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The error of [`Users::known`].
+#[derive(Debug, thiserror::Error)]
+#[error("this node hasn't read the users from the ring yet; retry")]
+pub struct UsersUnknown;
 
 /// The users of a node. Clones share them.
 #[derive(Clone)]
@@ -105,10 +115,18 @@ impl Users {
         self.0.state.read().passwords.are_required()
     }
 
-    /// Returns whether the node can't tell yet if clients must authenticate, because it hasn't read the users.
-    pub fn is_login_undecided(&self) -> bool {
-        let state = self.0.state.read();
-        state.list.is_none() && !state.passwords.are_required()
+    /// Waits until the node can tell whether clients must authenticate. Without a password file, that takes the users.
+    ///
+    /// # Errors
+    /// Fails if they don't arrive within three seconds.
+    pub async fn known(&self) -> Result<(), UsersUnknown> {
+        let is_known = || self.has_password_file() || self.known_list().is_some();
+        if is_known() {
+            return Ok(());
+        }
+        let mut changes = self.changes();
+        let arrived = timeout(WAIT_MAX, changes.wait_for(|()| is_known())).await;
+        arrived.map(drop).map_err(|_elapsed| UsersUnknown)
     }
 
     /// Returns the user of a client that hasn't authenticated, or `None` if it must.

@@ -25,7 +25,7 @@ mod testing;
 mod tests;
 mod user;
 
-pub use cache::Users;
+pub use cache::{Users, UsersUnknown};
 pub use commands::{Categories, CommandInfo};
 pub use list::ChangeError;
 pub use login::{Credentials, LoginError};
