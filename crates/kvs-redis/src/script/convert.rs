@@ -76,7 +76,7 @@ pub(super) fn to_reply(lua: &Lua, value: &Value) -> Result<Response> {
     let mut encoder =
         Encoder { lua, reply: Reply::new(context.host.client_protocol()), has_booleans };
     encoder.value(value, 0)?;
-    Ok(Response::from_script(encoder.reply.take(), context.detail.get()))
+    Ok(Response::from_script(encoder.reply.take(), |text| context.error(text)))
 }
 
 struct Encoder<'a> {

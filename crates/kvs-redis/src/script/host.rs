@@ -1,10 +1,10 @@
 //! What a running script can use of the server.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use mlua::{AppDataRef, Error, Lua};
 
-use crate::wire::{Detail, Protocol, Request, Response};
+use crate::wire::{Detail, ErrorReply, Protocol, Request, Response};
 
 /// The maximum number of messages that one run of a script logs.
 const LOG_MESSAGES_MAX: usize = 100;
@@ -33,8 +33,8 @@ pub(super) struct Context {
     pub(super) host: Box<dyn Host>,
     /// The protocol of the replies to the script's commands.
     pub(super) protocol: Cell<Protocol>,
-    /// The detail of the latest error that had one. Lua keeps only an error's text, so a failing script gets it from here.
-    pub(super) detail: Cell<Detail>,
+    /// The latest error of a command that has a detail. Lua keeps only its text.
+    detailed_error: RefCell<Option<ErrorReply>>,
     log_messages: Cell<usize>,
 }
 
@@ -43,9 +43,22 @@ impl Context {
         Self {
             host,
             protocol: Cell::default(),
-            detail: Cell::default(),
+            detailed_error: RefCell::default(),
             log_messages: Cell::default(),
         }
+    }
+
+    /// Remembers the detail of a command's error, in case the script passes that error on.
+    pub(super) fn note_error(&self, error: &ErrorReply) {
+        if error.detail() != Detail::None {
+            self.detailed_error.replace(Some(error.clone()));
+        }
+    }
+
+    /// Returns the script's error `text`, with the detail of the command's error that it passes on.
+    pub(super) fn error(&self, text: String) -> ErrorReply {
+        let noted = self.detailed_error.take().filter(|it| text.contains(it.text()));
+        ErrorReply::new(text).with_detail(noted.map(|it| it.detail()).unwrap_or_default())
     }
 
     /// Returns the context of the script that `lua` is running.

@@ -7,7 +7,7 @@ use super::host::Context;
 use super::libraries::function::{Arguments, as_number, define};
 use super::source::digest;
 use super::stop;
-use crate::wire::{Detail, ErrorReply, Limits, Protocol, REDIS_VERSION, Response};
+use crate::wire::{ErrorReply, Limits, Protocol, REDIS_VERSION, Response};
 
 const TARGET: &str = "kvs::resp::script::redis";
 
@@ -94,8 +94,8 @@ fn execute(arguments: &Arguments<'_>) -> Result<Response> {
     if context.host.has_failed() {
         return Err(stop::because(lua, "the script's transaction failed"));
     }
-    if let Some(detail) = reply.error().map(ErrorReply::detail).filter(|it| *it != Detail::None) {
-        context.detail.set(detail);
+    if let Some(error) = reply.error() {
+        context.note_error(error);
     }
     Ok(reply)
 }

@@ -123,9 +123,8 @@ impl Vm {
             self.call(function, invocation, context).map_err(|error| self.fail(&error))?;
         returned.map_err(|Uncaught { text, line }| {
             let place = line.map(|line| format!(", on {CHUNK}:{line}")).unwrap_or_default();
-            let detail = Context::of(&self.lua).map(|it| it.detail.get()).unwrap_or_default();
             let text = format!("{text} script: {}{place}.", invocation.script.digest);
-            ErrorReply::new(text).with_detail(detail)
+            Context::of(&self.lua).map_or_else(|error| self.fail(&error), |it| it.error(text))
         })
     }
 

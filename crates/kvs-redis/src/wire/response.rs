@@ -29,9 +29,9 @@ impl Response {
         Self { bytes, errors }
     }
 
-    /// Wraps the encoded value that a script has returned. If that is an error, it gets `detail`.
-    pub(crate) fn from_script(bytes: Vec<u8>, detail: Detail) -> Self {
-        let error = error_text(&bytes).map(|text| ErrorReply::new(text).with_detail(detail));
+    /// Wraps the encoded value that a script has returned. If that is an error, `typed` converts its text.
+    pub(crate) fn from_script(bytes: Vec<u8>, typed: impl FnOnce(String) -> ErrorReply) -> Self {
+        let error = error_text(&bytes).map(typed);
         Self { bytes, errors: Vec::from_iter(error) }
     }
 
@@ -157,7 +157,7 @@ mod tests {
         reply.array(3);
         reply.integer(1);
         reply.append_response(refused.clone().into());
-        reply.append_response(Response::from_script(b"-NOPERM no\r\n".to_vec(), Detail::None));
+        reply.append_response(Response::from_script(b"-NOPERM no\r\n".to_vec(), ErrorReply::new));
         let transaction = reply.finish();
         assert_eq!(transaction.error(), None);
         let errors = transaction.into_elements().into_iter().map(|it| it.error().cloned());
