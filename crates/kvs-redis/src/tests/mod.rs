@@ -163,7 +163,7 @@ pub(super) fn command_of(request: &str) -> Cmd {
     command
 }
 
-/// Sends such a request and returns its reply, which must not be an error.
+/// Sends a space-separated request and returns its reply, which must not be an error.
 async fn query<T: FromRedisValue>(redis: &mut MultiplexedConnection, request: &str) -> T {
     let reply = command_of(request).query_async(redis).await;
     reply.unwrap_or_else(|error| panic!("{request}: {error}"))

@@ -9,7 +9,6 @@ use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::load::Written;
 use crate::node::Node;
-use crate::retry;
 
 const ENTRIES: u64 = 300;
 
@@ -39,7 +38,7 @@ fn a_node_recovers_lost_writes_from_its_peers() {
     let mut client = cluster[1].client();
     for n in 1..=ENTRIES {
         assert_eq!(add(&mut client, n), n);
-        retry("no write is accepted", || client.put(&format!("record {n}"), &n.to_string()));
+        client.put(&format!("record {n}"), &n.to_string()).unwrap();
     }
 
     cluster[1].terminate();
@@ -54,7 +53,7 @@ fn a_node_recovers_lost_writes_from_its_peers() {
     assert_eq!(add(&mut client, ENTRIES + 1), ENTRIES + 1);
     let records = (1..=ENTRIES).map(|n| (format!("record {n}"), n.to_string()));
     Written::of(records).assert_readable_on(&[cluster[1].addresses().resp]);
-    assert_eq!(client.retry::<u64>(cmd("FEED.LEN").arg("feed")), ENTRIES + 1);
+    assert_eq!(client.send::<u64>(cmd("FEED.LEN").arg("feed")).unwrap(), ENTRIES + 1);
 }
 
 /// No other replica has the lost writes.

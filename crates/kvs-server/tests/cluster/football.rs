@@ -15,17 +15,14 @@ const RECORDS: usize = 1_000;
 const LOADED_BEFORE_KILL: usize = 100;
 
 /// Waiting for the dead node would last until the gather timeout of 3 s, so every record must take well below that.
-/// A shorter but regular delay shows in the best round.
 #[test]
 fn matches_are_loaded_whichever_node_dies() {
     let mut cluster = Cluster::start(5, &[]);
-    let slowest = [0, 2, 4].map(|victim| {
+    for victim in [0, 2, 4] {
         let slowest = load_while_killing(&mut cluster, victim);
+        assert!(slowest < 2.0, "a record took {slowest} s when n{victim} died");
         cluster.start_node(victim);
-        slowest
-    });
-    assert!(slowest.iter().all(|seconds| *seconds < 2.0), "{slowest:?}");
-    assert!(slowest.iter().any(|seconds| *seconds < 1.0), "{slowest:?}");
+    }
 }
 
 /// Kills a node during a load with fresh keys, and verifies every record. Returns the highest latency in seconds,

@@ -106,12 +106,12 @@ impl Node {
         node
     }
 
-    /// Returns the directory of its log.
+    /// Returns the directory of the node's log.
     pub(crate) fn directory(&self) -> &Path {
         self.log.parent().unwrap()
     }
 
-    /// Writes a file next to its log, passes it as `flag`, and returns its path.
+    /// Writes a file next to the node's log, passes it as `flag`, and returns its path.
     pub(crate) fn add_file(&mut self, flag: &str, name: &str, content: &str) -> String {
         let path = write(self.directory(), name, content);
         self.flags.extend([flag.to_owned(), path.clone()]);

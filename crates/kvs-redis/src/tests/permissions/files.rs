@@ -76,6 +76,7 @@ fn partition(run: Run) -> Vec<u8> {
     [kvs::CHUNKS_PREFIX, &run, &[0; 8]].concat()
 }
 
+/// Returns the run of each stored chunk.
 async fn runs(kvs: &Kvs) -> Vec<Run> {
     let keys = kvs.node().unwrap().ring().keys_after(kvs::CHUNKS_PREFIX, None);
     let run = |key: kvs::Key| *key.partition()[kvs::CHUNKS_PREFIX.len()..].first_chunk().unwrap();
