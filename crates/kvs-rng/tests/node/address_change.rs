@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpListener};
 
 use futures_util::future::join_all;
 
-use crate::support::{Machine, all_up, cluster, kill_all, until};
+use crate::support::{Machine, all_up, cluster, kill_all, until, until_all};
 
 /// Returns unused addresses.
 fn free(count: usize) -> Vec<SocketAddr> {
@@ -21,12 +21,10 @@ async fn moved(machines: &mut [Machine], to: &[SocketAddr]) {
     }
     join_all(machines.iter_mut().map(Machine::restart)).await;
     all_up(machines).await;
-    until("the layout has the new addresses", async || {
-        machines.iter().all(|machine| {
-            let layout = machine.node().layout().unwrap();
-            let known = machines.iter().map(|it| layout.member(it.node().id()).unwrap().address);
-            known.eq(to.iter().copied())
-        })
+    until_all("the layout has the new addresses", machines, async |machine| {
+        let layout = machine.node().layout().unwrap();
+        let known = machines.iter().map(|it| layout.member(it.node().id()).unwrap().address);
+        known.eq(to.iter().copied())
     })
     .await;
 }
@@ -65,6 +63,10 @@ async fn a_node_starts_even_if_it_finds_no_peer() {
     .await;
 }
 
+async fn is_settled(machine: &Machine) -> bool {
+    machine.node().layout().unwrap().progress().is_none()
+}
+
 /// Changes made to the member while it was down survive the announcement of its new name.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_returning_node_keeps_its_new_zone_and_weight() {
@@ -72,10 +74,7 @@ async fn a_returning_node_keeps_its_new_zone_and_weight() {
     machines[0].put("greeting", "hello").await;
     let id = machines[2].node().id();
     machines[0].node().place(id, Some(50), None).await.unwrap();
-    until("nothing moves", async || {
-        machines.iter().all(|it| it.node().layout().unwrap().progress().is_none())
-    })
-    .await;
+    until_all("nothing moves", &machines, is_settled).await;
     machines[2].kill().await;
     machines[0].node().place(id, Some(200), None).await.unwrap();
     machines[2].config.name = "another name".to_owned();
@@ -89,10 +88,7 @@ async fn a_returning_node_keeps_its_new_zone_and_weight() {
     .await;
 
     // It may be configured with the ring's new quorum.
-    until("nothing moves", async || {
-        machines.iter().all(|it| it.node().layout().unwrap().progress().is_none())
-    })
-    .await;
+    until_all("nothing moves", &machines, is_settled).await;
     machines[2].kill().await;
     let quorum = "2,2,1".parse().unwrap();
     machines[0].node().set_quorum(quorum).await.unwrap();

@@ -10,19 +10,11 @@ use tokio::time::timeout;
 
 use crate::entities::add;
 use crate::support::{
-    Machine, PATIENCE, all_up, cluster, config, kept_waiting, key, started, until, write_keys,
+    Machine, PATIENCE, all_up, assert_reads_at_once, cluster, config, kept_waiting, key, started,
+    until, until_all, write_keys,
 };
 
 const KEYS: usize = 40;
-
-async fn all_read(machines: &[Machine], value: &str) {
-    for machine in machines {
-        for n in 0..KEYS {
-            let found = machine.get(&key(n)).await.unwrap();
-            assert_eq!(found.as_deref(), Some(value.as_bytes()), "{}", key(n));
-        }
-    }
-}
 
 /// Wipes a node's disk, and makes the other nodes its seeds.
 async fn wipe(machines: &mut [Machine], at: usize) -> NodeId {
@@ -37,17 +29,12 @@ async fn wipe(machines: &mut [Machine], at: usize) -> NodeId {
 
 /// Waits until no node has `old` in its layout.
 async fn is_forgotten(machines: &[Machine], old: NodeId) {
-    until("nothing is left of the old node", async || {
-        for machine in machines {
-            let status = machine.node().status().await.unwrap();
-            let hints = machine.node().ring().coordinator().hints().counts().await;
-            let voters = status.members.iter().filter(|member| member.votes).count();
-            let is_member = status.members.iter().any(|member| member.id == old);
-            if is_member || hints.contains_key(&old) || voters != machines.len() {
-                return false;
-            }
-        }
-        true
+    until_all("nothing is left of the old node", machines, async |machine| {
+        let status = machine.node().status().await.unwrap();
+        let hints = machine.node().ring().coordinator().hints().counts().await;
+        let voters = status.members.iter().filter(|member| member.votes).count();
+        let is_member = status.members.iter().any(|member| member.id == old);
+        !is_member && !hints.contains_key(&old) && voters == machines.len()
     })
     .await;
 }
@@ -74,20 +61,16 @@ async fn a_wiped_node_replaces_its_old_member() {
             let place = |id: &NodeId| if *id == old { new } else { *id };
             assert_eq!(after, before.iter().map(place).collect::<Vec<_>>());
         }
-        all_read(&machines, "new").await;
+        assert_reads_at_once(&machines, KEYS, "new").await;
         machines[at].is(Condition::Clean).await;
         all_up(&machines).await;
         is_forgotten(&machines, old).await;
         // Every acknowledged write is fully replicated again.
-        for n in 0..KEYS {
-            let bucket = after.bucket_of(key(n).as_bytes());
-            if after.replicas(bucket).contains(&new) {
-                let here = machines[at].get_here(&key(n)).await.unwrap();
-                assert_eq!(here.as_deref(), Some(&b"new"[..]), "{}", key(n));
-            }
-        }
+        let is_replica =
+            |n: &usize| after.replicas(after.bucket_of(key(*n).as_bytes())).contains(&new);
+        machines[at].assert_stores((0..KEYS).filter(is_replica), "new").await;
         write_keys(&machines, KEYS, "old").await;
-        all_read(&machines, "old").await;
+        assert_reads_at_once(&machines, KEYS, "old").await;
     }
 }
 
@@ -120,12 +103,9 @@ async fn a_wiped_node_joins_no_quorum_until_it_is_repaired() {
     }
     machines[1].restart().await;
     machines[4].is(Condition::Clean).await;
-    for n in short {
-        let here = machines[4].get_here(&key(n)).await.unwrap();
-        assert_eq!(here.as_deref(), Some(&b"old"[..]), "{}", key(n));
-    }
+    machines[4].assert_stores(short, "old").await;
     all_up(&machines).await;
-    all_read(&machines, "old").await;
+    assert_reads_at_once(&machines, KEYS, "old").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -195,5 +175,5 @@ async fn invalid_replacements_are_rejected() {
     for machine in &machines {
         assert_eq!(machine.node().layout().unwrap().encode(), before.encode());
     }
-    all_read(&machines, "old").await;
+    assert_reads_at_once(&machines, KEYS, "old").await;
 }

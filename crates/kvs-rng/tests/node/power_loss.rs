@@ -5,7 +5,9 @@ use kvs_core::{RowKind, Store};
 use kvs_rng::replica::Condition;
 
 use crate::entities::add;
-use crate::support::{BUCKETS, Machine, all_up, cluster, copy, key, kill_all, until, write_keys};
+use crate::support::{
+    BUCKETS, Machine, all_up, cluster, copy, key, kill_all, until, until_all, write_keys,
+};
 
 const OTHER_BOOT: &str = "second boot";
 
@@ -25,13 +27,8 @@ async fn unsynced(store: &Store) -> Store {
 
 /// Waits until all nodes have synced their writes.
 async fn all_synced(machines: &[Machine]) {
-    until("the nodes have synced", async || {
-        for machine in machines {
-            if machine.store.raw().get(synced_mark()).await.unwrap().is_none() {
-                return false;
-            }
-        }
-        true
+    until_all("the nodes have synced", machines, async |machine| {
+        machine.store.raw().get(synced_mark()).await.unwrap().is_some()
     })
     .await;
 }
@@ -50,10 +47,7 @@ async fn idle_nodes_serve_immediately_after_a_power_loss() {
         machine.restart().await;
         assert_eq!(machine.condition().await, Condition::Clean);
     }
-    until("both are ready", async || {
-        machines[0].node().ready().await.is_ok() && machines[1].node().ready().await.is_ok()
-    })
-    .await;
+    until_all("both are ready", &machines[..2], async |it| it.node().ready().await.is_ok()).await;
     assert_eq!(machines[1].get("greeting").await.unwrap(), Some(b"hello".to_vec()));
     assert_eq!(add(&machines, "counter").await, 1);
 }
@@ -88,9 +82,7 @@ async fn a_node_repairs_the_writes_that_it_lost() {
     machines[1].restart().await;
     machines[2].is(Condition::Clean).await;
     assert_eq!(machines[2].node().status().await.unwrap().buckets_to_recover, 0);
-    for n in 0..40 {
-        assert_eq!(machines[2].get_here(&key(n)).await.unwrap(), Some(b"new".to_vec()), "{n}");
-    }
+    machines[2].assert_stores(0..40, "new").await;
     // The repair is remembered across a restart.
     machines[2].crash().await;
     assert_eq!(machines[2].condition().await, Condition::Clean);
@@ -121,9 +113,7 @@ async fn if_all_lost_power_the_union_is_served() {
         machine.is(Condition::Clean).await;
     }
     for machine in &machines {
-        for n in 0..10 {
-            assert_eq!(machine.get_here(&key(n)).await.unwrap(), Some(b"new".to_vec()), "{n}");
-        }
+        machine.assert_stores(0..10, "new").await;
         assert_eq!(machine.get_here("last").await.unwrap(), Some(b"kept".to_vec()));
     }
     // The ring accepts new writes.
@@ -140,8 +130,7 @@ async fn a_killed_process_and_a_clean_stop_need_no_recovery() {
         machine.crash().await;
         // A reboot after a clean stop needs no recovery either.
         assert_eq!(machine.condition().await, Condition::Clean);
-        machine.node().shutdown().await;
-        machine.kill().await;
+        machine.stop().await;
         machine.config.boot_id = Some(OTHER_BOOT.to_owned());
         machine.restart().await;
         assert_eq!(machine.condition().await, Condition::Clean);

@@ -1,5 +1,6 @@
 //! Membership and quorum changes in rings that hold data and keep serving.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -9,7 +10,9 @@ use kvs_rng::layout::Quorum;
 use kvs_rng::node::Node;
 
 use crate::entities::add;
-use crate::support::{Machine, all_up, assert_reads, cluster, config, key, until, write_keys};
+use crate::support::{
+    Machine, all_up, assert_reads, cluster, config, key, until, until_all, write_keys,
+};
 
 const RECORDS: usize = 60;
 const COUNTERS: usize = 12;
@@ -26,18 +29,12 @@ async fn count_all(machines: &[Machine], expected: u64) {
 
 /// Waits until the rebalance has finished, and all nodes agree that these are the members.
 async fn await_rebalance(machines: &[Machine]) {
-    until("all data has moved", async || {
-        let nodes: Vec<&Node> =
-            machines.iter().filter_map(|machine| machine.node.as_ref()).collect();
-        for node in &nodes {
-            let status = node.status().await.unwrap();
-            let members: Vec<NodeId> = status.members.iter().map(|member| member.id).collect();
-            let is_complete = nodes.iter().all(|node| members.contains(&node.id()));
-            if status.moving.is_some() || members.len() != nodes.len() || !is_complete {
-                return false;
-            }
-        }
-        true
+    let running = machines.iter().filter_map(|machine| machine.node.as_ref());
+    let expected: BTreeSet<NodeId> = running.map(Node::id).collect();
+    until_all("all data has moved", machines, async |machine| {
+        let status = machine.node().status().await.unwrap();
+        let members: BTreeSet<NodeId> = status.members.iter().map(|member| member.id).collect();
+        status.moving.is_none() && members == expected
     })
     .await;
 }

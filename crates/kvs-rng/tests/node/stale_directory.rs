@@ -7,33 +7,20 @@ use kvs_rng::node::{Node, NodeError};
 use kvs_rng::replica::{Condition, ReplicaError};
 
 use crate::entities::add;
-use crate::support::{Machine, all_up, cluster, copy, until};
+use crate::support::{Machine, all_up, assert_reads_at_once, cluster, copy, until, write_keys};
 
-async fn write_all(machine: &Machine, value: &str) {
-    for n in 0..20 {
-        machine.put(&format!("key {n}"), value).await;
-    }
-}
-
-async fn reads_all(machine: &Machine, value: &str) {
-    for n in 0..20 {
-        let found = machine.get(&format!("key {n}")).await.unwrap();
-        assert_eq!(found.as_deref(), Some(value.as_bytes()), "key {n}");
-    }
-}
+const KEYS: usize = 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_from_an_earlier_run_is_refused() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    write_all(&machines[2], "old").await;
-    machines[2].node().shutdown().await;
-    machines[2].kill().await;
+    write_keys(&machines[2..=2], KEYS, "old").await;
+    machines[2].stop().await;
     let before = copy(&machines[2].store).await;
     machines[2].restart().await;
     all_up(&machines).await;
-    write_all(&machines[2], "new").await;
-    machines[2].node().shutdown().await;
-    machines[2].kill().await;
+    write_keys(&machines[2..=2], KEYS, "new").await;
+    machines[2].stop().await;
     machines[2].store = before;
     machines[2].restart().await;
 
@@ -42,16 +29,11 @@ async fn a_copy_from_an_earlier_run_is_refused() {
     assert!(matches!(refused, Err(ReplicaError::OldFolder { .. })), "{refused:?}");
     all_up(&machines).await;
     // The other replicas have all data, and the stale node still coordinates requests.
-    for machine in &machines {
-        reads_all(machine, "new").await;
-    }
-    write_all(&machines[2], "newer").await;
-    for machine in &machines {
-        reads_all(machine, "newer").await;
-    }
+    assert_reads_at_once(&machines, KEYS, "new").await;
+    write_keys(&machines[2..=2], KEYS, "newer").await;
+    assert_reads_at_once(&machines, KEYS, "newer").await;
     // The node stays excluded.
-    machines[2].node().shutdown().await;
-    machines[2].kill().await;
+    machines[2].stop().await;
     machines[2].restart().await;
     assert_eq!(machines[2].condition().await, Condition::OldFolder);
 }
@@ -60,13 +42,11 @@ async fn a_copy_from_an_earlier_run_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_whose_first_starts_fail_is_refused() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    machines[2].node().shutdown().await;
-    machines[2].kill().await;
+    machines[2].stop().await;
     let before = copy(&machines[2].store).await;
     machines[2].restart().await;
     all_up(&machines).await;
-    machines[2].node().shutdown().await;
-    machines[2].kill().await;
+    machines[2].stop().await;
     machines[2].store = before;
     let mut taken = None;
     until("the port is free", async || {
@@ -86,9 +66,9 @@ async fn a_copy_whose_first_starts_fail_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_from_the_same_run_is_repaired() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    write_all(&machines[2], "old").await;
+    write_keys(&machines[2..=2], KEYS, "old").await;
     let before = copy(&machines[2].store).await;
-    write_all(&machines[2], "new").await;
+    write_keys(&machines[2..=2], KEYS, "new").await;
     machines[2].kill().await;
     machines[2].store = before;
     machines[2].restart().await;
@@ -97,11 +77,8 @@ async fn a_copy_from_the_same_run_is_repaired() {
         machines[2].get_here("key 19").await.ok().flatten().as_deref() == Some(b"new")
     })
     .await;
-    for n in 0..20 {
-        let found = machines[2].get_here(&format!("key {n}")).await.unwrap();
-        assert_eq!(found.as_deref(), Some(&b"new"[..]), "key {n}");
-    }
-    reads_all(&machines[0], "new").await;
+    machines[2].assert_stores(0..KEYS, "new").await;
+    assert_reads_at_once(&machines[0..=0], KEYS, "new").await;
     counts_for_entities(&mut machines).await;
 }
 
@@ -116,9 +93,9 @@ async fn counts_for_entities(machines: &mut [Machine]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_undetected_loss_is_found_by_the_first_repair() {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    write_all(&machines[2], "old").await;
+    write_keys(&machines[2..=2], KEYS, "old").await;
     let before = copy(&machines[2].store).await;
-    write_all(&machines[2], "new").await;
+    write_keys(&machines[2..=2], KEYS, "new").await;
     for machine in &mut machines {
         machine.kill().await;
     }
@@ -134,13 +111,9 @@ async fn an_undetected_loss_is_found_by_the_first_repair() {
     })
     .await;
     machines[2].is(Condition::Clean).await;
-    for n in 0..20 {
-        let found = machines[2].get_here(&format!("key {n}")).await.unwrap();
-        assert_eq!(found.as_deref(), Some(&b"new"[..]), "key {n}");
-    }
+    machines[2].assert_stores(0..KEYS, "new").await;
     // The entity logs learn of the data loss on the next restart.
-    machines[2].kill().await;
-    machines[2].restart().await;
+    machines[2].crash().await;
     machines[2].is(Condition::Clean).await;
     counts_for_entities(&mut machines).await;
 }
@@ -148,21 +121,18 @@ async fn an_undetected_loss_is_found_by_the_first_repair() {
 /// The peers have forgotten the copied node's last write, but not its incarnation.
 async fn assert_detected_by_restarted_peers(starts_missed: usize) {
     let mut machines = cluster(3, (3, 2, 2)).await;
-    write_all(&machines[2], "old").await;
-    machines[2].node().shutdown().await;
-    machines[2].kill().await;
+    write_keys(&machines[2..=2], KEYS, "old").await;
+    machines[2].stop().await;
     let before = copy(&machines[2].store).await;
     for _ in 0..starts_missed {
         machines[2].restart().await;
         all_up(&machines).await;
-        write_all(&machines[2], "new").await;
-        machines[2].node().shutdown().await;
-        machines[2].kill().await;
+        write_keys(&machines[2..=2], KEYS, "new").await;
+        machines[2].stop().await;
     }
     machines[2].store = before;
     for machine in &mut machines[..2] {
-        machine.node().shutdown().await;
-        machine.kill().await;
+        machine.stop().await;
     }
     for machine in &mut machines {
         machine.restart().await;
@@ -170,15 +140,14 @@ async fn assert_detected_by_restarted_peers(starts_missed: usize) {
     machines[2].is(Condition::OldFolder).await;
     let refused = machines[2].get_here("key 1").await;
     assert!(matches!(refused, Err(ReplicaError::OldFolder { .. })), "{refused:?}");
-    write_all(&machines[0], "newer").await;
-    reads_all(&machines[1], "newer").await;
+    write_keys(&machines[0..=0], KEYS, "newer").await;
+    assert_reads_at_once(&machines[1..=1], KEYS, "newer").await;
     // Retrying doesn't help.
     for _ in 0..2 * starts_missed {
-        machines[2].kill().await;
-        machines[2].restart().await;
+        machines[2].crash().await;
         assert_eq!(machines[2].condition().await, Condition::OldFolder);
     }
-    reads_all(&machines[0], "newer").await;
+    assert_reads_at_once(&machines[0..=0], KEYS, "newer").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

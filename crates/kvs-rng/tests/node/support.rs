@@ -75,6 +75,12 @@ impl Machine {
         self.store = copy(&self.store).await;
     }
 
+    /// Stops the node cleanly.
+    pub(crate) async fn stop(&mut self) {
+        self.node().shutdown().await;
+        self.kill().await;
+    }
+
     /// Kills the node, and starts it again.
     pub(crate) async fn crash(&mut self) {
         self.kill().await;
@@ -110,6 +116,13 @@ impl Machine {
         let bucket = coordinator.layout().unwrap().bucket_of(key.partition());
         let versions = coordinator.replica().get(bucket, &key).await?;
         Ok(LastWriteWins.resolve(&key, versions.siblings(), 0).into_value())
+    }
+
+    /// Checks that this node's own replica has `value` in each of these test records.
+    pub(crate) async fn assert_stores(&self, keys: impl IntoIterator<Item = usize>, value: &str) {
+        for key in keys.into_iter().map(key) {
+            assert_eq!(self.get_here(&key).await.unwrap(), Some(value.into()), "{key}");
+        }
     }
 
     pub(crate) async fn condition(&self) -> Condition {
@@ -190,6 +203,15 @@ pub(crate) async fn assert_reads(machines: &[Machine], keys: usize, expected: Op
     }
 }
 
+/// Like [`assert_reads`], but no read may fail.
+pub(crate) async fn assert_reads_at_once(machines: &[Machine], keys: usize, value: &str) {
+    for machine in machines {
+        for key in (0..keys).map(key) {
+            assert_eq!(machine.get(&key).await.unwrap(), Some(value.into()), "{key}");
+        }
+    }
+}
+
 /// Kills all nodes at once, so that none writes in reaction to another's failure.
 pub(crate) async fn kill_all(machines: &mut [Machine]) {
     for machine in &mut *machines {
@@ -200,17 +222,29 @@ pub(crate) async fn kill_all(machines: &mut [Machine]) {
     }
 }
 
-/// Waits until all running nodes have the same layout and see all members as up.
-pub(crate) async fn all_up(machines: &[Machine]) {
-    until("all are up", async || {
+/// Waits until `holds` returns `true` for all running nodes in one pass.
+pub(crate) async fn until_all(
+    what: &str,
+    machines: &[Machine],
+    holds: impl AsyncFn(&Machine) -> bool,
+) {
+    until(what, async || {
         for machine in machines.iter().filter(|machine| machine.node.is_some()) {
-            let status = machine.node().status().await.unwrap();
-            let up = status.members.iter().filter(|member| member.state.is_some()).count();
-            if (status.members.len(), up) != (machines.len(), machines.len()) {
+            if !holds(machine).await {
                 return false;
             }
         }
         true
+    })
+    .await;
+}
+
+/// Waits until all running nodes have the same layout and see all members as up.
+pub(crate) async fn all_up(machines: &[Machine]) {
+    until_all("all are up", machines, async |machine| {
+        let status = machine.node().status().await.unwrap();
+        let up = status.members.iter().filter(|member| member.state.is_some()).count();
+        (status.members.len(), up) == (machines.len(), machines.len())
     })
     .await;
 }

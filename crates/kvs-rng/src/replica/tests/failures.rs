@@ -112,12 +112,9 @@ proptest! {
                         replica.mint(BUCKET, b"p", vec![write]).await.map(drop)
                     }
                     Step::Store(row) => {
-                        let mut versions = Versions::default();
                         let dot = Dot::new(id(2), u64::from(sent));
                         let write = Sibling::new(dot, Timestamp::from_ms(NOW_MS), [sent]);
-                        versions.write(write, None).unwrap();
-                        let key = Key::new("p", [row]);
-                        replica.store(BUCKET, vec![Item { key, versions }]).await.map(drop)
+                        replica.store(BUCKET, vec![item([row], write)]).await.map(drop)
                     }
                     Step::Digests => {
                         assert_no_drift(&replica, BUCKET).await;

@@ -7,9 +7,6 @@ use tokio::task::JoinHandle;
 use super::*;
 use crate::tests::disk::Disk;
 
-/// A timeout that no test should reach.
-const PATIENCE: Duration = Duration::from_secs(120);
-
 fn put(replica: &Replica, row: u8) -> JoinHandle<Result<Vec<Item>, ReplicaError>> {
     let replica = replica.clone();
     let write = Write::put([row], "value");
@@ -58,12 +55,7 @@ async fn many_writes_share_few_syncs() {
     disk.hold_syncs();
     // All writes go to one bucket, and so share one lock.
     let puts: Vec<_> = (0..100).map(|row| put(&replica, row)).collect();
-    let everything = async {
-        while all(&replica, BUCKET).await.len() < puts.len() {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, everything).await.unwrap();
+    eventually(async || all(&replica, BUCKET).await.len() >= puts.len()).await;
     eventually(async || disk.syncs().begun == 1).await;
     assert!(puts.iter().all(|put| !put.is_finished()));
     disk.release_syncs();
@@ -103,37 +95,29 @@ async fn nothing_is_acknowledged_after_a_sync_that_failed() {
 #[tokio::test]
 async fn a_replica_that_lost_power_assigns_versions_only_after_catching_up() {
     let store = Store::memory();
-    let start = async |boot: &str| {
-        Replica::open(&store, id(1), clock().0, Some(boot.to_owned()), true).await.unwrap()
-    };
-    let replica = start("one").await;
+    let replica = start(&store, "one", true).await;
     let key = Key::new("p", "a");
-    let mint = |replica: Replica| async move {
-        replica.mint(BUCKET, b"p", vec![Write::put("a", "1")]).await
-    };
-    mint(replica).await.unwrap();
-    let replica = start("two").await;
+    mint(&replica, "1").await.unwrap();
+    let replica = start(&store, "two", true).await;
     // A missing write of its own is expected, and doesn't stop it from serving.
-    let mut versions = Versions::default();
     let lost = Sibling::new(Dot::new(id(1), 2), Timestamp::from_ms(NOW_MS), "lost");
-    versions.write(lost, None).unwrap();
-    replica.store(BUCKET, vec![Item { key: Key::new("p", "b"), versions }]).await.unwrap();
+    replica.store(BUCKET, vec![item("b", lost)]).await.unwrap();
 
     // It keeps catching up until all buckets are marked as repaired.
-    for replica in [replica, start("two").await, start("three").await] {
+    for replica in [replica, start(&store, "two", true).await, start(&store, "three", true).await] {
         assert_eq!(replica.condition(), Condition::CatchingUp);
         assert!(replica.is_whole(BUCKET) && !replica.may_mint(BUCKET));
         assert_eq!(values(&replica.get(BUCKET, &key).await.unwrap()), [Some(&b"1"[..])]);
-        let refused = mint(replica.clone()).await.unwrap_err();
+        let refused = mint(&replica, "1").await.unwrap_err();
         assert!(matches!(refused, ReplicaError::Recovering { bucket: BUCKET }), "{refused}");
         replica.recovered(BUCKET);
         assert!(replica.may_mint(BUCKET) && !replica.may_mint(Bucket(BUCKET.0 + 1)));
-        mint(replica.clone()).await.unwrap();
+        mint(&replica, "1").await.unwrap();
         replica.close().await.unwrap();
     }
-    let replica = start("three").await;
+    let replica = start(&store, "three", true).await;
     replica.recovered_all().await.unwrap();
     assert_eq!(replica.condition(), Condition::Clean);
-    mint(replica).await.unwrap();
-    assert_eq!(start("three").await.condition(), Condition::Clean);
+    mint(&replica, "1").await.unwrap();
+    assert_eq!(start(&store, "three", true).await.condition(), Condition::Clean);
 }

@@ -41,6 +41,24 @@ async fn open(store: &Store, n: u8) -> Replica {
     Replica::open(store, id(n), clock().0, Some("boot".to_owned()), false).await.unwrap()
 }
 
+/// Opens a replica under the boot id `boot`.
+async fn start(store: &Store, boot: &str, durable: bool) -> Replica {
+    let boot = Some(boot.to_owned()).filter(|boot| !boot.is_empty());
+    Replica::open(store, id(1), clock().0, boot, durable).await.unwrap()
+}
+
+async fn mint(replica: &Replica, value: &str) -> Result<Versions, ReplicaError> {
+    let items = replica.mint(BUCKET, b"p", vec![Write::put("a", value)]).await?;
+    Ok(items.into_iter().next().unwrap().versions)
+}
+
+/// Returns a row of the partition `p` with one version, as a peer would send it.
+fn item(row: impl Into<Vec<u8>>, sibling: Sibling) -> Item {
+    let mut versions = Versions::default();
+    versions.write(sibling, None).unwrap();
+    Item { key: Key::new("p", row), versions }
+}
+
 /// Returns all items of a bucket, read in short pages.
 async fn all(replica: &Replica, bucket: Bucket) -> Vec<Item> {
     let mut found: Vec<Item> = Vec::new();

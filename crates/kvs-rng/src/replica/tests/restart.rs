@@ -7,17 +7,6 @@ use super::*;
 
 const ALL: Range = (std::ops::Bound::Unbounded, std::ops::Bound::Unbounded);
 
-/// Opens a replica under the boot id `boot`.
-async fn start(store: &Store, boot: &str, durable: bool) -> Replica {
-    let boot = Some(boot.to_owned()).filter(|boot| !boot.is_empty());
-    Replica::open(store, id(1), clock().0, boot, durable).await.unwrap()
-}
-
-async fn mint(replica: &Replica, value: &str) -> Result<Versions, ReplicaError> {
-    let items = replica.mint(BUCKET, b"p", vec![Write::put("a", value)]).await?;
-    Ok(items.into_iter().next().unwrap().versions)
-}
-
 #[tokio::test]
 async fn the_counter_resumes_after_the_last_block() {
     let store = Store::memory();
@@ -157,11 +146,7 @@ async fn a_write_detects_a_stale_directory() {
     let store = Store::memory();
     let replica = open(&store, 1).await;
     // A version from an earlier incarnation, whose counter was lost.
-    let mut versions = Versions::default();
-    let write = Sibling::new(Dot::new(id(1), 9), Timestamp::from_ms(NOW_MS), "early");
-    versions.write(write, None).unwrap();
-    let key = Key::new("p", "a");
-    let early = Item { key: key.clone(), versions };
+    let early = item("a", Sibling::new(Dot::new(id(1), 9), Timestamp::from_ms(NOW_MS), "early"));
     assert!(replica.store(BUCKET, vec![early.clone()]).await.unwrap());
     assert_eq!(replica.condition(), Condition::OldFolder);
 
@@ -176,12 +161,11 @@ async fn a_write_detects_a_stale_directory() {
 async fn peers_reveal_a_stale_directory() {
     let store = Store::memory();
     let replica = start(&store, "one", true).await;
-    let mut versions = Versions::default();
-    let dot = Dot::new(id(1), DOTS_RESERVED + 1);
-    versions.write(Sibling::tombstone(dot, Timestamp::from_ms(NOW_MS)), None).unwrap();
+    let deleted =
+        Sibling::tombstone(Dot::new(id(1), DOTS_RESERVED + 1), Timestamp::from_ms(NOW_MS));
     let key = Key::new("p", "z");
     // The version is stored, and the directory is then treated as stale.
-    assert!(replica.store(BUCKET, vec![Item { key: key.clone(), versions }]).await.unwrap());
+    assert!(replica.store(BUCKET, vec![item("z", deleted)]).await.unwrap());
     for replica in [replica, start(&store, "one", true).await] {
         assert_eq!(replica.condition(), Condition::OldFolder);
         assert_eq!(all(&replica, BUCKET).await.len(), 1);

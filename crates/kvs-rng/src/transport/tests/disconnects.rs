@@ -33,7 +33,12 @@ impl Node {
 }
 
 async fn pair() -> (Arc<Node>, Arc<Node>) {
-    (Arc::new(Node::start().await), Arc::new(Node::start().await))
+    pair_with(config()).await
+}
+
+/// Starts two nodes, the second with `config`.
+async fn pair_with(config: Config) -> (Arc<Node>, Arc<Node>) {
+    (Arc::new(Node::start().await), Arc::new(Node::with(config).await))
 }
 
 #[tokio::test]
@@ -55,9 +60,7 @@ async fn a_peer_that_comes_back_is_reached_again() {
     b.transport.shutdown(LONG).await;
     let error = a.ask(&b, ECHO, b"").await.unwrap_err();
     assert!(!error.was_sent(), "{error}");
-    let mut config = config();
-    config.listen = address;
-    let again = Node::with(config).await;
+    let again = Node::with(changed(|c| c.listen = address)).await;
     // This succeeds after the backoff. Until then, calls fail immediately as not sent.
     let began = Instant::now();
     while let Err(error) = a.ask(&again, ECHO, b"").await {
@@ -106,8 +109,7 @@ impl Network for Counting {
 #[tokio::test]
 async fn calls_to_a_dead_address_fail_without_another_attempt() {
     let network = Arc::new(Counting::default());
-    let mut config = config();
-    (config.back_off_min, config.back_off_max) = (LONG, LONG);
+    let config = changed(|c| (c.back_off_min, c.back_off_max) = (LONG, LONG));
     let desk = Arc::new(TestService::default());
     let a = Transport::start(config, network.clone(), Env::system(), desk).await.unwrap();
     let vacant = Sockets.listen("127.0.0.1:0".parse().unwrap()).await.unwrap().address().unwrap();
@@ -145,11 +147,9 @@ async fn freezing(to: SocketAddr) -> (SocketAddr, oneshot::Sender<()>, Backgroun
 
 #[tokio::test]
 async fn a_frozen_peer_is_given_up_and_then_not_waited_for() {
-    let mut quick = config();
-    (quick.keep_alive, quick.handshake_timeout) = (Duration::from_millis(400), LONG);
-    let a = Node::with(quick.clone()).await;
-    quick.node = NodeId::new(&Env::system());
-    let b = Node::with(quick).await;
+    let timeouts = (Duration::from_millis(400), LONG);
+    let quick = || changed(|c| (c.keep_alive, c.handshake_timeout) = timeouts);
+    let (a, b) = (Node::with(quick()).await, Node::with(quick()).await);
     let (address, freeze, _proxy) = freezing(b.transport.local_address()).await;
     let target = Target { id: Some(b.id), address };
     let call = |method| a.transport.call(target, Channel::Control, method, b"x".to_vec(), LONG);
@@ -196,9 +196,7 @@ async fn idle_and_slow_connections_are_kept_by_pings() {
 
 #[tokio::test]
 async fn requests_beyond_the_limit_wait_at_the_sender() {
-    let mut config = config();
-    config.requests_in_flight_max = 4;
-    let (a, b) = (Arc::new(Node::start().await), Arc::new(Node::with(config).await));
+    let (a, b) = pair_with(changed(|c| c.requests_in_flight_max = 4)).await;
     let calls: Vec<_> = (0..20)
         .map(|_| {
             let (a, b) = (a.clone(), b.clone());
@@ -214,9 +212,7 @@ async fn requests_beyond_the_limit_wait_at_the_sender() {
 
 #[tokio::test]
 async fn more_calls_than_allowed_are_refused_as_busy() {
-    let mut config = config();
-    config.requests_in_flight_max = 1;
-    let (a, b) = (Node::start().await, Node::with(config).await);
+    let (a, b) = pair_with(changed(|c| c.requests_in_flight_max = 1)).await;
     let held = (0..CALLS_IN_FLIGHT_MAX).map(|_| a.ask(&b, NEVER, b""));
     let mut held = futures_util::future::join_all(held);
     let refused = async {
@@ -239,9 +235,7 @@ async fn more_calls_than_allowed_are_refused_as_busy() {
 
 #[tokio::test]
 async fn a_request_that_never_left_is_not_sent() {
-    let mut config = config();
-    config.requests_in_flight_max = 1;
-    let (a, b) = pair_with(config).await;
+    let (a, b) = pair_with(changed(|c| c.requests_in_flight_max = 1)).await;
     let _running = a.asking(&b, NEVER).await;
     // The peer has stopped reading. Send more than the socket buffers hold.
     let body = vec![0; frame::FRAME_MAX];
@@ -253,10 +247,6 @@ async fn a_request_that_never_left_is_not_sent() {
     // The calls queued behind the stuck one were definitely not sent.
     assert!(sent <= 2, "{errors:?}");
     assert_eq!(b.desk.begun.load(Ordering::SeqCst), 1);
-}
-
-async fn pair_with(config: Config) -> (Arc<Node>, Arc<Node>) {
-    (Arc::new(Node::start().await), Arc::new(Node::with(config).await))
 }
 
 #[tokio::test]
@@ -285,9 +275,8 @@ async fn a_dropped_transport_lets_go_of_its_port_and_peers() {
     let (a, b) = pair().await;
     let call = a.asking(&b, NEVER).await;
     let desk = b.desk.clone();
-    let mut config = config();
-    config.listen = b.transport.local_address();
-    let address = config.listen;
+    let address = b.transport.local_address();
+    let config = changed(|c| c.listen = address);
     // The calling task holds the other reference to the node.
     call.abort();
     call.await.unwrap_err();

@@ -2,7 +2,7 @@
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 
-use super::refusals::handshake_error;
+use super::refusals::refused;
 use super::*;
 use crate::transport::handshake::HandshakeError;
 use crate::transport::secure::noise::ClusterKeys;
@@ -10,9 +10,7 @@ use crate::transport::secure::tls::{Certificates, SERVER_NAME};
 use crate::transport::secure::{SecureError, Security};
 
 async fn node(security: Security) -> Node {
-    let mut config = config();
-    config.security = security;
-    Node::with(config).await
+    Node::with(changed(|c| c.security = security)).await
 }
 
 fn key(key: &str) -> Security {
@@ -49,13 +47,6 @@ async fn works(a: &Node, b: &Node) {
     let many =
         (0..200u8).map(|i| async move { assert_eq!(a.ask(b, ECHO, &[i]).await.unwrap(), [i]) });
     futures_util::future::join_all(many).await;
-}
-
-async fn refused(a: &Node, b: &Node) -> HandshakeError {
-    let error = a.ask(b, ECHO, b"").await.unwrap_err();
-    assert!(!error.was_sent());
-    assert_eq!(b.desk.begun.load(Ordering::SeqCst), 0);
-    handshake_error(error)
 }
 
 #[tokio::test]

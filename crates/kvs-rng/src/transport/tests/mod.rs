@@ -92,6 +92,12 @@ fn config() -> Config {
     config
 }
 
+fn changed(change: impl FnOnce(&mut Config)) -> Config {
+    let mut config = config();
+    change(&mut config);
+    config
+}
+
 impl Node {
     async fn start() -> Self {
         Self::with(config()).await

@@ -7,19 +7,24 @@ use crate::identity::ClusterId;
 use crate::transport::handshake::{Cause, HandshakeError};
 use kvs_core::env::net::{BoxByteStream, Network};
 
+/// Makes a call that must not arrive, and returns the error of its handshake.
+pub(super) async fn refused(from: &Node, to: &Node) -> HandshakeError {
+    let error = from.ask(to, ECHO, b"").await.unwrap_err();
+    assert!(!error.was_sent());
+    assert_eq!(to.desk.begun.load(Ordering::SeqCst), 0);
+    handshake_error(error)
+}
+
 /// Makes a call, and returns the rejection that the caller saw.
 async fn refusal(from: Config, to: Config) -> handshake::Refusal {
     let (a, b) = (Node::with(from).await, Node::with(to).await);
-    let error = a.ask(&b, ECHO, b"").await.unwrap_err();
-    assert!(!error.was_sent());
-    assert_eq!(b.desk.begun.load(Ordering::SeqCst), 0);
-    match handshake_error(error) {
+    match refused(&a, &b).await {
         HandshakeError::RefusedByPeer(refusal) | HandshakeError::Refused(refusal) => refusal,
         error => panic!("{error}"),
     }
 }
 
-pub(super) fn handshake_error(error: CallError) -> HandshakeError {
+fn handshake_error(error: CallError) -> HandshakeError {
     match error {
         CallError::NotSent {
             reason: Reason::Unreachable { error: ConnectError::Handshake(error), .. },
@@ -27,12 +32,6 @@ pub(super) fn handshake_error(error: CallError) -> HandshakeError {
         } => error,
         error => panic!("{error}"),
     }
-}
-
-fn changed(change: impl FnOnce(&mut Config)) -> Config {
-    let mut config = config();
-    change(&mut config);
-    config
 }
 
 #[tokio::test]
@@ -108,8 +107,7 @@ async fn parted(from: &Node, to: &Node) -> Cause {
 #[tokio::test]
 async fn a_node_does_not_talk_to_itself() {
     let a = Node::start().await;
-    let error = a.ask(&a, ECHO, b"").await.unwrap_err();
-    let HandshakeError::RefusedByPeer(refusal) = handshake_error(error) else { panic!() };
+    let HandshakeError::RefusedByPeer(refusal) = refused(&a, &a).await else { panic!() };
     assert_eq!(refusal.cause, Cause::Itself);
 }
 
