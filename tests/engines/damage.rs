@@ -71,8 +71,7 @@ async fn damaged(
     drop((rows, store));
     DAMAGES.into_iter().map(move |(name, damage)| {
         let dir = copy_of(original.path());
-        let (_, file) =
-            largest(&dir.path().join(engine.name()), compacted).expect("there are files");
+        let file = largest(&dir.path().join(engine.name()), compacted);
         let mut bytes = fs::read(&file).unwrap();
         damage(&mut bytes);
         fs::write(&file, bytes).unwrap();
@@ -133,17 +132,13 @@ pub(crate) fn copy_of(original: &Path) -> TempDir {
 
 /// Returns the largest file under `dir`, recursively. If `compacted`, skips log files, which the engine may keep for
 /// reuse.
-fn largest(dir: &Path, compacted: bool) -> Option<(u64, PathBuf)> {
-    let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
-    let sized = entries.filter_map(|entry| {
-        let path = entry.path();
-        if path.is_dir() {
-            return largest(&path, compacted);
-        }
-        let is_log = path.extension().is_some_and(|extension| extension == "log");
-        (!(compacted && is_log)).then(|| (entry.metadata().unwrap().len(), path))
-    });
-    sized.max()
+fn largest(dir: &Path, compacted: bool) -> PathBuf {
+    let is_log = |file: &Path| file.extension().is_some_and(|extension| extension == "log");
+    let files =
+        kvs_testkit::files_below(dir).into_iter().filter(|file| !(compacted && is_log(file)));
+    files
+        .max_by_key(|file| (file.metadata().unwrap().len(), file.clone()))
+        .expect("there are files")
 }
 
 each_engine!(corrupt_data_file_is_detected, corrupt_log_is_detected);

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryStreamExt;
 use kvs_core::engine::WriteSet;
 use kvs_core::entity::LocalEntities;
 use kvs_core::env::Env;
@@ -32,6 +33,12 @@ fn clustering(n: u64) -> Vec<u8> {
 
 fn key(n: u64) -> Key {
     Key::new("p", clustering(n))
+}
+
+async fn put_all(rows: &Rows, numbers: impl Iterator<Item = u64>) {
+    for n in numbers {
+        rows.put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
+    }
 }
 
 /// Writes values, starting at number `n`, until the disk is full even after compaction. Returns the number of the
@@ -81,14 +88,8 @@ async fn check_rows(rows: &Rows, numbers: impl Iterator<Item = u64> + Clone) {
         let found = rows.get(&key(n)).await.unwrap();
         assert!(found == Some(payload::of(n, VALUE_BYTES)), "row {n}");
     }
-    let mut stored = Vec::new();
-    let mut scan = Scan::all();
-    loop {
-        let page = rows.scan(b"p", &scan).await.unwrap();
-        stored.extend(page.rows().map(|row| row.clustering.to_vec()));
-        let Some(token) = page.resume else { break };
-        scan = Scan::all().resume(token);
-    }
+    let stored = rows.stream(b"p", Scan::all()).map_ok(|row| row.clustering);
+    let stored: Vec<_> = stored.try_collect().await.unwrap();
     let mut expected: Vec<_> = numbers.map(clustering).collect();
     expected.sort_unstable();
     assert!(stored == expected, "{} rows are stored, not {}", stored.len(), expected.len());
@@ -156,9 +157,7 @@ async fn rejects_writes_and_then_resumes(engine: Engine) {
     // Growing the disk takes effect immediately.
     let fuller = fill(&store, &dir, full + 1).await;
     disk.grow(64);
-    for n in fuller..fuller + 32 {
-        rows.put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
-    }
+    put_all(&rows, fuller..fuller + 32).await;
     store.ready().await.unwrap();
     let kept = kept.chain(full..fuller + 32);
     check_rows(&rows, kept.clone()).await;
@@ -171,9 +170,7 @@ async fn survives_losing_the_reserve(engine: Engine) {
     let Some(disk) = Disk::mount(32) else { return };
     let dir = disk.store();
     let (store, rows) = open(engine, &dir);
-    for n in 0..32 {
-        rows.put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
-    }
+    put_all(&rows, 0..32).await;
     let ballast = disk.fill();
 
     check_rows(&rows, 0..32).await;
@@ -250,9 +247,7 @@ async fn reclaims_space_automatically(engine: Engine) {
     }
     let Some(disk) = Disk::mount(64) else { return };
     let (store, rows) = open(engine, &disk.store());
-    for n in 0..256 {
-        rows.put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
-    }
+    put_all(&rows, 0..256).await;
     let ballast = File::options().write(true).open(disk.fill()).unwrap();
     ballast.set_len(ballast.metadata().unwrap().len().saturating_sub(2 << 20)).unwrap();
     for n in 0..256 {
@@ -284,9 +279,7 @@ async fn loses_nothing_acknowledged(engine: Engine) {
     // The last put may have been applied if its outcome was unknown.
     rows.delete(&key(full)).await.unwrap();
     check_rows(&rows, 0..full).await;
-    for n in full..full + 32 {
-        rows.put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
-    }
+    put_all(&rows, full..full + 32).await;
     check_rows(&rows, 0..full + 32).await;
 }
 
@@ -296,9 +289,7 @@ async fn stops_a_load_halfway(engine: Engine) {
     const ROWS: u64 = 640;
     let Some(disk) = Disk::mount(32) else { return };
     let source = Store::memory();
-    for n in 0..ROWS {
-        source.rows(RowKind::Plain).put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
-    }
+    put_all(&source.rows(RowKind::Plain), 0..ROWS).await;
     let (store, rows) = open(engine, &disk.store());
     let error = store.load(source.save()).await.unwrap_err();
     assert!(matches!(error, DbaError::Halfway { .. }), "{error}");

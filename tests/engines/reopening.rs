@@ -62,18 +62,8 @@ async fn compacts(engine: Engine) {
     assert!(contents::of(&store).await.unwrap() == before, "rows differ when opened again");
     store.compact().await.unwrap();
     assert!(contents::of(&store).await.unwrap() == before, "rows differ when compacted again");
-    let used = bytes_used(dir.path());
+    let used = kvs_testkit::file_bytes(dir.path(), |_| true);
     assert!(used < 30 << 20, "{used} bytes are used for 4 MiB of rows");
-}
-
-fn bytes_used(dir: &Path) -> u64 {
-    let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    // The engine may be deleting files concurrently.
-    let bytes = paths.filter_map(|path| {
-        let metadata = path.metadata().ok()?;
-        Some(if metadata.is_dir() { bytes_used(&path) } else { metadata.len() })
-    });
-    bytes.sum()
 }
 
 /// Dropping the last handle closes the store, so its directory can be reopened immediately.

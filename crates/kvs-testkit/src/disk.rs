@@ -105,3 +105,25 @@ pub fn copy_directory(from: &Path, to: &Path) {
         }
     }
 }
+
+/// Returns all files under `dir`, recursively.
+pub fn files_below(dir: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    let mut dirs = vec![dir.to_owned()];
+    while let Some(dir) = dirs.pop() {
+        // Ignore files that are created or removed concurrently.
+        for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+            match entry.file_type() {
+                Ok(kind) if kind.is_dir() => dirs.push(entry.path()),
+                _ => files.push(entry.path()),
+            }
+        }
+    }
+    files
+}
+
+/// Returns the total length of the files under `dir` for which `counts` returns `true`.
+pub fn file_bytes(dir: &Path, counts: impl Fn(&Path) -> bool) -> u64 {
+    let files = files_below(dir).into_iter().filter(|file| counts(file));
+    files.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
+}

@@ -9,7 +9,7 @@ mod guards;
 mod poll;
 mod skip;
 
-pub use disk::{Disk, copy_directory};
+pub use disk::{Disk, copy_directory, file_bytes, files_below};
 pub use guards::{Process, StopOnDrop, signal};
 pub use poll::{eventually, until};
 pub use skip::{Need, skip};

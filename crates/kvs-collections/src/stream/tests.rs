@@ -8,25 +8,15 @@ use kvs_core::entity::operation::Operation;
 use kvs_core::env::Env;
 
 use super::*;
-use crate::fixture;
-
-/// A stream whose group is named `g`.
-struct Fixture(fixture::Fixture);
+use crate::fixture::Fixture;
 
 impl Fixture {
-    fn new() -> Self {
-        Self(fixture::Fixture::new())
-    }
-
-    async fn run<T: Value>(&self, command: StreamCommand) -> T {
-        self.0.run(command).await
-    }
-
+    /// Runs a command of the group `g`.
     async fn in_group<T: Value>(&self, command: GroupCommand) -> T {
         self.run(StreamCommand::Group { name: bytes("g"), command }).await
     }
 
-    async fn add(&self, ms: u64, trim: Option<Trim>) -> StreamId {
+    async fn add_entry(&self, ms: u64, trim: Option<Trim>) -> StreamId {
         self.run::<Option<Appended>>(add(NewId::AtMs(ms), trim)).await.unwrap().id
     }
 
@@ -55,18 +45,18 @@ impl Fixture {
         items
     }
 
-    async fn clean_up(&self) {
+    async fn clean_up_stream(&self) {
         while self.run::<(u64, bool)>(StreamCommand::Cleanup).await.1 {}
     }
 
     fn take_rows_written(&self) -> usize {
-        self.0.take_cost()[1]
+        self.take_cost()[1]
     }
 
     /// Returns the ids at which the scans since the last call started.
     fn take_scans(&self) -> Vec<StreamId> {
         use std::ops::Bound::{Excluded, Included};
-        let ids = self.0.rows.take_ranges().into_iter().filter_map(|range| match range {
+        let ids = self.rows.take_ranges().into_iter().filter_map(|range| match range {
             (Included(key) | Excluded(key), Included(_) | Excluded(_)) => {
                 Some(StreamId::from_bits(u128::from_be_bytes(*key.last_chunk().unwrap())))
             }
@@ -96,9 +86,9 @@ fn add(id: NewId, trim: Option<Trim>) -> StreamCommand {
 async fn stored_format_is_stable() {
     let f = Fixture::new();
     f.create_group().await;
-    f.add(2, None).await;
+    f.add_entry(2, None).await;
     f.deliver(bytes("c"), 1).await;
-    let stored = f.0.stored().await;
+    let stored = f.stored().await;
     let state = [1, 2, 0, 2, 0, 2, 0, 0, 0, 1, 0, 0, 0, 1, 1, 0, 0];
     assert!(stored[0].1.starts_with(b"\x01\x06stream\x01\x01") && stored[0].1.ends_with(&state));
     let prefix = &stored[1].0[..9];
@@ -200,7 +190,7 @@ async fn random_commands_agree_with_a_model() {
                     f.fill(added).await;
                 }
                 3 => {
-                    model.entries.push(f.add(next_ms, Some(trim)).await);
+                    model.entries.push(f.add_entry(next_ms, Some(trim)).await);
                     model.trim(trim);
                     next_ms += 1;
                 }
@@ -281,8 +271,8 @@ async fn random_commands_agree_with_a_model() {
             }
         }
         assert!(f.run::<bool>(StreamCommand::DestroyGroup { name: bytes("g") }).await);
-        f.clean_up().await;
-        assert_eq!(f.0.stored().await.len(), 1 + model.entries.len(), "seed {seed}");
+        f.clean_up_stream().await;
+        assert_eq!(f.stored().await.len(), 1 + model.entries.len(), "seed {seed}");
     }
 }
 
@@ -307,9 +297,9 @@ async fn large_removals_write_little_and_the_cleanup_deletes_their_rows() {
     assert!(f.take_rows_written() < 1_010);
     f.create_group().await;
     assert_eq!(f.deliver(bytes("c"), 10).await, [2_999, 3_000].map(|ms| StreamId::new(ms, 0)));
-    f.clean_up().await;
+    f.clean_up_stream().await;
     // The header, the group and the consumer, and three rows for each entry.
-    assert_eq!(f.0.stored().await.len(), 3 + 2 * 3);
+    assert_eq!(f.stored().await.len(), 3 + 2 * 3);
 }
 
 #[tokio::test]
@@ -318,10 +308,10 @@ async fn capped_adds_scan_once_in_a_hundred() {
     for keep in [window as fn(u64) -> Keep, |_| Keep::Newest(200)] {
         let f = Fixture::new();
         for ms in 1..=1_000 {
-            f.add(ms, Some(Trim::approximate(keep(ms)))).await;
+            f.add_entry(ms, Some(Trim::approximate(keep(ms)))).await;
         }
         assert!(f.take_scans().len() <= 10);
-        assert!((201..=301).contains(&f.0.stored().await.len()));
+        assert!((201..=301).contains(&f.stored().await.len()));
     }
 }
 
@@ -331,7 +321,7 @@ async fn a_busy_group_never_scans_far_into_its_past() {
     f.create_group().await;
     for ms in 1..=500 {
         // One entry is always pending.
-        f.add(ms, Some(Trim::exact(Keep::Newest(2)))).await;
+        f.add_entry(ms, Some(Trim::exact(Keep::Newest(2)))).await;
         f.deliver(bytes("c"), 10).await;
         f.in_group::<u64>(GroupCommand::Acknowledge { ids: vec![StreamId::new(ms - 1, 0)] }).await;
         for consumer in [None, Some(bytes("c"))] {
@@ -343,7 +333,7 @@ async fn a_busy_group_never_scans_far_into_its_past() {
         }
         assert!(f.take_scans().iter().all(|start| start.ms + 101 >= ms), "at {ms}");
     }
-    assert_eq!(f.0.stored().await.len(), 7);
+    assert_eq!(f.stored().await.len(), 7);
 
     f.take_rows_written();
     assert_eq!(f.deliver(bytes("idle"), 10).await, []);

@@ -9,14 +9,14 @@ use kvs_core::entity::LocalEntities;
 use kvs_core::env::Env;
 use kvs_core::{Compact, DbaError, Order, RowKind, Store};
 
+use crate::entity_store;
+
 const SECOND: Duration = Duration::from_secs(1);
 
 #[tokio::test]
 async fn an_expired_value_is_absent() {
     let (env, clock) = Env::manual(1_000, 7);
-    let rows = Arc::new(Store::memory().rows(RowKind::Entity));
-    let store = LocalEntities::new(rows).with_clock(env.clock.clone());
-    let entities = Executor::local(Arc::new(store), env);
+    let entities = Executor::local(entity_store(&env), env);
     let session = entities.register::<i64>("session");
     let left = async || session.lifetime().await.unwrap().map(|it| it.left);
     assert_eq!(left().await, None);

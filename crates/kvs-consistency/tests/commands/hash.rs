@@ -9,10 +9,10 @@ use kvs_consistency::{Executor, Expiry, ExpiryCondition, Hash, RegisterError};
 use kvs_core::codec::Raw;
 use kvs_core::entity::LocalEntities;
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, DbaError, RowKind, Store};
+use kvs_core::{CallOptions, DbaError, RowKind};
 use proptest::prelude::*;
 
-use crate::{Setup, block_on};
+use crate::{Setup, block_on, entity_store};
 
 #[derive(Clone, Debug)]
 enum Op {
@@ -121,9 +121,7 @@ async fn a_large_hash_is_read_in_pages_and_deleted_atomically() {
 #[tokio::test]
 async fn an_expired_hash_frees_its_name() {
     let (env, clock) = Env::manual(1_000, 7);
-    let rows = Arc::new(Store::memory().rows(RowKind::Entity));
-    let store = LocalEntities::new(rows).with_clock(env.clock.clone());
-    let entities = Executor::local(Arc::new(store), env);
+    let entities = Executor::local(entity_store(&env), env);
     let second = Duration::from_secs(1);
     let hash = entities.hash::<Raw>("h");
     assert!(!hash.expire(Expiry::After(second), ExpiryCondition::Always).await.unwrap());

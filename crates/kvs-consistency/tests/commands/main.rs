@@ -24,7 +24,7 @@ use async_trait::async_trait;
 use kvs_consistency::{Answer, Entities, EntityHandler, Executor, REGION, execute};
 use kvs_core::entity::LocalEntities;
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, EntityStore, Result, RowKind, Snapshot, Store, stream};
+use kvs_core::{CallOptions, EntityStore, Result, RowKind, Snapshot, Store};
 use kvs_sharding::LocalSharding;
 
 /// An owner that is reached through encoded commands, over a lossless link.
@@ -88,12 +88,14 @@ impl Setup {
 
     /// Returns all stored rows.
     async fn rows(&self) -> Vec<kvs_core::StoredRow> {
-        let (mut pages, mut rows) = (self.store.save(), Vec::new());
-        while let Some(page) = stream::next(&mut pages).await {
-            rows.extend(page.unwrap());
-        }
-        rows
+        futures_util::TryStreamExt::try_concat(self.store.save()).await.unwrap()
     }
+}
+
+/// Returns an in-memory entity store on the clock of `env`.
+fn entity_store(env: &Env) -> Arc<LocalEntities> {
+    let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+    Arc::new(LocalEntities::new(rows).with_clock(env.clock.clone()))
 }
 
 fn block_on<T>(future: impl Future<Output = T>) -> T {

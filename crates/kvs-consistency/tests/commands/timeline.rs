@@ -42,8 +42,7 @@ impl Entities for Counting {
 
 fn setup() -> (Executor, Arc<ManualClock>, Arc<Counting>) {
     let (env, clock) = Env::manual(1_000, 7);
-    let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
-    let owner = Owner { store: Arc::new(store.with_clock(env.clock.clone())), env };
+    let owner = Owner { store: entity_store(&env), env };
     let counting = Arc::new(Counting { owner, values: AtomicUsize::new(0) });
     (Executor::remote(counting.clone()), clock, counting)
 }

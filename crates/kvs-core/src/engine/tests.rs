@@ -36,6 +36,13 @@ fn engines() -> Vec<Open> {
 
 pub(super) type Rows = Vec<(Vec<u8>, Vec<u8>)>;
 
+/// Opens an engine in a new temporary directory.
+pub(super) fn create<E>(open: impl FnOnce(&Path) -> Result<E>) -> (TempDir, E) {
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path()).unwrap();
+    (dir, engine)
+}
+
 /// Runs `work` without blocking first, then retries with blocking allowed, as a store does.
 fn retry_blocking<T>(work: impl Fn(Wait) -> EngineResult<T>) -> EngineResult<T> {
     match work(Wait::Never) {
@@ -172,8 +179,7 @@ pub(super) fn agrees_with_a_map(
     open: impl Fn(&Path) -> Result<Box<dyn Engine>>,
     steps: &[Step],
 ) -> std::result::Result<(), TestCaseError> {
-    let dir = tempdir().unwrap();
-    let mut engine = open(dir.path()).unwrap();
+    let (dir, mut engine) = create(&open);
     let mut model = BTreeMap::new();
     for step in steps {
         match step {
@@ -245,8 +251,7 @@ fn with_a_store(open: Open) -> TempDir {
 #[test]
 fn the_last_write_of_a_key_in_a_batch_wins() {
     for open in engines() {
-        let dir = tempdir().unwrap();
-        let engine = open(dir.path()).unwrap();
+        let (dir, engine) = create(open);
         put(&*engine, b"\x01b", b"before").unwrap();
         let write = |key: &[u8], value: Option<&[u8]>| (key.to_vec(), value.map(<[u8]>::to_vec));
         let writes = write_set(&[
@@ -378,8 +383,7 @@ fn lost_files_are_not_replaced_by_an_empty_store() {
 #[test]
 fn a_synced_write_reports_would_block() {
     for open in engines() {
-        let dir = tempdir().unwrap();
-        let engine = open(dir.path()).unwrap();
+        let (_dir, engine) = create(open);
         let writes = write_set(&[(b"\x01a".to_vec(), Some(Vec::new()))]);
         let synced = engine.write(&writes, true, Wait::Never);
         assert!(matches!(synced, Err(EngineError::WouldBlock)), "{}", engine.name());

@@ -9,7 +9,7 @@ use std::thread;
 use serde_json::json;
 
 use crate::serve::Node;
-use crate::store::{Store, files_below};
+use crate::store::Store;
 use crate::support::football;
 
 /// Checks that searches return the demo's matches with their records.
@@ -86,7 +86,7 @@ fn counts_what_does_not_fit(store: &Store) {
 
 /// Counts the entries in the directories of local index copies.
 fn copied(store: &Store) -> usize {
-    let files = files_below(&store.data().join("copies"));
+    let files = kvs_testkit::files_below(&store.data().join("copies"));
     files.iter().filter(|file| !file.ends_with("boot")).count()
 }
 

@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
@@ -189,22 +189,6 @@ pub(crate) fn backends() -> Vec<&'static str> {
         put.code == 0 || !put.err.contains("built without")
     };
     ["rocksdb", "fjall", "leveldb", "fs"].into_iter().filter(is_built_in).collect()
-}
-
-/// Returns all files under `dir`, recursively.
-pub(crate) fn files_below(dir: &Path) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    let mut dirs = vec![dir.to_owned()];
-    while let Some(dir) = dirs.pop() {
-        // Ignore files that are created or removed concurrently.
-        for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
-            match entry.file_type() {
-                Ok(kind) if kind.is_dir() => dirs.push(entry.path()),
-                _ => files.push(entry.path()),
-            }
-        }
-    }
-    files
 }
 
 fn words(command: &str) -> Vec<String> {

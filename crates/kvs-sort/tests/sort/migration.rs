@@ -17,13 +17,9 @@ async fn rows_of_kind(dba: &dyn Dba, kind: u8) -> usize {
 
 #[tokio::test]
 async fn each_write_migrates_some_entries() {
-    let rows = rows();
-    let before = Leaderboard::<u32>::new(rows.clone(), "name");
     let score = |n: u32| f64::from(n.wrapping_mul(0x9E37_79B9));
-    for members in (0..MEMBERS).collect::<Vec<_>>().chunks(1_000) {
-        let scores: Vec<_> = members.iter().map(|n| (*n, score(*n))).collect();
-        before.set_all(&scores).await.unwrap();
-    }
+    let rows = skip_list(MEMBERS, score).await;
+    let before = Leaderboard::<u32>::new(rows.clone(), "name");
 
     for change in 1..=8_u32 {
         // Reopen the store for each write.
@@ -98,9 +94,9 @@ async fn a_restored_leaderboard_gets_a_skip_list() {
     assert_eq!(here.top(3).await.unwrap().len(), 3);
 }
 
-/// Returns a store with a skip list, in which member `n` has rank `members - n`.
-async fn skip_list(members: u32) -> Arc<dyn Dba> {
-    let (rows, scores) = (rows(), Vec::from_iter((0..members).map(|n| (n, f64::from(n)))));
+/// Returns a store with a skip list, in which member `n` has `score(n)`.
+async fn skip_list(members: u32, score: impl Fn(u32) -> f64) -> Arc<dyn Dba> {
+    let (rows, scores) = (rows(), Vec::from_iter((0..members).map(|n| (n, score(n)))));
     for some in scores.chunks(1_000) {
         Leaderboard::<u32>::new(rows.clone(), "name").set_all(some).await.unwrap();
     }
@@ -117,7 +113,7 @@ const TAG: usize = 18;
 
 #[tokio::test]
 async fn no_step_of_a_migration_scans_the_leaderboard() {
-    let observed = Probe::yielding(skip_list(20_000).await);
+    let observed = Probe::yielding(skip_list(20_000, f64::from).await);
     for step in 0..=40 {
         let board = Leaderboard::<u32>::new(counted(observed.clone()), "name");
         board.set(&step, f64::from(step) + 0.5).await.unwrap();
@@ -131,7 +127,7 @@ async fn no_step_of_a_migration_scans_the_leaderboard() {
 /// Earlier releases migrate without stored counts.
 #[tokio::test]
 async fn a_migration_of_version_2_is_continued() {
-    let rows = skip_list(MEMBERS).await;
+    let rows = skip_list(MEMBERS, f64::from).await;
     let board = || Leaderboard::<u32>::new(counted(rows.clone()), "name");
     board().set(&0, 0.5).await.unwrap();
     let mut older = header_of(&*rows).await;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kvs_core::codec::{Bytes, JsonRecord, Record};
 use kvs_core::entity::{Scope, header};
-use kvs_core::{DbaError, Scan, Value as _};
+use kvs_core::{Dba, DbaError, Scan, Value as _};
 use kvs_sort::table::{
     Built, Digest, Find, Indexes, Replacement, TERM_AND_KEY_BYTES_MAX, Table, TableError, TableKey,
 };
@@ -62,6 +62,14 @@ fn changes() -> impl Strategy<Value = Vec<Change>> {
         2 => (1..20_usize).prop_map(Change::Cleanup),
     ];
     prop::collection::vec(change, 0..60)
+}
+
+/// Returns a new table named `table`, and its rows.
+pub(crate) async fn declared(indexes: &Indexes) -> (Table, Arc<dyn Dba>) {
+    let rows = rows();
+    let table = Table::new(rows.clone(), "table");
+    table.declare(indexes).await.unwrap();
+    (table, rows)
 }
 
 fn fields(index: usize) -> Vec<String> {
@@ -238,9 +246,8 @@ proptest! {
     #[test]
     fn a_table_finds_what_its_records_say(changes in changes()) {
         block_on(async {
-            let (rows, mut model) = (rows(), Model::new());
-            let table = Table::new(rows.clone(), "table");
-            table.declare(&Indexes::new()).await.unwrap();
+            let (table, rows) = declared(&Indexes::new()).await;
+            let mut model = Model::new();
             for change in changes {
                 apply(&table, &mut model, change).await;
             }
@@ -313,9 +320,7 @@ async fn errors_name_the_invalid_record() {
 /// Each build step uses a new handle, and records are inserted, updated and deleted between the steps.
 #[tokio::test]
 async fn an_index_is_built_while_records_change() {
-    let rows = rows();
-    let table = Table::new(rows.clone(), "table");
-    table.declare(&Indexes::new()).await.unwrap();
+    let (table, rows) = declared(&Indexes::new()).await;
     let mut model = Model::new();
     let numbers: Vec<i32> = (0..3_500).collect();
     let record = |n: i32| json!({ "n": n % 100 });
@@ -347,8 +352,7 @@ async fn an_index_is_built_while_records_change() {
 
 #[tokio::test]
 async fn a_unique_index_is_not_built_on_equal_records() {
-    let table = Table::new(rows(), "table");
-    table.declare(&Indexes::new()).await.unwrap();
+    let (table, _) = declared(&Indexes::new()).await;
     let records =
         [(1, json!({ "name": "a" })), (2, json!({ "name": "b" })), (3, json!({ "name": "a" }))];
     table.put_all(put_of(&records)).await.unwrap();
@@ -373,8 +377,7 @@ async fn a_unique_index_is_not_built_on_equal_records() {
 
 #[tokio::test]
 async fn older_records_are_replaced_if_they_are_unchanged() {
-    let table = Table::new(rows(), "table");
-    table.declare(&Indexes::new().on(["n"])).await.unwrap();
+    let (table, _) = declared(&Indexes::new().on(["n"])).await;
     let of = |version, n: i32| JsonRecord { version, text: json!({ "n": n }).to_string() };
     for n in 0..1_500 {
         table.put_all(vec![(key(&n), of(1 + u32::from(n % 300 == 0), n))]).await.unwrap();
@@ -407,12 +410,8 @@ async fn older_records_are_replaced_if_they_are_unchanged() {
 /// Pins the stored bytes of a table.
 #[tokio::test]
 async fn the_stored_format_is_stable() {
-    let rows = rows();
-    let table = Table::new(rows.clone(), "table");
-    table
-        .declare(&Indexes::new().on(["team", "rating"]).unique(["name"]).key(["id"]))
-        .await
-        .unwrap();
+    let (table, rows) =
+        declared(&Indexes::new().on(["team", "rating"]).unique(["name"]).key(["id"])).await;
     let record = r#"{"id":7,"name":"Saka","team":"A","rating":1.5}"#;
     let record = JsonRecord { version: 1, text: record.to_owned() };
     table.put_all(vec![(key(&7), record)]).await.unwrap();

@@ -1,23 +1,17 @@
 //! Column types, and indexes that cover lists.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
+use kvs_core::Key;
 use kvs_core::codec::Record;
 use kvs_core::entity::header;
-use kvs_core::{Dba, Key, RowKind, Store};
 use kvs_sort::table::{
     Built, Column, ColumnType, DateOrder, Find, INDEX_ROWS_MAX, Indexes, Table, TableError,
     TableKey,
 };
 use serde_json::{Value, json};
 
-async fn table(indexes: &Indexes) -> (Table, Arc<dyn Dba>) {
-    let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
-    let table = Table::new(rows.clone(), "t");
-    table.declare(indexes).await.unwrap();
-    (table, rows)
-}
+use crate::table::declared;
 
 fn one(name: &str, column: Column) -> BTreeMap<String, Column> {
     [(name.to_owned(), column)].into()
@@ -41,7 +35,7 @@ async fn keys(table: &Table, find: Find) -> Vec<u32> {
 #[tokio::test]
 async fn inferred_types_only_widen() {
     use ColumnType::{Integer, Number, String};
-    let (table, _) = table(&Indexes::new().key(["id"])).await;
+    let (table, _) = declared(&Indexes::new().key(["id"])).await;
     for (name, column, is_accepted) in [
         ("id", Column::inferred(Integer), true),
         ("a", Column::inferred(Integer), true),
@@ -63,7 +57,7 @@ async fn inferred_types_only_widen() {
 
 #[tokio::test]
 async fn a_table_with_records_keeps_its_indexes_as_they_are() {
-    let (table, _) = table(&Indexes::new().on(["lineup.name"])).await;
+    let (table, _) = declared(&Indexes::new().on(["lineup.name"])).await;
     put(&table, 1, json!({ "lineup": [{ "name": "a" }] })).await.unwrap();
     table.declare_columns(&one("a", Column::declared(ColumnType::Date))).await.unwrap();
     assert!(!table.columns().await.unwrap().is_typed);
@@ -72,7 +66,7 @@ async fn a_table_with_records_keeps_its_indexes_as_they_are() {
 
 #[tokio::test]
 async fn an_index_finds_a_record_once_by_any_item_of_a_list() {
-    let (table, _) = table(&Indexes::new().on(["lineup.name"])).await;
+    let (table, _) = declared(&Indexes::new().on(["lineup.name"])).await;
     table.declare_columns(&BTreeMap::new()).await.unwrap();
     let team = |names: &[&str]| {
         let lineup: Vec<_> = names.iter().map(|name| json!({ "name": name })).collect();
@@ -100,11 +94,11 @@ async fn an_index_finds_a_record_once_by_any_item_of_a_list() {
 
 #[tokio::test]
 async fn the_stored_format_is_stable() {
-    let (table, rows) = table(&Indexes::new()).await;
+    let (table, rows) = declared(&Indexes::new()).await;
     let mut column = Column::inferred(ColumnType::DateTime);
     (column.date_order, column.is_utc, column.fraction_digits) = (Some(DateOrder::Mdy), true, 3);
     table.declare_columns(&one("a", column)).await.unwrap();
-    let stored = rows.get(&Key::new(b"t", header::CLUSTERING)).await.unwrap().unwrap();
+    let stored = rows.get(&Key::new(b"table", header::CLUSTERING)).await.unwrap().unwrap();
     // Version 3: the fields of version 1, followers, change counter, columns, whether it is typed.
     let expected = b"\x01\x05table\x01\x03\x00\x01\x10\x00\x00\x00\x00\x00\x00\x00\x01\x01a\x04\x00\x01\x01\x00\x01\x03\x01";
     assert_eq!(stored.escape_ascii().to_string(), expected.escape_ascii().to_string());

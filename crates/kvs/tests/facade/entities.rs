@@ -119,6 +119,11 @@ async fn a_repeated_command_is_applied_once() {
     assert_eq!(kvs.feed::<u8>("f").len().await.unwrap(), 1);
 }
 
+/// Converts the results of different calls to one type.
+fn outcome<T>(result: Result<T, impl Into<Error>>) -> Result<(), Error> {
+    result.map(drop).map_err(Into::into)
+}
+
 #[tokio::test]
 async fn a_handle_of_another_type_is_refused() {
     let kvs = Kvs::memory();
@@ -130,34 +135,16 @@ async fn a_handle_of_another_type_is_refused() {
     for name in ["feed", "sorted", "leaderboard", "directory"] {
         assert_eq!(kvs.type_of(name).await.unwrap().as_deref(), Some(name));
         let results = [
-            ("feed", kvs.feed::<u8>(name).len().await.map(drop).map_err(Error::from)),
-            ("feed", kvs.feed::<u8>(name).clear().await.map(drop).map_err(Error::from)),
-            ("sorted", kvs.sorted::<u8>(name).contains(&1).await.map(drop).map_err(Error::from)),
-            (
-                "sorted",
-                kvs.sorted::<u8>(name)
-                    .flatten()
-                    .next()
-                    .await
-                    .unwrap_or(Ok(0))
-                    .map(drop)
-                    .map_err(Error::from),
-            ),
-            (
-                "leaderboard",
-                kvs.leaderboard::<u8>(name).rank(&1).await.map(drop).map_err(Error::from),
-            ),
-            (
-                "leaderboard",
-                kvs.leaderboard::<u8>(name).add(&1, 0.0).await.map(drop).map_err(Error::from),
-            ),
-            ("register", kvs.increment(name, 1).await.map(drop)),
-            ("register", kvs.compare_and_set(name, None, Some(&7_u8)).await.map(drop)),
-            ("directory", kvs.files(name).stat("f").await.map(drop).map_err(Error::from)),
-            (
-                "directory",
-                kvs.files(name).append_bytes("f", b"").await.map(drop).map_err(Error::from),
-            ),
+            ("feed", outcome(kvs.feed::<u8>(name).len().await)),
+            ("feed", outcome(kvs.feed::<u8>(name).clear().await)),
+            ("sorted", outcome(kvs.sorted::<u8>(name).contains(&1).await)),
+            ("sorted", outcome(kvs.sorted::<u8>(name).flatten().next().await.transpose())),
+            ("leaderboard", outcome(kvs.leaderboard::<u8>(name).rank(&1).await)),
+            ("leaderboard", outcome(kvs.leaderboard::<u8>(name).add(&1, 0.0).await)),
+            ("register", outcome(kvs.increment(name, 1).await)),
+            ("register", outcome(kvs.compare_and_set(name, None, Some(&7_u8)).await)),
+            ("directory", outcome(kvs.files(name).stat("f").await)),
+            ("directory", outcome(kvs.files(name).append_bytes("f", b"").await)),
         ];
         for (kind, result) in results {
             if kind == name && kind != "feed" {

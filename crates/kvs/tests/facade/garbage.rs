@@ -4,20 +4,14 @@ use std::path::Path;
 
 use kvs::env::{Random, SeededRandom};
 use kvs::{Backend, Eid, Kvs, Options, Raw};
-use kvs_testkit::until;
+use kvs_testkit::{file_bytes, until};
 
 const ENTRIES: u64 = 200;
 const ENTRY_BYTES: usize = 100_000;
 
 /// Returns the size of all files except fjall's journal, which is preallocated.
 fn disk_bytes(directory: &Path) -> u64 {
-    let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    let bytes = files.map(|file| match file.metadata() {
-        Ok(found) if found.is_dir() => disk_bytes(&file.path()),
-        Ok(found) if file.path().extension().is_none_or(|it| it != "jnl") => found.len(),
-        _ => 0,
-    });
-    bytes.sum()
+    file_bytes(directory, |file| file.extension().is_none_or(|it| it != "jnl"))
 }
 
 async fn a_trimmed_feed_shrinks_after_a_restart(backend: Backend) {

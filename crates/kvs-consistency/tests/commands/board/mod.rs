@@ -11,12 +11,11 @@ use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use kvs_consistency::{Executor, collect_garbage};
-use kvs_core::entity::LocalEntities;
 use kvs_core::env::{Clock, Env, Random, SeededRandom};
-use kvs_core::{EntityStore, RowKind, Scan, Store};
+use kvs_core::{EntityStore, Scan};
 use kvs_sort::board::{BoardError, BoardRefusal, Closing, Column, Cycle, Page, Rules};
 
-use crate::Owner;
+use crate::{Owner, entity_store};
 
 const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;
@@ -64,9 +63,7 @@ impl Fixture {
     fn with_random(random: Arc<dyn Random>) -> Self {
         let clock = Arc::new(JumpingClock { now_ms: FRIDAY.into(), slowest_ms: u64::MAX.into() });
         let env = Env { clock: clock.clone(), random };
-        let rows = Arc::new(Store::memory().rows(RowKind::Entity));
-        let store: Arc<dyn EntityStore> =
-            Arc::new(LocalEntities::new(rows).with_clock(clock.clone()));
+        let store: Arc<dyn EntityStore> = entity_store(&env);
         let kvs = Executor::remote(Arc::new(Owner { store: store.clone(), env: env.clone() }));
         Self { kvs, store, env, clock }
     }

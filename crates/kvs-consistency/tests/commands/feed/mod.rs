@@ -12,7 +12,7 @@ use futures_util::TryStreamExt;
 use kvs_consistency::{Executor, Feed, collect_garbage};
 use kvs_core::entity::LocalEntities;
 use kvs_core::env::{Env, ManualClock};
-use kvs_core::{CallOptions, Dba, EntityStore, RowKind, Scan, Store};
+use kvs_core::{CallOptions, Dba, EntityStore, Scan};
 use kvs_feed::{FeedItem, FeedRange};
 
 const START_MS: u64 = 1_000_000;
@@ -31,8 +31,7 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let (env, clock) = Env::manual(START_MS, 7);
-        let rows = Arc::new(Store::memory().rows(RowKind::Entity));
-        let store = Arc::new(LocalEntities::new(rows).with_clock(clock.clone()));
+        let store = crate::entity_store(&env);
         let kvs = Executor::local(store.clone(), env.clone());
         Self { feed: kvs.feed("f"), kvs, store, env, clock }
     }

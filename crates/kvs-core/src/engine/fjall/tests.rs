@@ -12,7 +12,7 @@ use super::database::SEALED_MEMTABLES_MAX;
 use super::reopen::REOPENED_MAX;
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
-use crate::engine::tests::{all, delete, get, key, put, scan, write_set};
+use crate::engine::tests::{all, create, delete, get, key, put, scan, write_set};
 
 fn open(path: &Path) -> Result<Fjall> {
     Fjall::open(path, Tuning::default())
@@ -20,8 +20,7 @@ fn open(path: &Path) -> Result<Fjall> {
 
 /// Returns a closed store with `rows` rows in tables and one more in the journal.
 fn closed(rows: u32) -> TempDir {
-    let dir = tempdir().unwrap();
-    let engine = open(dir.path()).unwrap();
+    let (dir, engine) = create(open);
     for n in 0..rows {
         put(&engine, &key(n), &[7; 1000]).unwrap();
     }
@@ -178,8 +177,7 @@ fn compacting_disturbs_neither_readers_nor_writers() {
 /// Readers see each batch atomically.
 #[test]
 fn batches_are_read_atomically() {
-    let dir = tempdir().unwrap();
-    let engine = open(dir.path()).unwrap();
+    let (_dir, engine) = create(open);
     let batch =
         |value: u8| write_set(&(0..50).map(|n| (key(n), Some(vec![value]))).collect::<Vec<_>>());
     engine.write(&batch(0), false, Wait::Allowed).unwrap();
@@ -201,8 +199,7 @@ fn batches_are_read_atomically() {
 /// A flush raises fjall's visible sequence number, even in the middle of a commit.
 #[test]
 fn a_flush_during_a_commit_reveals_nothing_of_it() {
-    let dir = tempdir().unwrap();
-    let engine = open(dir.path()).unwrap();
+    let (_dir, engine) = create(open);
     let (first, last, other) = (b"\x01first", b"\x02last", b"\x03other");
     let batch = |value: &[u8]| {
         write_set(&[(first.to_vec(), Some(value.to_vec())), (last.to_vec(), Some(value.to_vec()))])
@@ -244,8 +241,7 @@ fn fail_to_flush(engine: &Fjall) {
 /// A failed flush may be a temporary full disk. A flush that keeps failing is not.
 #[test]
 fn reopening_after_failed_flushes_is_bounded() {
-    let dir = tempdir().unwrap();
-    let engine = open(dir.path()).unwrap();
+    let (dir, engine) = create(open);
     let refused = |writes: &[_]| {
         let refused = engine.write(&write_set(writes), false, Wait::Allowed);
         let Err(EngineError::Failed { outcome, source }) = refused else { panic!("{refused:?}") };
@@ -272,8 +268,7 @@ fn reopening_after_failed_flushes_is_bounded() {
 
 #[test]
 fn a_failed_flush_is_counted_once_although_nothing_is_written() {
-    let dir = tempdir().unwrap();
-    let engine = open(dir.path()).unwrap();
+    let (_dir, engine) = create(open);
     put(&engine, &key(0), b"before").unwrap();
     assert_eq!(engine.stats().background_errors, Some(0));
     fail_to_flush(&engine);
@@ -366,8 +361,7 @@ fn has_gap_after_damage(dir: &Path) -> bool {
 #[test]
 fn writes_that_survive_behind_lost_ones_are_a_gap() {
     let only_a_journal = || {
-        let dir = tempdir().unwrap();
-        let engine = open(dir.path()).unwrap();
+        let (dir, engine) = create(open);
         (0..10).for_each(|n| put(&engine, &key(n), &[7; 100]).unwrap());
         dir
     };

@@ -10,7 +10,7 @@ use tempfile::{TempDir, tempdir};
 
 use super::*;
 use crate::engine::tests::{
-    Rows, agrees_with_a_map, all, delete, get, history, key, message, put, scan, write_set,
+    Rows, agrees_with_a_map, all, create, delete, get, history, key, message, put, scan, write_set,
 };
 use crate::error::Outcome;
 
@@ -23,18 +23,17 @@ fn small(path: &Path) -> Result<LevelDb> {
 
 /// Returns a store whose `rows` rows spread over several tables.
 fn filled(rows: u32) -> (TempDir, LevelDb) {
-    let dir = tempdir().unwrap();
-    let engine = small(dir.path()).unwrap();
+    let (dir, engine) = create(small);
     (0..rows).for_each(|n| put(&engine, &key(n), &[n as u8; 50]).unwrap());
     (dir, engine)
 }
 
-fn tables(data: &Path) -> Vec<PathBuf> {
-    files(data, ".ldb")
+fn tables(dir: &Path) -> Vec<PathBuf> {
+    files(dir, ".ldb")
 }
 
-fn files(data: &Path, part_of_name: &str) -> Vec<PathBuf> {
-    let paths = fs::read_dir(data).unwrap().map(|entry| entry.unwrap().path());
+fn files(dir: &Path, part_of_name: &str) -> Vec<PathBuf> {
+    let paths = fs::read_dir(dir.join("leveldb")).unwrap().map(|entry| entry.unwrap().path());
     paths.filter(|path| path.to_str().unwrap().contains(part_of_name)).collect()
 }
 
@@ -65,8 +64,7 @@ proptest! {
     fn it_agrees_with_a_map_of_many_rows(
         rounds in prop::collection::vec((0..3_000_u32, 1..300_u32, 0..3_u32, any::<u8>()), 4..12)
     ) {
-        let dir = tempdir().unwrap();
-        let mut engine = small(dir.path()).unwrap();
+        let (dir, mut engine) = create(small);
         let mut model = BTreeMap::new();
         for (start, count, what, value) in rounds {
             for n in (start..start + count).map(|n| n * 7 % 3_000) {
@@ -104,8 +102,7 @@ proptest! {
 /// Values of all sizes, so that scan chunks hit the byte limit as well as the row limit.
 #[test]
 fn scans_of_many_parts_are_complete() {
-    let dir = tempdir().unwrap();
-    let engine = LevelDb::open(dir.path()).unwrap();
+    let (_dir, engine) = create(LevelDb::open);
     let value = |n: u32| vec![n as u8; if n.is_multiple_of(50) { 300_000 } else { 10 }];
     let writes: Vec<_> = (0..1_500).map(|n| (key(n), Some(value(n)))).collect();
     engine.write(&write_set(&writes), false, Wait::Allowed).unwrap();
@@ -119,8 +116,7 @@ fn scans_of_many_parts_are_complete() {
 /// Keys that share a long prefix and lie far from the range's bounds.
 #[test]
 fn descending_scans_find_crowded_rows() {
-    let dir = tempdir().unwrap();
-    let engine = LevelDb::open(dir.path()).unwrap();
+    let (_dir, engine) = create(LevelDb::open);
     let start = vec![1, b'x'].into_iter().chain([0xFE; 500]).collect::<Vec<u8>>();
     let key = |n: u32| [start.as_slice(), &n.to_be_bytes()].concat();
     let writes: Vec<_> = (0..2_000).map(|n| (key(n), Some(Vec::new()))).collect();
@@ -136,8 +132,7 @@ fn descending_scans_find_crowded_rows() {
 #[test]
 fn scans_see_a_snapshot() {
     for order in [Order::Ascending, Order::Descending] {
-        let dir = tempdir().unwrap();
-        let engine = small(dir.path()).unwrap();
+        let (dir, engine) = create(small);
         for n in 0..2_000 {
             put(&engine, &key(n), b"before").unwrap();
         }
@@ -165,10 +160,7 @@ fn scans_see_a_snapshot() {
         // Tables that only the scan needed are gone.
         engine.compact().unwrap();
         let rows = all(&engine).unwrap();
-        let bytes: u64 = tables(&dir.path().join("leveldb"))
-            .iter()
-            .map(|t| fs::metadata(t).unwrap().len())
-            .sum();
+        let bytes: u64 = tables(dir.path()).iter().map(|t| fs::metadata(t).unwrap().len()).sum();
         assert!(bytes < 100_000, "{bytes} bytes are kept for {} rows", rows.len());
     }
 }
@@ -181,7 +173,7 @@ fn compaction_drops_deleted_rows() {
     }
     engine.compact().unwrap();
     assert_eq!(all(&engine).unwrap(), vec![(key(0), vec![0; 50])]);
-    let tables = tables(&dir.path().join("leveldb"));
+    let tables = tables(dir.path());
     assert_eq!(tables.len(), 1);
     assert!(fs::metadata(&tables[0]).unwrap().len() < 500);
 }
@@ -189,8 +181,7 @@ fn compaction_drops_deleted_rows() {
 /// Acknowledged writes survive a kill, and a truncated log recovers its prefix.
 #[test]
 fn a_killed_process_loses_nothing_acknowledged() {
-    let dir = tempdir().unwrap();
-    let engine = LevelDb::open(dir.path()).unwrap();
+    let (dir, engine) = create(LevelDb::open);
     for n in 0..100 {
         put(&engine, &key(n), &vec![7; n as usize * 100]).unwrap();
         if n % 30 == 0 {
@@ -198,10 +189,10 @@ fn a_killed_process_loses_nothing_acknowledged() {
             assert_eq!(all(&LevelDb::open(copy.path()).unwrap()).unwrap().len(), n as usize + 1);
         }
     }
-    let whole = fs::read(&files(&dir.path().join("leveldb"), ".log")[0]).unwrap();
+    let whole = fs::read(&files(dir.path(), ".log")[0]).unwrap();
     for cut in (0..whole.len()).step_by(whole.len() / 40) {
         let copy = killed(dir.path());
-        fs::write(&files(&copy.path().join("leveldb"), ".log")[0], &whole[..cut]).unwrap();
+        fs::write(&files(copy.path(), ".log")[0], &whole[..cut]).unwrap();
         for _ in 0..2 {
             let engine = LevelDb::open(copy.path()).unwrap();
             let rows = all(&engine).unwrap();
@@ -242,7 +233,7 @@ fn damaged_tables_are_noticed() {
     let expected = all(&engine).unwrap();
     drop(engine);
     let original = killed(dir.path());
-    let file = &tables(&original.path().join("leveldb"))[0];
+    let file = &tables(original.path())[0];
     let length = fs::metadata(file).unwrap().len() as usize;
     let noticed = (0..length).step_by(7).filter(|at| {
         // Use a fresh copy each time, because opening a store writes new files.
@@ -271,8 +262,7 @@ fn damaged_tables_are_noticed() {
 fn damage_is_not_compacted_away() {
     let (dir, engine) = filled(500);
     drop(engine);
-    let data = dir.path().join("leveldb");
-    let damaged = &tables(&data)[0];
+    let damaged = &tables(dir.path())[0];
     let mut bytes = fs::read(damaged).unwrap();
     bytes[20] ^= 1;
     fs::write(damaged, &bytes).unwrap();
@@ -296,8 +286,7 @@ fn damage_is_not_compacted_away() {
 
 #[test]
 fn damaged_logs_and_manifests_are_refused() {
-    let dir = tempdir().unwrap();
-    let engine = LevelDb::open(dir.path()).unwrap();
+    let (dir, engine) = create(LevelDb::open);
     for n in 0..20 {
         put(&engine, &key(n), b"value").unwrap();
     }
@@ -305,7 +294,7 @@ fn damaged_logs_and_manifests_are_refused() {
     let expected = all(&engine).unwrap();
     drop(engine);
     for part_of_name in [".log", "MANIFEST"] {
-        let file = &files(&original.path().join("leveldb"), part_of_name)[0];
+        let file = &files(original.path(), part_of_name)[0];
         let length = fs::metadata(file).unwrap().len() as usize;
         // A last record with a corrupt length is treated as a torn write.
         let last = if part_of_name == ".log" { length / 20 } else { length / 2 };
@@ -323,7 +312,7 @@ fn missing_files_are_refused() {
     drop(engine);
     for part_of_name in [".ldb", ".log", "MANIFEST", "CURRENT"] {
         let copy = killed(dir.path());
-        fs::remove_file(&files(&copy.path().join("leveldb"), part_of_name)[0]).unwrap();
+        fs::remove_file(&files(copy.path(), part_of_name)[0]).unwrap();
         for _ in 0..2 {
             let error = LevelDb::open(copy.path()).err().expect(part_of_name).to_string();
             let says = [part_of_name, "no log", "missing live files"];
@@ -339,8 +328,7 @@ fn missing_files_are_refused() {
 /// After a failure all calls fail, and no acknowledged write is lost.
 #[test]
 fn it_stops_at_the_first_failure() {
-    let dir = tempdir().unwrap();
-    let engine = small(dir.path()).unwrap();
+    let (dir, engine) = create(small);
     let (data, elsewhere) = (dir.path().join("leveldb"), dir.path().join("elsewhere"));
     for n in 0..100 {
         put(&engine, &key(n), b"value").unwrap();

@@ -87,17 +87,9 @@ fn shrinks_below(engine: &dyn Engine, rows: u32) {
 }
 
 fn table_bytes(directory: &Path) -> u64 {
-    let bytes = |entry: std::io::Result<std::fs::DirEntry>| {
-        let path = entry.unwrap().path();
-        let is_table =
-            directory.ends_with("tables") || path.extension().is_some_and(|it| it == "sst");
-        match path.metadata() {
-            Ok(file) if file.is_dir() => table_bytes(&path),
-            Ok(file) if is_table => file.len(),
-            _ => 0,
-        }
-    };
-    std::fs::read_dir(directory).unwrap().map(bytes).sum()
+    kvs_testkit::file_bytes(directory, |file| {
+        file.parent().unwrap().ends_with("tables") || file.extension().is_some_and(|it| it == "sst")
+    })
 }
 
 fn expired_rows_are_dropped_at_the_horizon<E: Lsm>(open: fn(&Path) -> E) {

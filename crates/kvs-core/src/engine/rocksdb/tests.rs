@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
 use crate::engine::reclaim::Lsm;
-use crate::engine::tests::{get, key, put};
+use crate::engine::tests::{create, get, key, put};
 use crate::error::DbaError;
 
 #[test]
@@ -24,8 +24,7 @@ fn filters_leave_the_write_buffer_to_writes() {
 
 #[test]
 fn scan_once_does_not_fill_the_cache() {
-    let dir = tempfile::tempdir().unwrap();
-    let db = RocksDb::open(dir.path(), Tuning::default()).unwrap();
+    let (_dir, db) = create(|path| RocksDb::open(path, Tuning::default()));
     let kind = RowKind::Replica as u8;
     for n in 0..100 {
         put(&db, &[kind, n], &[n; 10_000]).unwrap();
@@ -67,9 +66,8 @@ fn misses_of_repeated_lookups(db: &RocksDb) -> u64 {
 
 #[test]
 fn a_filter_larger_than_the_cache_is_not_read_for_each_lookup() {
-    let dir = tempfile::tempdir().unwrap();
     let tuning = Tuning { block_cache_bytes: 128 << 10, counts: true, ..Tuning::default() };
-    let db = RocksDb::open(dir.path(), tuning).unwrap();
+    let (_dir, db) = create(|path| RocksDb::open(path, tuning));
     // A filter of 250 kB.
     db.bulk_load(&even_rows(400_000)).unwrap();
     assert_eq!(misses_of_repeated_lookups(&db), 0);
@@ -77,9 +75,8 @@ fn a_filter_larger_than_the_cache_is_not_read_for_each_lookup() {
 
 #[test]
 fn the_unpartitioned_filter_of_an_older_release_stays_in_the_cache() {
-    let dir = tempfile::tempdir().unwrap();
     let tuning = Tuning { block_cache_bytes: 8 << 20, counts: true, ..Tuning::default() };
-    let mut db = RocksDb::open(dir.path(), tuning).unwrap();
+    let (_dir, mut db) = create(|path| RocksDb::open(path, tuning));
     let (mut blocks, mut options) = (BlockBasedOptions::default(), Options::default());
     // A filter of 1 MB, an eighth of the cache.
     blocks.set_bloom_filter(40.0, false);
@@ -106,8 +103,7 @@ fn point_reads_access_files_inline_only_while_they_are_fast() {
 
 #[test]
 fn a_table_with_a_long_run_of_tombstones_is_compacted() {
-    let dir = tempfile::tempdir().unwrap();
-    let db = RocksDb::open(dir.path(), Tuning::default()).unwrap();
+    let (_dir, db) = create(|path| RocksDb::open(path, Tuning::default()));
     db.bulk_load(&even_rows(200_000)).unwrap();
     let mut deletes = WriteSet::default();
     (0..40_000).step_by(2).for_each(|n| deletes.stored(&key(n), None));
@@ -156,8 +152,7 @@ fn damage_in_any_block_of_an_older_log_is_skipped() {
 
 #[test]
 fn logs_that_outweigh_the_tables_are_released() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut db = RocksDb::open(dir.path(), Tuning::default()).unwrap();
+    let (_dir, mut db) = create(|path| RocksDb::open(path, Tuning::default()));
     db.write_buffer_bytes = 1 << 20;
     let unflushed_rows = |db: &RocksDb| db.tables(RowKind::Entity).unwrap().is_empty();
     for is_kept in [true, false] {

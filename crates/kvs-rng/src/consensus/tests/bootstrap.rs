@@ -103,8 +103,7 @@ async fn admission_can_reject_a_change() {
     node.found(first_layout(1, 1)).await.unwrap();
     let refused = node.propose(&Change::Join(member(2)), LONG).await.unwrap_err();
     assert!(refused.to_string().contains("the ring holds data"), "{refused}");
-    let quorum = Change::SetQuorum(Quorum { n: 3, w: 2, r: 2 });
-    assert_eq!(node.propose(&quorum, LONG).await.unwrap().version(), 2);
+    assert_eq!(node.propose(&quorum(3, 2, 2), LONG).await.unwrap().version(), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -124,8 +123,7 @@ async fn a_newer_layout_can_be_fetched() {
     let behind = (1..=3).find(|n| *n != leader).unwrap();
     let others: Vec<_> = (1..=3).filter(|n| *n != behind).collect();
     cluster.part(&[behind], &others);
-    let change = Change::SetQuorum(Quorum { n: 3, w: 2, r: 2 });
-    let newer = cluster.node(leader).propose(&change, LONG).await.unwrap();
+    let newer = cluster.node(leader).propose(&quorum(3, 2, 2), LONG).await.unwrap();
     assert_eq!(cluster.layout(behind).version() + 1, newer.version());
     cluster.heal();
     let to = (Some(id(leader)), address(leader));

@@ -99,8 +99,7 @@ async fn chaos(seed: u64) -> Outcomes {
     }
     chaos.cluster.heal();
     chaos.start_all().await;
-    let change = Change::SetQuorum(Quorum { n: 3, w: 2, r: 2 });
-    let last = chaos.cluster.node(1).propose(&change, LONG).await.unwrap();
+    let last = chaos.cluster.node(1).propose(&quorum(3, 2, 2), LONG).await.unwrap();
     until("one layout", async || (1..=NODES).all(|n| chaos.cluster.layout(n) == last)).await;
 
     for n in chaos.applied.keys() {

@@ -20,8 +20,7 @@ async fn every_write_is_synced() {
     cluster.start(1).await;
     cluster.node(1).found(first_layout(1, 1)).await.unwrap();
     for w in 1..=9 {
-        let change = Change::SetQuorum(Quorum { n: 9, w, r: 9 });
-        cluster.node(1).propose(&change, LONG).await.unwrap();
+        cluster.node(1).propose(&quorum(9, w, 9), LONG).await.unwrap();
     }
     cluster.stop(1).await;
     force_voters(&cluster.stores[&1], id(1), address(1)).await.unwrap();
@@ -31,23 +30,18 @@ async fn every_write_is_synced() {
 
 #[tokio::test(start_paused = true)]
 async fn a_broken_disk_stops_its_node_alone() {
-    let mut cluster = Cluster::of(1).await;
+    let mut cluster = Cluster::new(1);
     let disk = disk();
     cluster.stores.insert(2, disk.store());
-    for n in 2..=3 {
-        cluster.start(n).await;
-        cluster.node(n).join(&member(n), &[address(1)], LONG).await.unwrap();
-    }
-    cluster.settled(1..=3).await;
+    cluster.form(3).await;
 
     disk.writes(Writes::Lose);
-    let change = |w| Change::SetQuorum(Quorum { n: 3, w, r: 2 });
-    cluster.node(3).propose(&change(2), LONG).await.unwrap();
+    cluster.node(3).propose(&quorum(3, 2, 2), LONG).await.unwrap();
     until("the node to stop", async || cluster.status(2).stopped.is_some()).await;
-    let said = cluster.node(2).propose(&change(3), LONG).await.unwrap_err();
+    let said = cluster.node(2).propose(&quorum(3, 3, 2), LONG).await.unwrap_err();
     assert!(matches!(&said, ProposeError::Stopped(_)), "{said:?}");
     assert!(said.to_string().contains("the disk is silent"), "{said}");
-    let after = cluster.node(1).propose(&change(3), LONG).await.unwrap();
+    let after = cluster.node(1).propose(&quorum(3, 3, 2), LONG).await.unwrap();
     assert!(cluster.layout(2).version() < after.version());
 
     cluster.stop(2).await;
@@ -63,13 +57,8 @@ async fn consensus_survives_temporary_write_failures() {
     let disks = [(); 3].map(|()| disk());
     for (n, disk) in (1..).zip(&disks) {
         cluster.stores.insert(n, disk.store());
-        cluster.start(n).await;
     }
-    cluster.node(1).found(first_layout(1, 1)).await.unwrap();
-    for n in 2..=3 {
-        cluster.node(n).join(&member(n), &[address(1)], LONG).await.unwrap();
-    }
-    cluster.settled(1..=3).await;
+    cluster.form(3).await;
 
     let all = |writes| disks.iter().for_each(|disk| disk.writes(writes));
     let first = cluster.new_leader(1..=3).await;
@@ -82,8 +71,7 @@ async fn consensus_survives_temporary_write_failures() {
     sleep(Duration::from_secs(30)).await;
     all(Writes::Work);
     let second = cluster.new_leader(others()).await;
-    let change = Change::SetQuorum(Quorum { n: 3, w: 2, r: 2 });
-    cluster.node(second).propose(&change, LONG).await.unwrap();
+    cluster.node(second).propose(&quorum(3, 2, 2), LONG).await.unwrap();
     assert!(others().all(|n| cluster.node(n).waits_for_disk().is_none()));
 
     // Shutdown doesn't wait for the disk.

@@ -5,10 +5,6 @@ use kvs_core::Outcome;
 use super::*;
 use crate::tests::block_on;
 
-fn quorum(n: u8, w: u8, r: u8) -> Change {
-    Change::SetQuorum(Quorum { n, w, r })
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_lost_leader_is_replaced() {
     let cluster = Cluster::of(3).await;

@@ -45,6 +45,10 @@ fn member(n: u8) -> Member {
     Member::new(id(n), format!("node {n}"), address(n))
 }
 
+fn quorum(n: u8, w: u8, r: u8) -> Change {
+    Change::SetQuorum(Quorum { n, w, r })
+}
+
 fn first_layout(cluster: u8, n: u8) -> Layout {
     let hashing = Hashing::new(32, 16).unwrap();
     let cluster = ClusterId::from_bytes([cluster; 16]);

@@ -46,12 +46,11 @@ async fn the_survivors_get_their_votes_back() {
     for n in 1..=3 {
         cluster.start(n).await;
     }
-    let change = Change::SetQuorum(Quorum { n: 3, w: 2, r: 2 });
     until("the forced term everywhere", async || {
         (1..=3).all(|n| cluster.status(n).term >= 1 << 32)
     })
     .await;
-    cluster.node(3).propose(&change, LONG).await.unwrap();
+    cluster.node(3).propose(&quorum(3, 2, 2), LONG).await.unwrap();
     cluster.settled(1..=3).await;
 }
 
@@ -63,8 +62,7 @@ async fn recovering_twice_is_recovering_once_more() {
         force_voters(&cluster.stores[&1], id(1), address(1)).await.unwrap();
     }
     cluster.start(1).await;
-    let change = Change::SetQuorum(Quorum { n: 3, w: 2, r: 2 });
-    assert_eq!(cluster.node(1).propose(&change, LONG).await.unwrap().version(), 2);
+    assert_eq!(cluster.node(1).propose(&quorum(3, 2, 2), LONG).await.unwrap().version(), 2);
     assert!(cluster.status(1).term > 2 << 32);
 }
 
@@ -82,13 +80,11 @@ async fn recovery_needs_a_layout() {
 #[tokio::test(start_paused = true)]
 async fn a_survivor_keeps_its_fetched_layout() {
     let mut cluster = Cluster::of(1).await;
-    let quorum = Quorum { n: 3, w: 2, r: 2 };
-    let told = cluster.layout(1).apply(&Change::SetQuorum(quorum)).unwrap();
+    let told = cluster.layout(1).apply(&quorum(3, 2, 2)).unwrap();
     cluster.stop(1).await;
     keep_newest(&Disk::new(&cluster.stores[&1]), &told).await.unwrap();
     assert_eq!(force_voters(&cluster.stores[&1], id(1), address(1)).await.unwrap(), told);
     cluster.start(1).await;
-    let change = Change::SetQuorum(Quorum { n: 1, w: 1, r: 1 });
-    let next = cluster.node(1).propose(&change, LONG).await.unwrap();
+    let next = cluster.node(1).propose(&quorum(1, 1, 1), LONG).await.unwrap();
     assert_eq!(next.version(), told.version() + 1);
 }

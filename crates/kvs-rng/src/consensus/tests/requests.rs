@@ -83,8 +83,7 @@ async fn a_corrupt_snapshot_is_rejected() {
         let refused = answer(&node, 1, &request(1, Body::Snapshot(Box::new(snapshot)))).await;
         assert!(matches!(refused, Response::Refused(Refusal::Malformed(_))), "{refused:?}");
     }
-    let change = Change::SetQuorum(Quorum { n: 2, w: 2, r: 1 });
-    node.propose(&change, LONG).await.unwrap();
+    node.propose(&quorum(2, 2, 1), LONG).await.unwrap();
 }
 
 #[test]
@@ -114,6 +113,5 @@ fn garbage_is_answered() {
         // The sender is a non-member, whose votes are rejected.
         runtime.block_on(answer(&node, 9, &bytes));
     });
-    let change = Change::SetQuorum(Quorum { n: 3, w: 2, r: 2 });
-    runtime.block_on(node.propose(&change, LONG)).unwrap();
+    runtime.block_on(node.propose(&quorum(3, 2, 2), LONG)).unwrap();
 }

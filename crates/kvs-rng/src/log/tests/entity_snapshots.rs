@@ -1,5 +1,6 @@
 use std::ops::Bound;
 
+use futures_util::TryStreamExt;
 use kvs_core::{Compact, Scan};
 
 use super::*;
@@ -23,15 +24,7 @@ async fn hold(logs: &Logs) -> Arc<dyn Dba> {
 
 /// Reads all rows in small pages.
 async fn rows(dba: &dyn Dba) -> Result<Vec<Vec<u8>>, DbaError> {
-    let (mut found, mut scan) = (Vec::new(), Scan::all().limit(7));
-    loop {
-        let mut page = dba.scan(b"a", &scan).await?;
-        found.extend(page.rows().map(|row| row.value.to_vec()));
-        match page.resume.take() {
-            Some(token) => scan = scan.resume(token),
-            None => return Ok(found),
-        }
-    }
+    dba.stream(b"a", Scan::all().limit(7)).map_ok(|row| row.value).try_collect().await
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,10 +5,11 @@ use std::path::Path;
 use std::process::Command;
 
 use kvs_testkit::blocking::until_true;
+use kvs_testkit::files_below;
 use serde_json::Value;
 
 use super::{DemoOutput, record};
-use crate::store::{Store, backends, files_below};
+use crate::store::{Store, backends};
 
 const DIVISIONS: usize = 3;
 const TEAMS: usize = 20;
