@@ -1,6 +1,6 @@
 //! Scan requests, key ranges and resume tokens.
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use crate::error::{DbaError, Result};
 use crate::limits::{self, LimitError, PAGE_ROWS_MAX};
@@ -53,10 +53,7 @@ impl Scan {
     /// Scans the rows whose clustering key starts with `prefix`.
     pub fn prefix(prefix: impl Into<Vec<u8>>) -> Self {
         let prefix = prefix.into();
-        let end = match prefix_end(&prefix) {
-            Some(end) => Bound::Excluded(end),
-            None => Bound::Unbounded,
-        };
+        let end = prefix_end(&prefix).map_or(Bound::Unbounded, Bound::Excluded);
         Self::range((Bound::Included(prefix), end))
     }
 
@@ -116,36 +113,13 @@ impl Scan {
         let (start, end) = self.range.clone();
         let Some(token) = &self.resume else { return Ok((start, end)) };
         let last = token.last(self.order)?.to_vec();
-        if !(start, end).contains_key(&last) {
+        if !self.range.contains(&last) {
             return Err(DbaError::ResumeToken { detail: "its row is outside the range" });
         }
-        let (start, end) = self.range.clone();
         Ok(match self.order {
             Order::Ascending => (Bound::Excluded(last), end),
             Order::Descending => (start, Bound::Excluded(last)),
         })
-    }
-}
-
-/// A membership test for key ranges.
-pub(crate) trait ContainsKey {
-    /// Returns whether `key` lies between the bounds.
-    fn contains_key(&self, key: &[u8]) -> bool;
-}
-
-impl ContainsKey for Range {
-    fn contains_key(&self, key: &[u8]) -> bool {
-        let after_start = match &self.0 {
-            Bound::Included(start) => start.as_slice() <= key,
-            Bound::Excluded(start) => start.as_slice() < key,
-            Bound::Unbounded => true,
-        };
-        let before_end = match &self.1 {
-            Bound::Included(end) => key <= end.as_slice(),
-            Bound::Excluded(end) => key < end.as_slice(),
-            Bound::Unbounded => true,
-        };
-        after_start && before_end
     }
 }
 

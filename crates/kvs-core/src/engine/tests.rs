@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::ops::{Bound, ControlFlow};
+use std::ops::{Bound, ControlFlow, RangeBounds};
 use std::path::Path;
 
 use proptest::collection::{btree_map, vec};
@@ -13,7 +13,7 @@ use super::{Engine, EngineError, EngineResult, Wait, WriteSet};
 use crate::error::Result;
 use crate::format::envelope::Envelope;
 use crate::format::stored_key::RowKind;
-use crate::scan::{ContainsKey, Order, Range};
+use crate::scan::{Order, Range};
 
 /// Opens an engine in a directory.
 pub(super) type Open = fn(&Path) -> Result<Box<dyn Engine>>;
@@ -206,7 +206,7 @@ pub(super) fn agrees_with_a_map(
             Step::Scan(range, order, limit) => {
                 let mut expected: Rows = model
                     .iter()
-                    .filter(|(key, _)| range.contains_key(key))
+                    .filter(|(key, _)| range.contains::<Vec<u8>>(key))
                     .map(|(key, value)| (key.clone(), value.clone()))
                     .collect();
                 if *order == Order::Descending {
