@@ -4,7 +4,7 @@
 //! power failure it may be as old as the operating system's writeback delay, or invalid, and is then ignored.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::ok_if_missing;
 use crate::env::{Clock, SteadyClock, TimeFloor};
 
 pub(super) const CLOCK: &str = "CLOCK";
@@ -57,10 +58,7 @@ impl ClockFile {
 
     /// Deletes the file in `dir`, if there is one.
     pub(crate) fn remove(dir: &Path) -> io::Result<()> {
-        match fs::remove_file(dir.join(CLOCK)) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        ok_if_missing(fs::remove_file(dir.join(CLOCK)))
     }
 }
 

@@ -248,10 +248,7 @@ impl Folder {
         self.mark(State::Creating)?;
         sync_position::begin(&self.path)?;
         ClockFile::remove(&self.path)?;
-        match fs::remove_dir_all(&self.data) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
+        ok_if_missing(fs::remove_dir_all(&self.data))?;
         fs::create_dir(&self.data)
     }
 
@@ -277,6 +274,14 @@ pub(crate) fn write_atomically(dir: &Path, name: &str, bytes: &[u8]) -> io::Resu
     file.sync_all()?;
     fs::rename(temporary, dir.join(name))?;
     File::open(dir)?.sync_all()
+}
+
+/// Treats a removal as successful if there was nothing to remove.
+pub(crate) fn ok_if_missing(removed: io::Result<()>) -> io::Result<()> {
+    match removed {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -12,7 +12,7 @@
 //! never in before, and batches may be incomplete. The file `GAP` records that, until `LOST` is removed.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -112,10 +112,7 @@ pub(super) fn begin(dir: &Path) -> io::Result<()> {
 }
 
 fn remove(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+    super::ok_if_missing(fs::remove_file(path))
 }
 
 /// Encodes the version, the number, and the number's bitwise complement.

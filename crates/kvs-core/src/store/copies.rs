@@ -1,7 +1,7 @@
 //! Disk space next to the store for local file copies of its data.
 
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -52,12 +52,8 @@ impl Copies {
             }
             Ok(())
         };
-        match removed() {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                Err(data_dir::problem(&copies, "can't remove unused copies", error))
-            }
-            _ => Ok(()),
-        }
+        data_dir::ok_if_missing(removed())
+            .map_err(|error| data_dir::problem(&copies, "can't remove unused copies", error))
     }
 
     /// Checks that writing `bytes` more would leave the store's disk reserve intact.

@@ -12,6 +12,7 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Seek, Write};
 use std::path::Path;
 
+use crate::data_dir::ok_if_missing;
 use crate::engine::Visit;
 
 /// The file's name until it is unlinked.
@@ -87,10 +88,7 @@ fn unnamed(path: &Path) -> io::Result<File> {
     loop {
         let created = File::options().create_new(true).read(true).write(true).open(path);
         // This unlinks the new file, a leftover from a crash, or a file that a concurrent scan is about to unlink.
-        match fs::remove_file(path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
+        ok_if_missing(fs::remove_file(path))?;
         match created {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             created => return created,

@@ -19,6 +19,7 @@ use thiserror::Error;
 
 use super::changes::{self, Changes, kinds};
 use super::row;
+use crate::data_dir::ok_if_missing;
 
 /// The maximum size of a file.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -226,10 +227,7 @@ fn write(path: &Path, bytes: &[u8]) -> Result<()> {
 
 /// Removes a file if it exists.
 fn remove(path: &Path) -> Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(failed(path, error)),
-        _ => Ok(()),
-    }
+    ok_if_missing(fs::remove_file(path)).map_err(|error| failed(path, error))
 }
 
 /// Syncs file contents or directory entries to disk.

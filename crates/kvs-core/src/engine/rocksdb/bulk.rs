@@ -1,12 +1,12 @@
 //! Bulk loading through SST ingestion, which bypasses the WAL and the memtable.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fs, io};
 
 use rocksdb::{ColumnFamily, DB, IngestExternalFileOptions, Options, SstFileWriter};
 
+use crate::data_dir::ok_if_missing;
 use crate::engine::{EngineError, EngineResult, WriteSet};
 
 /// The directory for SST files that are being written.
@@ -24,10 +24,8 @@ impl BulkLoader {
     /// Creates a loader for the database in `data`, and removes files left by a crash.
     pub(super) fn new(data: &Path, options: Options) -> io::Result<Self> {
         let dir = data.join(DIRECTORY);
-        match fs::remove_dir_all(&dir) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            _ => Ok(Self { dir, options, count: AtomicU64::new(0) }),
-        }
+        ok_if_missing(fs::remove_dir_all(&dir))?;
+        Ok(Self { dir, options, count: AtomicU64::new(0) })
     }
 
     /// Ingests `rows`, whose keys must ascend. RocksDB syncs the file and records it in the manifest.
