@@ -72,6 +72,17 @@ pub enum Wait {
     Allowed,
 }
 
+impl Wait {
+    /// Returns `WouldBlock` unless blocking is allowed.
+    #[allow(dead_code, reason = "the memory engine never blocks")]
+    fn may_block(self) -> EngineResult<()> {
+        match self {
+            Self::Never => Err(EngineError::WouldBlock),
+            Self::Allowed => Ok(()),
+        }
+    }
+}
+
 /// An error returned by an engine.
 #[derive(Debug)]
 pub enum EngineError {

@@ -409,9 +409,7 @@ impl Engine for Fjall {
     }
 
     fn sync(&self, wait: Wait) -> EngineResult<()> {
-        if wait == Wait::Never {
-            return Err(EngineError::WouldBlock);
-        }
+        wait.may_block()?;
         // Acknowledged writes are in the journals, whatever the state of the database.
         let sync_journals = || self.dir.sync_files("jnl").map_err(EngineError::write);
         let database = self.database.read();

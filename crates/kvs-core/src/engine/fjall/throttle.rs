@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Fjall;
 use super::database::{Database, POLL, SEALED_MEMTABLES_MAX, write_error};
-use crate::engine::{EngineError, EngineResult, Wait, WriteSet};
+use crate::engine::{EngineResult, Wait, WriteSet};
 
 /// Writes up to this fraction (1/n) of a write buffer are not counted: all threads together can't fill it with them.
 const SMALL_PART: u64 = 1024;
@@ -47,10 +47,8 @@ impl Fjall {
         writes: &WriteSet,
         wait: Wait,
     ) -> EngineResult<Permit<'_>> {
-        let pause = || {
-            if wait == Wait::Never {
-                return Err(EngineError::WouldBlock);
-            }
+        let pause = || -> EngineResult<()> {
+            wait.may_block()?;
             database.check().map_err(write_error)?;
             std::thread::sleep(POLL);
             Ok(())

@@ -90,9 +90,7 @@ impl Fs {
 
     /// Locks the index for reading. Fails if a write was left partly applied.
     fn index(&self, wait: Wait) -> EngineResult<RwLockReadGuard<'_, Index>> {
-        if wait == Wait::Never {
-            return Err(EngineError::WouldBlock);
-        }
+        wait.may_block()?;
         let index = self.index.read().map_err(|error| EngineError::read(error.to_string()))?;
         index.check()?;
         Ok(index)
@@ -198,9 +196,7 @@ impl Engine for Fs {
     }
 
     fn write(&self, writes: &WriteSet, _: bool, wait: Wait) -> EngineResult<()> {
-        if wait == Wait::Never {
-            return Err(EngineError::WouldBlock);
-        }
+        wait.may_block()?;
         if writes.is_empty() {
             return Ok(());
         }

@@ -4,8 +4,9 @@
 //! lose data. This engine works around the known ones (listed in `database` and `disk`), at some cost in speed. Unless
 //! you need LevelDB, use RocksDB, or fjall if you have no C++ compiler.
 //!
-//! The library is single-threaded, so all calls go through a dedicated thread (`owner`). A scan reads in parts to bound
-//! its memory. It sees a snapshot: the tables and the memtable from its start are kept until it ends.
+//! The library is single-threaded, so all calls go through a dedicated thread (`owner`), which may be doing disk
+//! I/O, and every call may block. A scan reads in parts to bound its memory. It sees a snapshot: the tables and the
+//! memtable from its start are kept until it ends.
 //!
 //! # Costs
 //! - Reverse iteration is buggy, so a descending scan finds each part of 256 rows by bisection, in tens of seeks.
@@ -156,7 +157,7 @@ impl Engine for LevelDb {
     }
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
-        may_wait(wait)?;
+        wait.may_block()?;
         let key = key.to_vec();
         let value =
             self.owner.ask(move |database| database.get(&key)).map_err(EngineError::read)?;
@@ -167,7 +168,7 @@ impl Engine for LevelDb {
     }
 
     fn write(&self, writes: &WriteSet, sync: bool, wait: Wait) -> EngineResult<()> {
-        may_wait(wait)?;
+        wait.may_block()?;
         let mut batch = WriteBatch::default();
         for (key, value) in writes.iter() {
             match value {
@@ -188,7 +189,7 @@ impl Engine for LevelDb {
     }
 
     fn scan(&self, range: &Range, order: Order, wait: Wait, visit: Visit<'_>) -> EngineResult<()> {
-        may_wait(wait)?;
+        wait.may_block()?;
         if is_empty(range) {
             return Ok(());
         }
@@ -200,7 +201,7 @@ impl Engine for LevelDb {
     }
 
     fn sync(&self, wait: Wait) -> EngineResult<()> {
-        may_wait(wait)?;
+        wait.may_block()?;
         let synced = self.owner.ask(|database| {
             database.sync()?;
             Ok(database.synced())
@@ -224,13 +225,5 @@ impl Engine for LevelDb {
         self.dir.check_free(needed).map_err(EngineError::read)?;
         let horizon = self.horizon.clone();
         self.owner.ask(move |database| database.compact(&horizon)).map_err(EngineError::write)
-    }
-}
-
-/// Returns `WouldBlock` unless blocking is allowed. Every call waits for the owner thread, which may be doing disk I/O.
-fn may_wait(wait: Wait) -> EngineResult<()> {
-    match wait {
-        Wait::Never => Err(EngineError::WouldBlock),
-        Wait::Allowed => Ok(()),
     }
 }

@@ -107,9 +107,7 @@ impl Database {
         if let Some(db) = self.writable() {
             return Ok(db);
         }
-        if wait == Wait::Never {
-            return Err(EngineError::WouldBlock);
-        }
+        wait.may_block()?;
         let _opening = self.opening.lock();
         if self.writable().is_none() {
             let db = open(self.options.clone(), &self.horizon, dir).map_err(EngineError::read)?;

@@ -376,9 +376,7 @@ impl Engine for RocksDb {
     }
 
     fn sync(&self, wait: Wait) -> EngineResult<()> {
-        if wait == Wait::Never {
-            return Err(EngineError::WouldBlock);
-        }
+        wait.may_block()?;
         let Some(db) = self.database.writable() else { return Ok(()) };
         let written = db.latest_sequence_number();
         if self.is_full.load(Ordering::Relaxed) {
