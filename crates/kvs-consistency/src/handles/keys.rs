@@ -207,10 +207,7 @@ async fn remove_in_steps(entity: Entity) -> Result<bool> {
 
 /// Deletes the rows of a cleared entity, and then its header.
 async fn vacate(entity: &Entity, cleanup: Command, kind: String) -> Result<(), Failure> {
-    let mut has_more = true;
-    while has_more {
-        (_, has_more) = entity.run::<(u64, bool)>(cleanup.clone()).await?;
-    }
+    entity.cleanup(cleanup).await?;
     let _is_free: bool = entity.run(Command::Vacate { kind }).await?;
     Ok(())
 }

@@ -12,7 +12,7 @@ use kvs_core::entity::operation::Operation as _;
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::limits::at_most;
 use kvs_core::{BoxStream, Result, Value, stream};
-use kvs_feed::{Cleaned, Eid, Entry, FeedCommand, FeedEntry, FeedPage};
+use kvs_feed::{Eid, Entry, FeedCommand, FeedEntry, FeedPage};
 
 use self::watch::watch;
 use super::macros::handle;
@@ -215,15 +215,7 @@ impl<T: Value> Feed<T> {
     ///
     /// Cleanup runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64> {
-        let this = Self::new(self.entity.without_command());
-        let mut entries = 0;
-        loop {
-            let step: Cleaned = this.run(FeedCommand::Cleanup).await?;
-            entries += step.entries;
-            if !step.more {
-                return Ok(entries);
-            }
-        }
+        Ok(self.entity.cleanup(Command::Feed(FeedCommand::Cleanup)).await?)
     }
 
     async fn run<A: Value>(&self, command: FeedCommand) -> Result<A> {

@@ -9,7 +9,8 @@ use kvs_collections::stream::{
 use kvs_core::Value;
 use kvs_core::codec::Bytes;
 
-use super::{XStream, bytes, typed};
+use super::{XStream, typed};
+use crate::handles::members::bytes;
 use crate::registry::Failure;
 
 /// A consumer group of a [stream](XStream). The group delivers each entry to one of its consumers, and keeps it *pending*

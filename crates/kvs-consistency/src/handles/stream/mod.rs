@@ -15,6 +15,7 @@ use kvs_core::entity::operation::Operation;
 use kvs_core::{BoxStream, DbaError, Order, Outcome, Result, Value, stream};
 
 use super::macros::handle;
+use super::members::bytes;
 use crate::executor::{Entity, Executor, Paging};
 use crate::registry::{Command, Failure};
 pub use group::ConsumerGroup;
@@ -237,10 +238,6 @@ impl<V: TryFrom<Vec<u8>, Error: Display>> XStream<V> {
     fn run<A: Value>(&self, command: StreamCommand) -> impl Future<Output = Result<A, Failure>> {
         self.entity.run(Command::Stream(command))
     }
-}
-
-fn bytes(bytes: impl Into<Vec<u8>>) -> Bytes {
-    Bytes(bytes.into())
 }
 
 fn range(ids: RangeInclusive<StreamId>, order: Order, limit: u64) -> StreamCommand {

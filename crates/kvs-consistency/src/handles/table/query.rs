@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 use std::ops::RangeBounds;
 use std::pin::Pin;
 
+use futures_util::TryStreamExt;
 use kvs_core::codec::{Bytes, Record};
 use kvs_core::{BoxStream, Result, stream};
 use kvs_sort::table::{Find, FoundRecords, TableCommand, TableError, TableKey};
@@ -166,12 +167,6 @@ where
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move {
-            let (mut all, mut rows) = (Vec::new(), self.stream());
-            while let Some(row) = stream::next(&mut rows).await {
-                all.push(row?);
-            }
-            Ok(all)
-        })
+        Box::pin(self.stream().try_collect::<Vec<_>>())
     }
 }

@@ -11,6 +11,7 @@ use kvs_core::{BoxStream, Consistency, Result, Value, stream};
 use kvs_feed::timeline::{TimelineCommand, TimelineCursor};
 
 use super::macros::handle;
+use super::members::all_bytes;
 use crate::executor::{Entity, Executor, Waiter};
 use crate::registry::Command;
 pub use merge::{Merge, TimelineEntry, TimelinePage, UNREAD_MAX};
@@ -63,7 +64,7 @@ impl<T: Value> Timeline<T> {
     /// [`Limit`](kvs_core::DbaError::Limit) if the timeline would follow more than 4,000 feeds, or if a name is empty or
     /// longer than 1,015 bytes. Nothing is changed.
     pub async fn follow(&self, feeds: impl IntoIterator<Item = impl Into<Vec<u8>>>) -> Result<u64> {
-        self.run(TimelineCommand::Follow { feeds: names(feeds) }).await
+        self.run(TimelineCommand::Follow { feeds: all_bytes(feeds) }).await
     }
 
     /// Unfollows up to 4,000 feeds atomically, and returns how many were followed. The read marker stays.
@@ -71,7 +72,7 @@ impl<T: Value> Timeline<T> {
         &self,
         feeds: impl IntoIterator<Item = impl Into<Vec<u8>>>,
     ) -> Result<u64> {
-        self.run(TimelineCommand::Unfollow { feeds: names(feeds) }).await
+        self.run(TimelineCommand::Unfollow { feeds: all_bytes(feeds) }).await
     }
 
     /// Returns the names of the followed feeds, sorted.
@@ -160,8 +161,4 @@ impl<T: Value> Timeline<T> {
     async fn run<A: Value>(&self, command: TimelineCommand) -> Result<A> {
         Ok(self.entity.run(Command::Timeline(command)).await?)
     }
-}
-
-fn names(feeds: impl IntoIterator<Item = impl Into<Vec<u8>>>) -> Vec<Bytes> {
-    feeds.into_iter().map(|feed| Bytes(feed.into())).collect()
 }
