@@ -170,7 +170,10 @@ impl<E: Into<kvs::Error>> From<E> for Failure {
 #[doc(hidden)]
 pub fn not_strings(kind: &str, name: &str, error: &kvs::Error) -> Option<String> {
     match error {
-        kvs::Error::Dba(DbaError::Decode { what, detail }) if *what == type_name::<String>() => {
+        kvs::Error::Dba(DbaError::Decode { what, detail })
+        | kvs::Error::Board(BoardError::Dba(DbaError::Decode { what, detail }))
+            if *what == type_name::<String>() =>
+        {
             Some(format!("{kind} {name:?} holds a value of another type, not a string ({detail})"))
         }
         _ => None,

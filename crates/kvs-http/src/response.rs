@@ -55,9 +55,9 @@ impl ApiError {
     }
 
     /// Returns a converter for errors from reading strings out of the entity `name`, which may hold another type.
-    pub(super) fn reading(kind: &str, name: &str) -> impl FnOnce(DbaError) -> Self {
+    pub(super) fn reading<E: Into<kvs::Error>>(kind: &str, name: &str) -> impl FnOnce(E) -> Self {
         move |error| {
-            let error = kvs::Error::from(error);
+            let error: kvs::Error = error.into();
             match not_strings(kind, name, &error) {
                 Some(message) => Self { error: message, ..Self::from(error) },
                 None => Self::from(error),

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use axum::http::StatusCode;
 use kvs::Kvs;
-use kvs::board::{BoardError, Column, Page, Rules};
+use kvs::board::{Column, Page, Rules};
 use kvs_frontend::access::check_closings;
 use kvs_frontend::access::users::Right;
 use kvs_frontend::types::board::keywords::{
@@ -183,7 +183,8 @@ async fn page(
     let (range, percent) = (range(&mut parameters)?, parameters.parse("percent")?);
     let (from, limit) = (parameters.parse("from")?.unwrap_or(1), parameters.limit()?);
     let query = PageQuery::new(range, percent, from, limit).map_err(ApiError::bad_request)?;
-    let (page, next) = query.read(&target.board).await.map_err(|error| target.error(error))?;
+    let (page, next) =
+        query.read(&target.board).await.map_err(ApiError::reading("board", &target.name))?;
     target.respond(page, next)
 }
 
@@ -196,7 +197,7 @@ async fn get(
     let target = Target::new(&kvs, name, &mut parameters)?;
     let n = parameters.parse("around")?.unwrap_or(query::AROUND);
     let page = target.board.around(&member, n, parameters.flag("fill")?).await;
-    let page = page.map_err(|error| target.error(error))?;
+    let page = page.map_err(ApiError::reading("board", &target.name))?;
     if page.entries.is_empty() {
         return Err(missing(&target.name, &member));
     }
@@ -304,20 +305,13 @@ impl Target {
     }
 
     async fn among(self, members: &[String]) -> ApiResult<Json<BoardPage>> {
-        let page = self.board.among(members).await.map_err(|error| self.error(error))?;
+        let page =
+            self.board.among(members).await.map_err(ApiError::reading("board", &self.name))?;
         self.respond(page, None)
     }
 
     fn respond(&self, page: Page<Value, Score>, next: Option<u64>) -> ApiResult<Json<BoardPage>> {
         Ok(Json(reply::page(page, next, self.quoted)))
-    }
-
-    /// Converts the error of a read, which may have met members of another type.
-    fn error(&self, error: BoardError) -> ApiError {
-        match error {
-            BoardError::Dba(error) => ApiError::reading("board", &self.name)(error),
-            error => error.into(),
-        }
     }
 }
 

@@ -57,9 +57,8 @@ impl Board {
         let submit = |codec: Codec| async move {
             let mut encoded = Vec::new();
             for Submission { member, score, data, .. } in submissions {
-                let mut submission = Submission::new(codec.member(member)?, score.clone());
-                submission.data.clone_from(data);
-                encoded.push(submission);
+                let member = codec.member(member)?;
+                encoded.push(Submission { member, score: score.clone(), data: data.clone() });
             }
             self.open(codec.entities()).submit_all(mode, encoded).await
         };

@@ -77,20 +77,7 @@ impl From<JsonSubmission> for Submission<String, Score> {
             JsonData::Text(text) => text.into_bytes(),
             JsonData::Bytes(bytes) => bytes,
         });
-        submission(member, score.0, data)
-    }
-}
-
-/// Creates a submission. Without `data`, the entry keeps its stored data.
-pub fn submission(
-    member: String,
-    score: Score,
-    data: Option<Vec<u8>>,
-) -> Submission<String, Score> {
-    let submission = Submission::new(member, score);
-    match data {
-        Some(data) => submission.data(data),
-        None => submission,
+        Self { member, score: score.0, data }
     }
 }
 

@@ -6,7 +6,7 @@ use comfy_table::CellAlignment::{Left, Right};
 use kvs::board::{BoardError, BoardInfo, Mode, Page, PeriodInfo, Rules, Submission, Submitted};
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs_frontend::error::{Failure, Result};
-use kvs_frontend::types::board::parse::{self, JsonSubmission};
+use kvs_frontend::types::board::parse::JsonSubmission;
 use kvs_frontend::types::board::query::{self, PageQuery, ScoreRange, View};
 use kvs_frontend::types::board::{Score, reply};
 use kvs_frontend::types::codec::to_text;
@@ -102,7 +102,7 @@ async fn declare(declaration: Declaration, target: &Target, out: &mut Output) ->
 
 async fn submit_one(mode: Mode, args: Submit, target: &Target, out: &mut Output) -> Result {
     let Submit { name, member, score, data, options } = args;
-    let submission = parse::submission(member, score, data.map(String::into_bytes));
+    let submission = Submission { member, score, data: data.map(String::into_bytes) };
     submit(name, mode, vec![submission], options, target, out).await
 }
 
@@ -156,10 +156,7 @@ fn no_member(name: &str, member: &str) -> Failure {
 
 /// Returns a converter for the error of a read, which may have met members of another type.
 fn reading(name: &str) -> impl FnOnce(BoardError) -> Failure {
-    move |error| match error {
-        BoardError::Dba(error) => Failure::reading("board", name)(error),
-        error => error.into(),
-    }
+    Failure::reading("board", name)
 }
 
 /// Prints entries under the names of their columns. `with_list_rank` adds each entry's rank within the page's list.
