@@ -9,7 +9,6 @@ use kvs_core::entity::operation::Operation;
 use kvs_core::entity::typed::{Claim, TypeCheck, ValueUse};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, Dba, Value};
-use kvs_sort::Cleaned;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -94,13 +93,14 @@ impl Entity {
         answer.map(|answer| answer?.take())
     }
 
-    /// Repeats a cleanup `step` without the command id until no rows remain, and returns how many it deleted.
+    /// Repeats a cleanup `step` without the command id until no rows remain, and returns how many it deleted. The step of every
+    /// type replies with its count and whether more remain.
     pub(crate) async fn cleanup(&self, step: Command) -> Result<u64, Failure> {
         let (entity, mut removed) = (self.without_command(), 0);
         loop {
-            let cleaned: Cleaned = entity.run(step.clone()).await?;
-            removed += cleaned.removed;
-            if !cleaned.more {
+            let (count, has_more): (u64, bool) = entity.run(step.clone()).await?;
+            removed += count;
+            if !has_more {
                 return Ok(removed);
             }
         }
