@@ -6,7 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::engine::{Engine, EngineError, EngineResult, ExpiryHorizon, Visit, Wait, WriteSet};
+use kvs_core::engine::{
+    Engine, EngineError, EngineResult, ExpiryHorizon, SnapshotScan, Visit, Wait, WriteSet,
+};
 use kvs_core::scan::is_empty;
 use kvs_core::{Order, Outcome, Range};
 use parking_lot::Mutex;
@@ -225,21 +227,21 @@ impl Engine for SimDisk {
     }
 
     fn scan(&self, range: &Range, order: Order, _: Wait, visit: Visit<'_>) -> EngineResult<()> {
-        if is_empty(range) {
-            return Ok(());
-        }
-        let state = self.state.lock();
-        let found = state.rows.range(range.clone());
-        let mut visit = |(key, value): (&Vec<u8>, &Vec<u8>)| visit(key, value);
-        let _: ControlFlow<()> = match order {
-            Order::Ascending => found.into_iter().try_for_each(&mut visit),
-            Order::Descending => found.into_iter().rev().try_for_each(&mut visit),
-        };
+        scan(&self.state.lock().rows, range, order, visit);
         Ok(())
     }
 
     fn scan_all(&self, visit: Visit<'_>) -> EngineResult<()> {
         self.scan(&(Bound::Unbounded, Bound::Unbounded), Order::Ascending, Wait::Allowed, visit)
+    }
+
+    fn with_snapshot(&self, read: &mut dyn FnMut(SnapshotScan<'_>)) -> EngineResult<()> {
+        let rows = self.state.lock().rows.clone();
+        read(&|range, order, visit| {
+            scan(&rows, range, order, visit);
+            Ok(())
+        });
+        Ok(())
     }
 
     fn sync(&self, _: Wait) -> EngineResult<()> {
@@ -267,6 +269,18 @@ impl Engine for SimDisk {
         self.drop_expired(None);
         Ok(())
     }
+}
+
+fn scan(rows: &BTreeMap<Vec<u8>, Vec<u8>>, range: &Range, order: Order, visit: Visit<'_>) {
+    if is_empty(range) {
+        return;
+    }
+    let mut found = rows.range(range.clone());
+    let visit = |(key, value): (&Vec<u8>, &Vec<u8>)| visit(key, value);
+    let _: ControlFlow<()> = match order {
+        Order::Ascending => found.try_for_each(visit),
+        Order::Descending => found.rev().try_for_each(visit),
+    };
 }
 
 #[cfg(test)]

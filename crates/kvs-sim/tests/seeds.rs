@@ -82,7 +82,8 @@ fn a_ring_is_saved_under_load_and_restored() {
     let run = run(Scenario::new(134, None));
     assert_eq!(run.scenario.drill, Some(Drill::Restore));
     assert!(run.violations.is_empty(), "{}", report(&run));
-    assert!(!run.world.backups.snapshots().is_empty(), "no snapshot was taken");
+    let snapshots = run.world.backups.snapshots();
+    assert!(snapshots.iter().any(|it| !it.blocked_writes), "no engine snapshot was taken");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 
 use kvs::Kvs;
 use kvs_core::Key;
+use kvs_rng::node::Node;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
@@ -37,8 +38,10 @@ impl Archive {
 pub struct Snapshot {
     node: usize,
     start_ms: u64,
-    /// The events from the request to the first page.
+    /// The events from the request to the first page, or to the last one if writes were blocked.
     taken: Range<Event>,
+    /// Whether writes were blocked at the first page: by another backup, or because the feature level has no snapshots.
+    pub blocked_writes: bool,
     archive: Archive,
 }
 
@@ -90,8 +93,16 @@ pub(crate) async fn take_snapshots(world: &World, machine: &Machine, node: usize
 
 async fn take(world: &World, node: usize, kvs: &Kvs) -> Probed<Snapshot> {
     let (archive, start_ms, start) = (Archive::new()?, world.time.ms(), world.history.event());
-    let mut first_page = None;
-    let progress = |_| _ = first_page.get_or_insert_with(|| world.history.event());
+    let is_blocked = || kvs.node().and_then(Node::layout).is_some_and(|it| it.saver().is_some());
+    let (mut end, mut blocked_writes) = (None, false);
+    // A blocking backup reads live replicas. Until its last page, it may find a failed write of a node that was cut off.
+    let progress = |_| {
+        if end.is_none() {
+            (end, blocked_writes) = (Some(world.history.event()), is_blocked());
+        } else if blocked_writes {
+            end = Some(world.history.event());
+        }
+    };
     // A save may continue while the cluster recovers, but must not delay the final reads.
     let too_late = async {
         while matches!(world.phase(), Phase::Working | Phase::Serving) {
@@ -99,6 +110,6 @@ async fn take(world: &World, node: usize, kvs: &Kvs) -> Probed<Snapshot> {
         }
     };
     kvs.save_until(archive.path(), progress, too_late).await?;
-    let taken = start..first_page.unwrap_or_else(|| world.history.event());
-    Ok(Snapshot { node, start_ms, taken, archive })
+    let taken = start..end.unwrap_or_else(|| world.history.event());
+    Ok(Snapshot { node, start_ms, taken, blocked_writes, archive })
 }
