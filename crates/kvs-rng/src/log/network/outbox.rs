@@ -27,8 +27,12 @@ const CALLS_MAX: usize = 4;
 const WAITING_BYTES_MAX: usize = 64 << 20;
 /// The base timeout of a request.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// The extra timeout for each MiB in flight to a node, to allow for a slow network.
-const TIME_PER_MIB: Duration = Duration::from_secs(1);
+/// The extra timeout for each MiB in flight to a node, to allow for a network as slow as 512 KiB/s. A request that
+/// times out is sent again in full, so on a slower link a large one may never succeed.
+const TIME_PER_MIB: Duration = Duration::from_secs(2);
+/// That time is added in steps of this size, so small requests have just the base timeout.
+const STEP_BYTES: usize = 64 << 10;
+const STEPS_PER_MIB: u32 = (1 << 20) / STEP_BYTES as u32;
 /// The longest [backlog](Outbox::backlog) that timeouts allow for.
 const BACKLOG_MAX: Duration = Duration::from_secs(10);
 /// The maximum number of messages in a request.
@@ -206,8 +210,9 @@ impl Outbox {
     }
 }
 
+/// Returns how long a slow network may need for `bytes`.
 fn time_for(bytes: usize) -> Duration {
-    TIME_PER_MIB * u32::try_from(bytes >> 20).unwrap_or(u32::MAX)
+    TIME_PER_MIB / STEPS_PER_MIB * u32::try_from(bytes / STEP_BYTES).unwrap_or(u32::MAX)
 }
 
 /// Takes as many items as fit in one request.
@@ -252,6 +257,14 @@ mod tests {
         assert_eq!(sent.answers.unwrap(), [ask(1), ask(2)]);
         assert!(outbox.next(to).await.is_none());
         assert_eq!(outbox.calls(), 1);
+    }
+
+    #[test]
+    fn a_snapshot_page_of_any_size_has_time_to_cross_a_slow_link() {
+        for kib in 0..=5 << 10 {
+            let transfer = Duration::from_secs(1) * kib / 512;
+            assert!(transfer < CALL_TIMEOUT + time_for(kib as usize * 1024), "{kib} KiB");
+        }
     }
 
     #[tokio::test]
