@@ -61,7 +61,7 @@ pub trait Layouts: Send + Sync + 'static {
     }
 
     /// Fetches the layout from `from`, which has reported a newer one. On return, [`current`] is newer unless the fetch
-    /// failed.
+    /// failed, or the layout could not be applied in time. Cancel-safe.
     ///
     /// [`current`]: Self::current
     async fn fetch_newer(&self, from: NodeId);

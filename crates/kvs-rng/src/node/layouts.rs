@@ -14,7 +14,7 @@ use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, RowKind, Store};
 use metrics::{Histogram, histogram};
 use tokio::sync::{Mutex, MutexGuard, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::joint_timer::JointTimer;
 use crate::bucket_store::{BucketStore, BucketStoreError, BucketStores};
@@ -27,6 +27,8 @@ use crate::replica::Replica;
 
 /// The timeout for fetching a newer layout.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a request waits for a fetched layout to be applied.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before retrying a layout that could not be applied.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -105,6 +107,9 @@ impl LayoutManager {
     }
 
     /// Applies the newest layout. Returns `false` if that failed and must be retried.
+    ///
+    /// Not cancel-safe: commands would stay blocked if it were dropped while it deletes a bucket. A caller with a
+    /// deadline leaves the work to [`follow`](Self::follow), and waits with [`reach`](Self::reach).
     pub(super) async fn enter(&self) -> bool {
         let _entering = self.entering.lock().await;
         let Some(newest) = self.newest.borrow().clone() else { return true };
@@ -257,7 +262,8 @@ impl LayoutManager {
         self.newest.borrow().as_ref()?.member(node).map(|member| member.address)
     }
 
-    /// Fetches the layout from `node` at `address`, and applies it if it is newer.
+    /// Fetches the layout from `node` at `address`, and applies it if it is newer. Like [`enter`](Self::enter), this is
+    /// not cancel-safe.
     pub(super) async fn fetch(&self, node: NodeId, address: SocketAddr) {
         self.download(node, address).await;
         self.enter().await;
@@ -306,8 +312,11 @@ impl Layouts for LayoutManager {
     }
 
     async fn fetch_newer(&self, from: NodeId) {
-        if let Some(address) = self.address(from) {
-            self.fetch(from, address).await;
+        let Some(address) = self.address(from) else { return };
+        self.download(from, address).await;
+        if let Some(newest) = self.newest() {
+            // After a timeout the caller continues with the current layout.
+            let _ = timeout(APPLY_TIMEOUT, self.reach(newest.version())).await;
         }
     }
 }
