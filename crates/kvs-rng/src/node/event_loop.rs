@@ -1,7 +1,7 @@
 //! Connects gossip, the layout, the transport and the bucket stores.
 //!
-//! The loop advertises the layout version through gossip, fetches newer layouts that gossip reports, and tells the
-//! bucket stores when a node is back up.
+//! The loop advertises the layout version through gossip, fetches newer layouts that gossip reports, tells the
+//! bucket stores when a node is back up, and tells the clock when the ring has grown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::compat;
 use super::layouts::LayoutManager;
 use super::peer_incarnations::PeerIncarnations;
+use super::ring_clock::RingClock;
 use crate::bucket_store::BucketStores;
 use crate::identity::NodeId;
 use crate::membership::{Advert, Membership};
@@ -28,6 +29,7 @@ pub(super) async fn run(
     layouts: Arc<LayoutManager>,
     bucket_stores: BucketStores,
     incarnations: Arc<PeerIncarnations>,
+    clock: Arc<RingClock>,
 ) {
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -40,6 +42,7 @@ pub(super) async fn run(
             bucket_stores.iter().for_each(|bucket_store| bucket_store.seen_up(*back));
         }
         let Some(layout) = layouts.current() else { continue };
+        clock.note_members(layout.members().len());
         if advertised != Some(layout.version()) {
             advertised = Some(layout.version());
             transport.set_protocol_min(compat::protocol_min(&layout));

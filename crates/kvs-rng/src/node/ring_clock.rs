@@ -138,8 +138,9 @@ impl RingClock {
 
     /// Applies one round of readings.
     pub(super) fn update(&self, round: &Round<'_>) {
-        let _updating = self.updating.lock();
         let (clock, &Round { readings, members, quorum, .. }) = (&*self.majority, round);
+        self.note_members(members);
+        let _updating = self.updating.lock();
         let majority = members.min(CLOCKS_MAX) / 2 + 1;
         let confirmed = if members <= 1 { Some(SYSTEM) } else { self.offset(round, majority) };
         let slowest = sorted_offsets(readings).first().copied();
@@ -152,8 +153,15 @@ impl RingClock {
             clock.set_horizon(UNLIMITED);
         } else if readings.len() >= majority {
             clock.set_horizon(readings.iter().map(|reading| reading.time_ms).min().unwrap_or(0));
-        } else if clock.horizon_ms.load(Ordering::Relaxed) == UNLIMITED {
-            clock.set_horizon(0);
+        }
+    }
+
+    /// Stops trusting the system clock when a one-node ring has grown. The current time becomes the last agreement.
+    pub(super) fn note_members(&self, members: usize) {
+        let _updating = self.updating.lock();
+        if members > 1 && self.majority.horizon_ms.load(Ordering::Relaxed) == UNLIMITED {
+            self.majority.offset_ms.store(self.own_reading().offset_ms, Ordering::Release);
+            self.majority.set_horizon(0);
         }
     }
 
@@ -172,11 +180,7 @@ impl RingClock {
             return Some(median);
         }
         let clock = &*self.majority;
-        let last = clock.is_confirmed().then(|| match clock.offset_ms.load(Ordering::Acquire) {
-            // The node was the only member until now.
-            SYSTEM => self.own_reading().offset_ms,
-            offset_ms => offset_ms,
-        });
+        let last = clock.is_confirmed().then(|| clock.offset_ms.load(Ordering::Acquire));
         let reached = offsets.into_iter().rev().nth(majority - 1);
         last.or(round.ring_time.map(|reading| reading.offset_ms)).max(reached)
     }
@@ -232,6 +236,7 @@ impl Clock for MajorityClock {
 #[cfg(test)]
 mod tests {
     use kvs_core::env::ManualClock;
+    use kvs_core::testing::SkewedClock;
 
     use super::*;
 
@@ -331,5 +336,15 @@ mod tests {
         update(&clock, &[NOW], 1);
         update(&clock, &[NOW], 2);
         assert_eq!((clock.steady.agreed_ms(), engine.time_ms()), (NOW, 0));
+    }
+
+    #[test]
+    fn a_ring_that_has_grown_ignores_a_jump_before_its_next_round() {
+        let system = Arc::new(SkewedClock::new(ManualClock::new(NOW)));
+        let clock = RingClock::new(system.clone(), None);
+        update(&clock, &[NOW], 1);
+        clock.note_members(3);
+        system.skew(DAY.cast_signed());
+        assert_eq!((clock.steady.agreed_ms(), clock.steady.confirmed_ms()), (NOW, 0));
     }
 }

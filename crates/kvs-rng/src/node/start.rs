@@ -224,6 +224,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         layouts.clone(),
         bucket_stores.clone(),
         incarnations,
+        ring_clock.clone(),
     );
     background.extend([
         coordinator.replaying(),
