@@ -2,6 +2,7 @@
 
 use kvs_check::model::register::Command::{CompareAndSet, Delete, Get, Set};
 use kvs_check::model::register::{Answer, Command, Register, When};
+use kvs_check::model::unique_writes::UniqueWrites;
 use kvs_check::{Limits, Verdict, linearizable};
 
 use super::*;
@@ -157,6 +158,13 @@ fn a_failure_names_what_can_not_be_placed() {
     assert_eq!(stuck.placed, [0, 1]);
     assert_eq!(stuck.next, [2]);
     assert!(stuck.state.contains("\"b\""), "{}", stuck.state);
+}
+
+#[test]
+fn many_concurrent_writes_are_decided() {
+    let writes = (0..50).map(|n| ok(n, 0, 100, set(&n.to_string()), DONE));
+    let history: Vec<_> = writes.chain([ok(99, 200, 201, Get, value("0"))]).collect();
+    holds::<UniqueWrites>(&history);
 }
 
 #[test]

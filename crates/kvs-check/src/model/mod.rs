@@ -3,6 +3,7 @@
 pub mod counter;
 pub mod feed;
 pub mod register;
+pub mod unique_writes;
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -18,6 +19,10 @@ pub trait Model {
     /// A response.
     type Answer: Clone + Eq + Debug;
 
+    /// Whether the search tries concurrent operations in the order of their responses instead of their invocations. That
+    /// affects only its speed. It helps if many writes overlap, as after an outage.
+    const PREFERS_RESPONSE_ORDER: bool = false;
+
     /// Returns the initial state.
     fn initial(&self) -> Self::State;
 
@@ -32,7 +37,7 @@ pub trait Model {
         answer: Option<&Self::Answer>,
     ) -> Option<Self::State>;
 
-    /// Returns whether a command with this response leaves every state unchanged.
+    /// Returns whether a command with this response can't prevent another one, as if it left every state unchanged.
     fn is_read(&self, command: &Self::Command, answer: &Self::Answer) -> bool;
 
     /// Returns whether `next` may need `first`, whose outcome is unknown, directly before it. Return `false` only if

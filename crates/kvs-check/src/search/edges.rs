@@ -146,7 +146,11 @@ fn ends<M: Model>(
     found: &mut Vec<Edge<M::State>>,
 ) -> Result<bool, GaveUp> {
     let calls = search.calls;
-    for (position, call) in node.candidates(calls) {
+    let mut candidates = Vec::from_iter(node.candidates(calls));
+    if M::PREFERS_RESPONSE_ORDER {
+        candidates.sort_by_key(|(_, call)| call.returned);
+    }
+    for (position, call) in candidates {
         let answer = Some(&call.answer);
         let Some(state) = search.step(&chain.state, &call.command, answer)? else { continue };
         if is_needless(chain, &state, true, search, |search, state| {

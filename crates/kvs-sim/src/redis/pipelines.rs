@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use kvs_check::history::{Operation, Outcome};
+use kvs_check::model::unique_writes::UniqueWrites;
 use kvs_check::model::{Model, counter, register};
 use kvs_check::{Text, linearizable};
 
@@ -95,7 +96,7 @@ fn check(calls: &[Call]) -> Vec<String> {
 /// Adds the operations of `call` to the histories of its keys. Returns `None` if it can't have this reply.
 fn add<'a>(
     call: &Call<'a>,
-    registers: &mut Histories<'a, register::Register>,
+    registers: &mut Histories<'a, UniqueWrites>,
     counters: &mut Histories<'a, counter::Counter>,
 ) -> Option<()> {
     use register::{Answer, Command, When};
@@ -202,6 +203,8 @@ impl<M: Model> Model for InOrder<M> {
     type Command = Step<M::Command>;
     type Answer = M::Answer;
 
+    const PREFERS_RESPONSE_ORDER: bool = M::PREFERS_RESPONSE_ORDER;
+
     fn initial(&self) -> Self::State {
         (self.0.initial(), BTreeSet::new())
     }
@@ -220,8 +223,9 @@ impl<M: Model> Model for InOrder<M> {
         Some((state, latest))
     }
 
+    /// A read changes the state only by letting the next step of its pipeline run.
     fn is_read(&self, step: &Self::Command, answer: &M::Answer) -> bool {
-        step.after.or(step.id).is_none() && self.0.is_read(&step.command, answer)
+        self.0.is_read(&step.command, answer)
     }
 
     fn may_serve(
