@@ -282,6 +282,15 @@ impl World {
         self.machines.get(node).map_or(0, |it| it.reached_ms.load(Ordering::SeqCst))
     }
 
+    /// Returns the lowest and the highest confirmed time of the running nodes.
+    pub(crate) fn ring_times(&self) -> RangeInclusive<u64> {
+        let running = self.reports().into_keys().map(|node| self.reached_ms(node));
+        let times = running.filter(|ms| *ms > 0);
+        let (lowest, highest) =
+            times.fold((u64::MAX, 0), |(low, high), ms| (ms.min(low), ms.max(high)));
+        lowest..=highest
+    }
+
     /// Returns the highest time that a majority can have confirmed by now. That takes at least two clocks.
     pub(crate) fn confirmable_ms(&self) -> u64 {
         let mut highest = Vec::from_iter(self.machines.iter().map(|it| it.clock.highest_ms()));

@@ -102,10 +102,11 @@ impl Client {
 
     async fn connect(&mut self) -> Option<Connection> {
         let (id, log) = (self.context.world.next_id(), self.log.clone());
-        let is_reset = Arc::new(AtomicBool::new(false));
+        let (is_reset, world) = (Arc::new(AtomicBool::new(false)), self.context.world.clone());
+        let on_closed = move || log.close(id, *world.ring_times().end());
         let connection = Connection {
             id,
-            stream: self.port.clone().connect(is_reset.clone(), move || log.close(id)),
+            stream: self.port.clone().connect(is_reset.clone(), on_closed),
             is_reset,
             log: self.log.clone(),
             events: self.context.world.history.clone(),
@@ -132,6 +133,7 @@ impl Client {
             database: self.database,
             is_final: world.phase() == Phase::Reading(ROUNDS),
             ms: world.time.ms(),
+            ring_ms: *world.ring_times().start(),
             invoked: world.history.event(),
             requests,
             ..Exchange::default()

@@ -35,6 +35,10 @@ pub(super) struct Exchange {
     pub(super) is_final: bool,
     /// The true time of `invoked`, for reports.
     pub(super) ms: u64,
+    /// The ring's time at `invoked`, on the slowest node.
+    pub(super) ring_ms: u64,
+    /// How far the ring's time had advanced from there when the server finished the connection, on the fastest node.
+    pub(super) closed_after_ms: u64,
     pub(super) invoked: Event,
     pub(super) requests: Vec<Request>,
     /// The replies that the server has sent, even after a hang-up.
@@ -141,9 +145,10 @@ impl Log {
         }
     }
 
-    pub(super) fn close(&self, connection: u64) {
+    pub(super) fn close(&self, connection: u64, ring_ms: u64) {
         for exchange in self.0.lock().iter_mut().filter(|it| it.connection == connection) {
             exchange.is_closed = true;
+            exchange.closed_after_ms = ring_ms.saturating_sub(exchange.ring_ms);
         }
     }
 

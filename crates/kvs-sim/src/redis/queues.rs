@@ -2,7 +2,8 @@
 //!
 //! Every node pushes and pops jobs, and drains the queues after the faults. Each acknowledged job must then have been
 //! delivered once. As `docs/QUEUES.md` states, a pop may lose its job only if it replies `UNKNOWN`, or if its node's process
-//! exits first. A move and a consumer group lose none.
+//! exits first. A move and a consumer group lose none. A job that is being put back may be repeated only if the ring's
+//! time jumps past the window of that write's idempotency key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +19,8 @@ use crate::workloads::{Context, Workload};
 
 /// The start of each job's name.
 const JOB: &str = "job";
+/// The window of the idempotency key with which a pop is put back.
+const WINDOW_MS: u64 = 180_000;
 
 /// The commands of a kind of queue. `JOB` stands for a job, and `SECONDS` and `MS` for a timeout.
 struct Queue {
@@ -175,6 +178,8 @@ impl Queue {
         let calls: Vec<_> = calls.iter().filter(|call| call.words().contains(&key)).collect();
         let (mut pushed, mut losses_allowed) = (BTreeMap::new(), 0);
         let mut delivered: Vec<&str> = Vec::new();
+        // The job of each pop that may have been put back twice. A withheld reply doesn't name it.
+        let mut repeatable: Vec<Option<&str>> = Vec::new();
         for call in &calls {
             let (words, exchange) = (call.words(), call.exchange);
             if let Some(job) = words.iter().find(|word| word.starts_with(JOB)) {
@@ -185,6 +190,13 @@ impl Queue {
                 let has_exited =
                     !exchange.is_closed && (exchange.has_hung_up || call.reply.is_none());
                 losses_allowed += usize::from(self.taken.is_none() && (is_unknown || has_exited));
+                if self.taken.is_none()
+                    && exchange.has_hung_up
+                    && exchange.closed_after_ms > WINDOW_MS
+                {
+                    repeatable.extend(jobs(call.answer()).into_iter().map(Some));
+                    repeatable.extend(is_withheld(call).then_some(None));
+                }
             }
         }
         let audits =
@@ -193,13 +205,13 @@ impl Queue {
         let mut report = |jobs: Vec<&str>, problem: &str| {
             violations.extend((!jobs.is_empty()).then(|| format!("{key}: {problem}: {jobs:?}")));
         };
-        report(repeated(&delivered), "jobs were delivered twice");
+        report(repeated(&delivered, &repeatable), "jobs were delivered twice");
         for audit in audits {
             let waiting = jobs(audit.elements().first());
             let taken = self.taken.map_or(delivered.clone(), |_| jobs(audit.elements().last()));
             let found = [waiting.as_slice(), taken.as_slice()].concat();
             report(waiting, "no pop returned these jobs");
-            report(repeated(&found), "jobs exist twice");
+            report(repeated(&found, &repeatable), "jobs exist twice");
             let forgotten = delivered.iter().filter(|job| !taken.contains(job));
             report(forgotten.copied().collect(), "delivered jobs were not kept");
             let is_refused =
@@ -221,9 +233,20 @@ fn jobs(reply: Option<&Reply>) -> Vec<&str> {
     reply.into_iter().flat_map(Reply::strings).filter(|text| text.starts_with(JOB)).collect()
 }
 
-fn repeated<'a>(jobs: &[&'a str]) -> Vec<&'a str> {
-    let mut seen = BTreeSet::new();
-    jobs.iter().copied().filter(|job| !seen.insert(*job)).collect()
+/// Returns whether the server has put the pop's job back instead of sending it.
+fn is_withheld(pop: &Call) -> bool {
+    matches!(pop.reply, Some(Reply::Error(text)) if text.ends_with("put back"))
+}
+
+/// Returns the repetitions in `jobs`. Each of `allowed` excuses one of its job, or one of any job if it is `None`.
+fn repeated<'a>(jobs: &[&'a str], allowed: &[Option<&'a str>]) -> Vec<&'a str> {
+    let (mut seen, mut allowed) = (BTreeSet::new(), allowed.to_vec());
+    let mut excuse = |job| {
+        let find = |wanted| allowed.iter().position(|it| *it == wanted);
+        let index = find(Some(job)).or_else(|| find(None));
+        index.map(|index| allowed.swap_remove(index)).is_some()
+    };
+    jobs.iter().copied().filter(|job| !seen.insert(*job) && !excuse(*job)).collect()
 }
 
 #[cfg(test)]
@@ -260,6 +283,17 @@ mod tests {
             let log = log("redis/list", "BLPOP", [":1", "+job1", "*-1", "*1 *0"]);
             log.update(1, |pop| (pop.has_hung_up, pop.is_closed) = (true, is_closed));
             assert_eq!(holds(log), !is_closed);
+        }
+    }
+
+    #[test]
+    fn a_job_may_be_put_back_twice_only_after_its_window() {
+        let (pop, audit) = (("BLPOP redis/list", "+job1"), "MULTI; LRANGE redis/list; EXEC");
+        for closed_after_ms in [WINDOW_MS, WINDOW_MS + 1] {
+            let push = ("RPUSH redis/list job1", ":1");
+            let log = Log::of(&[push, pop, pop, pop, (audit, "+OK +QUEUED *1 *0")]);
+            log.update(1, |pop| (pop.has_hung_up, pop.closed_after_ms) = (true, closed_after_ms));
+            assert_eq!(holds(log), closed_after_ms > WINDOW_MS);
         }
     }
 
