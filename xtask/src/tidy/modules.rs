@@ -100,6 +100,7 @@ pub(super) const MODULES: &[Layer] = &[
         "startup, background tasks and administration. **API boundary:** `Node`, `NodeConfig`, `Status`",
         &[
             "bytes",
+            "watch_cell",
             "hash",
             "identity",
             "layout",

@@ -13,6 +13,7 @@ use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, RowKind, Store};
 use metrics::{Histogram, histogram};
+use parking_lot::RwLock;
 use tokio::sync::{Mutex, MutexGuard, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -24,6 +25,7 @@ use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::peers::Layouts;
 use crate::replica::Replica;
+use crate::watch_cell::WatchCell;
 
 /// The timeout for fetching a newer layout.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -40,7 +42,9 @@ const VERSION: u8 = 1;
 pub(super) struct LayoutManager {
     consensus: Arc<Consensus>,
     newest: watch::Receiver<Option<Arc<Layout>>>,
-    entered: watch::Sender<Option<Arc<Layout>>>,
+    entered: RwLock<Option<Arc<Layout>>>,
+    /// The version of `entered`.
+    version: WatchCell<Option<u64>>,
     replica: Replica,
     /// Writes through this handle are synced.
     raw: StoredRows,
@@ -57,11 +61,12 @@ impl LayoutManager {
     /// Starts with the newest stored layout. Call [`begin`](Self::begin) to apply it.
     pub(super) fn new(consensus: Arc<Consensus>, replica: Replica, store: &Store) -> Self {
         let newest = consensus.layout();
-        let entered = watch::Sender::new(newest.borrow().clone());
+        let entered = newest.borrow().clone();
         Self {
             consensus,
             newest,
-            entered,
+            version: WatchCell::new(entered.as_ref().map(|layout| layout.version())),
+            entered: RwLock::new(entered),
             replica,
             raw: store.vital().raw(),
             bucket_stores: OnceLock::new(),
@@ -98,12 +103,7 @@ impl LayoutManager {
 
     /// Waits until this node has applied layout `version` or a newer one.
     pub(super) async fn reach(&self, version: u64) {
-        let mut entered = self.entered.subscribe();
-        let is_there = |layout: &Option<Arc<Layout>>| {
-            layout.as_ref().is_some_and(|layout| layout.version() >= version)
-        };
-        // An error means that the node is shutting down.
-        let _ = entered.wait_for(is_there).await;
+        self.version.until(|entered| entered >= Some(version)).await;
     }
 
     /// Applies the newest layout. Returns `false` if that failed and must be retried.
@@ -132,7 +132,8 @@ impl LayoutManager {
             tracing::warn!(version = newest.version(), %error, "could not apply a new layout; retrying");
             return false;
         }
-        self.entered.send_replace(Some(newest.clone()));
+        *self.entered.write() = Some(newest.clone());
+        self.version.update(|version| *version = Some(newest.version()));
         drop(change);
         for duration in self.joint.lock().update(&newest) {
             self.joint_duration.record(duration);
@@ -308,7 +309,7 @@ fn key() -> Vec<u8> {
 #[async_trait]
 impl Layouts for LayoutManager {
     fn current(&self) -> Option<Arc<Layout>> {
-        self.entered.borrow().clone()
+        self.entered.read().clone()
     }
 
     async fn fetch_newer(&self, from: NodeId) {
