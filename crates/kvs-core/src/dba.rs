@@ -79,6 +79,28 @@ pub trait Dba: Send + Sync + 'static {
         None
     }
 
+    // The next three methods save a command on rows in memory its futures and copies. `entity::Rows` calls them. The
+    // first two don't default to the wrapped store's, so that a wrapper sees every read and write.
+
+    /// Attempts a [`get`](Self::get) without waiting. Returns `None` if the read would wait.
+    #[doc(hidden)]
+    fn try_get(&self, _partition: &[u8], _clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        None
+    }
+
+    /// Like [`write`](Self::write), for a store that buffers its writes in memory. Takes the operations out of `batch`.
+    /// Any other store returns `None`. Pass `batch` to `write` then.
+    #[doc(hidden)]
+    fn try_buffer(&self, _partition: &[u8], _batch: &mut Batch) -> Option<Result<()>> {
+        None
+    }
+
+    /// Returns the name of the store's only partition, if it is limited to one.
+    #[doc(hidden)]
+    fn only_partition(&self) -> Option<&Arc<[u8]>> {
+        self.wrapped()?.only_partition()
+    }
+
     /// Atomically applies batches to several partitions. Only stores that hold all partitions locally support this.
     async fn write_all_with(&self, _: Vec<(Arc<[u8]>, Batch)>, _: &CallOptions) -> Result<()> {
         let operation = "writing to several partitions at once";
@@ -186,6 +208,32 @@ pub trait Dba: Send + Sync + 'static {
             })
         })
     }
+}
+
+/// Reads a row. Only a read that has to wait builds a key and boxes a future.
+pub(crate) async fn get_row(
+    dba: &dyn Dba,
+    partition: &[u8],
+    clustering: &[u8],
+    options: &CallOptions,
+) -> Result<Option<Vec<u8>>> {
+    if let Some(found) = dba.try_get(partition, clustering) {
+        return found;
+    }
+    dba.get_with(&Key::new(partition, clustering), options).await
+}
+
+/// Writes a batch. A store that buffers it boxes no future.
+pub(crate) async fn write_rows(
+    dba: &dyn Dba,
+    partition: &[u8],
+    mut batch: Batch,
+    options: &CallOptions,
+) -> Result<()> {
+    if let Some(buffered) = dba.try_buffer(partition, &mut batch) {
+        return buffered;
+    }
+    dba.write_with(partition, batch, options).await
 }
 
 /// Backup and restore of all rows of a store.

@@ -154,6 +154,17 @@ impl Dba for CachedRows {
         Ok(header::unless_expired(found, || self.clock.now_ms()))
     }
 
+    fn try_get(&self, name: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        if *clustering != header::CLUSTERING {
+            return self.rows.try_get(name, clustering);
+        }
+        if let Some(cached) = self.cached_header(name) {
+            return Some(Ok(Some(cached)));
+        }
+        let found = self.rows.try_get(name, clustering)?;
+        Some(found.map(|found| header::unless_expired(found, || self.clock.now_ms())))
+    }
+
     async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
         let put = self.rows.put_with(key, value, options).await;
         self.forget_one(key.partition());

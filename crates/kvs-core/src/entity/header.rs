@@ -17,7 +17,7 @@ use std::ops::Bound;
 
 use super::lifecycle::MARKER;
 use crate::codec::Value;
-use crate::dba::Dba;
+use crate::dba::{Dba, get_row};
 use crate::error::{DbaError, Result};
 use crate::format::{ending, typed};
 use crate::key::Key;
@@ -44,7 +44,7 @@ pub(super) async fn get(
     name: &[u8],
     options: &CallOptions,
 ) -> Result<Option<Vec<u8>>> {
-    let header = dba.get_with(&Key::new(name, CLUSTERING), options).await?;
+    let header = get_row(dba, name, &CLUSTERING, options).await?;
     Ok(unless_expired(header, || dba.unchecked_ttl_now_ms().unwrap_or(0)))
 }
 

@@ -55,10 +55,9 @@ use super::typed::ValueUse;
 use super::{EntityStore, Rows, header};
 use crate::batch::Batch;
 use crate::codec::Value;
-use crate::dba::Dba;
+use crate::dba::{Dba, get_row, write_rows};
 use crate::env::Env;
 use crate::error::{DbaError, Result};
-use crate::key::Key;
 use crate::options::CallOptions;
 
 /// The maximum number of items in a page. Larger requests are clamped to it. Sorted-set elements and leaderboard entries
@@ -256,11 +255,11 @@ impl<'a> Context<'a> {
     /// Implements [`Operation::apply`] for a header-only command: reads the header, runs the command and writes its batch.
     pub async fn apply_to_header<O: Operation>(self, command: O) -> Result<Output, O::Error> {
         let Self { rows, name, options, env } = self;
-        let header = rows.get_with(&Key::new(name, header::CLUSTERING), options).await?;
+        let header = get_row(&*rows, name, &header::CLUSTERING, options).await?;
         let (output, writes) = command.apply_to_header(name, header.as_deref(), env)?;
         writes.check().map_err(DbaError::from)?;
         if !writes.is_empty() {
-            rows.write_with(name, writes, options).await?;
+            write_rows(&*rows, name, writes, options).await?;
         }
         Ok(output)
     }

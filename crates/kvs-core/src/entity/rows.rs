@@ -6,16 +6,17 @@ use std::sync::Arc;
 use super::{Scope, header};
 use crate::batch::{Batch, Op};
 use crate::codec::Value;
-use crate::dba::Dba;
+use crate::dba::{Dba, get_row, write_rows};
 use crate::env::{Random, SystemRandom};
 use crate::error::Result;
-use crate::key::Key;
 use crate::lock::Held;
 use crate::options::CallOptions;
 use crate::page::Page;
 use crate::scan::{Range, Scan, prefix_end};
 
 /// The rows of one entity: a store, a name, and the options of every call. Data types read and write through it.
+///
+/// A read of a row that is in memory, and a write inside a command, complete on their first poll without boxing a future.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -42,7 +43,9 @@ pub struct Rows {
 impl Rows {
     /// Returns the rows of the entity `name` in `dba`.
     pub fn new(dba: Arc<dyn Dba>, name: &[u8]) -> Self {
-        Self { dba, name: name.into(), options: CallOptions::default(), random: None }
+        let shared = dba.only_partition().filter(|only| ***only == *name);
+        let name = shared.map_or_else(|| name.into(), Arc::clone);
+        Self { dba, name, options: CallOptions::default(), random: None }
     }
 
     /// Sets the options of all calls.
@@ -105,7 +108,22 @@ impl Rows {
 
     /// Reads one row.
     pub async fn get(&self, clustering: Vec<u8>) -> Result<Option<Vec<u8>>> {
-        self.dba.get_with(&Key::new(&*self.name, clustering), &self.options).await
+        get_row(&*self.dba, &self.name, &clustering, &self.options).await
+    }
+
+    /// Like [`get`](Self::get), with a borrowed key.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{Batch, RowKind, Store, entity::Rows};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"cup");
+    /// rows.write(Batch::new().put("final", "2:1")).await?;
+    /// assert_eq!(rows.row(b"final").await?, Some(b"2:1".to_vec()));
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    pub async fn row(&self, clustering: &[u8]) -> Result<Option<Vec<u8>>> {
+        get_row(&*self.dba, &self.name, clustering, &self.options).await
     }
 
     /// Reads one page of a scan.
@@ -115,7 +133,7 @@ impl Rows {
 
     /// Applies a batch atomically.
     pub async fn write(&self, batch: Batch) -> Result<()> {
-        self.dba.write_with(&self.name, batch, &self.options).await
+        write_rows(&*self.dba, &self.name, batch, &self.options).await
     }
 
     /// Returns a batch that deletes the first page of `scan`, and the last key in it if more rows may follow. Writes

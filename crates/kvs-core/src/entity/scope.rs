@@ -101,6 +101,22 @@ impl Scope {
         self.holds_lock
     }
 
+    /// Answers a read from the write buffer, or returns `None` if the committed row counts.
+    fn buffered(&self, partition: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        if let Err(error) = self.check_name(partition) {
+            return Some(Err(error));
+        }
+        self.written().get(clustering).map(|written| Ok(written.map(<[u8]>::to_vec)))
+    }
+
+    /// Checks a batch and adds it.
+    fn buffer(&self, partition: &[u8], batch: Batch) -> Result<()> {
+        batch.check()?;
+        self.check_name(partition)?;
+        self.add(batch);
+        Ok(())
+    }
+
     fn check_name(&self, partition: &[u8]) -> Result<()> {
         if *partition == *self.name {
             return Ok(());
@@ -117,11 +133,14 @@ impl Scope {
 #[async_trait]
 impl Dba for Scope {
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
-        self.check_name(key.partition())?;
-        if let Some(written) = self.written().get(key.clustering()) {
-            return Ok(written.map(<[u8]>::to_vec));
+        if let Some(buffered) = self.buffered(key.partition(), key.clustering()) {
+            return buffered;
         }
         self.rows.get_with(key, options).await
+    }
+
+    fn try_get(&self, partition: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        self.buffered(partition, clustering).or_else(|| self.rows.try_get(partition, clustering))
     }
 
     async fn put_with(&self, key: &Key, value: Vec<u8>, _: &CallOptions) -> Result<()> {
@@ -140,10 +159,15 @@ impl Dba for Scope {
     }
 
     async fn write_with(&self, partition: &[u8], batch: Batch, _: &CallOptions) -> Result<()> {
-        batch.check()?;
-        self.check_name(partition)?;
-        self.add(batch);
-        Ok(())
+        self.buffer(partition, batch)
+    }
+
+    fn try_buffer(&self, partition: &[u8], batch: &mut Batch) -> Option<Result<()>> {
+        Some(self.buffer(partition, std::mem::take(batch)))
+    }
+
+    fn only_partition(&self) -> Option<&Arc<[u8]>> {
+        Some(&self.name)
     }
 
     async fn scan_with(

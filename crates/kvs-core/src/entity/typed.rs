@@ -190,17 +190,41 @@ struct Seen {
     outdated: Option<Vec<u8>>,
 }
 
-#[async_trait]
-impl Dba for CheckedRows {
-    async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
-        let row = self.rows.get_with(key, options).await?;
-        if *key.clustering() == header::CLUSTERING {
-            let shapes = self.check.verify(key.partition(), row.as_deref())?.map(Cow::into_owned);
+impl CheckedRows {
+    /// Passes on a row that was read, after checking it if it is the header.
+    fn checked(
+        &self,
+        name: &[u8],
+        clustering: &[u8],
+        row: Option<Vec<u8>>,
+    ) -> Result<Option<Vec<u8>>> {
+        if *clustering == header::CLUSTERING {
+            let shapes = self.check.verify(name, row.as_deref())?.map(Cow::into_owned);
             let outdated =
                 row.as_ref().filter(|it| typed::shapes(it) != shapes.as_deref()).cloned();
             *self.seen.lock() = Seen { shapes, outdated };
         }
         Ok(row)
+    }
+
+    /// Adds the shapes to a batch. Doing so again changes nothing.
+    fn stamped(&self, batch: Batch) -> Batch {
+        let mut seen = self.seen.lock();
+        let outdated = seen.outdated.take();
+        stamp(batch, outdated.as_deref(), seen.shapes.as_deref())
+    }
+}
+
+#[async_trait]
+impl Dba for CheckedRows {
+    async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
+        let row = self.rows.get_with(key, options).await?;
+        self.checked(key.partition(), key.clustering(), row)
+    }
+
+    fn try_get(&self, name: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        let row = self.rows.try_get(name, clustering)?;
+        Some(row.and_then(|row| self.checked(name, clustering, row)))
     }
 
     async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
@@ -215,12 +239,15 @@ impl Dba for CheckedRows {
         if batch.is_empty() {
             return Ok(());
         }
-        let batch = {
-            let mut seen = self.seen.lock();
-            let outdated = seen.outdated.take();
-            stamp(batch, outdated.as_deref(), seen.shapes.as_deref())
-        };
-        self.rows.write_with(name, batch, options).await
+        self.rows.write_with(name, self.stamped(batch), options).await
+    }
+
+    fn try_buffer(&self, name: &[u8], batch: &mut Batch) -> Option<Result<()>> {
+        if batch.is_empty() {
+            return Some(Ok(()));
+        }
+        *batch = self.stamped(std::mem::take(batch));
+        self.rows.try_buffer(name, batch)
     }
 
     async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {

@@ -241,6 +241,21 @@ impl Store {
             .map_err(|error| data_dir::problem(dir, "can't remove the LOST file", error))
     }
 
+    /// Reads a stored value on the caller's thread, and returns what `read` makes of it. Returns `None` if that would
+    /// block.
+    fn try_get<T>(
+        &self,
+        key: &[u8],
+        read: impl Fn(&[u8]) -> Result<Option<T>>,
+    ) -> Option<Result<Option<T>>> {
+        let mut found = Ok(None);
+        match self.engine.get(key, Wait::Never, &mut |value| found = read(value)) {
+            Ok(()) => Some(found),
+            Err(EngineError::WouldBlock) => None,
+            Err(error) => Some(Err(self.error("get", error))),
+        }
+    }
+
     /// Runs `work` inline if the engine can do it without blocking, and on the blocking pool otherwise.
     fn run<T: Send + 'static>(
         &self,

@@ -147,6 +147,14 @@ impl Dba for Rows {
         self.read(key, &CallOptions::default()).await
     }
 
+    fn try_get(&self, partition: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        limits::check_partition(partition).and(limits::check_clustering(clustering)).ok()?;
+        self.store.try_get(&stored_key::encode(self.kind, partition, clustering), |stored| {
+            let envelope = Envelope::decode(stored)?;
+            Ok((!envelope.is_expired(|| self.now_ms()())).then(|| envelope.payload.to_vec()))
+        })
+    }
+
     async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
         limits::check_value(&value)?;
         self.write_one("put", key, Some(&value), options).await

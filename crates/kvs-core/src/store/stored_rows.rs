@@ -36,6 +36,21 @@ impl StoredRows {
         get.await
     }
 
+    /// Attempts a [`get`](Self::get) without blocking, and returns what `read` makes of the value, if there is one.
+    /// Returns `None` if the read would block.
+    ///
+    /// ```
+    /// let raw = kvs_core::Store::memory().raw();
+    /// assert!(matches!(raw.try_get(&[1, 7], |value| Ok(Some(value.len()))), Some(Ok(None))));
+    /// ```
+    pub fn try_get<T>(
+        &self,
+        key: &[u8],
+        read: impl Fn(&[u8]) -> Result<Option<T>>,
+    ) -> Option<Result<Option<T>>> {
+        self.store.try_get(key, read)
+    }
+
     /// Applies `writes` atomically.
     pub async fn write(&self, writes: WriteSet) -> Result<()> {
         self.store.write("write", writes, &CallOptions::default()).await
