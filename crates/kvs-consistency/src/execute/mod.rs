@@ -3,13 +3,14 @@
 mod batch;
 mod sweep;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvs_core::entity::operation::{PAGE_ITEMS_MAX, Since, page_items};
-use kvs_core::entity::{self, Started};
+use kvs_core::entity::{self, Begun, Scope, Started, Turn};
 use kvs_core::env::Env;
-use kvs_core::{Batch, CallOptions, Database, Dba, EntityStore, Result};
+use kvs_core::{Batch, CallOptions, Database, Dba, EntityStore, Result, Value};
 use tokio::task::coop::consume_budget;
 
 use crate::changelog;
@@ -61,7 +62,8 @@ pub async fn start(
     let command = Command::from_bytes(command)?.for_store(store, &name);
     command.check()?;
     command.check_level(store, &name)?;
-    begin(store, name, &command, digest, options, env).await
+    let turn = try_lock(store, &name, &command, options).await;
+    begin(store, &name, Cow::Owned(command), turn, digest, options, env).await
 }
 
 /// Like [`execute`], for a decoded command. It is encoded only if it has an id.
@@ -75,56 +77,41 @@ pub(crate) async fn run(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Answer, Failure> {
-    match try_start(store, &name, command, options, env).await {
-        Some(started) => finish(started).await,
-        None => Box::pin(wait_and_run(store, name, command, options, env)).await,
-    }
+    let turn = try_lock(store, &name, command, options).await;
+    run_with(store, &name, Cow::Borrowed(command), turn, options, env).await
 }
 
-/// The slow path of [`run`], for a command that [can't start immediately](try_start).
-pub(crate) async fn wait_and_run(
-    store: &dyn EntityStore,
-    name: Arc<[u8]>,
-    command: &Command,
-    options: &CallOptions,
-    env: &Env,
-) -> Result<Answer, Failure> {
-    let digest = match options.command {
-        Some(_) if !command.is_query() => digest(&command.to_bytes()?),
-        _ => 0,
-    };
-    finish(begin(store, name, command, digest, options, env).await).await
-}
-
-/// Starts a header-only command if its lock is free and its header is cached. Returns `None` otherwise.
-pub(crate) async fn try_start(
+/// Locks the entity for `command` if that needs no waiting, and so no boxed future and no timer.
+pub(crate) async fn try_lock(
     store: &dyn EntityStore,
     name: &Arc<[u8]>,
     command: &Command,
     options: &CallOptions,
-    env: &Env,
-) -> Option<Result<Started<Answer>, Failure>> {
-    if !command.is_header_only() || options.command.is_some() {
-        return None;
-    }
+) -> Option<Turn> {
     // Yield occasionally, so that a loop of commands that never wait doesn't starve other tasks. Every command passes
     // this point, so none overtakes one that has just yielded.
     consume_budget().await;
-    let older = before_upgrade(store, name, command);
-    let command = older.as_deref().unwrap_or(command);
-    let mut needs_rows = false;
-    let started = entity::try_start_with_header(store, name, options, |name, header| {
-        with_header(name, header, command, 0, env).unwrap_or_else(|| {
-            needs_rows = true;
-            Err(Failure::invalid_command("it needs more than the entity's header"))
-        })
-    })?;
-    (!needs_rows).then(|| started.map(|(kept, submitted)| (kept.answer, submitted)))
+    if options.command.is_some() || needs_store(command) || needs_free_name(command) {
+        return None;
+    }
+    store.try_begin(name, options)
 }
 
-/// Returns the command that replaces `command` on a cluster below feature level 2, boxed to keep futures small.
-fn before_upgrade(store: &dyn EntityStore, name: &[u8], command: &Command) -> Option<Box<Command>> {
-    command.before_upgrade(|| store.cluster().supports(name, Since::Level2)).map(Box::new)
+/// Like [`run`], with the result of [`try_lock`]. A borrowed command is cloned if it needs more than the header.
+pub(crate) async fn run_with(
+    store: &dyn EntityStore,
+    name: &Arc<[u8]>,
+    command: Cow<'_, Command>,
+    turn: Option<Turn>,
+    options: &CallOptions,
+    env: &Env,
+) -> Result<Answer, Failure> {
+    let digest = match options.command {
+        Some(_) if !command.is_query() => digest(&Command::to_bytes(&command)?),
+        _ => 0,
+    };
+    let started = begin(store, name, command, turn, digest, options, env).await;
+    finish(started).await
 }
 
 /// Waits for the commit and returns the reply.
@@ -136,62 +123,94 @@ pub(crate) async fn finish(started: Result<Started<Answer>, Failure>) -> Result<
     Ok(answer)
 }
 
+/// Returns whether the command is a service of the store, which takes any locks that it needs.
+fn needs_store(command: &Command) -> bool {
+    !command.is_rows_only() || matches!(command, Command::Ledger(it) if !it.is_query())
+}
+
+/// Returns whether the command writes to a type that can't tell its rows from those of a deleted entity.
+fn needs_free_name(command: &Command) -> bool {
+    command.data_type().is_some_and(|it| it.layout.is_none()) && !command.is_query()
+}
+
+/// Runs a command and submits it. Without a `turn`, it first waits for the entity's lock.
+///
+/// The larger futures are boxed to keep this one small, because thousands are in flight.
 async fn begin(
     store: &dyn EntityStore,
-    name: Arc<[u8]>,
-    command: &Command,
+    name: &Arc<[u8]>,
+    mut command: Cow<'_, Command>,
+    turn: Option<Turn>,
     digest: u64,
     options: &CallOptions,
     env: &Env,
 ) -> Result<Started<Answer>, Failure> {
-    let mut options = options.clone();
-    if command.is_query() {
-        // A query is safe to repeat, so its reply isn't stored.
+    // A query is safe to repeat, so its reply isn't stored.
+    let without_id = (options.command.is_some() && command.is_query()).then(|| {
+        let mut options = Box::new(options.clone());
         options.command = None;
+        options
+    });
+    let options = without_id.as_deref().unwrap_or(options);
+    if let Some(older) = command.before_upgrade(|| store.cluster().supports(name, Since::Level2)) {
+        command = Cow::Owned(older);
     }
-    let older = before_upgrade(store, &name, command);
-    let command = older.as_deref().unwrap_or(command);
-    if !command.is_header_only() {
-        // Boxed to keep this future small, because thousands are in flight.
-        return Box::pin(with_rows(store, name, command.clone(), digest, &options, env)).await;
+    let turn = match turn {
+        Some(turn) => turn,
+        None if needs_store(&command) => {
+            let command = command.into_owned();
+            return Box::pin(with_store(store, name.clone(), command, digest, options, env)).await;
+        }
+        None => {
+            if needs_free_name(&command) {
+                Box::pin(sweep::free_name(store, name)).await?;
+            }
+            match store.begin(name.clone(), options).await? {
+                Begun::Turn(turn) => turn,
+                Begun::Done(stored) => {
+                    let stored = StoredReply::from_bytes(&stored)?;
+                    return Ok((stored.reply_to(name, digest, options)?, None));
+                }
+            }
+        }
+    };
+    if command.is_header_only() {
+        let reading = entity::locked_header(store, &turn);
+        let header = reading.await?;
+        if !header.as_deref().is_some_and(|header| command.needs_rows(header)) {
+            let (answer, writes) = match command.apply_to_header(name, header.as_deref(), env) {
+                Err(failure) if failure.is_refusal() => (failure.into(), Batch::new()),
+                applied => applied?,
+            };
+            let reply = StoredReply::new(digest, answer);
+            let (reply, submitted) = entity::submit(store, turn, reply, writes, Vec::new())?;
+            return Ok((reply.answer, submitted));
+        }
     }
-    let entity = &name;
-    let started = entity::start_with_header_or(
-        store,
-        name.clone(),
-        &options,
-        |name, header| with_header(name, header, command, digest, env),
-        |scope| {
-            Box::pin(async move {
-                let answer = command.clone().apply_once(None, &scope, entity, env).await?;
-                Ok::<_, Failure>(StoredReply::new(digest, answer))
-            })
-        },
-    );
-    let (kept, submitted) = started.await?;
-    Ok((kept.reply_to(&name, digest, &options)?, submitted))
+    Box::pin(with_rows(store, name, command.into_owned(), turn, digest, env)).await
 }
 
-/// Runs a header-only command. Returns `None` if it needs the entity's rows this time.
-fn with_header(
-    name: &[u8],
-    header: Option<&[u8]>,
-    command: &Command,
+/// Runs a command that needs more than the entity's header, and submits it.
+async fn with_rows(
+    store: &dyn EntityStore,
+    name: &Arc<[u8]>,
+    command: Command,
+    turn: Turn,
     digest: u64,
     env: &Env,
-) -> Option<Result<(StoredReply, Batch), Failure>> {
-    if header.is_some_and(|header| command.needs_rows(header)) {
-        return None;
-    }
-    let applied = match command.apply_to_header(name, header, env) {
-        Err(failure) if failure.is_refusal() => Ok((failure.into(), Batch::new())),
-        applied => applied,
-    };
-    Some(applied.map(|(answer, writes)| (StoredReply::new(digest, answer), writes)))
+) -> Result<Started<Answer>, Failure> {
+    let (command, request) = command.split_key()?;
+    let changed = BTreeSet::from_iter(command.is_logged().then(|| name.clone()));
+    let scope = Arc::new(Scope::new(name.clone(), store.rows_of(&turn)));
+    let answer = command.apply_once(request, &scope, name, env).await?;
+    let log_writes = changelog::writes_for(store, &changed, env).await?;
+    let reply = StoredReply::new(digest, answer);
+    let (reply, submitted) = entity::submit(store, turn, reply, scope.take(), log_writes)?;
+    Ok((reply.answer, submitted))
 }
 
-/// Runs a command that needs more than the entity's header.
-async fn with_rows(
+/// Runs a command that [needs the store](needs_store).
+async fn with_store(
     store: &dyn EntityStore,
     name: Arc<[u8]>,
     command: Command,
@@ -199,18 +218,10 @@ async fn with_rows(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Started<Answer>, Failure> {
-    let rows = CallOptions::default();
-    match command {
-        Command::Hold => {
-            return Ok((Answer::value(store.snapshots().pin(name, options).await?), None));
-        }
-        Command::Flush => {
-            return Ok((Answer::value(store.cluster().flush(&name, options).await?), None));
-        }
-        Command::Watch => {
-            let watched = Box::pin(transaction::watch(store, name, options)).await?;
-            return Ok((Answer::value(watched), None));
-        }
+    let answer = match command {
+        Command::Hold => Answer::value(store.snapshots().pin(name, options).await?),
+        Command::Flush => Answer::value(store.cluster().flush(&name, options).await?),
+        Command::Watch => Answer::value(Box::pin(transaction::watch(store, name, options)).await?),
         Command::Together(step) => {
             return Box::pin(transaction::start(store, step, digest, options, env)).await;
         }
@@ -219,41 +230,19 @@ async fn with_rows(
             if !query.is_query() {
                 return Err(Failure::invalid_command("only a query can run against a snapshot"));
             }
-            let snapshot = store.snapshots().pinned(moment);
-            let answer = Box::pin(query.apply(snapshot, &name, &rows, env)).await?;
-            return Ok((answer, None));
+            let (snapshot, defaults) = (store.snapshots().pinned(moment), CallOptions::default());
+            Box::pin(query.apply(snapshot, &name, &defaults, env)).await?
         }
-        Command::Several(batch) => {
-            let answers = batch::run(batch, store, options, env).await;
-            return Ok((Answer::value(answers), None));
-        }
-        Command::Names { prefix, place, limit } => {
-            let names =
-                store.catalog().names(&prefix.0, &place, page_items(limit), options).await?;
-            return Ok((Answer::value(names), None));
-        }
+        Command::Several(batch) => Answer::value(batch::run(batch, store, options, env).await),
+        Command::Names { prefix, place, limit } => Answer::value(
+            store.catalog().names(&prefix.0, &place, page_items(limit), options).await?,
+        ),
         Command::Count { place } => {
             let (database, limit) = (Database::of(&name), page_items(PAGE_ITEMS_MAX));
-            let count = store.catalog().count(database, &place, limit, options).await?;
-            return Ok((Answer::value(count), None));
+            Answer::value(store.catalog().count(database, &place, limit, options).await?)
         }
-        Command::Ledger(command) if !command.is_query() => {
-            let answer = Box::pin(command.run(store, name, options, env)).await?;
-            return Ok((answer, None));
-        }
-        _ => {}
-    }
-    let (command, request) = command.split_key()?;
-    if !command.is_query() && command.data_type().is_some_and(|it| it.layout.is_none()) {
-        sweep::free_name(store, &name).await?;
-    }
-    let changed = BTreeSet::from_iter(command.is_logged().then(|| name.clone()));
-    let (entity, changed) = (&name, &changed);
-    let started = entity::start_beside(store, name.clone(), options, |scope| async move {
-        let answer = command.apply_once(request, &scope, entity, env).await?;
-        let log_writes = changelog::writes_for(store, changed, env).await?;
-        Ok::<_, Failure>((StoredReply::new(digest, answer), log_writes))
-    });
-    let (kept, submitted) = started.await?;
-    Ok((kept.reply_to(&name, digest, options)?, submitted))
+        Command::Ledger(command) => Box::pin(command.run(store, name, options, env)).await?,
+        _ => return Err(Failure::invalid_command("it doesn't operate on one entity's rows")),
+    };
+    Ok((answer, None))
 }

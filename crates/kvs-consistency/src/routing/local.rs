@@ -1,5 +1,6 @@
 //! Routing for an embedded store.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -67,7 +68,11 @@ impl Entities for Local {
             self.start_gc();
         }
         let answer = match command.access() != Access::ReadRow {
-            true => execute::run(&*self.store, name.clone(), &command, options, &self.env).await,
+            true => {
+                let (store, env) = (&*self.store, &self.env);
+                let turn = execute::try_lock(store, name, &command, options).await;
+                execute::run_with(store, name, Cow::Owned(command), turn, options, env).await
+            }
             // Boxed to keep this future small.
             false => Box::pin(command.apply(self.store.rows(), name, options, &self.env)).await,
         };

@@ -1,5 +1,6 @@
 //! Routing on a node of a cluster.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -112,7 +113,7 @@ impl NodeEntities {
                 return Ok(None);
             };
             let (rows, defaults) = (view.rows(), CallOptions::default());
-            let applied = Box::pin(query.clone().apply(rows, name, &defaults, &self.env)).await;
+            let applied = query.clone().apply(rows, name, &defaults, &self.env).await;
             if !view.end() {
                 continue;
             }
@@ -331,18 +332,17 @@ impl Entities for NodeEntities {
         let deadline = self.region.deadline(options);
         let (mut options, until) = (options.clone().deadline(deadline), Instant::now() + deadline);
         let (store, env) = (&*self.store, &self.env);
-        let ran =
-            if let Some(started) = execute::try_start(store, name, &command, &options, env).await {
-                execute::finish(started).await
-            } else if self.region.is_here(name) {
-                Box::pin(execute::wait_and_run(store, name.clone(), &command, &options, env)).await
-            } else {
-                // Fail early: with an owner on an older release, the region would retry until the deadline.
-                if !command.is_query() {
-                    self.check_writable(&options)?;
-                }
-                return self.forward(name, command, &options).await;
-            };
+        let turn = execute::try_lock(store, name, &command, &options).await;
+        if turn.is_none() && !self.region.is_here(name) {
+            // Fail early: with an owner on an older release, the region would retry until the deadline.
+            if !command.is_query() {
+                self.check_writable(&options)?;
+            }
+            return self.forward(name, command, &options).await;
+        }
+        // The command is kept for a retry.
+        let kept = Cow::Borrowed(&command);
+        let ran = execute::run_with(store, name, kept, turn, &options, env).await;
         let first = match ran {
             Err(Failure::Dba(error)) if is_safe_to_retry(&error, &command, &options) => error,
             ran => return Ok(ran.unwrap_or_else(Answer::from)),

@@ -74,8 +74,8 @@ use futures_core::future::BoxFuture;
 
 use crate::batch::Batch;
 use crate::codec::Value;
+use crate::dba::get_row;
 use crate::error::{DbaError, Result};
-use crate::key::Key;
 use crate::limits::BATCH_OPS_MAX;
 use crate::options::CallOptions;
 
@@ -215,10 +215,7 @@ where
         Begun::Turn(turn) => turn,
         Begun::Done(result) => return Ok((T::from_bytes(&result)?, None)),
     };
-    let header = match store.header_of(&turn) {
-        Some(header) => header,
-        None => store.rows_of(&turn).get(&Key::new(turn.name(), header::CLUSTERING)).await?,
-    };
+    let header = locked_header(store, &turn).await?;
     let (output, writes) = command(turn.name(), header.as_deref())?;
     Ok(submit(store, turn, output, writes, Vec::new())?)
 }
@@ -241,10 +238,7 @@ where
         Begun::Turn(turn) => turn,
         Begun::Done(result) => return Ok((T::from_bytes(&result)?, None)),
     };
-    let header = match store.header_of(&turn) {
-        Some(header) => header,
-        None => store.rows_of(&turn).get(&Key::new(turn.name(), header::CLUSTERING)).await?,
-    };
+    let header = locked_header(store, &turn).await?;
     if let Some(ran) = command(turn.name(), header.as_deref()) {
         let (output, writes) = ran?;
         return Ok(submit(store, turn, output, writes, Vec::new())?);
@@ -255,8 +249,7 @@ where
 }
 
 /// Like [`start_with_header`], without waiting. Returns `None`, having run nothing, unless the lock is
-/// [free](EntityStore::try_begin) and the header is cached. Starting a command without creating a future saves
-/// much of the CPU time of a pipelined `SET` or `GET`.
+/// [free](EntityStore::try_begin) and the header is cached.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -289,8 +282,27 @@ where
     Some(ran.and_then(|(output, writes)| Ok(submit(store, turn, output, writes, Vec::new())?)))
 }
 
-/// Submits a command, unless it is read-only and its result is already final.
-fn submit<T: Value>(
+/// Reads the header of the entity that `turn` has locked.
+#[doc(hidden)]
+pub fn locked_header(
+    store: &dyn EntityStore,
+    turn: &Turn,
+) -> impl Future<Output = Result<Option<Vec<u8>>>> + Send + use<> {
+    // The future must not borrow `turn`, which isn't `Sync`.
+    let cached = store.header_of(turn).ok_or_else(|| (store.rows_of(turn), turn.name.clone()));
+    async move {
+        match cached {
+            Ok(header) => Ok(header),
+            Err((rows, name)) => {
+                get_row(&*rows, &name, &header::CLUSTERING, &CallOptions::default()).await
+            }
+        }
+    }
+}
+
+/// Submits a command, unless it is read-only and its result is already final. `beside` are its writes to change logs.
+#[doc(hidden)]
+pub fn submit<T: Value>(
     store: &dyn EntityStore,
     turn: Turn,
     output: T,
