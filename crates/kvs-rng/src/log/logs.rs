@@ -91,6 +91,7 @@ impl Logs {
     ) -> Result<Self> {
         let driver = Driver::open(store, start, limits, peers, layouts, env).await?;
         let driver = Arc::new(driver);
+        driver.start_sweep();
         driver.purge();
         driver.announce_space();
         let entities = Entities::new(driver.clone(), store.is_durable());
@@ -152,7 +153,7 @@ impl Logs {
     /// Reports that a node is up again, so that pending retries run immediately.
     pub fn seen_up(&self, node: NodeId) {
         self.driver.peers.answered(node);
-        self.driver.retry_now.notify_waiters();
+        self.driver.retry_all();
     }
 
     /// Reports that the layout has changed.

@@ -67,8 +67,9 @@
 //! - A single-replica bucket writes directly to its rows, without an entry (`entities/single_replica.rs`).
 //! - A paged read can use a point-in-time snapshot of an entity (`entities/snapshot.rs`).
 //! - Messages that are queued for the same node share a request.
-//! - A bucket is opened on first use. While idle, it has no task and sends nothing. A restarted node checks all its
+//! - A bucket is opened on first use. While idle, it has no timer and sends nothing. A restarted node checks all its
 //!   logs and fetches what it missed ([`Logs::catch_up`]).
+//! - One task per node runs the timers of all buckets (`driver/sweep.rs`).
 //! - All logs of a node share one budget ([`HELD_BYTES_MAX`]), and a quiet log is trimmed (`driver/trim.rs`).
 //! - Trimmed entries stay on disk while a replica needs them (`driver/retention.rs`, `driver/replay.rs`).
 //! - The owners of databases are spread over the nodes (`ownership/spread.rs`).

@@ -5,6 +5,7 @@ mod counts;
 mod overlay;
 mod retained;
 mod spare;
+mod timer;
 mod unlogged;
 mod usage;
 
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 use kvs_core::Outcome;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -32,6 +33,7 @@ pub(crate) use checkpoint::Checkpoint;
 pub(crate) use overlay::Overlay;
 pub(crate) use retained::{Retained, Segments};
 pub(crate) use spare::Spare;
+pub(crate) use timer::Timer;
 pub(crate) use unlogged::Unlogged;
 pub use usage::HELD_BYTES_MAX;
 pub(crate) use usage::{LogUsage, NodeUsage};
@@ -53,8 +55,6 @@ pub(crate) struct BucketLog {
     pub(crate) commands: AtomicUsize,
     /// The last ownership probe: the node that was asked, the time, and its reply.
     pub(crate) last_probe: tokio::sync::Mutex<Option<(NodeId, Instant, bool)>>,
-    /// Wakes the ticker from a long pause.
-    pub(crate) wake: Notify,
 }
 
 /// The state changes that other tasks wait for.
@@ -118,10 +118,8 @@ pub(crate) struct State {
     pub(crate) unlogged: Unlogged,
     /// The nodes with an outstanding request, and when it was sent.
     pub(crate) asked: BTreeMap<NodeId, Instant>,
-    /// Whether a ticker task is running.
-    pub(crate) ticking: bool,
-    /// Whether that task is in a long pause.
-    pub(crate) is_sleeping: bool,
+    /// Set while the node's sweep visits the bucket.
+    pub(crate) timer: Option<Timer>,
     /// The replica to defer to while this node is too far behind to own the bucket, or is handing it over. Cleared when
     /// another node tries to take over.
     pub(crate) holder: Option<NodeId>,
@@ -187,8 +185,7 @@ impl BucketLog {
             announced_floor: 0,
             unlogged: Unlogged::default(),
             asked: BTreeMap::new(),
-            ticking: false,
-            is_sleeping: false,
+            timer: None,
             holder: None,
             taken: None,
         };
@@ -209,7 +206,6 @@ impl BucketLog {
             contended: AtomicU64::new(0),
             commands: AtomicUsize::new(0),
             last_probe: tokio::sync::Mutex::default(),
-            wake: Notify::new(),
         }
     }
 

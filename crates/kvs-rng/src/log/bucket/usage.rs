@@ -11,8 +11,8 @@ use crate::log::entry::Entry;
 /// are trimmed, and a replica that needs their entries gets them from disk, or gets a snapshot.
 pub const HELD_BYTES_MAX: usize = budget(&Limits::DEFAULT);
 
-/// The logs are swept each time this fraction of the budget has been appended.
-const SWEEPS_PER_BUDGET: usize = 8;
+/// A pass trims all logs each time this fraction of the budget has been appended.
+const PASSES_PER_BUDGET: usize = 8;
 
 /// Twice what a single log may hold.
 const fn budget(limits: &Limits) -> usize {
@@ -23,9 +23,9 @@ const fn budget(limits: &Limits) -> usize {
 pub(crate) struct NodeUsage {
     budget: usize,
     bytes: AtomicUsize,
-    /// Bytes appended since the last sweep began.
+    /// Bytes appended since the last pass began.
     appended: AtomicUsize,
-    is_sweeping: AtomicBool,
+    is_trimming: AtomicBool,
 }
 
 /// The size of each entry in one log.
@@ -79,35 +79,35 @@ impl LogUsage {
 
 impl NodeUsage {
     pub(crate) fn new(limits: &Limits) -> Self {
-        let (bytes, appended, is_sweeping) = Default::default();
-        Self { budget: budget(limits), bytes, appended, is_sweeping }
+        let (bytes, appended, is_trimming) = Default::default();
+        Self { budget: budget(limits), bytes, appended, is_trimming }
     }
 
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the logs could exceed the budget before the next sweep.
+    /// Returns whether the logs could exceed the budget before the next pass.
     pub(crate) fn is_tight(&self) -> bool {
-        self.bytes() > self.budget - self.budget / SWEEPS_PER_BUDGET
+        self.bytes() > self.budget - self.budget / PASSES_PER_BUDGET
     }
 
     pub(crate) fn is_exceeded(&self) -> bool {
         self.bytes() > self.budget
     }
 
-    /// Returns whether a sweep is due and none is running. If so, the caller runs it and then calls
-    /// [`swept`](Self::swept).
-    pub(crate) fn begin_sweep(&self) -> bool {
-        let begins = self.appended.load(Ordering::Relaxed) > self.budget / SWEEPS_PER_BUDGET
-            && !self.is_sweeping.swap(true, Ordering::AcqRel);
+    /// Returns whether a pass is due and none is running. If so, the caller runs it and then calls
+    /// [`end_pass`](Self::end_pass).
+    pub(crate) fn begin_pass(&self) -> bool {
+        let begins = self.appended.load(Ordering::Relaxed) > self.budget / PASSES_PER_BUDGET
+            && !self.is_trimming.swap(true, Ordering::AcqRel);
         if begins {
             self.appended.store(0, Ordering::Relaxed);
         }
         begins
     }
 
-    pub(crate) fn swept(&self) {
-        self.is_sweeping.store(false, Ordering::Release);
+    pub(crate) fn end_pass(&self) {
+        self.is_trimming.store(false, Ordering::Release);
     }
 }

@@ -167,6 +167,6 @@ impl Driver {
             ..Changes::new(bucket, state.head)
         };
         self.write_changes(state, changes);
-        self.sweep_if_due();
+        self.trim_all_if_due();
     }
 }

@@ -8,7 +8,7 @@ mod persist;
 mod replay;
 mod retention;
 mod snapshots;
-mod ticker;
+mod sweep;
 mod trim;
 
 use std::sync::Arc;
@@ -40,9 +40,10 @@ use crate::throttle::Throttle;
 use batch::Batching;
 use buckets::{Buckets, HEADER_BYTES_MAX, voters};
 use retention::Retention;
+use sweep::Sweep;
 
 pub use retention::RETAINED_BYTES_MAX;
-pub(crate) use ticker::{MAJORITY_TIMEOUT, jitter};
+pub(crate) use sweep::{MAJORITY_TIMEOUT, jitter};
 
 /// The logs of one node.
 pub(crate) struct Driver {
@@ -60,6 +61,7 @@ pub(crate) struct Driver {
     pub(crate) notifier: Notifier,
     batching: Batching,
     retention: Retention,
+    sweep: Sweep,
     pub(crate) ownership: Ownership,
     pub(crate) lag: Lag,
     /// Whether an owner waits for transfers that are making progress. Only tests turn it off.
@@ -68,7 +70,7 @@ pub(crate) struct Driver {
     /// Limits the snapshot rate to new replicas during a rebalance.
     pub(crate) throttle: Throttle,
     /// Wakes the tasks that are waiting to retry.
-    pub(crate) retry_now: Notify,
+    retry_now: Notify,
 }
 
 impl Driver {
@@ -117,6 +119,7 @@ impl Driver {
             writer: Writer::new(store),
             batching: Batching::default(),
             retention: Retention::new(store),
+            sweep: Sweep::default(),
             ownership: Ownership::default(),
             counters: Counters::default(),
             throttle: Throttle::default(),
@@ -130,7 +133,7 @@ impl Driver {
         self.writer.close();
         self.outbox.close();
         self.notifier.close();
-        self.retry_now.notify_waiters();
+        self.retry_all();
     }
 
     /// Returns a bucket's log, opening it if necessary.
@@ -242,7 +245,7 @@ impl Driver {
                 }
             }
         }
-        ticker::start(self, bucket, state);
+        self.arm_timer(bucket, state);
     }
 
     /// Handles a peer's report of a newer layout. Returns the new voters if this node already has it, and fetches it

@@ -2,8 +2,8 @@
 //!
 //! A busy log trims itself in batches, within its own [limits](crate::log::core::Limits). Two more rules bound the sum:
 //!
-//! - The owner of an idle log trims the entries that all replicas have, and tells the replicas to do the same.
-//! - A sweep enforces the node's [budget](crate::log::HELD_BYTES_MAX) across all logs. It first drops entries that no
+//! - The owner of a [quiet](super::sweep) log trims the entries that all replicas have, and tells the replicas to do the same.
+//! - A pass over all logs enforces the node's [budget](crate::log::HELD_BYTES_MAX). It first drops entries that no
 //!   replica needs, then those that only unreachable replicas need, and finally those that a live but slow replica
 //!   needs.
 //!
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use kvs_core::env::spawn;
 
-use super::{Driver, ticker};
+use super::Driver;
 use crate::log::Logs;
 use crate::log::bucket::{BucketLog, State};
 use crate::log::core::Keep;
@@ -38,7 +38,7 @@ impl State {
 }
 
 impl Driver {
-    /// Trims an idle log. The next tick sends the new floor (the last trimmed entry) to the other replicas.
+    /// Trims a quiet log. The next tick sends the new floor (the last trimmed entry) to the other replicas.
     pub(super) fn trim_quiet(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State) {
         self.trim(bucket, state, Keep::All);
         if state.has_new_floor() {
@@ -47,21 +47,21 @@ impl Driver {
         }
     }
 
-    /// Starts a sweep if one is due.
-    pub(super) fn sweep_if_due(self: &Arc<Self>) {
-        if !self.buckets.usage.begin_sweep() {
+    /// Starts a pass over all logs if one is due.
+    pub(super) fn trim_all_if_due(self: &Arc<Self>) {
+        if !self.buckets.usage.begin_pass() {
             return;
         }
         let driver = self.clone();
         spawn(async move {
-            driver.batch(|| driver.sweep());
-            driver.buckets.usage.swept();
-            driver.sweep_if_due();
+            driver.batch(|| driver.trim_all());
+            driver.buckets.usage.end_pass();
+            driver.trim_all_if_due();
         });
     }
 
     /// Trims the largest logs first, so that as few buckets as possible are affected.
-    fn sweep(self: &Arc<Self>) {
+    fn trim_all(self: &Arc<Self>) {
         let usage = &self.buckets.usage;
         let mut logs = self.buckets.all();
         for log in &logs {
@@ -89,7 +89,7 @@ impl Driver {
         for action in actions {
             self.execute(bucket, state, action, &mut Vec::new());
         }
-        ticker::start(self, bucket, state);
+        self.arm_timer(bucket, state);
     }
 }
 

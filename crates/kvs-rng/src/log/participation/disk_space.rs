@@ -234,7 +234,7 @@ impl Driver {
     pub(crate) fn handle_space(&self, from: NodeId, body: &[u8]) -> Result<Vec<u8>> {
         if self.space.note_peer(from, format::decode(WHAT, body)?) {
             // A replica may accept the entries that it has ignored.
-            self.retry_now.notify_waiters();
+            self.retry_all();
         }
         Ok(Vec::new())
     }

@@ -255,7 +255,7 @@ impl Driver {
         let buckets = decode(body, ACTIVATE_MAX)?;
         // The sender is up, so retry whatever is waiting for it.
         self.peers.answered(from);
-        self.retry_now.notify_waiters();
+        self.retry_all();
         self.activate(&buckets).await;
         format::encode(WHAT, &())
     }

@@ -25,6 +25,7 @@ mod sessions;
 mod single_replica;
 mod slow_owner;
 mod spread;
+mod sweep;
 mod trim;
 mod unavailable;
 
@@ -196,9 +197,13 @@ impl Cluster {
     }
 
     async fn with(nodes: u8, quorum: &str, seed: u64, read_lease: Duration) -> Arc<Self> {
+        Self::on(ring_of(nodes, BUCKETS, quorum.parse().unwrap()), nodes, seed, read_lease).await
+    }
+
+    async fn on(layout: Layout, nodes: u8, seed: u64, read_lease: Duration) -> Arc<Self> {
         let clock = Arc::new(Simulated(Instant::now()));
         let env = Env { clock, random: Arc::new(SeededRandom::new(seed)) };
-        let layout = Arc::new(ring_of(nodes, BUCKETS, quorum.parse().unwrap()));
+        let layout = Arc::new(layout);
         let cluster = Self {
             world: Arc::default(),
             ids: (0..nodes).map(|n| member(n).id).collect(),

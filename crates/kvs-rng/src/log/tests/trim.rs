@@ -77,7 +77,7 @@ async fn all_logs_share_one_budget_while_a_replica_is_down() {
     for _ in 0..3 {
         for (owner, name) in nodes.iter().cycle().zip(&large) {
             fill(owner, name, 0).await;
-            // A sweep runs just after the write that triggers it.
+            // A pass over all logs runs just after the write that triggers it.
             assert!(nodes.iter().all(|node| node.held_bytes() <= BUDGET + (2 << 20)));
         }
     }
