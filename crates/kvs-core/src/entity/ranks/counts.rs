@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use super::cache::{RankCache, SharedIndex};
+use super::stored::changes_in;
 use crate::batch::Batch;
-use crate::dba::Dba;
+use crate::dba::{Dba, get_row};
 use crate::entity::header;
 use crate::error::Result;
-use crate::key::Key;
+use crate::options::CallOptions;
 
 /// The rank indexes of one writer: an embedded store, or a bucket's owner during one epoch. Dropping it frees them.
 ///
@@ -112,17 +113,17 @@ async fn changed_keys(
 ) -> Result<KeyChanges> {
     let (prefix, by) = {
         let index = index.lock();
+        if index.by().is_none() && !writes.is_folded() {
+            let changes = changes_in(writes.ops(), index.prefix());
+            return Ok(changes.map(|(key, is_put)| (key.to_vec(), is_put)).collect());
+        }
         (index.prefix().to_vec(), index.by())
     };
-    let mut changes = Vec::new();
+    let (mut changes, options) = (Vec::new(), CallOptions::default());
     for op in writes.ops() {
         let Some(key) = op.clustering().strip_prefix(&*prefix) else { continue };
         let is_put = op.value().is_some();
-        if by.is_none() && !writes.is_folded() {
-            changes.push((key.to_vec(), is_put));
-            continue;
-        }
-        let before = rows.get(&Key::new(name, op.clustering())).await?;
+        let before = get_row(rows, name, op.clustering(), &options).await?;
         match by {
             Some(by) => {
                 for (value, is_put) in [(before.as_deref(), false), (op.value(), true)] {

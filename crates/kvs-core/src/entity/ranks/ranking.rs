@@ -5,7 +5,8 @@ use std::ops;
 use super::changes::{Changes, Merged};
 use super::fingerprints::common;
 use super::scanned::{between, edge};
-use super::{By, Part, Ranks, Scanned, with_counts};
+use super::stored::add_counts;
+use super::{By, Part, Ranks, Scanned};
 use crate::batch::{Batch, Op};
 use crate::entity::{self, Rows};
 use crate::error::Result;
@@ -19,7 +20,7 @@ const ENTRIES: u8 = 0x02;
 ///
 /// | clustering key | value |
 /// |---|---|
-/// | prefix | the checkpoint of the [stored counts](with_counts) |
+/// | prefix | the checkpoint of the [stored counts](super::with_counts) |
 /// | prefix, `02`, key | empty |
 /// | prefix, `FF` | the journal of the stored counts |
 ///
@@ -104,15 +105,15 @@ impl<'a> Ranking<'a> {
         if self.by.is_some() || self.changes.is_empty() {
             return Ok(self.len);
         }
-        let mut writes = Batch::new();
-        writes.extend(self.changes.iter().map(|(key, is_inserted)| {
+        let first = batch.len();
+        batch.extend(self.changes.iter().map(|(key, is_inserted)| {
             let clustering = [&self.prefix, key].concat();
             match is_inserted {
                 true => Op::Put { clustering, value: Vec::new() },
                 false => Op::Delete { clustering },
             }
         }));
-        batch.extend(with_counts(self.rows.dba(), self.part(), writes, self.len).await?);
+        add_counts(self.rows.dba(), self.part(), batch, first, self.len).await?;
         Ok(self.len)
     }
 

@@ -8,9 +8,9 @@ use async_trait::async_trait;
 use super::changes::{Changes, Merged};
 use super::{Part, Ranks, Scanned};
 use crate::batch::Batch;
+use crate::dba::get_row;
 use crate::entity::{self, Scope};
 use crate::error::{DbaError, Result};
-use crate::key::Key;
 use crate::scan::Order;
 
 /// A scope's changes to the rankings that it has queried, by prefix. Each written row is compared with the committed
@@ -59,11 +59,11 @@ impl Scope {
             tracked.unchecked.clone()
         };
         for key in unchecked {
-            let row = Key::new(part.name, [part.prefix, &key].concat());
-            let was_present = self.rows().get_with(&row, part.options).await?.is_some();
+            let row = [part.prefix, &key].concat();
+            let was_present = get_row(&**self.rows(), part.name, &row, part.options).await?.is_some();
             let mut ranked = self.ranked_writes();
             let Some(tracked) = ranked.0.get_mut(part.prefix) else { break };
-            let is_present = self.written().get(row.clustering()).map(|value| value.is_some());
+            let is_present = self.written().get(&row).map(|value| value.is_some());
             let changes = Arc::make_mut(&mut tracked.changes);
             changes.set(&key, was_present, is_present.unwrap_or(was_present));
             tracked.unchecked.remove(&key);

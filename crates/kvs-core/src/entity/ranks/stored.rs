@@ -12,11 +12,10 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Part;
 use super::index::separator;
 use super::scanned::{PAGE, Scanned, between};
-use crate::batch::Batch;
+use crate::batch::{Batch, Op};
 use crate::codec::{Bytes, Value};
-use crate::dba::Dba;
+use crate::dba::{Dba, get_row};
 use crate::error::{DbaError, Result};
-use crate::key::Key;
 use crate::scan::Order;
 
 /// The maximum number of changes in the journal.
@@ -31,6 +30,10 @@ const KEYS_MAX: u64 = 4_096;
 const BLOCKS: u64 = 256;
 /// The suffix that turns the checkpoint's key into the journal's.
 const JOURNAL: u8 = 0xFF;
+/// The journal starts with the tag and the version of a [`Value`].
+const VERSION: [u8; 2] = [0x01, 0x01];
+/// The maximum size of a journal without its changes.
+const HEAD_BYTES_MAX: usize = 32;
 
 /// A key, and whether it is a put.
 type Change<'a> = (&'a [u8], bool);
@@ -43,37 +46,48 @@ pub(super) struct Block {
     pub(super) count: u64,
 }
 
-#[derive(Serialize, Deserialize)]
-struct Journal {
+/// A view of the journal's row.
+struct Journal<'a> {
     /// The hash of the checkpoint that this journal continues.
     checkpoint: u64,
     len: usize,
-    /// The encoded changes, in one buffer because most writes only append.
-    changes: Bytes,
+    /// The encoded changes. Most writes only append to them.
+    changes: &'a [u8],
 }
 
-impl Journal {
+impl<'a> Journal<'a> {
     fn key(counts: &[u8]) -> Vec<u8> {
         [counts, &[JOURNAL]].concat()
     }
 
-    async fn read(rows: &dyn Dba, part: Part<'_>, counts: &[u8]) -> Result<Option<Self>> {
-        let found = rows.get_with(&Key::new(part.name, Self::key(counts)), part.options).await?;
-        found.as_deref().map(Self::from_bytes).transpose()
+    fn decode(row: &'a [u8]) -> Result<Self> {
+        match row.strip_prefix(&VERSION).map(postcard::take_from_bytes::<(u64, usize, &[u8])>) {
+            Some(Ok(((checkpoint, len, changes), []))) => Ok(Self { checkpoint, len, changes }),
+            _ => Err(DbaError::decode("journal of stored counts", "it is damaged")),
+        }
     }
 
-    fn push(&mut self, (key, is_put): Change<'_>) -> Result<()> {
-        let length = u16::try_from(key.len()).map_err(|error| DbaError::encode("key", error))?;
-        let Bytes(changes) = &mut self.changes;
-        changes.push(is_put.into());
-        changes.extend_from_slice(&length.to_be_bytes());
-        changes.extend_from_slice(key);
-        self.len += 1;
-        Ok(())
+    /// Encodes the journal, with the changes that `ops` make under `prefix` appended.
+    fn encode_with(&self, ops: &[Op], prefix: &[u8]) -> Result<Vec<u8>> {
+        let (mut len, mut bytes) = (self.len, self.changes.len());
+        for (key, _) in changes_in(ops, prefix) {
+            (len, bytes) = (len + 1, bytes + 3 + key.len());
+        }
+        let row = Vec::with_capacity(HEAD_BYTES_MAX + bytes);
+        let mut row: Vec<u8> = postcard::to_extend(&(VERSION, self.checkpoint, len, bytes), row)
+            .map_err(|error| DbaError::encode("journal of stored counts", error))?;
+        row.extend_from_slice(self.changes);
+        for (key, is_put) in changes_in(ops, prefix) {
+            let length = u16::try_from(key.len()).map_err(|error| DbaError::encode("key", error))?;
+            row.push(is_put.into());
+            row.extend_from_slice(&length.to_be_bytes());
+            row.extend_from_slice(key);
+        }
+        Ok(row)
     }
 
     fn changes(&self) -> impl Iterator<Item = Change<'_>> {
-        let mut rest = self.changes.0.as_slice();
+        let mut rest = self.changes;
         std::iter::from_fn(move || {
             let &[is_put, high, low] = rest.split_off(..3)? else { return None };
             Some((rest.split_off(..usize::from(u16::from_be_bytes([high, low])))?, is_put != 0))
@@ -81,12 +95,18 @@ impl Journal {
     }
 }
 
+/// Returns the keys under `prefix` that `ops` put or delete, without the prefix.
+pub(super) fn changes_in<'a>(ops: &'a [Op], prefix: &'a [u8]) -> impl Iterator<Item = Change<'a>> {
+    ops.iter().filter_map(move |op| Some((op.clustering().strip_prefix(prefix)?, op.value().is_some())))
+}
+
 /// Returns the current blocks of `part`. Returns none if no counts are stored, or if a write came between the two
 /// reads.
 pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>> {
     let Some(counts) = part.counts else { return Ok(Vec::new()) };
-    let checkpoint = rows.get_with(&Key::new(part.name, counts), part.options).await?;
-    match checkpoint.zip(Journal::read(rows, part, counts).await?) {
+    let checkpoint = get_row(rows, part.name, counts, part.options).await?;
+    let journal = get_row(rows, part.name, &Journal::key(counts), part.options).await?;
+    match checkpoint.zip(journal.as_deref().map(Journal::decode).transpose()?) {
         Some((checkpoint, journal)) if journal.checkpoint == xxh3_64(&checkpoint) => {
             let mut blocks = Vec::from_bytes(&checkpoint)?;
             journal.changes().for_each(|change| count(&mut blocks, change));
@@ -119,44 +139,56 @@ pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>>
 ///
 /// # Errors
 /// Any error from reading `rows`. Nothing was written.
-pub async fn with_counts(rows: &dyn Dba, part: Part<'_>, writes: Batch, len: u64) -> Result<Batch> {
-    let Some(counts) = part.counts else { return Ok(writes) };
-    let journal = Journal::read(rows, part, counts).await?;
-    match journal {
-        None if len <= UNCOUNTED_MAX => return Ok(writes),
-        Some(_) if len == 0 => return Ok(writes.delete(counts).delete(Journal::key(counts))),
-        _ => {}
-    }
-    let changes: Vec<Change<'_>> = writes
-        .ops()
-        .iter()
-        .filter_map(|op| Some((op.clustering().strip_prefix(part.prefix)?, op.value().is_some())))
-        .collect();
-    let (writes, journal) = match journal {
-        Some(mut journal) if journal.len.saturating_add(changes.len()) <= CHANGES_MAX => {
-            changes.into_iter().try_for_each(|change| journal.push(change))?;
-            (writes, journal)
-        }
-        _ => {
-            let bytes = Box::pin(checkpoint(rows, part, &changes, len)).await?;
-            let journal =
-                Journal { checkpoint: xxh3_64(&bytes), len: 0, changes: Bytes::default() };
-            (writes.put(counts, bytes), journal)
-        }
-    };
-    Ok(writes.put(Journal::key(counts), journal.to_bytes()?))
-}
-
-/// Builds the checkpoint that results from `changes`, which are not applied to the rows yet and leave `len` of them.
-async fn checkpoint(
+pub async fn with_counts(
     rows: &dyn Dba,
     part: Part<'_>,
-    changes: &[Change<'_>],
+    mut writes: Batch,
     len: u64,
-) -> Result<Vec<u8>> {
+) -> Result<Batch> {
+    add_counts(rows, part, &mut writes, 0, len).await?;
+    Ok(writes)
+}
+
+/// Like [`with_counts`], for the operations of `batch` from the index `first` on.
+pub(super) async fn add_counts(
+    rows: &dyn Dba,
+    part: Part<'_>,
+    batch: &mut Batch,
+    first: usize,
+    len: u64,
+) -> Result<()> {
+    let Some(counts) = part.counts else { return Ok(()) };
+    let clustering = Journal::key(counts);
+    let stored = get_row(rows, part.name, &clustering, part.options).await?;
+    let ops = batch.ops().get(first..).unwrap_or_default();
+    let changes = changes_in(ops, part.prefix).count();
+    let journal = stored.as_deref().map(Journal::decode).transpose()?;
+    let value = match journal {
+        None if len <= UNCOUNTED_MAX => return Ok(()),
+        Some(_) if len == 0 => {
+            batch.push(Op::Delete { clustering: counts.to_vec() });
+            batch.push(Op::Delete { clustering });
+            return Ok(());
+        }
+        Some(journal) if journal.len.saturating_add(changes) <= CHANGES_MAX => {
+            journal.encode_with(ops, part.prefix)?
+        }
+        _ => {
+            let value = Box::pin(checkpoint(rows, part, ops, len)).await?;
+            let journal = Journal { checkpoint: xxh3_64(&value), len: 0, changes: &[] };
+            batch.push(Op::Put { clustering: counts.to_vec(), value });
+            journal.encode_with(&[], part.prefix)?
+        }
+    };
+    batch.push(Op::Put { clustering, value });
+    Ok(())
+}
+
+/// Builds the checkpoint that results from `ops`, which are not applied to the rows yet and leave `len` of them.
+async fn checkpoint(rows: &dyn Dba, part: Part<'_>, ops: &[Op], len: u64) -> Result<Vec<u8>> {
     let mut stored = blocks(rows, part).await?;
     if stored.is_empty() {
-        let more: i64 = changes.iter().map(|(_, is_put)| step(*is_put)).sum();
+        let more: i64 = changes_in(ops, part.prefix).map(|(_, is_put)| step(is_put)).sum();
         stored.push(Block { count: len.saturating_add_signed(-more), ..Block::default() });
     }
     let most = KEYS_MAX.max(len / BLOCKS);
@@ -173,7 +205,7 @@ async fn checkpoint(
             _ => blocks.push(block),
         }
     }
-    changes.iter().for_each(|change| count(&mut blocks, *change));
+    changes_in(ops, part.prefix).for_each(|change| count(&mut blocks, change));
     blocks.to_bytes()
 }
 
@@ -219,6 +251,18 @@ fn step(is_put: bool) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_journal_format_is_pinned() {
+        let stored = b"\x01\x01\xAC\x02\x01\x04\x01\x00\x01a";
+        let ops = Batch::new().delete("team/bc").put("other", []);
+        let longer = Journal::decode(stored).unwrap().encode_with(ops.ops(), b"team/").unwrap();
+        assert_eq!(longer, b"\x01\x01\xAC\x02\x02\x09\x01\x00\x01a\x00\x00\x02bc");
+        let journal = Journal::decode(&longer).unwrap();
+        assert_eq!((journal.checkpoint, journal.len), (300, 2));
+        assert_eq!(Vec::from_iter(journal.changes()), [(&b"a"[..], true), (&b"bc"[..], false)]);
+        assert!(Journal::decode(&longer[..longer.len() - 1]).is_err());
+    }
 
     #[test]
     fn the_checkpoint_format_is_pinned() {
