@@ -14,7 +14,7 @@ const SCAN_ROWS_MAX: u64 = 4_096;
 ///
 /// Reads name only rows that exist, so they never step over tombstones.
 #[derive(Clone)]
-pub(crate) struct Array(pub(crate) Vec<u8>);
+pub(crate) struct Array(pub(crate) [u8; 10]);
 
 impl Array {
     pub(crate) fn key(&self, index: u64) -> Vec<u8> {

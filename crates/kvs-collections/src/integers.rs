@@ -17,8 +17,8 @@ impl Integers {
         match self {
             Self::Encoded => i64::from_bytes(bytes).ok(),
             Self::Decimal => {
-                let text = std::str::from_utf8(bytes).ok()?;
-                text.parse().ok().filter(|number: &i64| number.to_string() == text)
+                let is_canonical = matches!(bytes, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
+                std::str::from_utf8(bytes).ok().filter(|_| is_canonical)?.parse().ok()
             }
         }
     }

@@ -25,6 +25,14 @@ impl MemberId {
         }
     }
 
+    /// Like [`of`](Self::of), without a copy. Returns the member as well if it is long.
+    pub(crate) fn take(member: Vec<u8>) -> (Self, Option<Vec<u8>>) {
+        match member.len() <= HEAD_BYTES {
+            true => (Self(member), None),
+            false => (Self::of(&member), Some(member)),
+        }
+    }
+
     pub(crate) fn is_long(&self) -> bool {
         self.0.len() > HEAD_BYTES
     }

@@ -90,12 +90,12 @@ fn row_number(position: i64) -> u64 {
 
 /// Returns the rows of the elements.
 fn element_rows(header: &Header) -> Array {
-    Array(header.key(&[ELEMENTS]))
+    Array(header.short_key(ELEMENTS))
 }
 
 /// Returns the rows of the pages.
 fn page_rows(header: &Header) -> Array {
-    Array(header.key(&[PAGES]))
+    Array(header.short_key(PAGES))
 }
 
 /// One list during one command. A command does all its reads first, and then commits.

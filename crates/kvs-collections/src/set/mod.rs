@@ -77,7 +77,7 @@ impl<'a> Set<'a> {
     /// Reads the header. A set that doesn't exist is empty.
     async fn open(rows: &'a Rows) -> Result<Self> {
         let header = Header::load_or_new(rows).await?;
-        Ok(Self { rows, slots: Array(header.key(&[SLOTS])), header })
+        Ok(Self { rows, slots: Array(header.short_key(SLOTS)), header })
     }
 
     fn len(&self) -> u64 {

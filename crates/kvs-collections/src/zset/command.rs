@@ -200,7 +200,7 @@ impl ZSetCommand {
             Self::Len => Output::new(set.len()),
             Self::Scores { members } => Output::new(set.scores(&members).await?),
             Self::Rank { member, is_reversed } => {
-                Output::new(set.rank(&member.0, is_reversed).await?)
+                Output::new(set.rank(member.0, is_reversed).await?)
             }
             Self::Count { range } => {
                 let ranks = set.ranks(&range, false).await?;

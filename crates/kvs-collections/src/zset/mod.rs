@@ -95,9 +95,7 @@ impl<'a> ZSet<'a> {
     }
 
     fn row_key(&self, id: &MemberId) -> Vec<u8> {
-        let mut key = self.header.key(&[MEMBERS]);
-        id.write_row_key(&mut key);
-        key
+        self.header.key_of(&[&[MEMBERS], &id.cursor(), &id.0])
     }
 
     /// Reads a member's row, if the member exists.

@@ -62,8 +62,8 @@ impl ZSet<'_> {
         Ok(scores)
     }
 
-    pub(super) async fn rank(&self, member: &[u8], is_reversed: bool) -> Result<Option<u64>> {
-        let id = MemberId::of(member);
+    pub(super) async fn rank(&self, member: Vec<u8>, is_reversed: bool) -> Result<Option<u64>> {
+        let (id, _) = MemberId::take(member);
         let Some(row) = self.row(&id).await? else { return Ok(None) };
         let rank = self.ranking.rank(&id.entry_key(&row)).await?;
         Ok(Some(if is_reversed { self.len().saturating_sub(rank + 1) } else { rank }))
@@ -87,8 +87,14 @@ impl ZSet<'_> {
         let mut reply = Members::expecting(count(&ranks) as u64)?;
         while !ranks.is_empty() {
             let chunk = split_off(&mut ranks, CHUNK, is_reversed);
+            reply.items.reserve(count(&chunk));
             for entry in self.entries(chunk, is_reversed).await? {
-                reply.push(self.member(&entry).await?, |member| (member, entry.score))?;
+                let score = entry.score;
+                let member = match entry.into_short_member() {
+                    Ok(member) => member,
+                    Err(entry) => self.member(&entry).await?,
+                };
+                reply.push(member, |member| (member, score))?;
             }
         }
         Ok(reply.items)

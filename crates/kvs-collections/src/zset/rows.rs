@@ -46,14 +46,12 @@ pub(super) fn cursor_bytes(cursor: u64) -> [u8; CURSOR_BYTES] {
 }
 
 impl MemberId {
-    /// Appends the cursor and the id to `key`.
-    pub(super) fn write_row_key(&self, key: &mut Vec<u8>) {
-        key.reserve(CURSOR_BYTES + self.0.len());
-        key.extend_from_slice(&cursor_bytes(xxh3_64(&self.0)));
-        key.extend_from_slice(&self.0);
+    /// Returns the cursor that precedes the id in its row's key.
+    pub(super) fn cursor(&self) -> [u8; CURSOR_BYTES] {
+        cursor_bytes(xxh3_64(&self.0))
     }
 
-    /// Reads the cursor and the id that [`write_row_key`](Self::write_row_key) appended.
+    /// Reads the cursor and the id at the end of a row's key.
     pub(super) fn read_row_key(key: &[u8]) -> Result<(u64, Self)> {
         let split = key.split_first_chunk::<CURSOR_BYTES>();
         let (cursor, id) = split.ok_or_else(|| corrupt("a row key is truncated"))?;
@@ -110,6 +108,15 @@ impl Entry {
         let (label, digest) = Label::read(split_head(rest).1)?;
         let digest_start = key.len() - digest.len();
         Ok(Self { key, score, label, digest_start })
+    }
+
+    /// Returns the member without a copy if it is short, and otherwise the entry.
+    pub(super) fn into_short_member(mut self) -> Result<Vec<u8>, Self> {
+        if self.digest_start < self.key.len() {
+            return Err(self);
+        }
+        self.key.drain(..SCORE_BYTES);
+        Ok(self.key)
     }
 
     pub(super) fn id(&self) -> MemberId {

@@ -1,6 +1,6 @@
 //! The changes to a sorted set.
 
-use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::collections::BTreeSet;
 use std::mem;
 use std::ops::{Bound, Range};
 
@@ -82,26 +82,25 @@ pub struct RemovedRange {
 /// A member that a command sets.
 struct Update {
     id: MemberId,
+    /// The member, unless that is the id.
+    long_member: Option<Vec<u8>>,
     /// The stored score and the key of its entry.
     stored: Option<(f64, Vec<u8>)>,
     /// The score after the arguments so far.
     score: Option<f64>,
 }
 
-/// A member that gets a new score.
-struct Changed {
-    member: Vec<u8>,
-    id: MemberId,
-    score: f64,
-}
+impl Update {
+    fn member(&self) -> &[u8] {
+        self.long_member.as_deref().unwrap_or(self.id.0.as_slice())
+    }
 
-impl Changed {
     /// Returns whether both members are long, and only their labels can order them.
     fn is_tied_with(&self, other: &Self) -> bool {
         self.id.is_long()
             && other.id.is_long()
             && self.score == other.score
-            && split_head(&self.member).0 == split_head(&other.member).0
+            && split_head(self.member()).0 == split_head(other.member()).0
     }
 }
 
@@ -117,18 +116,19 @@ impl ZSet<'_> {
     /// Adds members through the empty `batch`.
     pub(super) async fn add(
         self,
-        members: Vec<ScoredMember>,
+        mut members: Vec<ScoredMember>,
         condition: AddCondition,
         batch: Batch,
     ) -> Result<Added> {
-        let (mut updates, mut added) = (BTreeMap::new(), Added::default());
+        // The sort is stable, so a repeated member gets its scores in the given order.
+        members.sort_by(|one, other| one.0.cmp(&other.0));
+        let mut updates = Vec::<Update>::with_capacity(members.len());
+        let mut added = Added::default();
         for (Bytes(member), score) in members {
-            let update = match updates.entry(member) {
-                btree_map::Entry::Occupied(repeated) => repeated.into_mut(),
-                btree_map::Entry::Vacant(first) => {
-                    let update = self.update(first.key()).await?;
-                    first.insert(update)
-                }
+            let repeated = updates.pop_if(|last| last.member() == member.as_slice());
+            let mut update = match repeated {
+                Some(update) => update,
+                None => self.update(member).await?,
             };
             if condition.allows(update.score, score) {
                 match update.score.replace(score) {
@@ -136,8 +136,9 @@ impl ZSet<'_> {
                     Some(old) => added.updated += u64::from(old != score),
                 }
             }
+            updates.push(update);
         }
-        self.put(updates.into_iter().collect(), batch).await?;
+        self.put(updates, batch).await?;
         Ok(added)
     }
 
@@ -148,7 +149,7 @@ impl ZSet<'_> {
         by: f64,
         condition: AddCondition,
     ) -> Result<Option<f64>, OperationError> {
-        let update = self.update(&member).await?;
+        let update = self.update(member).await?;
         let score = update.score.map_or(by, |old| old + by);
         if score.is_nan() && (condition.may_raise || condition.may_lower) {
             return Err(NotANumber.into());
@@ -156,7 +157,7 @@ impl ZSet<'_> {
         if !condition.allows(update.score, score) {
             return Ok(None);
         }
-        self.put(vec![(member, Update { score: Some(score), ..update })], Batch::new()).await?;
+        self.put(vec![Update { score: Some(score), ..update }], Batch::new()).await?;
         Ok(Some(score))
     }
 
@@ -164,7 +165,7 @@ impl ZSet<'_> {
     pub(super) async fn remove(self, members: Vec<Bytes>) -> Result<u64> {
         let mut writes = Writes::default();
         for Bytes(member) in BTreeSet::from_iter(members) {
-            if let Update { id, stored: Some((_, entry_key)), .. } = self.update(&member).await? {
+            if let Update { id, stored: Some((_, entry_key)), .. } = self.update(member).await? {
                 self.delete(&mut writes, &id, entry_key);
             }
         }
@@ -219,35 +220,33 @@ impl ZSet<'_> {
     }
 
     /// Reads a member, and returns the update that leaves it unchanged.
-    async fn update(&self, member: &[u8]) -> Result<Update> {
-        let id = MemberId::of(member);
+    async fn update(&self, member: Vec<u8>) -> Result<Update> {
+        let (id, long_member) = MemberId::take(member);
         let stored = self.row(&id).await?.map(|row| (row.score, id.entry_key(&row)));
-        Ok(Update { id, score: stored.as_ref().map(|(score, _)| *score), stored })
+        Ok(Update { id, long_member, score: stored.as_ref().map(|(score, _)| *score), stored })
     }
 
     /// Commits the updates that change a score. They must be ordered by member.
-    async fn put(self, updates: Vec<(Vec<u8>, Update)>, batch: Batch) -> Result<()> {
+    async fn put(self, mut updates: Vec<Update>, batch: Batch) -> Result<()> {
+        updates.retain(|it| it.score != it.stored.as_ref().map(|(score, _)| *score));
+        updates.sort_by_key(|it| it.score.map(ordered));
         let mut writes = Writes { member_rows: batch, entries: Vec::new() };
-        let mut changed = Vec::with_capacity(updates.len());
-        for (member, Update { id, stored, score }) in updates {
-            let Some(score) = score else { continue };
-            if stored.as_ref().is_none_or(|(stored, _)| *stored != score) {
-                writes.entries.extend(stored.map(|(_, entry_key)| (entry_key, false)));
-                changed.push(Changed { member, id, score });
-            }
+        for update in &mut updates {
+            writes.entries.extend(update.stored.take().map(|(_, entry_key)| (entry_key, false)));
         }
-        changed.sort_by_key(|it| ordered(it.score));
-        for ties in changed.chunk_by(Changed::is_tied_with) {
+        for ties in updates.chunk_by(Update::is_tied_with) {
+            let Some(first) = ties.first() else { continue };
+            let Some(score) = first.score else { continue };
             let mut labels = Vec::new().into_iter();
-            if let Some(first) = ties.first().filter(|first| first.id.is_long()) {
-                let members: Vec<&[u8]> = ties.iter().map(|it| it.member.as_slice()).collect();
-                labels = Box::pin(self.labels(first.score, &members)).await?.into_iter();
+            if first.id.is_long() {
+                let members: Vec<&[u8]> = ties.iter().map(Update::member).collect();
+                labels = Box::pin(self.labels(score, &members)).await?.into_iter();
             }
-            for Changed { member, id, score } in ties {
-                let (label, tail) = (labels.next().unwrap_or_default(), split_head(member).1);
-                let row = MemberRow { score: *score, label, tail: tail.to_vec() };
-                writes.entries.push((id.entry_key(&row), true));
-                let (clustering, value) = (self.row_key(id), row.encode());
+            for update in ties {
+                let (label, tail) = (labels.next().unwrap_or_default(), split_head(update.member()).1);
+                let row = MemberRow { score, label, tail: tail.to_vec() };
+                writes.entries.push((update.id.entry_key(&row), true));
+                let (clustering, value) = (self.row_key(&update.id), row.encode());
                 writes.member_rows.push(Op::Put { clustering, value });
             }
         }

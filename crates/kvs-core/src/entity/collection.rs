@@ -50,6 +50,9 @@ use super::{Rows, changelog, header};
 use crate::batch::Batch;
 use crate::error::Result;
 
+/// The spare capacity of a key. Many keys are prefixes that get a few more bytes.
+const SPARE_KEY_BYTES: usize = 8;
+
 /// The part of a collection's header that belongs to its type, such as the two ends of a list.
 pub trait CollectionState: Default + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The type name in the header.
@@ -140,9 +143,28 @@ impl<S: CollectionState> Collection<S> {
 
     /// Returns the clustering key of the live row with this suffix.
     pub fn key(&self, suffix: &[u8]) -> Vec<u8> {
+        self.key_of(&[suffix])
+    }
+
+    /// Like [`key`](Self::key), for a suffix in several parts.
+    #[doc(hidden)]
+    pub fn key_of(&self, parts: &[&[u8]]) -> Vec<u8> {
         let generation = self.generation.to_be_bytes();
         let (_, generation) = generation.split_at(8 - S::GENERATION_BYTES);
-        [&[S::TAG], generation, suffix].concat()
+        let suffix_bytes: usize = parts.iter().map(|part| part.len()).sum();
+        let mut key = Vec::with_capacity(1 + generation.len() + suffix_bytes + SPARE_KEY_BYTES);
+        key.push(S::TAG);
+        key.extend_from_slice(generation);
+        parts.iter().for_each(|part| key.extend_from_slice(part));
+        key
+    }
+
+    /// Like [`key`](Self::key), for a suffix of one byte and a generation of eight, without allocating.
+    #[doc(hidden)]
+    pub fn short_key(&self, suffix: u8) -> [u8; 10] {
+        const { assert!(S::GENERATION_BYTES == 8) };
+        let [a, b, c, d, e, f, g, h] = self.generation.to_be_bytes();
+        [S::TAG, a, b, c, d, e, f, g, h, suffix]
     }
 
     /// Writes `batch` and the header atomically, and keeps the expiry. An empty collection is deleted instead, unless it

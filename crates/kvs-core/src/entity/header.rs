@@ -27,6 +27,8 @@ use crate::scan::Scan;
 pub use crate::format::ending::ending;
 
 const TAG: u8 = 0x01;
+/// The initial capacity for a state, which is enough for most types.
+const STATE_BYTES: usize = 64;
 /// The clustering key of the header.
 pub const CLUSTERING: [u8; 0] = [];
 
@@ -151,7 +153,7 @@ pub fn unless_expired(header: Option<Vec<u8>>, now_ms: impl FnOnce() -> u64) -> 
 
 /// Encodes a header without a TTL.
 pub fn encode<S: Value>(kind: &'static str, state: &S) -> Result<Vec<u8>> {
-    let mut bytes = encode_type(kind, 16)?;
+    let mut bytes = encode_type(kind, STATE_BYTES)?;
     state.encode_into(&mut bytes)?;
     Ok(bytes)
 }

@@ -8,8 +8,8 @@ use crate::batch::{Batch, Op};
 /// Rows by clustering key, with `None` for a delete.
 pub(super) type Rows = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
-/// The largest batch that is searched linearly.
-const FEW: usize = 8;
+/// The largest batch that is searched linearly. A score on a board with five periods fits.
+const FEW: usize = 32;
 
 /// The writes of a command that has not been submitted.
 pub(super) enum WriteBuffer {

@@ -36,13 +36,17 @@ pub(super) struct Standings<'a> {
 
 impl<'a> Standings<'a> {
     pub(super) fn new(board: &'a Board<'_>, period: &Summary) -> Self {
-        let prefix = board.entries_key(period);
+        let prefix = |tag| {
+            let mut prefix = board.entries_key(period);
+            prefix.push(tag);
+            prefix
+        };
         Self {
             rows: board.rows,
             rules: board.rules(),
-            ranking: Ranking::new(board.rows, [&*prefix, &[RANKING]].concat(), period.len),
+            ranking: Ranking::new(board.rows, prefix(RANKING), period.len),
             period: board.describe(period),
-            members: [&*prefix, &[MEMBERS]].concat(),
+            members: prefix(MEMBERS),
             changed: BTreeMap::new(),
         }
     }
