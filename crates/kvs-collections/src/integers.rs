@@ -17,7 +17,8 @@ impl Integers {
         match self {
             Self::Encoded => i64::from_bytes(bytes).ok(),
             Self::Decimal => {
-                let is_canonical = matches!(bytes, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
+                let is_canonical =
+                    matches!(bytes, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
                 std::str::from_utf8(bytes).ok().filter(|_| is_canonical)?.parse().ok()
             }
         }

@@ -243,7 +243,8 @@ impl ZSet<'_> {
                 labels = Box::pin(self.labels(score, &members)).await?.into_iter();
             }
             for update in ties {
-                let (label, tail) = (labels.next().unwrap_or_default(), split_head(update.member()).1);
+                let (label, tail) =
+                    (labels.next().unwrap_or_default(), split_head(update.member()).1);
                 let row = MemberRow { score, label, tail: tail.to_vec() };
                 writes.entries.push((update.id.entry_key(&row), true));
                 let (clustering, value) = (self.row_key(&update.id), row.encode());

@@ -28,9 +28,8 @@ pub(crate) fn format(number: f64) -> String {
 
 /// Formats a number with 1 to 17 significant digits, as C's `%g` does.
 pub(crate) fn with_digits(number: f64, digits: i32) -> String {
-    // Most scores are integers.
-    if number.fract() == 0.0 && number != 0.0 && number.abs() < 10_f64.powi(digits) {
-        return itoa::Buffer::new().format(number as i64).to_owned();
+    if let Some(integer) = as_integer(number, digits) {
+        return itoa::Buffer::new().format(integer).to_owned();
     }
     let scientific = format!("{number:.*e}", digits as usize - 1);
     let parts = scientific.split_once('e');
@@ -46,6 +45,20 @@ pub(crate) fn with_digits(number: f64, digits: i32) -> String {
         // `inf` or `-inf`.
         None => scientific,
     }
+}
+
+/// Passes the [formatted](format()) number to `write`. Most scores are integers, which need no allocation.
+pub(crate) fn write_with(number: f64, write: impl FnOnce(&str)) {
+    match as_integer(number, DIGITS) {
+        Some(integer) => write(itoa::Buffer::new().format(integer)),
+        None => write(&format(number)),
+    }
+}
+
+/// Returns the number if it is written like an integer. Zero isn't, because it has a sign.
+fn as_integer(number: f64, digits: i32) -> Option<i64> {
+    let is_integer = number.fract() == 0.0 && number != 0.0 && number.abs() < 10_f64.powi(digits);
+    is_integer.then_some(number as i64)
 }
 
 fn without_trailing_zeros(number: &str) -> &str {

@@ -11,6 +11,8 @@
 //! | double | `,1.5` | `$3` `1.5`, a bulk string |
 //! | verbatim string | `=7` `txt:abc` | `$3` `abc`, a bulk string |
 
+use std::fmt::Display;
+use std::io::Write as _;
 use std::mem;
 
 use kvs::memory::Pool;
@@ -44,6 +46,9 @@ impl Protocol {
 const END: &[u8] = b"\r\n";
 /// The maximum length of a header: a type, a number and a line break.
 const HEAD_BYTES: usize = 23;
+/// The capacity that a reply starts with for each of its elements, and in total.
+const ELEMENT_BYTES: usize = 48;
+const INITIAL_BYTES_MAX: usize = 1_024;
 
 /// Returns the size of the largest reply that a connection can send.
 fn bytes_max() -> usize {
@@ -126,6 +131,15 @@ impl Reply {
         }
     }
 
+    /// Writes a value's text as a bulk string. A short one needs no allocation.
+    pub(crate) fn bulk_display(&mut self, value: impl Display) {
+        let mut text = std::io::Cursor::new([0_u8; 64]);
+        match write!(text, "{value}") {
+            Ok(()) => self.bulk(text.get_ref().get(..text.position() as usize).unwrap_or_default()),
+            Err(_too_long) => self.bulk(value.to_string()),
+        }
+    }
+
     /// Writes the header of a bulk string, which `length` bytes and a line break must follow.
     pub(crate) fn bulk_head(&mut self, length: usize) {
         self.head(b'$', length);
@@ -168,6 +182,7 @@ impl Reply {
 
     /// Writes an array header, which `length` elements must follow.
     pub(crate) fn array(&mut self, length: usize) {
+        self.expect_elements(length);
         self.head(b'*', length);
     }
 
@@ -191,6 +206,7 @@ impl Reply {
 
     /// Writes a map header, which `length` key-value pairs must follow.
     pub(crate) fn map(&mut self, length: usize) {
+        self.expect_elements(length.saturating_mul(2));
         match self.protocol {
             Protocol::Resp2 => self.head(b'*', length * 2),
             Protocol::Resp3 => self.head(b'%', length),
@@ -248,6 +264,13 @@ impl Reply {
         self.finish().into_bytes()
     }
 
+    /// Sizes an empty buffer for a reply with this many elements, so that it needn't grow in small steps.
+    fn expect_elements(&mut self, elements: usize) {
+        if self.len() == 0 {
+            self.buffer.reserve(elements.saturating_mul(ELEMENT_BYTES).min(INITIAL_BYTES_MAX));
+        }
+    }
+
     fn head(&mut self, kind: u8, number: impl itoa::Integer) {
         if let Some(out) = self.buffer.reserve(HEAD_BYTES) {
             write_head(out, kind, number);
@@ -276,9 +299,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_long_text_is_not_truncated() {
+        let (mut reply, text) = (Reply::default(), "7".repeat(65));
+        reply.bulk_display(&text);
+        assert_eq!(reply.take(), format!("$65\r\n{text}\r\n").into_bytes());
+    }
+
+    #[test]
     fn replies_are_encoded_for_each_protocol_version() {
         type Write = fn(&mut Reply);
-        let cases: [(Write, &str, &str); 12] = [
+        let cases: [(Write, &str, &str); 13] = [
+            (|r| r.bulk_display(-7), "$2\r\n-7\r\n", "$2\r\n-7\r\n"),
             (|r| r.simple("OK"), "+OK\r\n", "+OK\r\n"),
             (|r| r.error(ErrorReply::new("ERR a\r\nb")), "-ERR a  b\r\n", "-ERR a  b\r\n"),
             (|r| r.integer(-7), ":-7\r\n", ":-7\r\n"),

@@ -82,6 +82,11 @@ impl<'a> ser::Serializer for &'a mut Reply {
         false
     }
 
+    fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result {
+        self.bulk_display(value);
+        Ok(())
+    }
+
     fn serialize_none(self) -> Result {
         self.null();
         Ok(())

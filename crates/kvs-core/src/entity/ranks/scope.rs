@@ -60,7 +60,8 @@ impl Scope {
         };
         for key in unchecked {
             let row = [part.prefix, &key].concat();
-            let was_present = get_row(&**self.rows(), part.name, &row, part.options).await?.is_some();
+            let was_present =
+                get_row(&**self.rows(), part.name, &row, part.options).await?.is_some();
             let mut ranked = self.ranked_writes();
             let Some(tracked) = ranked.0.get_mut(part.prefix) else { break };
             let is_present = self.written().get(&row).map(|value| value.is_some());

@@ -78,7 +78,8 @@ impl<'a> Journal<'a> {
             .map_err(|error| DbaError::encode("journal of stored counts", error))?;
         row.extend_from_slice(self.changes);
         for (key, is_put) in changes_in(ops, prefix) {
-            let length = u16::try_from(key.len()).map_err(|error| DbaError::encode("key", error))?;
+            let length =
+                u16::try_from(key.len()).map_err(|error| DbaError::encode("key", error))?;
             row.push(is_put.into());
             row.extend_from_slice(&length.to_be_bytes());
             row.extend_from_slice(key);
@@ -97,7 +98,8 @@ impl<'a> Journal<'a> {
 
 /// Returns the keys under `prefix` that `ops` put or delete, without the prefix.
 pub(super) fn changes_in<'a>(ops: &'a [Op], prefix: &'a [u8]) -> impl Iterator<Item = Change<'a>> {
-    ops.iter().filter_map(move |op| Some((op.clustering().strip_prefix(prefix)?, op.value().is_some())))
+    ops.iter()
+        .filter_map(move |op| Some((op.clustering().strip_prefix(prefix)?, op.value().is_some())))
 }
 
 /// Returns the current blocks of `part`. Returns none if no counts are stored, or if a write came between the two

@@ -101,7 +101,7 @@ fn size(entry: &Entry) -> usize {
 }
 
 fn write_id(reply: &mut Reply, id: StreamId) {
-    reply.bulk(id.to_string());
+    reply.bulk_display(id);
 }
 
 fn write_entry(reply: &mut Reply, Entry { id, fields }: Entry) {

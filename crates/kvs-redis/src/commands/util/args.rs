@@ -24,8 +24,13 @@ pub(crate) fn args_and_values<const N: usize>(
     mut request: Request,
     name: &str,
 ) -> Result<([Vec<u8>; N], Request), ErrorReply> {
-    let values = request.split_off(request.len().min(N));
-    Ok((args(request, name)?, values))
+    if request.len() < N {
+        return Err(ErrorReply::arity(name));
+    }
+    let mut first = request.drain(..N);
+    let arguments = std::array::from_fn(|_| first.next().unwrap_or_default());
+    drop(first);
+    Ok((arguments, request))
 }
 
 /// Splits a request into its first `N` arguments and the options that follow.

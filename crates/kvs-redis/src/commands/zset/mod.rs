@@ -29,7 +29,7 @@ fn zset(call: &Call, key: impl Into<Vec<u8>>) -> ZSet<Vec<u8>> {
 
 fn write_score(reply: &mut Reply, score: Option<f64>) {
     match score {
-        Some(score) => reply.double_text(&float::format(score)),
+        Some(score) => float::write_with(score, |text| reply.double_text(text)),
         None => reply.null(),
     }
 }
@@ -110,17 +110,19 @@ async fn zincrby(call: &mut Call, request: Request) -> CommandResult {
 async fn add(call: &mut Call, request: Request, mut options: AddOptions) -> CommandResult {
     let ([_, key], mut arguments) = args_and_options(request, "zadd")?;
     while options.parse_next(&mut arguments) {}
-    let mut pairs = vec![(arguments.value()?, arguments.value()?)];
-    while !arguments.is_empty() {
-        pairs.push((arguments.value()?, arguments.value()?));
+    // An invalid score is the last error to be reported. `parse` never returns NaN.
+    let mut members = Members::new();
+    while members.is_empty() || !arguments.is_empty() {
+        let score = float::parse(&arguments.value()?).unwrap_or(f64::NAN);
+        members.push((arguments.value()?, score));
     }
     let condition = options.condition()?;
-    if options.incr && pairs.len() > 1 {
+    if options.incr && members.len() > 1 {
         return Err(ErrorReply::new("ERR INCR option supports a single increment-element pair"));
     }
-    let members = pairs.into_iter().map(|(score, member)| Some((member, float::parse(&score)?)));
-    let members: Option<Members> = members.collect();
-    let mut members = members.ok_or_else(|| ErrorReply::new("ERR value is not a valid float"))?;
+    if members.iter().any(|(_, score)| score.is_nan()) {
+        return Err(ErrorReply::new("ERR value is not a valid float"));
+    }
 
     let set = zset(call, key);
     if let Some((member, by)) = members.pop_if(|_| options.incr) {
