@@ -61,8 +61,8 @@ impl<T: Copy> WatchCell<T> {
 
     async fn wait(&self, is_done: impl Fn(&State<T>) -> bool) {
         loop {
-            let mut changed = std::pin::pin!(self.changed.notified());
-            changed.as_mut().enable();
+            // It sees every `notify_waiters` from its creation on, without being registered.
+            let changed = self.changed.notified();
             if is_done(&self.state.lock()) {
                 return;
             }

@@ -42,6 +42,8 @@ pub(crate) use usage::{LogUsage, NodeUsage};
 pub(crate) struct BucketLog {
     pub(crate) id: Bucket,
     state: Mutex<State>,
+    /// A lock-free copy of whether the role is [`Role::Dead`].
+    is_dead: AtomicBool,
     pub(crate) progress: WatchCell<Progress>,
     /// Whether this node is the serving owner and a majority on its own. Commands read it without the lock, which a
     /// disk write may hold.
@@ -199,6 +201,7 @@ impl BucketLog {
         Self {
             id,
             state: Mutex::new(state),
+            is_dead: AtomicBool::new(false),
             progress: WatchCell::new(progress),
             is_majority: AtomicBool::new(false),
             is_idle: AtomicBool::new(false),
@@ -218,7 +221,7 @@ impl BucketLog {
     }
 
     pub(crate) fn is_dead(&self) -> bool {
-        self.now().role == Role::Dead
+        self.is_dead.load(Ordering::SeqCst)
     }
 
     /// Returns whether this node owns the bucket and is its only voter.
@@ -245,7 +248,10 @@ impl BucketLog {
     }
 
     pub(crate) fn set_role(&self, role: Role) {
-        self.progress.update(|progress| progress.role = role);
+        self.progress.update(|progress| {
+            progress.role = role;
+            self.is_dead.store(role == Role::Dead, Ordering::SeqCst);
+        });
         self.counts.clear();
     }
 }

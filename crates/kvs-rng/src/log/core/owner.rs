@@ -196,15 +196,13 @@ impl<P: Payload> Core<P> {
             return;
         }
         let commit = self.log.commit;
-        let mut rounds: Vec<u64> = owner.peers.values().map(|peer| peer.round).collect();
-        rounds.push(owner.round);
+        let rounds = owner.peers.values().map(|peer| peer.round).chain([owner.round]);
         let confirmed = |round: u64| {
             self.is_majority(|node| {
                 node == self.me || owner.peers.get(&node).is_some_and(|peer| peer.round >= round)
             })
         };
-        rounds.retain(|round| confirmed(*round));
-        let Some(round) = rounds.into_iter().max() else { return };
+        let Some(round) = rounds.filter(|round| confirmed(*round)).max() else { return };
         let Role::Owner(owner) = &mut self.role else { return };
         owner.reads.retain(|read| {
             let is_done = read.round <= round && read.upto <= commit;
@@ -335,10 +333,14 @@ impl<P: Payload> Core<P> {
         let epoch = owner.epoch;
         let least = if self.rules.own_entry_first { owner.first } else { 0 };
         let least = least.max(self.log.commit.saturating_add(1));
+        let tail = self.log.tail().seq;
+        if tail < least {
+            return;
+        }
         let best = self
             .voters
             .iter()
-            .map(|node| self.reached(owner, node).min(self.log.tail().seq))
+            .map(|node| self.reached(owner, node).min(tail))
             .filter(|seq| *seq >= least)
             .filter(|seq| self.is_majority(|node| self.reached(owner, node) >= *seq))
             .max();
@@ -406,15 +408,12 @@ impl<P: Payload> Core<P> {
         actions: &mut Vec<Action<P>>,
         wants: impl Fn(&Self, &Owner, &Peer) -> bool,
     ) {
-        let Role::Owner(owner) = &self.role else { return };
-        let wanting: Vec<NodeId> = owner
-            .peers
-            .iter()
-            .filter(|(_, peer)| !peer.is_busy && wants(self, owner, peer))
-            .map(|(node, _)| *node)
-            .collect();
-        for node in wanting {
-            self.send(node, actions);
+        for index in 0.. {
+            let Role::Owner(owner) = &self.role else { return };
+            let Some((&node, peer)) = owner.peers.iter().nth(index) else { return };
+            if !peer.is_busy && wants(self, owner, peer) {
+                self.send(node, actions);
+            }
         }
     }
 

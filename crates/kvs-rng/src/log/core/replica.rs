@@ -106,7 +106,8 @@ impl<P: Payload> Core<P> {
         let is_new =
             |entry: &Entry<P>| self.log.position(entry.position.seq) != Some(entry.position);
         let index = entries.iter().position(is_new).unwrap_or(entries.len());
-        changes.append = entries.split_off(index);
+        entries.drain(..index);
+        changes.append = entries;
         if let Some(first) = changes.append.first() {
             let seq = first.position.seq;
             if seq <= self.log.commit {

@@ -30,13 +30,16 @@ impl<P: Payload> Core<P> {
 
     /// Trims once enough entries are obsolete to justify a write, or if too many are retained for a lagging replica.
     pub(super) fn trim_spare(&mut self, actions: &mut Vec<Action<P>>) {
-        if !matches!(self.role, Role::Owner(_)) {
+        let is_large = self.bytes >= self.limits.trim_bytes;
+        let is_enough = |upto: u64| {
+            is_large || upto.saturating_sub(self.log.floor.seq) >= self.limits.trim_entries
+        };
+        if !matches!(self.role, Role::Owner(_)) || !is_enough(self.log.commit) {
             return;
         }
         let keep = if self.bytes > self.limits.held_bytes { Keep::Nobody } else { Keep::All };
         let upto = self.trimmable(keep);
-        let count = upto.saturating_sub(self.log.floor.seq);
-        if count >= self.limits.trim_entries || self.bytes >= self.limits.trim_bytes {
+        if is_enough(upto) {
             self.trim(upto, actions);
         }
     }

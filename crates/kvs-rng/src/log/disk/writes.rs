@@ -62,11 +62,10 @@ impl Eq for Writes {}
 pub(crate) type Written = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// Version 1.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize)]
 struct Fields<'a> {
-    #[serde(with = "bytes", borrow)]
+    #[serde(with = "bytes")]
     entity: &'a [u8],
-    #[serde(borrow)]
     rows: Vec<Row<'a>>,
 }
 
@@ -294,14 +293,17 @@ fn validate(bytes: &[u8]) -> Result<()> {
 }
 
 fn validate_part(body: &[u8]) -> Result<()> {
-    let (writes, rest): (Fields<'_>, _) = take(body)?;
-    if !rest.is_empty() {
-        return Err(DbaError::decode(WHAT, format!("{} bytes are left over", rest.len())));
-    }
-    limits::check_partition(writes.entity)?;
-    for Row(clustering, value) in &writes.rows {
+    let (entity, rows) = Part(body).split()?;
+    limits::check_partition(entity)?;
+    let (count, mut rest): (usize, _) = take(rows)?;
+    for _ in 0..count {
+        let (Row(clustering, value), left) = take(rest)?;
         limits::check_clustering(clustering)?;
         limits::check_value(value.as_ref().map_or(&[], |value| value.0))?;
+        rest = left;
+    }
+    if !rest.is_empty() {
+        return Err(DbaError::decode(WHAT, format!("{} bytes are left over", rest.len())));
     }
     Ok(())
 }

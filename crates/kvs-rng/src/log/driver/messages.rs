@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use super::Driver;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::log::bucket::{BucketLog, Role};
+use crate::log::bucket::{BucketLog, Progress, Role};
 use crate::log::core::{Event, Message};
 use crate::log::disk::writes::Writes;
 use crate::log::disk::{format, rows};
@@ -73,9 +73,12 @@ impl Driver {
         self.peers.latency.note_work(from, items.len(), body.len());
         let serving = Serving::begin(self, from);
         for (bucket, number) in self.receive(from, items).await {
-            let done = bucket.progress.until(|it| it.persisted >= number || it.role == Role::Dead);
-            // Late replies are sent in a later request.
-            if timeout(CALL_TIMEOUT, done).await.is_err() {
+            // One write usually covers all buckets, so only the first needs a timer.
+            let is_done = |it: Progress| it.persisted >= number || it.role == Role::Dead;
+            if !is_done(bucket.now())
+                && timeout(CALL_TIMEOUT, bucket.progress.until(is_done)).await.is_err()
+            {
+                // Late replies are sent in a later request.
                 break;
             }
             if bucket.is_dead() {
@@ -104,10 +107,10 @@ impl Driver {
                 }
             }
         }
-        let mut written = Vec::new();
+        let (mut written, now) = (Vec::new(), Instant::now());
         self.batch(|| {
             for (bucket, item) in opened {
-                written.extend(self.receive_one(from, bucket, item));
+                written.extend(self.receive_one(from, bucket, item, now));
             }
         });
         written
@@ -118,28 +121,31 @@ impl Driver {
         from: NodeId,
         bucket: Arc<BucketLog>,
         item: Item,
+        now: Instant,
     ) -> Option<(Arc<BucketLog>, u64)> {
         let Item { message, rows: page, .. } = item;
-        let layout = self.layouts.current()?;
         let page = page.into_iter().map(|(key, value)| StoredRow { key: key.0, value: value.0 });
         let page: Vec<_> = page.collect();
-        let belongs_to = |row: &StoredRow| rows::belongs_to(bucket.id, &row.key, layout.hashing());
-        if !page.iter().all(belongs_to) {
+        if !page.is_empty() && !self.belongs_to(bucket.id, &page) {
             tracing::warn!(node = %self.id, bucket = %bucket.id, %from,
                 "dropped a snapshot page with rows of another bucket");
             return None;
         }
         let mut state = bucket.lock();
-        if message.layout().is_some() && self.is_absent(from) {
-            return None;
-        }
-        // Read the layout again: once this node has reported the log as empty to a rebalance, it must accept nothing
-        // from older layouts.
-        let since = self.layouts.current().and_then(|layout| layout.moved(bucket.id));
         let promised = state.core.log().promised;
-        if let Some(refused) = since.and_then(|since| message.refused_since(since, promised)) {
-            self.send(&bucket, from, refused, Vec::new());
-            return None;
+        if message.layout().is_some() {
+            // Read the layout under the lock: once this node has reported the log as empty to a rebalance, it must
+            // accept nothing from older layouts.
+            let layout = self.layouts.current()?;
+            // A node that was down when a backup started may not know of it, and must not own buckets.
+            if layout.saver().is_some_and(|saver| saver.absent.contains(&from)) {
+                return None;
+            }
+            let since = layout.moved(bucket.id);
+            if let Some(refused) = since.and_then(|since| message.refused_since(since, promised)) {
+                self.send(&bucket, from, refused, Vec::new());
+                return None;
+            }
         }
         if state.postpones_snapshot(&message) {
             self.purge();
@@ -150,7 +156,7 @@ impl Driver {
             Message::Append { epoch, commit, floor, .. } if epoch >= promised => {
                 announced = Some((epoch, commit));
                 state.retained.release(floor);
-                state.appended = Some(Instant::now());
+                state.appended = Some(now);
             }
             Message::Appended { .. } => state.retained.note_reply(from, true),
             Message::Mismatch { .. } => state.retained.note_reply(from, false),
@@ -166,6 +172,13 @@ impl Driver {
         let issued = state.issued;
         drop(state);
         (bucket.now().persisted < issued).then_some((bucket, issued))
+    }
+
+    /// Returns whether all rows of a snapshot page belong to `bucket`.
+    fn belongs_to(&self, bucket: Bucket, page: &[StoredRow]) -> bool {
+        self.layouts.current().is_some_and(|layout| {
+            page.iter().all(|row| rows::belongs_to(bucket, &row.key, layout.hashing()))
+        })
     }
 
     /// Records that another node can't write its logs.

@@ -21,6 +21,8 @@ const WHAT: &str = "lease duration";
 pub(crate) struct Leases {
     clock: Arc<dyn Clock>,
     lease: Duration,
+    /// Whether this node grants leases, or did so before it restarted.
+    is_used: bool,
     /// The time until which forgotten leases may be outstanding.
     bound: Mutex<Duration>,
     /// Persists a shorter duration once the earlier, longer leases have expired.
@@ -50,13 +52,13 @@ impl Leases {
             })
         });
         let bound = if before.is_zero() { before } else { clock.since_boot() + before };
-        Ok(Self { clock, lease, bound: Mutex::new(bound), _shortening: shortening })
+        let is_used = !lease.is_zero() || !before.is_zero();
+        Ok(Self { clock, lease, is_used, bound: Mutex::new(bound), _shortening: shortening })
     }
 
     /// Returns the time since boot, or `None` if leases are not in use.
     pub(crate) fn now(&self) -> Option<Duration> {
-        let is_used = !self.lease.is_zero() || !self.bound().is_zero();
-        is_used.then(|| self.clock.since_boot())
+        self.is_used.then(|| self.clock.since_boot())
     }
 
     /// Returns the time until which a newly opened core must assume an outstanding lease.

@@ -5,7 +5,6 @@ use std::time::Duration;
 use kvs_core::Result;
 use tokio::time::sleep;
 
-use crate::identity::NodeId;
 use crate::log::Logs;
 use crate::log::driver::Driver;
 
@@ -21,13 +20,6 @@ impl Driver {
     /// Like [`check_writes`](Self::check_writes), for a write that may belong to a restore.
     pub(crate) fn check_writer(&self, restore: Option<u64>) -> Result<()> {
         self.layouts.current().map_or(Ok(()), |layout| layout.check_writer(restore))
-    }
-
-    /// Returns whether a node must not own buckets, because it was down when the backup started and may not know of it.
-    pub(crate) fn is_absent(&self, node: NodeId) -> bool {
-        let layout = self.layouts.current();
-        let saver = layout.as_ref().and_then(|layout| layout.saver());
-        saver.is_some_and(|saver| saver.absent.contains(&node))
     }
 }
 
