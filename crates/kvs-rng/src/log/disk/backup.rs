@@ -108,7 +108,7 @@ impl<'a> StoredBucket<'a> {
         if self.head.floor == upto {
             return Ok(true);
         }
-        let entry = self.snapshot.get(format::entry_key(self.bucket, upto.seq)).await?;
+        let entry = self.snapshot.get(format::entry_key(self.bucket, upto.seq).to_vec()).await?;
         Ok(entry.map(|entry| position(&entry)).transpose()? == Some(upto))
     }
 
@@ -117,7 +117,7 @@ impl<'a> StoredBucket<'a> {
         let (mut unapplied, mut applied) = (Unapplied::default(), self.head.commit);
         while applied < upto {
             let (start, _) = format::entries_after(self.bucket, applied);
-            let range = (start, Bound::Included(format::entry_key(self.bucket, upto)));
+            let range = (start, Bound::Included(format::entry_key(self.bucket, upto).to_vec()));
             let found = self.snapshot.scan(range, Order::Ascending, PAGE_ROWS, PAGE_BYTES).await?;
             if found.is_empty() {
                 return Err(error::unavailable("entries are missing from its snapshot"));

@@ -111,8 +111,8 @@ impl Changes {
         Ok(rows)
     }
 
-    /// Adds everything except the head to `writes`.
-    pub(crate) fn add_to(&self, writes: &mut WriteSet) -> Result<()> {
+    /// Adds everything except the head to `writes`. Entries are encoded in `buffer`.
+    pub(crate) fn add_to(&self, writes: &mut WriteSet, buffer: &mut Vec<u8>) -> Result<()> {
         let bucket = self.bucket.id;
         let remove = |writes: &mut WriteSet, range: Option<(u64, u64)>| {
             let Some((after, upto)) = range else { return };
@@ -130,8 +130,8 @@ impl Changes {
         }
         remove(writes, self.cut);
         for entry in &self.append {
-            let key = format::entry_key(bucket, entry.position.seq);
-            writes.stored(&key, Some(&format::encode("entry of a log", entry)?));
+            *buffer = format::encode_in(std::mem::take(buffer), "entry of a log", entry)?;
+            writes.stored(&format::entry_key(bucket, entry.position.seq), Some(buffer.as_slice()));
         }
         let generation = self.head.generation;
         if let [apply] = &self.apply[..] {

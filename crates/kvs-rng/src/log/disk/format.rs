@@ -67,15 +67,17 @@ impl Head {
 }
 
 /// Returns the key of an entry.
-pub(crate) fn entry_key(bucket: Bucket, seq: u64) -> Vec<u8> {
-    let bucket = bucket.0.to_be_bytes();
-    [&[KIND, ENTRY], bucket.as_slice(), &seq.to_be_bytes()].concat()
+pub(crate) fn entry_key(bucket: Bucket, seq: u64) -> [u8; 14] {
+    let [a, b, c, d] = bucket.0.to_be_bytes();
+    let mut key = [KIND, ENTRY, a, b, c, d, 0, 0, 0, 0, 0, 0, 0, 0];
+    key[6..].copy_from_slice(&seq.to_be_bytes());
+    key
 }
 
 /// Returns the key range of a bucket's entries after `seq`.
 pub(crate) fn entries_after(bucket: Bucket, seq: u64) -> Range {
-    let start = Bound::Excluded(entry_key(bucket, seq));
-    (start, Bound::Included(entry_key(bucket, u64::MAX)))
+    let start = Bound::Excluded(entry_key(bucket, seq).to_vec());
+    (start, Bound::Included(entry_key(bucket, u64::MAX).to_vec()))
 }
 
 /// Returns the key of a bucket's head.
@@ -122,7 +124,7 @@ pub(crate) async fn entries(
     if after >= upto {
         return Ok(Vec::new());
     }
-    let range = (entries_after(bucket, after).0, Bound::Included(entry_key(bucket, upto)));
+    let range = (entries_after(bucket, after).0, Bound::Included(entry_key(bucket, upto).to_vec()));
     let found = raw.scan_once(range, Order::Ascending, ENTRIES_MAX, bytes).await?;
     found.iter().map(|row| decode("entry of a log", &row.value)).collect()
 }
@@ -160,6 +162,16 @@ pub(crate) fn encode<T: Serialize>(what: &'static str, value: &T) -> Result<Vec<
     encode_as(VERSION, what, value)
 }
 
+/// Like [`encode`], but reuses the memory of `buffer`.
+pub(crate) fn encode_in<T: Serialize>(
+    mut buffer: Vec<u8>,
+    what: &'static str,
+    value: &T,
+) -> Result<Vec<u8>> {
+    buffer.clear();
+    append(buffer, VERSION, what, value)
+}
+
 /// Decodes the output of [`encode`], and rejects trailing bytes.
 pub(crate) fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T> {
     decode_as(VERSION, what, bytes)
@@ -171,7 +183,15 @@ pub(crate) fn encode_as<T: Serialize>(
     what: &'static str,
     value: &T,
 ) -> Result<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(USUAL_BYTES);
+    append(Vec::with_capacity(USUAL_BYTES), version, what, value)
+}
+
+fn append<T: Serialize>(
+    mut bytes: Vec<u8>,
+    version: u8,
+    what: &'static str,
+    value: &T,
+) -> Result<Vec<u8>> {
     bytes.push(version);
     let bytes = postcard::to_extend(value, bytes);
     bytes.map_err(|error| DbaError::encode(what, error))

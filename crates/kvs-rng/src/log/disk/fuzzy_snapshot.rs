@@ -194,10 +194,10 @@ impl FuzzySnapshots {
     /// Buffers the rows that `changes` is about to write.
     pub(crate) fn note(&self, changes: &Changes) -> Result<()> {
         let bucket = changes.bucket.id;
-        let mut running = self.running.lock();
-        if running.is_empty() || changes.apply.is_empty() {
+        if changes.apply.is_empty() {
             return Ok(());
         }
+        let mut running = self.running.lock();
         running.retain(|_, it| it.used.elapsed() < IDLE_MAX);
         if !running.keys().any(|(of, _)| *of == bucket) {
             return Ok(());

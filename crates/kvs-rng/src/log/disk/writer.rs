@@ -112,6 +112,19 @@ pub(crate) struct WrittenBucket {
     pub(crate) is_shared: bool,
 }
 
+impl WrittenBucket {
+    /// Combines the changes of one bucket, each with whether it is atomic with those of other buckets.
+    fn of(changes: &[(&mut Changes, bool)]) -> Option<Self> {
+        Some(Self {
+            bucket: changes.first()?.0.bucket.clone(),
+            number: changes.iter().map(|(it, _)| it.number).max()?,
+            head: changes.iter().rfind(|(it, _)| it.is_head_new).map(|(it, _)| it.head),
+            is_head_stored: changes.iter().any(|(it, _)| it.is_head_stored || it.is_flush()),
+            is_shared: changes.iter().any(|(_, is_shared)| *is_shared),
+        })
+    }
+}
+
 impl Writer {
     pub(crate) fn new(store: &Store) -> Self {
         // Entries and snapshot pages have passed the checks in `participation/disk_space.rs`.
@@ -167,8 +180,9 @@ impl Writer {
     /// Performs the next write. Returns `None` if the queue is empty, which ends the caller's duty to drain it.
     pub(crate) async fn next(&self) -> Option<WriteDone> {
         loop {
-            let (mut changes, mut abandoned) = (Vec::new(), BTreeMap::new());
-            for work in self.take()? {
+            let taken = self.take()?;
+            let (mut changes, mut abandoned) = (Vec::with_capacity(taken.len()), BTreeMap::new());
+            for work in taken {
                 match work {
                     // An earlier change of this bucket was not written.
                     Work::Changes(group)
@@ -203,7 +217,7 @@ impl Writer {
         if queue.is_closed {
             return None;
         }
-        let mut taken = Vec::new();
+        let mut taken = Vec::with_capacity(queue.work.len());
         let mut bytes = 0;
         while bytes < WRITE_BYTES {
             let is_exclusive = queue.work.front().is_some_and(Work::is_exclusive);
@@ -211,14 +225,13 @@ impl Writer {
                 break;
             }
             let Some(work) = queue.work.pop_front() else { break };
-            let size = work.size();
-            self.waiting.fetch_sub(size, Ordering::Relaxed);
-            bytes += size;
+            bytes += work.size();
             taken.push(work);
             if is_exclusive {
                 break;
             }
         }
+        self.waiting.fetch_sub(bytes, Ordering::Relaxed);
         if taken.is_empty() {
             queue.is_writing = false;
             return None;
@@ -226,27 +239,23 @@ impl Writer {
         Some(taken)
     }
 
-    async fn write(&self, changes: Vec<Vec<Changes>>, abandoned: Vec<Arc<BucketLog>>) -> WriteDone {
-        let mut buckets = BTreeMap::new();
-        let is_shared = |group: &[Changes]| group.len() > 1;
-        for (it, is_shared) in
-            changes.iter().flat_map(|group| group.iter().map(|it| (it, is_shared(group))))
-        {
-            let written = buckets.entry(it.bucket.id).or_insert_with(|| WrittenBucket {
-                bucket: it.bucket.clone(),
-                number: 0,
-                head: None,
-                is_head_stored: false,
-                is_shared: false,
-            });
-            written.is_shared |= is_shared;
-            written.number = it.number.max(written.number);
-            written.head = it.is_head_new.then_some(it.head).or(written.head);
-            written.is_head_stored |= it.is_head_stored || it.is_flush();
+    async fn write(
+        &self,
+        mut groups: Vec<Vec<Changes>>,
+        abandoned: Vec<Arc<BucketLog>>,
+    ) -> WriteDone {
+        let mut sorted: Vec<(&mut Changes, bool)> = Vec::with_capacity(groups.len());
+        for group in &mut groups {
+            let is_shared = group.len() > 1;
+            sorted.extend(group.iter_mut().map(|it| (it, is_shared)));
         }
-        let buckets: Vec<_> = buckets.into_values().collect();
-        let mut changes: Vec<_> = changes.into_iter().flatten().collect();
-        changes.dedup_by(|next, earlier| earlier.absorb(next));
+        // The sort is stable, so each bucket's changes keep their order.
+        sorted.sort_by_key(|(it, _)| it.bucket.id);
+        let mut buckets = Vec::with_capacity(sorted.len());
+        let by_bucket = sorted.chunk_by(|(one, _), (next, _)| one.bucket.id == next.bucket.id);
+        buckets.extend(by_bucket.filter_map(WrittenBucket::of));
+        sorted.dedup_by(|(next, _), (earlier, _)| earlier.absorb(next));
+        let changes: Vec<&Changes> = sorted.into_iter().map(|(it, _)| &*it).collect();
         let result = match changes.is_empty() {
             true => Ok(()),
             false => self.write_all(&changes, &buckets).await,
@@ -254,11 +263,12 @@ impl Writer {
         WriteDone { result, buckets, abandoned }
     }
 
-    async fn write_all(&self, changes: &[Changes], buckets: &[WrittenBucket]) -> Result<()> {
-        let bytes = changes.iter().map(Changes::size).sum();
+    async fn write_all(&self, changes: &[&Changes], buckets: &[WrittenBucket]) -> Result<()> {
+        let bytes = changes.iter().map(|it| it.size()).sum();
         let mut writes = WriteSet::with_capacity(changes.len() * 4, bytes);
-        let mut sync = false;
-        let _paused = match changes.iter().any(Changes::changes_generations) {
+        let (mut sync, mut buffer) = (false, Vec::new());
+        let changes_generations = changes.iter().any(|it| it.changes_generations());
+        let _paused = match changes_generations {
             true => Some(self.purger.pause().await),
             false => None,
         };
@@ -278,13 +288,13 @@ impl Writer {
             }
             self.snapshots.keep(it).await?;
             self.fuzzy.note(it)?;
-            it.add_to(&mut writes)?;
+            it.add_to(&mut writes, &mut buffer)?;
             sync |= it.sync;
         }
         for WrittenBucket { bucket, head, is_head_stored, .. } in buckets {
             if let Some(head) = head.filter(|_| *is_head_stored) {
-                let head = format::encode("head of a log", &head)?;
-                writes.stored(&format::head_key(bucket.id), Some(&head));
+                buffer = format::encode_in(buffer, "head of a log", &head)?;
+                writes.stored(&format::head_key(bucket.id), Some(&buffer));
             }
         }
         let rows = if sync { &self.synced } else { &self.rows };
@@ -347,7 +357,7 @@ mod tests {
         assert!(!merged.absorb(&mut Changes { trim: Some((0, 1)), ..apply(&first, "trim") }));
         assert!(merged.absorb(&mut Changes { sync: true, ..apply(&first, "new") }) && merged.sync);
         let mut writes = WriteSet::default();
-        merged.add_to(&mut writes).unwrap();
+        merged.add_to(&mut writes, &mut Vec::new()).unwrap();
         let values: Vec<_> = writes.iter().filter_map(|(_, value)| value).collect();
         assert!(matches!(values[..], [value] if value.ends_with(b"new")), "{values:?}");
     }

@@ -70,7 +70,7 @@ impl Driver {
                     if !self.space.is_full() {
                         self.participation.failing.written();
                     }
-                    self.batch(|| self.all_persisted(buckets));
+                    self.batch(|| self.all_persisted(&buckets));
                 }
                 Err(error) => {
                     self.participation.failing.not_written(error);
@@ -84,14 +84,14 @@ impl Driver {
         }
     }
 
-    fn all_persisted(self: &Arc<Self>, buckets: Vec<WrittenBucket>) {
-        let (shared, own): (Vec<_>, Vec<_>) = buckets.into_iter().partition(|it| it.is_shared);
-        for written in own {
-            self.persisted(&written, &mut written.bucket.lock());
+    fn all_persisted(self: &Arc<Self>, buckets: &[WrittenBucket]) {
+        for written in buckets.iter().filter(|it| !it.is_shared) {
+            self.persisted(written, &mut written.bucket.lock());
         }
         // Lock all buckets of a transaction, so that it becomes visible atomically. Buckets are always locked in id
         // order.
-        let mut states: Vec<_> = shared.iter().map(|it| (it, it.bucket.lock())).collect();
+        let shared = buckets.iter().filter(|it| it.is_shared);
+        let mut states: Vec<_> = shared.map(|it| (it, it.bucket.lock())).collect();
         for (written, state) in &mut states {
             self.persisted(written, state);
         }
