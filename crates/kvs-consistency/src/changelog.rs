@@ -17,13 +17,15 @@
 //! Subscribing waits for the commands in flight, which may not have seen the subscription, and then marks all existing
 //! keys as dirty. Unsubscribing also waits for them, and then deletes all entries without a subscriber. That includes
 //! those of an index that never unsubscribed, for example because an archive was restored.
+//!
+//! Most logs have no subscriber. The owner remembers that in a [`SubscriberCache`], so that a write reads no row.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
 use kvs_core::codec::Bytes;
-use kvs_core::entity::changelog::{self, FOLLOWERS};
+use kvs_core::entity::changelog::{self, FOLLOWERS, SubscriberCache};
 use kvs_core::entity::{self, Begun, Place};
 use kvs_core::env::Env;
 use kvs_core::limits::at_most;
@@ -145,10 +147,57 @@ pub(crate) async fn writes_for(
     names: &BTreeSet<Arc<[u8]>>,
     env: &Env,
 ) -> Result<Vec<(Arc<[u8]>, Batch)>> {
+    if names.iter().any(|name| may_have_followers(store, name)) {
+        return Box::pin(entries_for(store, names, env)).await;
+    }
+    Ok(Vec::new())
+}
+
+/// Returns `false` if a change of `name` needs no [`writes_for`]. The caller must hold its lock.
+pub(crate) fn may_have_followers(store: &dyn EntityStore, name: &[u8]) -> bool {
+    changelog::is_name(name)
+        || !store.change_logs().subscriber_cache(name).is_some_and(SubscriberCache::is_empty)
+}
+
+/// Invalidates the cache for `log`.
+fn forget_followers(store: &dyn EntityStore, log: &[u8]) {
+    if let Some(cache) = store.change_logs().subscriber_cache(log) {
+        cache.invalidate();
+    }
+}
+
+/// Like [`followers`], and caches that there are none.
+async fn followers_cached(store: &dyn EntityStore, log: &Arc<[u8]>) -> Result<Vec<Follower>> {
+    let (logs, rows) = (store.change_logs(), store.rows());
+    let cache = logs.subscriber_cache(log);
+    if cache.is_some_and(SubscriberCache::is_empty) {
+        return Ok(Vec::new());
+    }
+    let found = followers(&*rows, log).await?;
+    // Read again under the log's lock, so that no index subscribes in between.
+    if let Some(cache) = cache.filter(|_| found.is_empty())
+        && let Some(_lock) = store.try_begin(log, &CallOptions::default())
+        && followers(&*rows, log).await?.is_empty()
+    {
+        cache.set_empty();
+    }
+    Ok(found)
+}
+
+/// The slow path of [`writes_for`].
+async fn entries_for(
+    store: &dyn EntityStore,
+    names: &BTreeSet<Arc<[u8]>>,
+    env: &Env,
+) -> Result<Vec<(Arc<[u8]>, Batch)>> {
     let mut writes = BTreeMap::<_, Batch>::new();
     for name in names {
         let Some(log) = store.change_logs().log_of(name) else { continue };
-        for follower in followers(&*store.rows(), &log).await? {
+        if *name == log {
+            // A restore of this name may write the log's rows.
+            forget_followers(store, &log);
+        }
+        for follower in followers_cached(store, &log).await? {
             if follower.follows(name) {
                 put_entry(writes.entry(log.clone()).or_default(), follower.number, name, env);
             }
@@ -197,7 +246,11 @@ async fn follow(
     env: &Env,
 ) -> Result<Option<Place>> {
     let log = |scope| Changelog::new(scope, name.clone());
-    entity::run(store, name.clone(), options, |scope| log(scope).follow(&follower)).await?;
+    let following = entity::run(store, name.clone(), options, |scope| {
+        forget_followers(store, &name);
+        log(scope).follow(&follower)
+    });
+    following.await?;
     // Commands in flight may not have seen the subscription.
     store.change_logs().wait_for_locks().await;
     let Some(place) = place else { return Ok(None) };
@@ -227,7 +280,8 @@ async fn unfollow(
 ) -> Result<bool> {
     let log = |scope| Changelog::new(scope, name.clone());
     let unfollowing = entity::run(store, name.clone(), options, |scope| log(scope).unfollow(index));
-    let more = unfollowing.await?;
+    // A write may have seen the removal before it failed.
+    let more = unfollowing.await.inspect_err(|_| forget_followers(store, &name))?;
     if more {
         // Commands in flight may still add entries.
         store.change_logs().wait_for_locks().await;

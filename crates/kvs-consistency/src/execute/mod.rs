@@ -200,10 +200,13 @@ async fn with_rows(
     env: &Env,
 ) -> Result<Started<Answer>, Failure> {
     let (command, request) = command.split_key()?;
-    let changed = BTreeSet::from_iter(command.is_logged().then(|| name.clone()));
+    let is_logged = command.is_logged();
     let scope = Arc::new(Scope::new(name.clone(), store.rows_of(&turn)));
     let answer = command.apply_once(request, &scope, name, env).await?;
-    let log_writes = changelog::writes_for(store, &changed, env).await?;
+    let log_writes = match is_logged && changelog::may_have_followers(store, name) {
+        true => changelog::writes_for(store, &BTreeSet::from([name.clone()]), env).await?,
+        false => Vec::new(),
+    };
     let reply = StoredReply::new(digest, answer);
     let (reply, submitted) = entity::submit(store, turn, reply, scope.take(), log_writes)?;
     Ok((reply.answer, submitted))

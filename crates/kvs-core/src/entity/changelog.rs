@@ -4,7 +4,9 @@
 //! so it is not an entity and is never listed. A command that holds an entity's lock may write to the change log of
 //! that entity's part along with its own rows ([`start_beside`](super::start_beside)).
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The first byte of a change log's clustering keys. Entities never use it.
 pub const ROWS: u8 = 0xF0;
@@ -31,4 +33,51 @@ pub fn name(number: u32) -> Arc<[u8]> {
 /// ```
 pub fn is_name(name: &[u8]) -> bool {
     name.strip_prefix(NAME_PREFIX).is_some_and(|number| number.len() == size_of::<u32>())
+}
+
+/// Remembers that a change log has no subscribers, so that a write needn't read the row [`FOLLOWERS`].
+///
+/// That holds for one *term*: a period in which only this store's commands write to the log, such as an owner's epoch.
+/// Within a term, the log's lock orders [`set_empty`](Self::set_empty) and [`invalidate`](Self::invalidate).
+///
+/// ```
+/// use std::num::NonZeroU64;
+/// use std::sync::atomic::AtomicU64;
+/// use kvs_core::entity::changelog::SubscriberCache;
+///
+/// let slot = AtomicU64::default();
+/// let in_term = |term| SubscriberCache::new(&slot, NonZeroU64::new(term));
+/// in_term(1).set_empty();
+/// assert!(in_term(1).is_empty() && !in_term(2).is_empty());
+/// in_term(1).invalidate();
+/// assert!(!in_term(1).is_empty());
+/// ```
+#[derive(Clone, Copy, Debug)]
+pub struct SubscriberCache<'a> {
+    /// The term in which the log has no subscribers, or 0.
+    slot: &'a AtomicU64,
+    term: Option<NonZeroU64>,
+}
+
+impl<'a> SubscriberCache<'a> {
+    /// Wraps a log's slot, which starts at 0. `term` is `None` while the store can't run the log's commands.
+    pub fn new(slot: &'a AtomicU64, term: Option<NonZeroU64>) -> Self {
+        Self { slot, term }
+    }
+
+    /// Returns whether the log is known to have no subscribers.
+    pub fn is_empty(self) -> bool {
+        self.term.is_some_and(|term| term.get() == self.slot.load(Ordering::SeqCst))
+    }
+
+    /// Records that the log has no subscribers. The caller holds the log's lock, and has read the row under it, after it
+    /// obtained this value.
+    pub fn set_empty(self) {
+        self.slot.store(self.term.map_or(0, NonZeroU64::get), Ordering::SeqCst);
+    }
+
+    /// Forgets what was recorded. A command that may add a subscriber calls this while it holds the log's lock.
+    pub fn invalidate(self) {
+        self.slot.store(0, Ordering::SeqCst);
+    }
 }

@@ -3,13 +3,16 @@
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::future::ready;
+use std::num::NonZeroU64;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use futures_core::future::BoxFuture;
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
 use super::cached_rows::CachedRows;
+use super::changelog::SubscriberCache;
 use super::{
     Begun, EntityStore, KeyCount, Names, Place, Survey, Turn, capability, changelog, history,
 };
@@ -35,6 +38,15 @@ pub struct LocalEntities {
     watches: Arc<Watches>,
     clock: Arc<dyn Clock>,
     loads: Arc<RwLock<()>>,
+    subscribers: Arc<Subscribers>,
+}
+
+/// The state of the change log's [`SubscriberCache`].
+#[derive(Default)]
+struct Subscribers {
+    slot: AtomicU64,
+    /// Each external write starts a new term.
+    external_writes: AtomicU64,
 }
 
 impl LocalEntities {
@@ -43,7 +55,8 @@ impl LocalEntities {
     pub fn new(rows: Arc<dyn Dba>) -> Self {
         let (clock, locks) = (Arc::<SystemClock>::default(), Arc::<Locks>::default());
         let rows = CachedRows::new(rows, locks.clone(), clock.clone());
-        Self { rows: Arc::new(rows), locks, watches: Arc::default(), clock, loads: Arc::default() }
+        let (watches, loads, subscribers) = Default::default();
+        Self { rows: Arc::new(rows), locks, watches, clock, loads, subscribers }
     }
 
     /// Replaces the clock.
@@ -61,6 +74,7 @@ impl LocalEntities {
     /// Invalidates all caches and watches after an external write to the rows.
     pub fn forget(&self) {
         self.rows.forget();
+        self.subscribers.external_writes.fetch_add(1, Ordering::SeqCst);
         self.watches.all_changed();
     }
 
@@ -253,6 +267,12 @@ impl capability::ChangeLogs for LocalEntities {
 
     fn logs(&self) -> Vec<Arc<[u8]>> {
         vec![changelog::name(0)]
+    }
+
+    fn subscriber_cache(&self, _name: &[u8]) -> Option<SubscriberCache<'_>> {
+        let Subscribers { slot, external_writes } = &*self.subscribers;
+        let term = NonZeroU64::MIN.checked_add(external_writes.load(Ordering::SeqCst));
+        Some(SubscriberCache::new(slot, term))
     }
 
     async fn wait_for_locks(&self) {

@@ -1,13 +1,16 @@
 //! Finds the name of each bucket's change log (its *ledger*), an entity that must hash to that bucket.
 
+use std::num::NonZeroU64;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use kvs_core::entity::capability::ChangeLogs;
+use kvs_core::entity::changelog::SubscriberCache;
 use kvs_core::entity::ledger;
 
 use super::Entities;
-use crate::hash::Hashing;
+use crate::hash::{Bucket, Hashing};
 
 #[async_trait]
 impl ChangeLogs for Entities {
@@ -20,19 +23,37 @@ impl ChangeLogs for Entities {
         layout.map(|layout| self.change_logs.all(layout.hashing()).to_vec()).unwrap_or_default()
     }
 
+    /// A term is an epoch of this node as the bucket's owner. A flush needs no new one, because it only removes subscribers.
+    fn subscriber_cache(&self, name: &[u8]) -> Option<SubscriberCache<'_>> {
+        let hashing = self.driver.layouts.current()?.hashing();
+        let id = hashing.bucket(name);
+        let epoch = self.driver.buckets.get(id).and_then(|bucket| bucket.now().serving());
+        let term = epoch.and_then(|epoch| NonZeroU64::new(epoch.counter));
+        Some(SubscriberCache::new(self.change_logs.subscriber_slot(id, hashing)?, term))
+    }
+
     async fn wait_for_locks(&self) {
         self.locks.settled().await;
     }
 }
 
-/// The change log name of each bucket, computed on first use. The hashing never changes.
+/// The change log of each bucket, set up on first use. The hashing never changes.
 #[derive(Default)]
-pub(super) struct ChangeLogNames(OnceLock<Vec<Arc<[u8]>>>);
+pub(super) struct ChangeLogNames {
+    names: OnceLock<Vec<Arc<[u8]>>>,
+    subscriber_slots: OnceLock<Vec<AtomicU64>>,
+}
 
 impl ChangeLogNames {
     /// Returns the names in bucket order.
     pub(super) fn all(&self, hashing: Hashing) -> &[Arc<[u8]>] {
-        self.0.get_or_init(|| find_names(hashing))
+        self.names.get_or_init(|| find_names(hashing))
+    }
+
+    /// Returns the slot of a bucket's [`SubscriberCache`].
+    fn subscriber_slot(&self, bucket: Bucket, hashing: Hashing) -> Option<&AtomicU64> {
+        let slots = || (0..hashing.buckets()).map(|_| AtomicU64::new(0)).collect();
+        self.subscriber_slots.get_or_init(slots).get(usize::try_from(bucket.0).ok()?)
     }
 
     /// Returns the change log in the same bucket as `name`.
@@ -62,7 +83,6 @@ fn find_names(hashing: Hashing) -> Vec<Arc<[u8]>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hash::Bucket;
 
     #[test]
     fn each_bucket_has_a_stable_change_log_name() {
