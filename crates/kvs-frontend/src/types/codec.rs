@@ -11,6 +11,8 @@ use kvs::{
 };
 use serde_json::Value;
 
+use super::limits;
+
 type Result<T, E = DbaError> = std::result::Result<T, E>;
 
 /// An entity, and the type of its values or members.
@@ -92,6 +94,18 @@ impl Codec {
 
     pub fn feed(&self) -> Feed<Raw> {
         self.entities.feed(&*self.name).with(self.options())
+    }
+
+    /// Encodes `text` as the feed's type, and runs `write` with the result.
+    pub async fn write_entry<T, F>(&self, text: &str, write: impl Fn(Feed<Raw>, Raw) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        let attempt = |codec: Codec| {
+            let writing = codec.value(text).map(|value| write(codec.feed(), value));
+            async move { writing?.await }
+        };
+        self.run(attempt).await.map_err(limits::for_string(text.len()))
     }
 
     pub fn leaderboard(&self) -> Leaderboard<OrderedBytes> {

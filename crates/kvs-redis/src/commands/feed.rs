@@ -12,6 +12,7 @@ use kvs::entities::Waiter;
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs::{AddOptions, Added, DbaError, Eid, Entry, EntryRef, Feed, Raw};
 use kvs_frontend::types::feed::reply::Renderer;
+use kvs_frontend::types::codec::Codec;
 use kvs_frontend::types::feed::{self, FeedHandle};
 use kvs_frontend::types::limits;
 use kvs_frontend::types::reply::Content;
@@ -76,7 +77,8 @@ impl WriteOptions {
             let for_string = limits::for_string(value.len());
             return Ok(write(feed(call, id), Raw(value)).await.map_err(for_string)?);
         }
-        Ok(handle(call, &id).write(&text(value, "an entry")?, write).await?)
+        let codec = Codec::new(call.entities(), id).with(call.options());
+        Ok(codec.write_entry(&text(value, "an entry")?, write).await?)
     }
 }
 

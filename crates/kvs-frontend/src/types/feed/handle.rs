@@ -5,7 +5,6 @@ use kvs::{CallOptions, DbaError, Feed, Raw};
 
 use super::reply::Renderer;
 use crate::types::codec::Codec;
-use crate::types::limits;
 
 type Result<T> = std::result::Result<T, DbaError>;
 
@@ -28,11 +27,7 @@ impl FeedHandle {
     where
         F: Future<Output = Result<T>>,
     {
-        let attempt = |codec: Codec| {
-            let writing = codec.value(text).map(|value| write(codec.feed(), value));
-            async move { writing?.await }
-        };
-        self.codec.run(attempt).await.map_err(limits::for_string(text.len()))
+        self.codec.write_entry(text, write).await
     }
 
     /// Runs `query`, and returns its result with the renderer for the entries in it. Strings take no second request.
