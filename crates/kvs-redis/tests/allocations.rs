@@ -1,0 +1,122 @@
+//! Pins the number of allocations of the main commands, from request to reply, on a ring of one node.
+//!
+//! The counts include the connection's own allocations and those of the in-memory engine. This is a binary of its own,
+//! because it replaces the global allocator.
+#![cfg(test)]
+#![expect(unsafe_code, reason = "an allocator can't be written without it")]
+
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
+
+use kvs::cluster::{Hashing, Quorum};
+use kvs::env::Env;
+use kvs::{Backend, ClusterConfig, Kvs, Options};
+use kvs_redis::InMemoryPort;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+
+/// The requests, each with its maximum number of allocations. `#` stands for a number that changes.
+const LIMITS: [(&str, u64); 12] = [
+    ("PING", 8),
+    ("SET key:# value", 28),
+    ("GET key:#", 18),
+    ("INCR counter", 26),
+    ("LPUSH list element:#", 34),
+    ("RPOP list", 40),
+    ("ZADD scores #.5 player:#", 65),
+    ("ZREVRANK scores player:#", 30),
+    ("ZREVRANGE scores 0 9 WITHSCORES", 50),
+    ("BOARD.SUBMIT board ADD player:# 7", 210),
+    ("XADD stream * field value", 38),
+    ("FEED.ADD feed entry", 38),
+];
+/// How often each request is sent. The median counts, which leaves out background tasks and cold caches.
+const ROUNDS: usize = 101;
+/// Enough members for a ranking to have stored counts.
+const MEMBERS: usize = 1_200;
+const BUFFER_BYTES: usize = 1 << 16;
+
+thread_local! {
+    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// The system's allocator, with a count for each thread. Growing a block counts as an allocation.
+struct Counting;
+
+#[global_allocator]
+static ALLOCATOR: Counting = Counting;
+
+// SAFETY: every call is passed on to `System` unchanged. Counting neither allocates nor unwinds.
+unsafe impl GlobalAlloc for Counting {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        ALLOCATIONS.set(ALLOCATIONS.get().wrapping_add(1));
+        // SAFETY: the caller upholds the same contract.
+        unsafe { System.alloc(layout) }
+    }
+
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        // SAFETY: the caller upholds the same contract.
+        unsafe { System.dealloc(block, layout) }
+    }
+}
+
+/// Sends a request, and returns the number of allocations until its reply arrived.
+async fn send(stream: &mut DuplexStream, request: &str) -> u64 {
+    let words = request.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len()));
+    let words = Vec::from_iter(words);
+    let bytes = format!("*{}\r\n{}", words.len(), words.concat());
+    let mut reply = vec![0; BUFFER_BYTES];
+
+    let before = ALLOCATIONS.get();
+    stream.write_all(bytes.as_bytes()).await.unwrap();
+    let length = stream.read(&mut reply).await.unwrap();
+    let count = ALLOCATIONS.get() - before;
+
+    let reply = String::from_utf8_lossy(&reply[..length]);
+    let has_failed = reply.starts_with('-') || reply.starts_with("$-1");
+    assert!(reply.ends_with("\r\n") && !has_failed, "{request}: {reply}");
+    count
+}
+
+/// Returns the count of each request in [`LIMITS`].
+async fn measure(mut stream: DuplexStream) -> Vec<u64> {
+    let scores = String::from_iter((0..MEMBERS).map(|n| format!(" {n} player:{n}")));
+    send(&mut stream, &format!("ZADD scores{scores}")).await;
+    send(&mut stream, "BOARD.DECLARE board COLUMNS points:i64:high PERIODS day,week,all").await;
+    for first in (0..MEMBERS).step_by(200) {
+        let entries = String::from_iter((first..first + 200).map(|n| format!(" player:{n} {n}")));
+        send(&mut stream, &format!("BOARD.MSUBMIT board SET ENTRIES{entries}")).await;
+    }
+
+    let mut medians = Vec::new();
+    for (request, _) in LIMITS {
+        let mut counts = Vec::new();
+        for round in 0..ROUNDS {
+            counts.push(send(&mut stream, &request.replace('#', &round.to_string())).await);
+        }
+        counts.sort_unstable();
+        medians.push(counts[ROUNDS / 2]);
+    }
+    medians
+}
+
+/// The runtime has one thread, so the client and the node share a count.
+#[tokio::test]
+async fn the_main_commands_stay_within_their_allocations() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
+    config.storage = Options::new().backend(Backend::Memory);
+    config.node.hashing = Some(Hashing::new(32, 64).unwrap());
+    config.node.quorum = Some(Quorum { n: 1, w: 1, r: 1 });
+    config.node.allow_weak_quorum = true;
+    let port = InMemoryPort::start(Kvs::cluster(config).await.unwrap(), Env::system());
+
+    let (client, server) = duplex(BUFFER_BYTES);
+    let (counts, ()) = tokio::join!(measure(client), port.serve(server, || false));
+
+    let (mut table, mut is_within) = (String::new(), true);
+    for ((request, limit), count) in LIMITS.into_iter().zip(counts) {
+        table += &format!("{count:>4} of {limit:>4}  {request}\n");
+        is_within &= count <= limit;
+    }
+    assert!(is_within, "a command makes too many allocations:\n{table}");
+}
