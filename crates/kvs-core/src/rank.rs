@@ -48,4 +48,16 @@ pub trait Ranks: Send + Sync {
         order: Order,
         n: usize,
     ) -> Result<Vec<Vec<u8>>>;
+
+    /// Attempts [`rank`](Self::rank) from memory, without a future. Returns `None` if that isn't possible.
+    #[doc(hidden)]
+    fn try_rank(&self, _part: Part<'_>, _key: &[u8], _is_there: bool) -> Option<u64> {
+        None
+    }
+
+    /// Attempts [`select`](Self::select) from memory, without a future. Returns `None` if that finds no key.
+    #[doc(hidden)]
+    fn try_select(&self, _part: Part<'_>, _position: u64) -> Option<Vec<u8>> {
+        None
+    }
 }

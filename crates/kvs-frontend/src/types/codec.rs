@@ -97,7 +97,11 @@ impl Codec {
     }
 
     /// Encodes `text` as the feed's type, and runs `write` with the result.
-    pub async fn write_entry<T, F>(&self, text: &str, write: impl Fn(Feed<Raw>, Raw) -> F) -> Result<T>
+    pub async fn write_entry<T, F>(
+        &self,
+        text: &str,
+        write: impl Fn(Feed<Raw>, Raw) -> F,
+    ) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {

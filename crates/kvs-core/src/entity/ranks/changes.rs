@@ -61,14 +61,27 @@ impl Merged<'_> {
     pub(super) fn simplified(&self) -> &dyn Ranks {
         if self.changes.is_empty() { self.base } else { self }
     }
+
+    fn is_in_base(&self, key: &[u8], is_there: bool) -> bool {
+        self.changes.get(key).map_or(is_there, |is_inserted| !is_inserted)
+    }
+
+    /// Adds the changes before `key` to its rank in the base.
+    fn shifted(&self, key: &[u8], rank: u64) -> u64 {
+        rank.saturating_add_signed(self.changes.growth(self.changes.before(key)))
+    }
 }
 
 #[async_trait]
 impl Ranks for Merged<'_> {
     async fn rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Result<u64> {
-        let is_in_base = self.changes.get(key).map_or(is_there, |is_inserted| !is_inserted);
-        let rank = self.base.rank(part, key, is_in_base).await?;
-        Ok(rank.saturating_add_signed(self.changes.growth(self.changes.before(key))))
+        let rank = self.base.rank(part, key, self.is_in_base(key, is_there)).await?;
+        Ok(self.shifted(key, rank))
+    }
+
+    fn try_rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Option<u64> {
+        let rank = self.base.try_rank(part, key, self.is_in_base(key, is_there))?;
+        Some(self.shifted(key, rank))
     }
 
     async fn select(&self, part: Part<'_>, position: u64) -> Result<Option<Vec<u8>>> {

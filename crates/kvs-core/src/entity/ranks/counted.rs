@@ -45,11 +45,7 @@ impl<'a> Loaded<'a> {
     ) -> Result<Option<Self>> {
         let Some(counts) = rows.counts(part.name) else { return Ok(None) };
         let cached = || counts.cache.get(counts.group, part.name, part.prefix);
-        let is_enough = |index: &SharedIndex| {
-            let index = index.lock();
-            index.has(needs) && index.unread_for(needs).is_none()
-        };
-        if let Some(index) = cached().filter(is_enough) {
+        if let Some(index) = cached().filter(|index| is_enough(&index.lock(), needs)) {
             return Ok(Some(Self { rows, part, counts, index }));
         }
         let _guard = match part.in_turn {
@@ -76,6 +72,24 @@ impl<'a> Loaded<'a> {
         }
         Ok(result)
     }
+}
+
+/// Returns whether an index is loaded far enough for `needs`.
+fn is_enough(index: &Index, needs: Needs<'_>) -> bool {
+    index.has(needs) && index.unread_for(needs).is_none()
+}
+
+/// Runs `query` on the index of `part`, if that is cached and loaded far enough for `needs`.
+fn query_cached<T>(
+    rows: &impl CountedRows,
+    part: Part<'_>,
+    needs: Needs<'_>,
+    query: impl FnOnce(&Index) -> T,
+) -> Option<T> {
+    let counts = rows.counts(part.name)?;
+    let shared = counts.cache.get(counts.group, part.name, part.prefix)?;
+    let index = shared.lock();
+    is_enough(&index, needs).then(|| query(&index))
 }
 
 #[async_trait]
@@ -119,6 +133,21 @@ impl<T: CountedRows> Ranks for T {
         let select =
             |keys: &Keys| keys.get(within).or_else(|| keys.from(0).next_back()).map(<[u8]>::to_vec);
         loaded.read(&block, select).await
+    }
+
+    fn try_rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Option<u64> {
+        match query_cached(self, part, Needs::Key(key), |index| index.rank(key, is_there))? {
+            Rank::Exact(before) => Some(before),
+            _ => None,
+        }
+    }
+
+    fn try_select(&self, part: Part<'_>, position: u64) -> Option<Vec<u8>> {
+        let needs = Needs::Keys(position.saturating_add(1));
+        match query_cached(self, part, needs, |index| index.select(position))?? {
+            Selected::Key(key) => Some(key),
+            Selected::In(_) => None,
+        }
     }
 
     async fn beyond(

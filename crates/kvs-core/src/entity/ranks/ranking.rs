@@ -119,8 +119,7 @@ impl<'a> Ranking<'a> {
 
     /// Returns the rank of a key that is present. With counts in memory, this usually reads nothing.
     pub async fn rank(&self, key: &[u8]) -> Result<u64> {
-        let merged = self.merged();
-        merged.simplified().rank(self.part(), key, true).await
+        self.position(key, true).await
     }
 
     /// Returns the number of keys less than `key`, which need not be present.
@@ -128,8 +127,7 @@ impl<'a> Ranking<'a> {
         if key.is_empty() {
             return Ok(0);
         }
-        let merged = self.merged();
-        merged.simplified().rank(self.part(), key, false).await
+        self.position(key, false).await
     }
 
     /// Returns the ranks of the keys in `range`. The result is empty, but not inverted, if there are none.
@@ -150,7 +148,11 @@ impl<'a> Ranking<'a> {
             return Ok(None);
         }
         let merged = self.merged();
-        merged.simplified().select(self.part(), rank).await
+        let (ranks, part) = (merged.simplified(), self.part());
+        match ranks.try_select(part, rank) {
+            None => ranks.select(part, rank).await,
+            found => Ok(found),
+        }
     }
 
     /// Returns the keys with these ranks, in `order`. Ranks beyond the end are ignored.
@@ -225,6 +227,16 @@ impl<'a> Ranking<'a> {
     pub async fn scan_all(&self) -> Result<Vec<Vec<u8>>> {
         let merged = Merged { base: &self.scanned, changes: &self.changes };
         merged.beyond(self.part(), &[], Order::Ascending, usize::MAX).await
+    }
+
+    /// Counts the keys before `key`. Boxes a future only if the answer isn't in memory.
+    async fn position(&self, key: &[u8], is_there: bool) -> Result<u64> {
+        let merged = self.merged();
+        let (ranks, part) = (merged.simplified(), self.part());
+        match ranks.try_rank(part, key, is_there) {
+            Some(rank) => Ok(rank),
+            None => ranks.rank(part, key, is_there).await,
+        }
     }
 
     fn merged(&self) -> Merged<'_> {

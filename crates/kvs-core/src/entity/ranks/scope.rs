@@ -40,6 +40,12 @@ impl Scope {
         entity::ranks(&**self.rows()).ok_or_else(none)
     }
 
+    /// Returns the committed ranks, if the command has written nothing that could change them.
+    fn unchanged(&self) -> Option<&dyn Ranks> {
+        let is_empty = self.written().is_empty();
+        entity::ranks(&**self.rows()).filter(|_| is_empty)
+    }
+
     /// Returns whether the command has written rows with a custom sort key.
     fn has_custom_sorted_writes(&self, part: Part<'_>) -> bool {
         part.by.is_some() && !self.written().under(part.prefix).is_empty()
@@ -97,6 +103,14 @@ impl Ranks for Scope {
             Some(changes) => Merged { base, changes: &changes }.select(part, position).await,
             None => base.select(part, position).await,
         }
+    }
+
+    fn try_rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Option<u64> {
+        self.unchanged()?.try_rank(part, key, is_there)
+    }
+
+    fn try_select(&self, part: Part<'_>, position: u64) -> Option<Vec<u8>> {
+        self.unchanged()?.try_select(part, position)
     }
 
     async fn beyond(
