@@ -133,6 +133,20 @@ pub trait Dba: Send + Sync + 'static {
         self.wrapped().is_some_and(Dba::is_shared)
     }
 
+    /// Returns whether data types may write the formats of feature level 3 to this store. That is so in an embedded entity
+    /// store, and on a ring that has reached the level.
+    ///
+    /// ```
+    /// use std::sync::Arc;
+    /// use kvs_core::{Dba, EntityStore, RowKind, Store, entity::LocalEntities};
+    ///
+    /// let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+    /// assert!(!rows.has_level_3() && LocalEntities::new(rows).rows().has_level_3());
+    /// ```
+    fn has_level_3(&self) -> bool {
+        self.wrapped().is_some_and(Dba::has_level_3)
+    }
+
     /// Returns the current Unix time in milliseconds if this store returns entity rows without checking their TTL, as a
     /// bare [`Store`](crate::Store) does. Data types check the TTL against this time.
     #[doc(hidden)]

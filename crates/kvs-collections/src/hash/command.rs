@@ -3,12 +3,15 @@
 use kvs_core::Result;
 use kvs_core::codec::{Bytes, Encoded};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
+use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{Access, Context, Operation, Output, Since, page_items};
 use kvs_core::entity::typed::ValueUse;
 use serde::{Deserialize, Serialize};
 
-use super::{Hash, HashCleared, Header};
+use super::compact::Compact;
+use super::layout::{self, Header};
+use super::{Hash, HashCleared};
 use crate::error::RegisterError;
 use crate::integers::Integers;
 
@@ -21,7 +24,8 @@ pub enum HashCommand {
         /// The fields.
         fields: Vec<Bytes>,
     },
-    /// Returns a [`HashPage`](super::HashPage) of fields in cursor order, like `HSCAN`.
+    /// Returns a [`HashPage`](super::HashPage) of fields in cursor order, like `HSCAN`. A page with all fields of a
+    /// [compact](super) hash is in insertion order.
     Page {
         /// The cursor to start from; 0 for the first page.
         from: u64,
@@ -98,11 +102,37 @@ impl HashCommand {
             | Self::Expire { .. } => false,
         }
     }
+
+    /// Returns whether this is the header of a hash in the [compact form](super), which needs feature level 3.
+    ///
+    /// ```
+    /// use kvs_collections::hash::HashCommand;
+    ///
+    /// let header = b"\x01\x04hash\x01\x02\x04club\x07Arsenal";
+    /// assert!(HashCommand::is_compact(header));
+    /// let rows = HashCommand::to_row_form(header)?;
+    /// assert!(rows.len() == 2 && !HashCommand::is_compact(&rows[0].1));
+    /// # Ok::<(), kvs_core::DbaError>(())
+    /// ```
+    pub fn is_compact(header: &[u8]) -> bool {
+        Compact::matches(header)
+    }
+
+    /// Converts a compact hash to the row form, for a name without rows. Returns clustering keys and values, starting with the
+    /// header. See [`is_compact`](Self::is_compact) for an example.
+    ///
+    /// # Errors
+    /// Fails unless `header` is that of a valid compact hash.
+    pub fn to_row_form(header: &[u8]) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        let (header, mut rows) = Compact::decode(header.to_vec())?.to_rows(Header::new(0))?;
+        rows.insert(0, (header::CLUSTERING.to_vec(), header));
+        Ok(rows)
+    }
 }
 
 impl Operation for HashCommand {
-    const TYPE: &'static str = Hash::TYPE;
-    const LAYOUT: Option<RowLayout> = Some(Header::LAYOUT);
+    const TYPE: &'static str = layout::TYPE;
+    const LAYOUT: Option<RowLayout> = Some(super::LAYOUT);
     type Error = RegisterError;
 
     fn access(&self) -> Access {
@@ -150,14 +180,8 @@ impl Operation for HashCommand {
                 Output::new(hash.page(from, page_items(limit), with_values).await?)
             }
             Self::Len => Output::new(hash.len().await?),
-            Self::Put { fields } => {
-                let fields = fields.into_iter().map(|(field, value)| (field.0, value.0));
-                Output::new(hash.put(fields.collect()).await?)
-            }
-            Self::Delete { fields } => {
-                let fields = fields.into_iter().map(|field| field.0);
-                Output::new(hash.delete(fields.collect()).await?)
-            }
+            Self::Put { fields } => Output::new(hash.put(fields).await?),
+            Self::Delete { fields } => Output::new(hash.delete(fields).await?),
             Self::CompareAndSet { field, expected, new } => {
                 let expected = expected.as_ref().map(|expected| expected.0.as_slice());
                 let new = new.map(|new| new.0);
@@ -178,5 +202,11 @@ impl Operation for HashCommand {
             }
             Self::Lifetime => Output::new(hash.lifetime(clock.now_ms()).await?),
         })
+    }
+
+    /// A client of an earlier release restores a compact hash as it is, whatever the feature level.
+    async fn after_copy(context: Context<'_>) -> Result<bool, RegisterError> {
+        Hash { rows: context.into_rows() }.convert_below_level_3().await?;
+        Ok(false)
     }
 }

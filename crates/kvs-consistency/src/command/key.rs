@@ -20,7 +20,7 @@ impl KeyCommand {
         Ok(match self {
             Self::Delete => {
                 if let Some(header) = stored {
-                    delete(&rows, header::kind(header)?).await?;
+                    delete(&rows, header).await?;
                 }
                 Answer::value(stored.is_some())
             }
@@ -63,6 +63,7 @@ impl KeyCommand {
                 Some(header) => Some(super::size::of(&rows, header, exact_rows).await?),
                 None => None,
             }),
+            Self::CheckLevel3 => Answer::value(()),
             Self::Idempotent { .. } => {
                 return Err(DbaError::decode(
                     "command",
@@ -81,9 +82,14 @@ impl KeyCommand {
     }
 }
 
-/// Deletes an existing entity of type `kind`. A type without a layout has data elsewhere, so it must be empty.
-async fn delete(rows: &Rows, kind: String) -> Result<()> {
-    if kind == LOADING || DataType::layout_of(&kind).is_some() {
+/// Deletes an existing entity with this header. A type without a layout has data elsewhere, so it must be empty.
+async fn delete(rows: &Rows, header: &[u8]) -> Result<()> {
+    let kind = header::kind(header)?;
+    let layout = DataType::layout_of(&kind);
+    if layout.is_some_and(|layout| layout.is_header_only(header)) {
+        return lifecycle::delete_header(rows).await;
+    }
+    if kind == LOADING || layout.is_some() {
         return lifecycle::delete(rows).await;
     }
     if DataType::named(&kind).is_some() && header::vacate(rows.dba(), rows.name(), &kind).await? {

@@ -140,6 +140,7 @@ impl Command {
                 Since::FirstRelease
             }
             Self::Whole(WholeCommand::Replace { .. }) => Since::Level2,
+            Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
             Self::Watch
             | Self::Together(_)
             | Self::Become { .. }

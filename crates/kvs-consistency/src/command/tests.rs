@@ -502,6 +502,13 @@ fn putting_back_has_a_stable_encoding_and_needs_level_3() {
     }
 }
 
+#[test]
+fn the_level_check_has_a_stable_encoding_and_needs_level_3() {
+    let check = Command::Key(KeyCommand::CheckLevel3);
+    assert_eq!(check.to_bytes().unwrap(), [1, 21, 9]);
+    assert!(check.is_query() && check.since() == kvs_core::entity::operation::Since::Level3);
+}
+
 fn timeline_fixture() -> [(Command, Vec<u8>); 5] {
     use kvs_feed::timeline::{TimelineCommand, TimelineCursor};
 

@@ -27,7 +27,8 @@ const FIRST_PAGE: usize = 1_024;
 
 /// An unordered map from fields to values of type `V`, like a Redis hash.
 ///
-/// A field has up to 1,013 bytes. A hash exists as long as it has at least one field.
+/// A field has up to 1,013 bytes. A hash exists as long as it has at least one field. A small hash is stored in
+/// [one row](kvs_collections::hash).
 ///
 /// Fields may have different types, each with its own handle. Such a hash stores no [shapes](kvs_core::codec::Shapes), so
 /// its reads aren't type-checked.

@@ -11,14 +11,11 @@ use kvs_core::{BoxStream, DbaError, Outcome, Result, stream};
 use crate::command::dump::FIRST_ROW;
 use crate::executor::{Entity, Executor, Paging};
 use crate::protocol::{EntityRows, KeyCommand, WholeCommand};
-use crate::registry::{Command, DataType, may_be_unsupported};
+use crate::registry::{Command, DataType, Row, may_be_unsupported};
 
 /// The buffered rows are written when they reach either limit.
 const BYTES_AT_ONCE: usize = 4 << 20;
 const ROWS_AT_ONCE: usize = 5_000;
-
-/// A row's clustering key and value.
-type Row = (Vec<u8>, Vec<u8>);
 
 impl Executor {
     /// Streams all rows of the entity `name` from one snapshot, in pages of at most 1,000 rows or about 4 MiB. The
@@ -65,7 +62,7 @@ impl Executor {
     /// Starts restoring rows from [`rows_of`](Self::rows_of) as the entity `name`, replacing any existing entity.
     pub fn load(&self, name: impl Into<Vec<u8>>) -> EntityLoader {
         let (entity, rows) = (self.entity(name), Vec::new());
-        EntityLoader { entity, header: None, rows, bytes: 0, load: None }
+        EntityLoader { entity, header: None, rows, bytes: 0, load: None, is_complete: false }
     }
 
     /// Like [`load`](Self::load) for many entities, each with all its rows. Small ones are written in batches, and each
@@ -88,7 +85,18 @@ impl Executor {
     ///
     /// # Errors
     /// Any of the entities may have been written. It is safe to load all of them again.
-    pub async fn load_all(&self, entities: Vec<(Vec<u8>, Vec<Row>)>) -> Result<()> {
+    pub async fn load_all(&self, mut entities: Vec<(Vec<u8>, Vec<Row>)>) -> Result<()> {
+        let mut is_below_level_3 = false;
+        for (name, rows) in &mut entities {
+            let header = rows.iter().find(|(clustering, _)| clustering.is_empty());
+            let Some((_, header)) = header else { continue };
+            let Some(data_type) = level_3_type(header) else { continue };
+            if !is_below_level_3 && has_level_3(&self.entity(name.as_slice())).await? {
+                break;
+            }
+            is_below_level_3 = true;
+            *rows = (data_type.to_level_2)(header)?;
+        }
         let (small, mut rest): (Vec<_>, Vec<_>) = entities.into_iter().partition(|(_, rows)| {
             let bytes: usize =
                 rows.iter().map(|(clustering, value)| clustering.len() + value.len()).sum();
@@ -118,7 +126,22 @@ impl Executor {
     }
 }
 
-/// Restores an entity from its rows.
+/// Returns the entity's type if this header has a format of feature level 3.
+fn level_3_type(header: &[u8]) -> Option<&'static DataType> {
+    let data_type = DataType::named(&header::kind(header).ok()?)?;
+    (data_type.needs_level_3)(header).then_some(data_type)
+}
+
+/// Asks the entity's owner whether the store is at feature level 3.
+async fn has_level_3(entity: &Entity) -> Result<bool> {
+    match entity.run::<()>(Command::Key(KeyCommand::CheckLevel3)).await {
+        Ok(()) => Ok(true),
+        Err(failure) if failure.may_be_unsupported() => Ok(false),
+        Err(failure) => Err(failure.into()),
+    }
+}
+
+/// Restores an entity from its rows. Below feature level 3, a format of that level is converted to the older one.
 ///
 /// A small entity is written atomically. A large one has the type `loading` and refuses other commands until the load
 /// is [finished](Self::finish). To recover from an interrupted load, load the entity again or remove it. If two loads
@@ -131,6 +154,8 @@ pub struct EntityLoader {
     bytes: usize,
     /// The id of this load, once it has begun.
     load: Option<u64>,
+    /// Whether the header held the whole entity, so that any further row is garbage.
+    is_complete: bool,
 }
 
 impl EntityLoader {
@@ -141,10 +166,13 @@ impl EntityLoader {
             if data_type.is_some_and(|data_type| (data_type.needs_level_2)(&value)) {
                 self.check_level_2().await?;
             }
-            self.header = Some(Bytes(value));
+            self.header = Some(Bytes(self.convert_if_needed(value).await?));
             return Ok(());
         }
-        if self.header.is_none() || clustering.first().is_none_or(|first| *first < FIRST_ROW) {
+        if self.header.is_none()
+            || self.is_complete
+            || clustering.first().is_none_or(|first| *first < FIRST_ROW)
+        {
             return Ok(());
         }
         if clustering == MARKER {
@@ -159,6 +187,22 @@ impl EntityLoader {
         self.bytes += bytes;
         self.rows.push((Bytes(clustering), Bytes(value)));
         Ok(())
+    }
+
+    /// Returns the header to store. If it has a format that the store can't hold yet, buffers the rows of the older one.
+    async fn convert_if_needed(&mut self, header: Vec<u8>) -> Result<Vec<u8>> {
+        let Some(data_type) = level_3_type(&header) else { return Ok(header) };
+        self.is_complete = true;
+        if has_level_3(&self.entity).await? {
+            return Ok(header);
+        }
+        let mut rows = (data_type.to_level_2)(&header)?.into_iter();
+        let header = rows.next().map_or(header, |(_, converted)| converted);
+        for (clustering, value) in rows {
+            self.bytes += clustering.len() + value.len();
+            self.rows.push((Bytes(clustering), Bytes(value)));
+        }
+        Ok(header)
     }
 
     /// Fails below feature level 2, before anything is overwritten with rows that older nodes would misread.

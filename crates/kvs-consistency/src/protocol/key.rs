@@ -67,13 +67,19 @@ pub enum KeyCommand {
         /// The number of rows up to which the size is exact.
         exact_rows: u32,
     },
+    /// Returns `()`. Needs feature level 3, so it tells a client whether the ring has reached that.
+    CheckLevel3,
 }
 
 impl KeyCommand {
     pub(crate) fn is_query(&self) -> bool {
         matches!(
             self,
-            Self::Lifetime { .. } | Self::FindReply { .. } | Self::Shapes | Self::Size { .. }
+            Self::Lifetime { .. }
+                | Self::FindReply { .. }
+                | Self::Shapes
+                | Self::Size { .. }
+                | Self::CheckLevel3
         )
     }
 }

@@ -94,6 +94,8 @@ registry! {
         since: Since::SecondRelease,
         is_replaced_by_set: true,
         has_changelog: true,
+        needs_level_3: kvs_collections::hash::HashCommand::is_compact,
+        to_level_2: kvs_collections::hash::HashCommand::to_row_form,
     },
     /// A command on a bucket's change log.
     Ledger(LedgerCommand),
@@ -134,6 +136,9 @@ pub fn type_names() -> impl Iterator<Item = &'static str> {
     DataType::ALL.iter().map(|data_type| data_type.name)
 }
 
+/// A row's clustering key and value.
+pub(crate) type Row = (Vec<u8>, Vec<u8>);
+
 /// The descriptor of a data type, used by type-independent code.
 pub(crate) struct DataType {
     /// The name in the entity's header.
@@ -142,6 +147,10 @@ pub(crate) struct DataType {
     pub(crate) since: Since,
     /// Returns whether the entity with this header has a format of feature level 2, for a type that is older. Default: no.
     pub(crate) needs_level_2: fn(header: &[u8]) -> bool,
+    /// Returns whether this header holds the whole entity in a format of feature level 3. Default: no.
+    pub(crate) needs_level_3: fn(header: &[u8]) -> bool,
+    /// Converts such a header to the rows of the older format, starting with the new header.
+    pub(crate) to_level_2: fn(header: &[u8]) -> kvs_core::Result<Vec<Row>>,
     /// Whether `SET` may overwrite a key of this type, as it does for every Redis type. Default: no.
     pub(crate) is_replaced_by_set: bool,
     /// Whether writes are recorded in the change log, for search indexes. Default: no.
@@ -183,6 +192,8 @@ impl DataType {
             name: O::TYPE,
             since: Since::Level2,
             needs_level_2: |_| false,
+            needs_level_3: |_| false,
+            to_level_2: |header| Ok(vec![(Vec::new(), header.to_vec())]),
             is_replaced_by_set: false,
             has_changelog: false,
             is_movable: true,

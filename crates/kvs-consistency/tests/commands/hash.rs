@@ -85,7 +85,7 @@ proptest! {
                     let all: BTreeMap<_, _> = hash.all().try_collect().await.unwrap();
                     assert_eq!(all, model, "{op:?}");
                     assert_eq!(hash.len().await.unwrap(), model.len() as u64);
-                    assert_eq!(setup.rows().await.len(), model.len() + usize::from(!model.is_empty()));
+                    assert_eq!(setup.rows().await.len(), usize::from(!model.is_empty()));
                 }
                 let mut fields: Vec<_> = hash.fields().try_collect().await.unwrap();
                 fields.sort_unstable();

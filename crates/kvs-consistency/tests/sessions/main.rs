@@ -8,6 +8,7 @@ mod change_logs;
 mod cluster;
 mod feeds;
 mod gc;
+mod hashes;
 mod leaderboards;
 mod replies;
 mod shapes;

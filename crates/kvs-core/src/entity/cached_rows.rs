@@ -195,6 +195,10 @@ impl Dba for CachedRows {
         Some(&self.locks)
     }
 
+    fn has_level_3(&self) -> bool {
+        true
+    }
+
     fn ranks(&self) -> Option<&dyn Ranks> {
         Some(self)
     }

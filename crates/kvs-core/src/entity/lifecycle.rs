@@ -69,7 +69,7 @@ pub struct RowLayout {
     /// Returns the live rows of the entity with this header.
     pub live_rows: fn(header: &[u8]) -> Result<KeyRange>,
     /// Returns the same header for a generation that is derived from a random number. `None` for a type without
-    /// generations. The live rows of a type that has them must be a [`prefix_range`].
+    /// generations. The live rows of a type that has them must be a [`prefix_range`], or empty.
     pub with_generation: Option<WithGeneration>,
 }
 
@@ -79,6 +79,18 @@ pub type WithGeneration = fn(header: &[u8], random: u64) -> Result<Vec<u8>>;
 impl RowLayout {
     /// The layout of a type that has only a header.
     pub const HEADER_ONLY: Self = Self { live_rows: |_| Ok(no_rows()), with_generation: None };
+
+    /// Returns whether the entity with this header keeps all its data there.
+    ///
+    /// ```
+    /// use kvs_core::entity::{header, lifecycle::RowLayout};
+    ///
+    /// assert!(RowLayout::HEADER_ONLY.is_header_only(&header::encode("counter", &7)?));
+    /// # Ok::<(), kvs_core::DbaError>(())
+    /// ```
+    pub fn is_header_only(&self, header: &[u8]) -> bool {
+        (self.live_rows)(header).is_ok_and(|live| live.start == [END])
+    }
 
     /// Returns whether the entity with this header has a TTL, and rows that need the garbage marker once it expires.
     pub fn needs_marker(&self, header: &[u8]) -> Result<bool> {
@@ -107,6 +119,24 @@ pub async fn delete(rows: &Rows) -> Result<()> {
         batch = batch.put(MARKER, []);
     }
     rows.write(batch.delete(header::CLUSTERING).making_room()).await
+}
+
+/// Like [`delete`], without a scan, for an entity that has [only a header](RowLayout::is_header_only). Any garbage of earlier
+/// entities is left to [`sweep`].
+///
+/// ```
+/// # use std::sync::Arc;
+/// # use kvs_core::entity::{Rows, header, lifecycle};
+/// # use kvs_core::{Batch, RowKind, Store};
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"visits");
+/// rows.write(Batch::new().put(header::CLUSTERING, header::encode("counter", &7)?)).await?;
+/// lifecycle::delete_header(&rows).await?;
+/// assert_eq!(rows.header().await?, None);
+/// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+/// ```
+pub async fn delete_header(rows: &Rows) -> Result<()> {
+    rows.write(Batch::new().delete(header::CLUSTERING).making_room()).await
 }
 
 /// Changes the expiry of the entity with this header. Returns `false` if `condition` isn't met. A time in the past
@@ -147,6 +177,7 @@ pub async fn copy(source: &Rows, header: &[u8], layout: RowLayout, target: &Rows
     let mut to = from.clone();
     // Garbage under the marker may also be in a later generation, which the copy reaches when it is cleared.
     if let Some(with_generation) = layout.with_generation
+        && !from.is_empty()
         && (has_marker(target).await? || !target.scan(&scan(to.clone()).limit(1)).await?.is_empty())
     {
         let plain = with_generation(&header, target.random())?;

@@ -189,6 +189,10 @@ impl Dba for Scope {
         .await
     }
 
+    fn has_level_3(&self) -> bool {
+        self.rows.has_level_3()
+    }
+
     fn ranks(&self) -> Option<&dyn Ranks> {
         super::ranks(&*self.rows).map(|_| self as &dyn Ranks)
     }

@@ -1,5 +1,7 @@
 //! Hashes: `HSET`, `HGET` and the other `H*` commands.
 
+use std::collections::BTreeSet;
+
 use kvs::collections::string::{FloatError, add_floats};
 use kvs::{DbaError, Hash, Raw, RegisterError};
 use kvs_frontend::access::glob;
@@ -286,8 +288,8 @@ async fn random_fields(
     let (mut fields, _) = hash.page(random.next_u64(), run).await?;
     if fields.len() < run {
         let (others, _) = hash.page(0, run).await?;
-        let first = fields.first().map(|(field, _)| field.clone());
-        fields.extend(others.into_iter().take_while(|(field, _)| Some(field) != first.as_ref()));
+        let taken: BTreeSet<_> = fields.iter().map(|(field, _)| field.clone()).collect();
+        fields.extend(others.into_iter().filter(|(field, _)| !taken.contains(field)));
     }
     fields.sort_by_cached_key(|_| random.next_u64());
     fields.truncate(wanted);

@@ -1,7 +1,7 @@
 //! `OBJECT`.
 //!
-//! Every value is stored as rows, whatever its size. `ENCODING` names the encoding that Redis 7.0 would choose for the
-//! current value with its default settings.
+//! `ENCODING` names the encoding that Redis 7.0 would choose for the current value with its default settings, not the
+//! stored form.
 
 use std::future::ready;
 

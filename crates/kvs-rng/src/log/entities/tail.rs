@@ -177,6 +177,10 @@ impl Dba for TailRows {
         .await
     }
 
+    fn has_level_3(&self) -> bool {
+        self.driver.layouts.has_level(Level::V3)
+    }
+
     /// Below feature level 2 there are no counts, so leaderboards keep the skip lists that older nodes read.
     fn ranks(&self) -> Option<&dyn Ranks> {
         let layout = self.driver.layouts.current()?;

@@ -62,16 +62,26 @@ impl DataType for Hash {
     async fn run(key: &Target<'_>, op: Op) -> Result<Reply, Failure> {
         let hash = key.entities.hash::<i64>(key.name).with(key.options.clone());
         Ok(match op {
-            Op::Put(field, value) => reply(hash.put(field.to_be_bytes(), &value).await?),
-            Op::Increment(field) => reply(hash.increment(field.to_be_bytes(), 1).await?),
-            Op::Remove(field) => reply(hash.remove(field.to_be_bytes()).await?),
+            Op::Put(field, value) => reply(hash.put(name(field), &value).await?),
+            Op::Increment(field) => reply(hash.increment(name(field), 1).await?),
+            Op::Remove(field) => reply(hash.remove(name(field)).await?),
             Op::Clear => reply(hash.clear().await?),
-            Op::Get(field) => reply(hash.get(field.to_be_bytes()).await?),
+            Op::Get(field) => reply(hash.get(name(field)).await?),
             Op::All => {
                 let (mut fields, _) = hash.page(0, PAGE).await?;
+                fields.iter_mut().for_each(|(name, _)| name.truncate(size_of::<u64>()));
                 fields.sort();
                 reply(fields)
             }
         })
     }
+}
+
+/// Returns a field's name. Three are so long that a hash with all of them converts from the compact form to rows.
+fn name(field: u64) -> Vec<u8> {
+    let mut name = field.to_be_bytes().to_vec();
+    if field < 3 {
+        name.resize(700, 0);
+    }
+    name
 }
