@@ -66,6 +66,7 @@ mod notify;
 mod options;
 mod page;
 mod page_stream;
+mod pending_commits;
 mod rank;
 mod records;
 

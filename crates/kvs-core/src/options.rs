@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::command_id::CommandId;
 use crate::env::Clock;
 use crate::idempotency_key::IdempotencyKey;
+use crate::pending_commits::PendingCommits;
 use crate::session::Session;
 
 /// The consistency level of a read.
@@ -55,6 +56,9 @@ pub struct CallOptions {
     /// The id of the restore that makes this write. A cluster accepts the write only while that restore blocks all others.
     #[doc(hidden)]
     pub restore: Option<u64>,
+    /// Where a pipeline collects the commits that the call doesn't wait for.
+    #[doc(hidden)]
+    pub pending: Option<PendingCommits>,
 }
 
 impl CallOptions {

@@ -84,7 +84,9 @@ impl NodeEntities {
         query: &Command,
         options: &CallOptions,
     ) -> Result<Option<Answer>> {
-        if !query.is_query() || !query.is_rows_only() {
+        // The replica doesn't show a pipeline's uncommitted writes.
+        let is_behind = || options.pending.as_ref().is_some_and(|it| it.is_behind());
+        if !query.is_query() || !query.is_rows_only() || is_behind() {
             return Ok(None);
         }
         if query.is_header_only() {

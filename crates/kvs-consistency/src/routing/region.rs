@@ -147,6 +147,9 @@ impl Entities for EntityRegion {
         command: Vec<u8>,
         options: &CallOptions,
     ) -> Result<Answer> {
+        if let Some(pending) = &options.pending {
+            pending.forward()?;
+        }
         let session = options.session.as_ref();
         let message = if session.is_some() { session::message(command) } else { command };
         let message = restore::wrap(options.restore, message);

@@ -82,6 +82,7 @@ use crate::options::CallOptions;
 pub use crate::command_id::CommandId;
 pub use crate::lock::{Held, Locks};
 pub use crate::notify::{Changed, Changes, RemoteSubscription, SubscriptionUpdate, Watches};
+pub use crate::pending_commits::PendingCommits;
 pub use crate::rank::{By, Part, Ranks};
 pub use cache::HeaderCache;
 pub use collection::{Collection, CollectionState};

@@ -44,6 +44,9 @@ pub(crate) struct Counters {
 impl Counters {
     pub(crate) fn committed(&self, commands: usize) {
         self.commands.fetch_add(commands as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn finished_round(&self) {
         self.rounds.fetch_add(1, Ordering::Relaxed);
     }
 

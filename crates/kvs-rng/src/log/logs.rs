@@ -94,7 +94,7 @@ impl Logs {
         driver.start_sweep();
         driver.purge();
         driver.announce_space();
-        let entities = Entities::new(driver.clone(), store.is_durable());
+        let entities = Entities::new(driver.clone());
         Ok(Self { driver, regions: Arc::default(), entities })
     }
 

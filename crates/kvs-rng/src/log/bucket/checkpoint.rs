@@ -28,13 +28,11 @@ pub(crate) struct Checkpoint {
 }
 
 impl State {
-    /// Advances the commit index to `upto`, and returns the number of newly committed commands.
-    pub(crate) fn commit(&mut self, upto: u64) -> usize {
+    /// Advances the commit index to `upto`.
+    pub(crate) fn commit(&mut self, upto: u64) {
         let next = &mut self.checkpoint;
-        let mut commands = 0;
         while let Some((seq, writes)) = self.pending.pop_front_if(|(seq, _)| *seq <= upto) {
             let Some(writes) = writes else { continue };
-            commands += 1;
             if seq > self.head.commit {
                 next.bytes += writes.as_bytes().len();
                 next.has_flush |= writes.is_flush();
@@ -42,7 +40,6 @@ impl State {
             }
         }
         next.upto = upto;
-        commands
     }
 
     /// Returns whether any committed entry is not in a checkpoint yet.

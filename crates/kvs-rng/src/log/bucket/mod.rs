@@ -2,22 +2,23 @@
 
 mod checkpoint;
 mod counts;
+mod open_batch;
 mod overlay;
 mod retained;
 mod spare;
+mod ticket;
 mod timer;
 mod unlogged;
 mod usage;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kvs_core::Outcome;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::oneshot;
 use tokio::time::Instant;
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -25,14 +26,16 @@ use crate::log::core::{Core, Voters};
 use crate::log::disk::Changes;
 use crate::log::disk::format::Head;
 use crate::log::disk::writes::Writes;
-use crate::log::entry::{Epoch, Position};
+use crate::log::entry::Epoch;
 use crate::watch_cell::WatchCell;
 use counts::OwnerCounts;
 
 pub(crate) use checkpoint::Checkpoint;
+pub(crate) use open_batch::OpenBatch;
 pub(crate) use overlay::Overlay;
 pub(crate) use retained::{Retained, Segments};
 pub(crate) use spare::Spare;
+pub(crate) use ticket::{Completion, Ticket};
 pub(crate) use timer::Timer;
 pub(crate) use unlogged::Unlogged;
 pub use usage::HELD_BYTES_MAX;
@@ -48,11 +51,7 @@ pub(crate) struct BucketLog {
     /// Whether this node is the serving owner and a majority on its own. Commands read it without the lock, which a
     /// disk write may hold.
     is_majority: AtomicBool,
-    /// A lock-free copy of [`Core::commits_by_writing`].
-    is_idle: AtomicBool,
     counts: OwnerCounts,
-    /// The hash of the last entity whose lock was contended.
-    contended: AtomicU64,
     /// The number of commands that are waiting for a lock or an outcome.
     pub(crate) commands: AtomicUsize,
     /// The last ownership probe: the node that was asked, the time, and its reply.
@@ -99,6 +98,8 @@ pub(crate) struct State {
     /// The uncommitted entries and their writes.
     pub(crate) pending: VecDeque<(u64, Option<Writes>)>,
     pub(crate) overlay: Overlay,
+    /// The commands that follow the last entry. **Invariant:** this node is the serving owner in the batch's epoch.
+    pub(crate) batch: Option<OpenBatch>,
     /// Whether the bucket was last recorded as being in doubt.
     pub(crate) is_in_doubt: bool,
     pub(crate) checkpoint: Checkpoint,
@@ -129,20 +130,13 @@ pub(crate) struct State {
     pub(crate) taken: Option<Instant>,
 }
 
-/// A caller that is waiting for an outcome.
+/// A ticket without an outcome.
 pub(crate) struct Waiting {
-    pub(crate) answer: oneshot::Sender<Result<Completion, Outcome>>,
-    pub(crate) bytes: usize,
-    pub(crate) since: Instant,
-}
-
-/// The successful outcome of a ticket.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Completion {
-    /// The command is committed at this position.
-    Done(Position),
-    /// A majority has confirmed the read.
-    Confirmed,
+    ticket: Arc<Ticket>,
+    /// The number of commands that write, and the size of their writes.
+    commands: usize,
+    bytes: usize,
+    since: Instant,
 }
 
 impl Progress {
@@ -173,6 +167,7 @@ impl BucketLog {
             last,
             pending,
             overlay: Overlay::default(),
+            batch: None,
             is_in_doubt: head.doubt.is_some(),
             checkpoint: Checkpoint::default(),
             deferred: None,
@@ -204,9 +199,7 @@ impl BucketLog {
             is_dead: AtomicBool::new(false),
             progress: WatchCell::new(progress),
             is_majority: AtomicBool::new(false),
-            is_idle: AtomicBool::new(false),
             counts: OwnerCounts::default(),
-            contended: AtomicU64::new(0),
             commands: AtomicUsize::new(0),
             last_probe: tokio::sync::Mutex::default(),
         }
@@ -229,22 +222,9 @@ impl BucketLog {
         self.is_majority.load(Ordering::SeqCst) && matches!(self.now().role, Role::Serving { .. })
     }
 
-    /// Returns whether writes can probably bypass the log, without taking the lock.
-    pub(crate) fn seems_idle(&self) -> bool {
-        self.is_idle.load(Ordering::Relaxed)
-    }
-
-    /// Records that the lock of `entity` was contended, and returns whether the previous contention was on the same
-    /// entity. A single collision may be chance.
-    pub(crate) fn contend(&self, entity: &[u8]) -> bool {
-        let entity = xxh3_64(entity);
-        self.contended.swap(entity, Ordering::Relaxed) == entity
-    }
-
-    /// Updates the lock-free flags. Call it after each event, before executing the core's actions.
+    /// Updates the lock-free flag. Call it after each event, before executing the core's actions.
     pub(crate) fn stepped(&self, state: &State) {
         self.is_majority.store(state.core.confirms_alone(0), Ordering::SeqCst);
-        self.is_idle.store(state.core.commits_by_writing(), Ordering::Relaxed);
     }
 
     pub(crate) fn set_role(&self, role: Role) {
@@ -257,24 +237,30 @@ impl BucketLog {
 }
 
 impl State {
-    /// Allocates a ticket, and returns it with the receiver of its outcome.
-    pub(crate) fn wait(
-        &mut self,
-        bytes: usize,
-    ) -> (u64, oneshot::Receiver<Result<Completion, Outcome>>) {
-        let ticket = self.next_ticket;
+    /// Allocates a ticket for a read, or for a command that writes `bytes`. Returns it with its number.
+    pub(crate) fn wait(&mut self, bytes: usize) -> (u64, Arc<Ticket>) {
+        let (number, ticket) = (self.next_ticket, Arc::<Ticket>::default());
         self.next_ticket += 1;
-        let (answer, outcome) = oneshot::channel();
         self.bytes += bytes;
-        self.waiting.insert(ticket, Waiting { answer, bytes, since: Instant::now() });
-        (ticket, outcome)
+        let (commands, since) = (usize::from(bytes > 0), Instant::now());
+        self.waiting.insert(number, Waiting { ticket: ticket.clone(), commands, bytes, since });
+        (number, ticket)
     }
 
-    pub(crate) fn answer(&mut self, ticket: u64, answer: Result<Completion, Outcome>) {
-        let Some(waiting) = self.waiting.remove(&ticket) else { return };
+    /// Adds a command that writes `bytes` to a ticket.
+    fn add_command(&mut self, number: u64, bytes: usize) {
+        let Some(waiting) = self.waiting.get_mut(&number) else { return };
+        waiting.commands += 1;
+        waiting.bytes += bytes;
+        self.bytes += bytes;
+    }
+
+    /// Resolves a ticket, and returns the number of its commands that write.
+    pub(crate) fn answer(&mut self, number: u64, outcome: Result<Completion, Outcome>) -> usize {
+        let Some(waiting) = self.waiting.remove(&number) else { return 0 };
         self.bytes = self.bytes.saturating_sub(waiting.bytes);
-        // The caller may have stopped waiting.
-        let _ = waiting.answer.send(answer);
+        waiting.ticket.resolve(outcome);
+        waiting.commands
     }
 
     /// Returns how long the oldest command or read has been waiting for a majority.
@@ -282,8 +268,9 @@ impl State {
         self.waiting.values().next().map_or(Duration::ZERO, |oldest| oldest.since.elapsed())
     }
 
-    /// Fails all waiting callers with an unknown outcome.
+    /// Fails all waiting callers. The outcome of those that were submitted is unknown.
     pub(crate) fn lose_all(&mut self) {
+        self.drop_batch();
         while let Some((ticket, _)) = self.waiting.first_key_value() {
             let ticket = *ticket;
             self.answer(ticket, Err(Outcome::Unknown));

@@ -75,21 +75,33 @@ impl Overlay {
 
     /// Returns the entity's rows that can affect the first `limit` rows of `range` in `order`.
     pub(crate) fn page(&self, entity: &[u8], range: Range, order: Order, limit: usize) -> Written {
-        let mut page = Written::new();
-        let Some(rows) = self.entities.get(entity).filter(|_| !is_empty(&range)) else {
-            return page;
-        };
-        let (mut rows, mut puts) = (rows.range(range), 0);
-        // One more put than fits, so that the merged page gets a resume token.
-        while puts <= limit
-            && let Some((key, (_, value))) =
-                if order == Order::Ascending { rows.next() } else { rows.next_back() }
-        {
-            puts += usize::from(value.is_some());
-            page.insert(key.clone(), value.clone());
-        }
-        page
+        let page = |rows| first_rows(rows, range, order, limit, |(_, value): &(u64, _)| value);
+        self.entities.get(entity).map(page).unwrap_or_default()
     }
+}
+
+/// Returns the writes among `rows` that can affect the first `limit` rows of `range` in `order`.
+pub(super) fn first_rows<T>(
+    rows: &BTreeMap<Vec<u8>, T>,
+    range: Range,
+    order: Order,
+    limit: usize,
+    value_of: fn(&T) -> &Option<Vec<u8>>,
+) -> Written {
+    let mut page = Written::new();
+    if is_empty(&range) {
+        return page;
+    }
+    let (mut rows, mut puts) = (rows.range(range), 0);
+    // One more put than fits, so that the merged page gets a resume token.
+    while puts <= limit
+        && let Some((key, row)) =
+            if order == Order::Ascending { rows.next() } else { rows.next_back() }
+    {
+        puts += usize::from(value_of(row).is_some());
+        page.insert(key.clone(), value_of(row).clone());
+    }
+    page
 }
 
 #[cfg(test)]

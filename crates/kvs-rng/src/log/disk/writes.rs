@@ -1,11 +1,11 @@
-//! The payload of a log entry: the writes of one command.
+//! The payload of a log entry: the writes of a batch of commands.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvs_core::limits;
 use kvs_core::store::Priority;
-use kvs_core::{Batch, DbaError, Result};
+use kvs_core::{Batch, DbaError, Op, Result};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -22,11 +22,13 @@ const FLUSH: u8 = 3;
 const MAKES_ROOM: u8 = 0x80;
 /// The approximate size of an entry, excluding its writes.
 const OVERHEAD: usize = 128;
+/// The most that the encoding adds to a row, or to an entity's name.
+const LENGTHS_BYTES_MAX: usize = 12;
 
 /// The maximum size of one command's writes, including its stored result. It is less than the frame size.
 pub const WRITES_BYTES_MAX: usize = 24 << 20;
 
-/// The writes of one command, encoded once for disk and all peers. Cheap to clone.
+/// The writes of one entry, encoded once for disk and all peers. Cheap to clone.
 ///
 /// ```text
 /// ┌────┬─────────────────────────────────────────────────────────────┐
@@ -91,22 +93,64 @@ mod bytes {
 impl Writes {
     /// Encodes the writes of a command on `entity`.
     pub fn new(entity: &[u8], writes: &Batch) -> Result<Self> {
-        let mut bytes = Vec::with_capacity(256);
-        bytes.push(VERSION);
-        Self::of(write(entity, writes, bytes)?, writes.priority())
+        Self::encode_one(entity, rows_of(writes), writes.priority())
     }
 
     /// Encodes the writes of a command on several entities.
     pub fn group(writes: &[(Arc<[u8]>, Batch)]) -> Result<Self> {
-        let mut bytes = vec![GROUP];
+        let lowest = writes.iter().map(|(_, writes)| writes.priority()).min();
+        let parts = writes.iter().map(|(entity, writes)| (&**entity, rows_of(writes)));
+        Self::encode_group(parts, lowest.unwrap_or(Priority::Freeing))
+    }
+
+    /// Encodes the merged writes of a batch, by entity.
+    pub(crate) fn of_rows(rows: &BTreeMap<Arc<[u8]>, Written>, priority: Priority) -> Result<Self> {
+        let parts = rows.iter().map(|(entity, rows)| {
+            (&**entity, rows.iter().map(|(key, value)| Row(key, value.as_deref().map(Value))))
+        });
+        match (parts.len(), parts.clone().next()) {
+            (1, Some((entity, rows))) => Self::encode_one(entity, rows, priority),
+            _ => Self::encode_group(parts, priority),
+        }
+    }
+
+    /// Returns an upper bound on the encoded size of a command's writes, or 0 if there are none.
+    ///
+    /// # Errors
+    /// The writes exceed a limit, so they can't be encoded.
+    pub(crate) fn size_bound(writes: &[(Arc<[u8]>, Batch)]) -> Result<usize> {
+        let mut size = 0;
         for (entity, writes) in writes {
-            let part = write(entity, writes, Vec::new())?;
+            writes.ops().iter().filter_map(Op::value).try_for_each(limits::check_value)?;
+            size += entity.len() + writes.bytes() + (writes.len() + 1) * LENGTHS_BYTES_MAX;
+        }
+        limits::at_most(LENGTH, size, WRITES_BYTES_MAX)?;
+        Ok(size)
+    }
+
+    fn encode_one<'a>(
+        entity: &'a [u8],
+        rows: impl Iterator<Item = Row<'a>>,
+        priority: Priority,
+    ) -> Result<Self> {
+        let mut bytes = Vec::with_capacity(256);
+        bytes.push(VERSION);
+        Self::of(write(entity, rows, bytes)?, priority)
+    }
+
+    fn encode_group<'a>(
+        parts: impl Iterator<Item = (&'a [u8], impl Iterator<Item = Row<'a>>)>,
+        priority: Priority,
+    ) -> Result<Self> {
+        let (mut bytes, mut part) = (vec![GROUP], Vec::new());
+        for (entity, rows) in parts {
+            part.clear();
+            part = write(entity, rows, part)?;
             limits::at_most(LENGTH, bytes.len() + part.len(), WRITES_BYTES_MAX)?;
             bytes = postcard::to_extend(&Value(&part), bytes)
                 .map_err(|error| DbaError::encode(WHAT, error))?;
         }
-        let lowest = writes.iter().map(|(_, writes)| writes.priority()).min();
-        Self::of(bytes, lowest.unwrap_or(Priority::Freeing))
+        Self::of(bytes, priority)
     }
 
     /// Returns a flush, which deletes all rows of the bucket. It has no [parts](Self::parts).
@@ -257,13 +301,20 @@ fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8])> {
     postcard::take_from_bytes(bytes).map_err(|error| DbaError::decode(WHAT, error))
 }
 
+fn rows_of(writes: &Batch) -> impl Iterator<Item = Row<'_>> {
+    writes.ops().iter().map(|op| Row(op.clustering(), op.value().map(Value)))
+}
+
 /// Appends the encoded writes of one entity to `to`.
-fn write(entity: &[u8], writes: &Batch, to: Vec<u8>) -> Result<Vec<u8>> {
-    for op in writes.ops() {
-        limits::check_value(op.value().unwrap_or_default())?;
-    }
-    let rows = writes.ops().iter().map(|op| Row(op.clustering(), op.value().map(Value)));
+fn write<'a>(
+    entity: &'a [u8],
+    rows: impl Iterator<Item = Row<'a>>,
+    to: Vec<u8>,
+) -> Result<Vec<u8>> {
     let writes = Fields { entity, rows: rows.collect() };
+    for Row(_, value) in &writes.rows {
+        limits::check_value(value.as_ref().map_or(&[], |value| value.0))?;
+    }
     postcard::to_extend(&writes, to).map_err(|error| DbaError::encode(WHAT, error))
 }
 

@@ -78,10 +78,14 @@ impl Driver {
             }
             Action::Outdated { .. } => {}
             Action::Done { ticket, position } => {
-                state.answer(ticket, Ok(Completion::Done(position)))
+                self.counters.committed(state.answer(ticket, Ok(Completion::Done(position))));
             }
-            Action::Lost { ticket, outcome } => state.answer(ticket, Err(outcome)),
-            Action::Confirmed { ticket, .. } => state.answer(ticket, Ok(Completion::Confirmed)),
+            Action::Lost { ticket, outcome } => {
+                state.answer(ticket, Err(outcome));
+            }
+            Action::Confirmed { ticket, .. } => {
+                state.answer(ticket, Ok(Completion::Confirmed));
+            }
         }
     }
 

@@ -3,10 +3,12 @@
 mod actions;
 mod batch;
 mod buckets;
+mod direct_write;
 mod messages;
 mod persist;
 mod replay;
 mod retention;
+mod seal;
 mod snapshots;
 mod sweep;
 mod trim;
@@ -14,7 +16,7 @@ mod trim;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use kvs_core::entity::HeaderCache;
+use kvs_core::entity::{HeaderCache, Watches};
 use kvs_core::env::{Env, spawn};
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
@@ -40,6 +42,7 @@ use crate::throttle::Throttle;
 use batch::Batching;
 use buckets::{Buckets, HEADER_BYTES_MAX, voters};
 use retention::Retention;
+use seal::Schedules;
 use sweep::Sweep;
 
 pub use retention::RETAINED_BYTES_MAX;
@@ -53,12 +56,16 @@ pub(crate) struct Driver {
     pub(crate) peers: Arc<PeerHealth>,
     /// The stored rows.
     pub(crate) rows: StoredRows,
+    /// Whether the store syncs each write.
+    syncs: bool,
     pub(crate) participation: Participation,
     pub(crate) space: DiskSpace,
     pub(crate) buckets: Buckets,
     pub(crate) writer: Writer,
     pub(crate) outbox: Outbox,
     pub(crate) notifier: Notifier,
+    pub(crate) watches: Watches,
+    schedules: Schedules,
     batching: Batching,
     retention: Retention,
     sweep: Sweep,
@@ -104,6 +111,8 @@ impl Driver {
         let notifier = Notifier::start(id, peers.clone(), layouts.clone(), env.random.clone());
         Ok(Self {
             id,
+            // Start at a random number, so that watch versions from different owners don't collide.
+            watches: Watches::starting_at(env.random.next_u64()),
             env,
             // A node without a layout is new, and has missed nothing.
             lag: Lag::new(layouts.current().is_some()),
@@ -113,10 +122,12 @@ impl Driver {
             notifier,
             peers,
             rows: store.raw(),
+            syncs: store.is_durable(),
             participation: Participation::new(is_sound),
             space: DiskSpace::new(store),
             buckets,
             writer: Writer::new(store),
+            schedules: Schedules::default(),
             batching: Batching::default(),
             retention: Retention::new(store),
             sweep: Sweep::default(),
@@ -245,6 +256,7 @@ impl Driver {
                 }
             }
         }
+        self.advance_batch(bucket, state);
         self.arm_timer(bucket, state);
     }
 

@@ -130,9 +130,9 @@ impl Driver {
             let entries = state.pending.iter().take_while(|(seq, _)| *seq <= upto);
             self.notifier.committed_entries(bucket.id, entries.filter_map(|(_, it)| it.as_ref()));
         }
-        let commands = state.commit(upto);
+        state.commit(upto);
         if matches!(bucket.now().role, Role::Serving { .. }) {
-            self.counters.committed(commands);
+            self.counters.finished_round();
         }
         if state.needs_checkpoint() {
             self.checkpoint(bucket, state);

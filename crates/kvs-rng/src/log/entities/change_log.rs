@@ -33,7 +33,7 @@ impl ChangeLogs for Entities {
     }
 
     async fn wait_for_locks(&self) {
-        self.locks.settled().await;
+        self.driver.buckets.locks.settled().await;
     }
 }
 

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use kvs_core::Batch;
 use kvs_core::entity::{Counts, CountsUpdate, header};
 
-use super::Entities;
+use super::tail::{TailRows, open_bucket};
 use crate::log::bucket::BucketLog;
+use crate::log::driver::Driver;
 
 /// The count updates of one command. Dropping them invalidates the counts of its entities.
 #[derive(Default)]
@@ -27,7 +28,7 @@ impl PendingCounts {
 }
 
 /// Returns the bucket's counts if `writes` to the entity `name` change them.
-pub(super) fn changed_by(bucket: &BucketLog, name: &[u8], writes: &Batch) -> Option<Arc<Counts>> {
+fn changed_by(bucket: &BucketLog, name: &[u8], writes: &Batch) -> Option<Arc<Counts>> {
     // Reads and `SET` end here.
     if writes.ops().iter().all(|op| *op.clustering() == header::CLUSTERING && op.value().is_some())
     {
@@ -36,23 +37,22 @@ pub(super) fn changed_by(bucket: &BucketLog, name: &[u8], writes: &Batch) -> Opt
     bucket.counts_to_update().filter(|counts| counts.is_changed_by(name, writes))
 }
 
-impl Entities {
-    /// Prepares the count updates for writes to entities whose locks the caller holds.
-    pub(super) async fn prepare_counts(&self, writes: &[(Arc<[u8]>, Batch)]) -> PendingCounts {
-        let mut updates = Vec::new();
-        for (name, batch) in writes {
-            let rows = self.tail();
-            let bucket = rows.open_bucket(name);
-            if let Some(counts) = bucket.and_then(|bucket| changed_by(&bucket, name, batch)) {
-                updates.extend(counts.prepare(&rows, name, batch).await);
-            }
+/// Prepares the count updates for writes to entities whose locks the caller holds. `bucket` is theirs, if they share one.
+pub(super) async fn prepare_counts(
+    driver: &Arc<Driver>,
+    bucket: Option<&Arc<BucketLog>>,
+    writes: &[(Arc<[u8]>, Batch)],
+) -> PendingCounts {
+    let mut updates = Vec::new();
+    for (name, batch) in writes {
+        let own = bucket.is_none().then(|| open_bucket(driver, name)).flatten();
+        if let Some(bucket) = bucket.or(own.as_ref())
+            && let Some(counts) = changed_by(bucket, name, batch)
+        {
+            let (driver, bucket) = (driver.clone(), Some(bucket.clone()));
+            let rows = TailRows { driver, bucket, frozen_ms: None };
+            updates.extend(counts.prepare(&rows, name, batch).await);
         }
-        PendingCounts(Cell::new(updates))
     }
-}
-
-impl From<Option<CountsUpdate>> for PendingCounts {
-    fn from(update: Option<CountsUpdate>) -> Self {
-        Self(Cell::new(Vec::from_iter(update)))
-    }
+    PendingCounts(Cell::new(updates))
 }

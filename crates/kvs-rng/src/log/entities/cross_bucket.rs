@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use kvs_core::{Batch, DbaError, Outcome, Result};
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::counts::PendingCounts;
-use super::{CommandGuard, CommandSlot, Entities, await_outcome, view};
+use super::commit::{await_outcome, check_capacity, finish};
+use super::counts::{PendingCounts, prepare_counts};
+use super::{CommandGuard, CommandSlot, Entities, view};
 use crate::hash::Bucket;
-use crate::log::bucket::{BucketLog, Completion, State};
+use crate::log::bucket::{BucketLog, Completion, State, Ticket};
 use crate::log::core::Event;
 use crate::log::disk::Work;
 use crate::log::disk::writes::Writes;
@@ -104,14 +104,14 @@ impl Entities {
             applied,
             until,
             session,
-            _slot,
+            pending,
+            slot,
             lock,
             other_locks,
             participants,
-            counts,
             ..
         } = guard;
-        let first = Participant { bucket, epoch, applied, _slot };
+        let first = Participant { bucket, epoch, applied, _slot: slot };
         let mut parts: BTreeMap<_, _> =
             participants.into_iter().chain([first]).map(|part| (part.bucket.id, part)).collect();
         let mut payloads = BTreeMap::new();
@@ -134,26 +134,35 @@ impl Entities {
             return Ok(());
         }
         for (part, payload) in parts.values().zip(payloads.values_mut()) {
-            self.driver.admit(&part.bucket, payload).await?;
-        }
-        let outcomes = self.submit_atomically(&parts, payloads, counts)?;
-        writes.iter().for_each(|(name, _)| self.watches.changed(name));
-        drop((lock, other_locks));
-        let answers = outcomes.into_iter().zip(parts.values()).map(|(outcome, part)| async move {
-            Ok::<_, DbaError>((part.bucket.id, await_outcome(&part.bucket, outcome, until).await?))
-        });
-        for (id, answer) in try_join_all(answers).await? {
-            if let (Some(session), Completion::Done(position)) = (&session, answer) {
-                view::advance(session, id, position.seq);
+            self.driver.admit(&part.bucket, payload.size(), payload.priority()).await?;
+            if self.driver.announces_space() {
+                payload.tag();
             }
         }
-        Ok(())
+        let counts = prepare_counts(&self.driver, None, writes).await;
+        let outcomes = self.submit_atomically(&parts, payloads, counts)?;
+        writes.iter().for_each(|(name, _)| self.driver.watches.changed(name));
+        drop((lock, other_locks));
+        finish(pending, true, async move {
+            let answers = outcomes.iter().zip(parts.values()).map(|(outcome, part)| async move {
+                let bucket = &part.bucket;
+                Ok::<_, DbaError>((bucket.id, await_outcome(bucket, outcome, until).await?))
+            });
+            for (id, answer) in try_join_all(answers).await? {
+                if let (Some(session), Completion::Done(position)) = (&session, answer) {
+                    view::advance(session, id, position.seq);
+                }
+            }
+            Ok(())
+        })
+        .await
     }
 
     /// Waits until the reads from a bucket are confirmed.
     async fn confirmed(&self, part: &Participant, until: Instant) -> Result<()> {
         let outcome = {
             let mut state = part.bucket.lock();
+            self.driver.seal(&part.bucket, &mut state);
             if !part.is_valid(&state) {
                 return Err(error::lost(Outcome::NotApplied));
             }
@@ -166,7 +175,7 @@ impl Entities {
             outcome
         };
         // Nothing has been written yet.
-        let confirmed = await_outcome(&part.bucket, outcome, until).await;
+        let confirmed = await_outcome(&part.bucket, &outcome, until).await;
         confirmed.map(drop).map_err(|_unread| error::lost(Outcome::NotApplied))
     }
 
@@ -176,14 +185,15 @@ impl Entities {
         parts: &BTreeMap<Bucket, Participant>,
         payloads: BTreeMap<Bucket, Writes>,
         counts: PendingCounts,
-    ) -> Result<Vec<oneshot::Receiver<Result<Completion, Outcome>>>> {
+    ) -> Result<Vec<Arc<Ticket>>> {
         let mut states: Vec<_> = parts.values().map(|part| (part, part.bucket.lock())).collect();
         self.driver.check_writes()?;
-        for ((part, state), payload) in states.iter().zip(payloads.values()) {
+        for ((part, state), payload) in states.iter_mut().zip(payloads.values()) {
+            self.driver.seal(&part.bucket, state);
             if !part.is_valid(state) || !state.core.confirms_alone(0) {
                 return Err(error::lost(Outcome::NotApplied));
             }
-            self.check_capacity(state, payload.size())?;
+            check_capacity(&self.driver, state, payload.size())?;
         }
         let (mut changes, mut outcomes, mut is_appended) = (Vec::new(), Vec::new(), true);
         for ((part, state), payload) in states.iter_mut().zip(payloads.into_values()) {

@@ -13,7 +13,8 @@ use kvs_core::entity::capability::Cluster;
 use kvs_core::{CallOptions, DbaError, Order, Outcome, Result};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Entities, await_outcome, until, view};
+use super::commit::{await_outcome, check_capacity};
+use super::{Entities, until, view};
 use crate::log::bucket::{BucketLog, Role, State};
 use crate::log::core::Event;
 use crate::log::disk::rows;
@@ -76,12 +77,13 @@ impl Entities {
     ) -> Result<()> {
         let (seq, outcome) = {
             let mut state = bucket.lock();
+            self.driver.seal(bucket, &mut state);
             if bucket.is_dead() || state.core.serving() != Some(epoch) {
                 return Err(error::lost(Outcome::NotApplied));
             }
             let flush = Writes::flush();
             self.driver.check_writer(restore)?;
-            self.check_capacity(&state, flush.size())?;
+            check_capacity(&self.driver, &state, flush.size())?;
             let (before, (ticket, outcome)) = (state.last, state.wait(flush.size()));
             let event = Event::Submit { ticket, payloads: vec![flush] };
             self.driver.step_locked(bucket, &mut state, event, Vec::new());
@@ -90,7 +92,7 @@ impl Entities {
             }
             (state.last, outcome)
         };
-        await_outcome(bucket, outcome, until).await?;
+        await_outcome(bucket, &outcome, until).await?;
         // Until the flush is applied, the header cache still returns flushed entities.
         let applied = bucket.progress.until(|it| it.applied >= seq || it.role == Role::Dead);
         timeout_at(until, applied).await.map(drop).map_err(|_elapsed| error::lost(Outcome::Unknown))

@@ -1,19 +1,18 @@
 //! Executes entity commands in the order of their bucket's log.
 
 mod change_log;
+mod commit;
 mod counts;
 mod cross_bucket;
 mod deposed;
 mod flush;
 mod gc_scan;
 mod names;
-mod single_replica;
 mod snapshot;
 mod tail;
 mod view;
 
 use std::collections::BTreeSet;
-use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -21,27 +20,24 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use kvs_core::entity::operation::Since;
-use kvs_core::entity::{Begun, Changes, Held, Locks, Turn, View, Watches, capability, history};
+use kvs_core::entity::{Begun, Changes, Held, PendingCommits, Turn, View, capability, history};
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
     Batch, CallOptions, CommandId, Dba, DbaError, EntityStore, Outcome, Result, Session,
 };
-use tokio::sync::oneshot;
 use tokio::task::coop::{consume_budget, unconstrained};
 use tokio::time::{Instant, timeout_at};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::layout::Level;
-use crate::log::bucket::{BucketLog, Completion, State};
-use crate::log::core::Event;
-use crate::log::disk::writes::Writes;
-use crate::log::driver::{Driver, MAJORITY_TIMEOUT};
-use crate::log::entry::{Epoch, Payload, Position};
+use crate::log::bucket::BucketLog;
+use crate::log::driver::Driver;
+use crate::log::entry::Epoch;
 use crate::log::error;
 use change_log::ChangeLogNames;
+use commit::commit;
 use counts::PendingCounts;
 use cross_bucket::Participant;
-use single_replica::WriteGroup;
 use snapshot::SnapshotRows;
 use tail::TailRows;
 
@@ -59,16 +55,8 @@ pub const UNCOMMITTED_BYTES_MAX: usize = 64 << 20;
 #[derive(Clone)]
 pub struct Entities {
     driver: Arc<Driver>,
-    locks: Arc<Locks>,
-    watches: Arc<Watches>,
     change_logs: Arc<ChangeLogNames>,
-    group: Arc<WriteGroup>,
-    /// Whether the store syncs each write.
-    syncs: bool,
 }
-
-/// The future outcome of a submitted command.
-type Committing = BoxFuture<'static, Result<()>>;
 
 /// The locks and state of an executing command.
 struct CommandGuard {
@@ -80,7 +68,9 @@ struct CommandGuard {
     session: Option<Session>,
     /// The restore that the command belongs to.
     restore: Option<u64>,
-    _slot: CommandSlot,
+    /// Where to leave the wait for the outcome, if the command is pipelined.
+    pending: Option<PendingCommits>,
+    slot: CommandSlot,
     /// Declared before the locks, so that it is dropped while they are held.
     counts: PendingCounts,
     lock: Held,
@@ -88,8 +78,6 @@ struct CommandGuard {
     other_locks: Vec<Held>,
     /// The other buckets of a cross-bucket transaction.
     participants: Vec<Participant>,
-    /// Whether commands are queueing for the entity.
-    is_contended: bool,
 }
 
 impl CommandGuard {
@@ -108,12 +96,13 @@ impl CommandGuard {
             until,
             session: options.session.clone(),
             restore: options.restore,
-            _slot: slot,
+            // A command with an id must know whether the result that it finds is committed.
+            pending: options.pending.clone().filter(|_| options.command.is_none()),
+            slot,
             counts: PendingCounts::default(),
             lock,
             other_locks: Vec::new(),
             participants: Vec::new(),
-            is_contended: false,
         }
     }
 }
@@ -144,201 +133,40 @@ fn timed_out() -> DbaError {
 }
 
 impl Entities {
-    pub(crate) fn new(driver: Arc<Driver>, syncs: bool) -> Self {
-        // Start at a random number, so that watch versions from different owners don't collide.
-        let watches = Arc::new(Watches::starting_at(driver.env.random.next_u64()));
-        let locks = driver.buckets.locks.clone();
-        let (change_logs, group) = Default::default();
-        Self { driver, locks, watches, change_logs, group, syncs }
+    pub(crate) fn new(driver: Arc<Driver>) -> Self {
+        Self { driver, change_logs: Arc::default() }
     }
 
     fn tail(&self) -> TailRows {
         TailRows { driver: self.driver.clone(), bucket: None, frozen_ms: None }
     }
 
-    /// Submits a command that has an id, and stores its result with its writes.
-    async fn submit_with_id(
-        self,
-        name: Arc<[u8]>,
-        id: CommandId,
-        guard: Box<CommandGuard>,
-        mut writes: Batch,
-        result: Vec<u8>,
-    ) -> Result<()> {
-        history::record(&self.tail(), &name, id, result, &mut writes).await?;
-        self.dispatch(name, guard, writes).await
-    }
-
-    /// Submits a command. Polling the future releases the entity's lock, and yields the outcome after advancing the
-    /// session.
-    fn dispatch(&self, name: Arc<[u8]>, mut guard: Box<CommandGuard>, writes: Batch) -> Committing {
-        let Some(counts) = counts::changed_by(&guard.bucket, &name, &writes) else {
-            return self.dispatch_prepared(name, guard, writes);
-        };
-        let (this, bucket) = (self.clone(), Some(guard.bucket.clone()));
-        Box::pin(async move {
-            let rows = TailRows { bucket, ..this.tail() };
-            let update = counts.prepare(&rows, &name, &writes).await;
-            guard.counts = update.into();
-            this.dispatch_prepared(name, guard, writes).await
-        })
-    }
-
-    /// Like [`dispatch`](Self::dispatch), once the guard has the command's count updates.
-    fn dispatch_prepared(
-        &self,
-        name: Arc<[u8]>,
-        guard: Box<CommandGuard>,
-        writes: Batch,
-    ) -> Committing {
-        match self.can_bypass_log(&guard, &writes) {
-            true => self.submit_direct(name, guard, writes),
-            false => Box::pin(self.clone().submit_logged(name, guard, writes)),
-        }
-    }
-
-    /// Submits a command through the log.
-    async fn submit_logged(
-        self,
-        name: Arc<[u8]>,
-        guard: Box<CommandGuard>,
-        writes: Batch,
-    ) -> Result<()> {
-        let payload = if writes.is_empty() { None } else { Some(Writes::new(&name, &writes)?) };
-        drop(writes);
-        self.append(guard, payload).await
-    }
-
-    /// Submits a command on several entities through the log.
+    /// Submits a command on several entities.
     async fn submit_transaction(
         self,
         turn: Turn,
         mut writes: Vec<(Arc<[u8]>, Batch)>,
         result: Vec<u8>,
     ) -> Result<()> {
-        let (name, command, mut guard) = unpack(turn)?;
+        let (name, command, guard) = unpack(turn)?;
         if let Some(id) = command {
             history::record_among(&self.tail(), &name, id, result, &mut writes).await?;
         }
         writes.retain(|(_, batch)| !batch.is_empty());
         check_transaction(&writes)?;
-        let counts = self.prepare_counts(&writes).await;
-        guard.counts = counts;
         if !guard.participants.is_empty() {
-            return self.append_cross_bucket(*guard, &writes).await;
+            return Box::pin(self.append_cross_bucket(*guard, &writes)).await;
         }
-        let payload = match &writes[..] {
-            [] => None,
-            [(name, batch)] => Some(Writes::new(name, batch)?),
-            writes => {
-                if !self.driver.layouts.has_level(Level::V2) {
-                    let replicas = guard.bucket.lock().voters.replicas();
-                    for node in replicas.into_iter().filter(|node| *node != self.driver.id) {
-                        self.driver.peers.check_supports_transactions(node).await?;
-                    }
-                }
-                Some(Writes::group(writes)?)
+        if writes.len() > 1 && !self.driver.layouts.has_level(Level::V2) {
+            let replicas = guard.bucket.lock().voters.replicas();
+            for node in replicas.into_iter().filter(|node| *node != self.driver.id) {
+                self.driver.peers.check_supports_transactions(node).await?;
             }
-        };
-        drop(writes);
+        }
         if Instant::now() >= guard.until {
             return Err(timed_out());
         }
-        self.append(guard, payload).await
-    }
-
-    /// Applies backpressure: rejects a write of `size` bytes if too much is queued before it.
-    fn check_capacity(&self, state: &State, size: usize) -> Result<()> {
-        if state.bytes > 0 && state.bytes + size > UNCOMMITTED_BYTES_MAX || !state.core.has_room() {
-            return Err(error::busy("too many bytes are waiting for a majority"));
-        }
-        // A definite rejection is more useful than a write that times out and is applied later.
-        if state.longest_wait() > MAJORITY_TIMEOUT {
-            return Err(error::busy("earlier commands are still waiting for replicas to catch up"));
-        }
-        if self.driver.writer.is_full() {
-            return Err(error::busy("too many bytes are waiting for the disk"));
-        }
-        Ok(())
-    }
-
-    async fn append(&self, guard: Box<CommandGuard>, mut payload: Option<Writes>) -> Result<()> {
-        if let Some(writes) = &mut payload {
-            let admitted = self.driver.admit(&guard.bucket, writes).await;
-            admitted.inspect_err(|_| guard.counts.cancel())?;
-        }
-        let CommandGuard {
-            bucket,
-            epoch,
-            applied,
-            until,
-            session,
-            restore,
-            _slot,
-            lock,
-            other_locks,
-            counts,
-            ..
-        } = *guard;
-        let (read, entry, outcome) = {
-            let mut state = bucket.lock();
-            if !bucket.is_valid(&state, epoch, applied) {
-                return Err(error::lost(Outcome::NotApplied));
-            }
-            if payload.is_some() {
-                self.driver.check_writer(restore).inspect_err(|_| counts.cancel())?;
-            }
-            if payload.is_none() && state.core.confirms_alone(state.last) {
-                self.driver.counters.confirmed();
-                if let Some(session) = session {
-                    view::advance(&session, bucket.id, state.last);
-                }
-                return Ok(());
-            }
-            let size = payload.as_ref().map_or(0, Payload::size);
-            if payload.is_some() {
-                self.check_capacity(&state, size).inspect_err(|_| counts.cancel())?;
-            }
-            let (ticket, outcome) = state.wait(size);
-            let event = match payload.clone() {
-                Some(payload) => Event::Submit { ticket, payloads: vec![payload] },
-                // The command's reads must be committed, and must have been the latest state.
-                None => Event::Confirm { ticket, upto: state.last },
-            };
-            let read = state.last;
-            self.driver.step_locked(&bucket, &mut state, event, Vec::new());
-            let entry = (state.last > read).then_some(Position { epoch, seq: read + 1 });
-            if entry.is_some() {
-                counts.apply();
-            }
-            (read, entry, outcome)
-        };
-        let entry = entry.filter(|_| payload.is_some());
-        let changed = payload.iter().flat_map(Writes::parts).filter_map(|part| part.entity().ok());
-        changed.for_each(|name| self.watches.changed(name));
-        drop((payload, counts, lock, other_locks));
-        let seen = match (await_outcome(&bucket, outcome, until).await, entry) {
-            (Ok(Completion::Done(position)), _) => position.seq,
-            (Ok(Completion::Confirmed), _) => {
-                self.driver.counters.confirmed();
-                read
-            }
-            (Err(DbaError::Ring { outcome: Outcome::Unknown, .. }), Some(entry)) => {
-                let committed = Box::pin(deposed::await_commit(&bucket, entry, until));
-                committed.await.map_err(|outcome| {
-                    match self.driver.participation.failing.why() {
-                        Some(why) => error::not_stored(&why, outcome),
-                        None => error::lost(outcome),
-                    }
-                })?;
-                entry.seq
-            }
-            (Err(error), _) => return Err(error),
-        };
-        if let Some(session) = session {
-            view::advance(&session, bucket.id, seen);
-        }
-        Ok(())
+        commit(self.driver, &name, guard, &mut writes).await
     }
 
     /// Starts a command whose locks are held, unless its id shows that it was already applied.
@@ -373,22 +201,6 @@ impl Entities {
     }
 }
 
-/// Waits for the outcome of a ticket.
-async fn await_outcome(
-    bucket: &BucketLog,
-    outcome: oneshot::Receiver<Result<Completion, Outcome>>,
-    until: Instant,
-) -> Result<Completion> {
-    match timeout_at(until, outcome).await {
-        Ok(Ok(answer)) => answer.map_err(error::lost),
-        Ok(Err(_closed)) => Err(error::lost(Outcome::Unknown)),
-        Err(_elapsed) => {
-            let voters = bucket.lock().voters.all().len();
-            Err(error::no_majority(voters, "command", Outcome::Unknown))
-        }
-    }
-}
-
 /// The entity's name, the command's id, and the guard of a [`Turn`].
 type TurnParts = (Arc<[u8]>, Option<CommandId>, Box<CommandGuard>);
 
@@ -409,34 +221,37 @@ impl EntityStore for Entities {
         let slot = CommandSlot::new(&bucket)?;
         // Yield occasionally, so that a loop of commands that never block can't starve other tasks.
         consume_budget().await;
-        let free = self.locks.try_lock(&name);
-        let is_contended = free.is_none() && bucket.contend(&name);
-        let lock = match free {
+        let lock = match self.driver.buckets.locks.try_lock(&name) {
             Some(lock) => lock,
-            None => timeout_at(until, unconstrained(self.locks.lock(&name)))
+            None => timeout_at(until, unconstrained(self.driver.buckets.locks.lock(&name)))
                 .await
                 .map_err(|_elapsed| timed_out())?,
         };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
         self.driver.participation.clock.pass(until).await?;
-        let guard = CommandGuard {
-            is_contended,
-            ..CommandGuard::new((bucket, epoch), slot, lock, until, options)
-        };
+        let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
         match options.command {
             Some(_) => Box::pin(self.start_command(name, guard, options)).await,
             None => Ok(Begun::Turn(Turn::new(name, None, guard))),
         }
     }
 
-    fn submit(&self, turn: Turn, writes: Batch, result: Vec<u8>) -> BoxFuture<'static, Result<()>> {
-        match unpack(turn) {
-            Ok((name, None, guard)) => self.dispatch(name, guard, writes),
-            Ok((name, Some(id), guard)) => {
-                Box::pin(self.clone().submit_with_id(name, id, guard, writes, result))
+    fn submit(
+        &self,
+        turn: Turn,
+        mut writes: Batch,
+        result: Vec<u8>,
+    ) -> BoxFuture<'static, Result<()>> {
+        let driver = self.driver.clone();
+        Box::pin(async move {
+            let (name, command, guard) = unpack(turn)?;
+            if let Some(id) = command {
+                let rows = TailRows { driver: driver.clone(), bucket: None, frozen_ms: None };
+                Box::pin(history::record(&rows, &name, id, result, &mut writes)).await?;
             }
-            Err(error) => Box::pin(ready(Err(error))),
-        }
+            let mut writes = (!writes.is_empty()).then(|| (name.clone(), writes));
+            commit(driver, &name, guard, writes.as_mut_slice()).await
+        })
     }
 
     fn rows(&self) -> Arc<dyn Dba> {
@@ -451,7 +266,7 @@ impl EntityStore for Entities {
         // If the owner is deposed after this, it rejects whatever is submitted under this epoch.
         let (bucket, epoch) = self.driver.owned(name)?;
         let (until, slot) = (until(options).ok()?, CommandSlot::new(&bucket).ok()?);
-        let lock = self.locks.try_lock(name)?;
+        let lock = self.driver.buckets.locks.try_lock(name)?;
         let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
         Some(Turn::new(name.clone(), None, guard))
     }
@@ -518,7 +333,7 @@ impl capability::Transactions for Entities {
         let mut bucket = self.driver.bucket_of(&name).await?;
         let other_buckets = self.other_buckets(&bucket, &names)?;
         let slot = CommandSlot::new(&bucket)?;
-        let locked = timeout_at(until, self.locks.lock_all(&names)).await;
+        let locked = timeout_at(until, self.driver.buckets.locks.lock_all(&names)).await;
         let mut other_locks = locked.map_err(|_elapsed| timed_out())?;
         let Some(lock) = other_locks.pop() else { return Err(timed_out()) };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
@@ -537,7 +352,13 @@ impl capability::Transactions for Entities {
         let names = BTreeSet::from([turn.name().into(), name.clone()]);
         let Some(guard) = turn.hold_mut().downcast_mut::<CommandGuard>() else { return Ok(false) };
         self.add_participants(guard, &names).await?;
-        Ok(self.locks.try_lock(name).map(|lock| guard.other_locks.push(lock)).is_some())
+        Ok(self
+            .driver
+            .buckets
+            .locks
+            .try_lock(name)
+            .map(|lock| guard.other_locks.push(lock))
+            .is_some())
     }
 
     fn submit_all(
@@ -554,12 +375,12 @@ impl capability::Transactions for Entities {
     }
 
     fn watch(&self, name: &Arc<[u8]>) -> Option<u64> {
-        Some(self.watches.watch(name) ^ self.owner_tag(name)?)
+        Some(self.driver.watches.watch(name) ^ self.owner_tag(name)?)
     }
 
     fn is_unchanged(&self, name: &[u8], number: u64) -> bool {
         self.owner_tag(name)
-            .is_some_and(|owner_tag| self.watches.is_unchanged(name, number ^ owner_tag))
+            .is_some_and(|owner_tag| self.driver.watches.is_unchanged(name, number ^ owner_tag))
     }
 }
 
@@ -585,7 +406,7 @@ impl capability::Snapshots for Entities {
 
     async fn pin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64> {
         let mut options = options.clone();
-        options.command = None;
+        (options.command, options.pending) = (None, None);
         // A no-op command confirms the ownership, and that all acknowledged writes are committed.
         if let Begun::Turn(turn) = self.begin(name.clone(), &options).await? {
             self.submit(turn, Batch::new(), Vec::new()).await?;

@@ -104,10 +104,9 @@ impl Driver {
             let voters = bucket.lock().voters.all().len();
             error::no_majority(voters, "names", Outcome::NotApplied)
         };
-        match timeout_at(until, self.confirm(&bucket)).await.map_err(timed_out)? {
-            Ok(Ok(_)) => self.counters.confirmed(),
-            _ => return Err(error::lost(Outcome::NotApplied)),
-        }
+        let confirmed = timeout_at(until, self.confirm(&bucket)).await.map_err(timed_out)?;
+        confirmed.map_err(|_unread| error::lost(Outcome::NotApplied))?;
+        self.counters.confirmed();
         // Apply the committed entries, since the scan reads only the stored rows.
         let upto = {
             let mut state = bucket.lock();

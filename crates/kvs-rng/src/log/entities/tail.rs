@@ -18,7 +18,7 @@ pub(crate) struct CommittedRows {
     pub(crate) driver: Arc<Driver>,
 }
 
-/// A read-only view of the rows as the owner's next command sees them: the applied rows plus the overlay.
+/// A read-only view of the rows as the owner's next command sees them: the applied rows, the overlay and the open batch.
 #[derive(Clone)]
 pub(crate) struct TailRows {
     pub(crate) driver: Arc<Driver>,
@@ -45,6 +45,11 @@ pub(super) async fn stored(
     }
 }
 
+/// Returns the log of the entity's bucket if it is open.
+pub(super) fn open_bucket(driver: &Driver, name: &[u8]) -> Option<Arc<BucketLog>> {
+    driver.buckets.get(driver.layouts.current()?.bucket_of(name))
+}
+
 pub(crate) fn refused<T>() -> Result<T> {
     Err(DbaError::Unsupported { operation: "a write", on: "outside a command of the entity" })
 }
@@ -57,9 +62,8 @@ pub(super) fn header(driver: &Driver, bucket: &BucketLog, name: &[u8]) -> Option
 
 /// Like [`header()`], but also returns an expired header.
 fn header_in_memory(driver: &Driver, bucket: &BucketLog, name: &[u8]) -> Option<Option<Vec<u8>>> {
-    // A cached header is never shadowed by the overlay.
-    let over = || bucket.lock().overlay.get(name, &header::CLUSTERING);
-    driver.buckets.headers.get(name).or_else(over)
+    let unapplied = bucket.lock().unapplied(name, &header::CLUSTERING);
+    unapplied.or_else(|| driver.buckets.headers.get(name))
 }
 
 /// Returns `row`, unless it is the header of an entity that has expired at `now_ms`.
@@ -116,12 +120,6 @@ impl TailRows {
         CommittedRows { driver: self.driver.clone() }
     }
 
-    /// Returns the log of the entity's bucket if it is open.
-    pub(super) fn open_bucket(&self, name: &[u8]) -> Option<Arc<BucketLog>> {
-        let lookup = || self.driver.buckets.get(self.driver.layouts.current()?.bucket_of(name));
-        self.bucket.clone().or_else(lookup)
-    }
-
     async fn bucket_of(&self, name: &[u8]) -> Result<Arc<BucketLog>> {
         match &self.bucket {
             Some(bucket) => Ok(bucket.clone()),
@@ -138,7 +136,7 @@ impl Dba for TailRows {
         // Check the overlay first: a write leaves it only after it is stored.
         let over = match *key.clustering() == header::CLUSTERING {
             true => header_in_memory(&self.driver, &bucket, key.partition()),
-            false => bucket.lock().overlay.get(key.partition(), key.clustering()),
+            false => bucket.lock().unapplied(key.partition(), key.clustering()),
         };
         let found = match over {
             Some(value) => value,
@@ -170,7 +168,7 @@ impl Dba for TailRows {
         stream::filled(scan, |scan| async move {
             let (range, order, limit) = (scan.remaining()?, scan.ordering(), scan.page_rows());
             // Read the overlay first: a write leaves it only after it is stored.
-            let over = bucket.lock().overlay.page(partition, range, order, limit);
+            let over = bucket.lock().unapplied_page(partition, range, order, limit);
             let page = self.committed().scan_with(partition, &scan, options).await?;
             if over.is_empty() { Ok(page) } else { lay_over(page, &scan, |_| Ok(over)) }
         })
@@ -191,7 +189,8 @@ impl Dba for TailRows {
 #[async_trait]
 impl CountedRows for TailRows {
     fn counts(&self, name: &[u8]) -> Option<Arc<Counts>> {
-        self.open_bucket(name)?.counts_to_query(&self.driver.buckets.ranks)
+        let bucket = self.bucket.clone().or_else(|| open_bucket(&self.driver, name))?;
+        bucket.counts_to_query(&self.driver.buckets.ranks)
     }
 
     /// Never waits, because a local read must not queue behind commands or open transactions.

@@ -6,7 +6,7 @@
 //!
 //! If the owner has no uncommitted write to the entity, the end of its log is the committed state. The query then reads
 //! what a command would, and can use the owner's header cache and rank counts. Its result is valid if no write to the
-//! entity was appended during the query.
+//! entity was submitted during the query.
 //!
 //! A log index (`seq`) is enough to identify a position, because at most one entry is ever committed at each index.
 
@@ -67,6 +67,10 @@ pub(crate) async fn begin(
     if let Some(view) = of_tail(driver, &bucket, name, at_least, options) {
         return Ok(Some(view));
     }
+    if bucket.serves_alone() && bucket.lock().batched(name).is_some() {
+        // The batch is about to be written. Joining it is cheaper than a view that this write would invalidate.
+        return Ok(None);
+    }
     let until = Instant::now() + options.deadline.map_or(WAIT, |deadline| deadline.min(WAIT));
     loop {
         let (_, seen) = bucket.progress.seen();
@@ -114,7 +118,10 @@ fn of_tail(
         // On a single replica, an uncommitted write invalidates either kind of view, and this one is cheaper.
         let is_committed =
             state.core.is_alone() || is_untouched(bucket, &state, name, log.commit, u64::MAX);
-        (is_committed && log.doubt.is_none() && log.commit >= at_least)
+        (is_committed
+            && state.batched(name).is_none()
+            && log.doubt.is_none()
+            && log.commit >= at_least)
             .then_some((epoch, log.commit))?
     };
     let rows = Arc::new(TailRows {
@@ -127,6 +134,7 @@ fn of_tail(
         let is_unchanged = {
             let state = bucket.lock();
             state.core.serving() == Some(epoch)
+                && state.batched(&name).is_none()
                 && is_untouched(&bucket, &state, &name, seq, u64::MAX)
         };
         if let Some(session) = session.filter(|_| is_unchanged) {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::{Database, Outcome, Result};
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::pre_vote::PreVote;
@@ -165,16 +164,20 @@ impl Driver {
         }
     }
 
-    /// Asks a majority to confirm this node's ownership. The round goes to all replicas.
-    pub(crate) fn confirm(
+    /// Asks a majority to confirm this node's ownership. The round goes to all replicas, after the open batch.
+    pub(crate) async fn confirm(
         self: &Arc<Self>,
         bucket: &Arc<BucketLog>,
-    ) -> oneshot::Receiver<Result<Completion, Outcome>> {
-        let mut state = bucket.lock();
-        let (ticket, outcome) = state.wait(0);
-        let event = Event::Confirm { ticket, upto: 0 };
-        self.step_locked(bucket, &mut state, event, Vec::new());
-        outcome
+    ) -> Result<Completion, Outcome> {
+        let ticket = {
+            let mut state = bucket.lock();
+            self.seal(bucket, &mut state);
+            let (number, ticket) = state.wait(0);
+            let event = Event::Confirm { ticket: number, upto: 0 };
+            self.step_locked(bucket, &mut state, event, Vec::new());
+            ticket
+        };
+        ticket.outcome().await
     }
 
     fn take_over(self: &Arc<Self>, bucket: &Arc<BucketLog>) {

@@ -33,7 +33,7 @@ use crate::log::core::{Event, Message, Voters};
 use crate::log::disk::format;
 use crate::log::disk::writes::Writes;
 use crate::log::driver::Driver;
-use crate::log::entry::{Entry, Payload};
+use crate::log::entry::Entry;
 use crate::log::network::Item;
 use crate::log::{SPACE, error};
 
@@ -147,23 +147,20 @@ impl Driver {
         self.majority_accepts(voters, Priority::Data, false)
     }
 
-    /// Decides whether the owner of `bucket` may append `writes`, and prepares them for the replicas.
+    /// Decides whether the owner of `bucket` may append writes of this `size` and `priority`.
     ///
     /// # Errors
     /// Too few replicas have space, or this node has given up the bucket because only the others have. Nothing was changed.
     pub(crate) async fn admit(
         self: &Arc<Self>,
         bucket: &Arc<BucketLog>,
-        writes: &mut Writes,
+        size: usize,
+        priority: Priority,
     ) -> Result<()> {
-        let priority = writes.priority();
-        if let Err(full) = self.space.check(writes.size(), priority).await {
+        if let Err(full) = self.space.check(size, priority).await {
             let voters = bucket.lock().voters.clone();
             let has_successor = self.others_have_space(&voters);
             return Err(if has_successor { self.give_up(bucket, &full) } else { full });
-        }
-        if writes.makes_room() && self.announces_space() {
-            writes.tag();
         }
         if !self.space.has_full_peer() {
             return Ok(());

@@ -280,7 +280,7 @@ impl Driver {
             // With a lease the confirmation sends nothing, and a returning replica waits for a message.
             bucket.lock().core.announce();
             let confirmed = timeout_at(until, self.confirm(&bucket)).await;
-            if matches!(confirmed, Ok(Ok(Ok(_))) | Err(_)) {
+            if matches!(confirmed, Ok(Ok(_)) | Err(_)) {
                 return;
             }
         }

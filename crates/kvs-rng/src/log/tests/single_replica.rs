@@ -1,6 +1,6 @@
 //! Buckets with a single replica.
 
-use futures_util::future::join_all;
+use futures_util::future::{FutureExt, join_all};
 use kvs_core::{Order, Scan};
 
 use super::*;
@@ -44,7 +44,7 @@ async fn contended_commands_share_writes_in_order() {
     let before = writes();
     let all = join_all((0..30).map(|_| cluster.add(0, "a"))).await;
     assert_eq!(all, Vec::from_iter(1..=30));
-    assert!(writes() - before < 10, "{} writes", writes() - before);
+    assert_eq!(writes(), before + 1);
     assert_eq!(checkpoint::stored(&cluster, "a").await, 31);
 }
 
@@ -56,9 +56,12 @@ async fn sequential_commands_are_written_immediately() {
     for (name, is_at_once) in [(b"a", false), (b"a", true), (b"a", true), (b"b", false)] {
         let turn = entities.try_begin(&Arc::from(*name), &CallOptions::default()).unwrap();
         let before = cluster.logs(0).unwrap().counters().writes;
-        let submitted = entities.submit(turn, Batch::new().put([0x11], []), Vec::new());
-        assert_eq!(cluster.logs(0).unwrap().counters().writes > before, is_at_once);
-        submitted.await.unwrap();
+        let mut submitted = entities.submit(turn, Batch::new().put([0x11], []), Vec::new());
+        assert_eq!((&mut submitted).now_or_never().is_some(), is_at_once);
+        if !is_at_once {
+            submitted.await.unwrap();
+        }
+        assert_eq!(cluster.logs(0).unwrap().counters().writes, before + 1);
     }
 }
 
@@ -104,7 +107,9 @@ async fn a_dropped_runtime_blocks_no_writes() {
     let turn = entities.try_begin(&Arc::from(*b"a"), &CallOptions::default()).unwrap();
     let other = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let entered = other.enter();
-    drop(entities.submit(turn, Batch::new().put([0x11], []), Vec::new()));
+    assert!(
+        entities.submit(turn, Batch::new().put([0x11], []), Vec::new()).now_or_never().is_none()
+    );
     drop(entered);
     other.shutdown_background();
     assert_eq!(tokio::time::timeout(PATIENCE, cluster.add(0, "b")).await, Ok(1));

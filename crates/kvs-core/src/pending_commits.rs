@@ -1,0 +1,149 @@
+//! Lets the caller of a pipelined request wait for its commits separately.
+
+use std::fmt;
+use std::future::ready;
+use std::mem;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
+
+use futures_core::future::BoxFuture;
+use parking_lot::Mutex;
+
+use crate::error::{DbaError, Outcome, Result};
+
+/// The commits that one request of a pipeline has not waited for.
+///
+/// With these in its [options](crate::CallOptions), a command returns as soon as its owner in this process has ordered it.
+/// The next request can then start, and share the commit. The results are tentative until [`wait`](Self::wait) succeeds.
+///
+/// ```
+/// use kvs_core::entity::PendingCommits;
+///
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// let commits = PendingCommits::new(false);
+/// commits.defer(true, Box::pin(async { Ok(()) }));
+/// assert!(commits.is_behind() && !commits.is_empty());
+/// commits.wait().await?;
+/// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+/// ```
+#[derive(Clone)]
+pub struct PendingCommits(Arc<Mutex<State>>);
+
+impl UnwindSafe for PendingCommits {}
+impl RefUnwindSafe for PendingCommits {}
+
+struct State {
+    /// Each commit, and whether it writes.
+    commits: Vec<(bool, BoxFuture<'static, Result<()>>)>,
+    is_behind: bool,
+    has_forwarded: bool,
+}
+
+impl PendingCommits {
+    /// Starts a request. `is_behind` says whether it must follow requests whose commits are pending.
+    pub fn new(is_behind: bool) -> Self {
+        Self(Arc::new(Mutex::new(State { commits: Vec::new(), is_behind, has_forwarded: false })))
+    }
+
+    /// Returns whether the next command follows uncommitted ones. It must then run at their owner, and see their writes.
+    pub fn is_behind(&self) -> bool {
+        self.0.lock().is_behind
+    }
+
+    /// Returns whether there is nothing to wait for.
+    pub fn is_empty(&self) -> bool {
+        self.0.lock().commits.is_empty()
+    }
+
+    /// Adds the commit of a command, or the confirmation of a read.
+    pub fn defer(&self, is_write: bool, commit: BoxFuture<'static, Result<()>>) {
+        let mut state = self.0.lock();
+        state.commits.push((is_write, commit));
+        state.is_behind = true;
+    }
+
+    /// Records that a command is about to be sent to its owner.
+    ///
+    /// # Errors
+    /// Fails if the command could overtake uncommitted ones that way. [`wait`](Self::wait) then fails too.
+    pub fn forward(&self) -> Result<()> {
+        let overtakes =
+            || failure("the owner changed during a pipeline".to_owned(), Outcome::NotApplied);
+        if self.is_behind() {
+            self.defer(false, Box::pin(ready(Err(overtakes()))));
+            return Err(overtakes());
+        }
+        self.0.lock().has_forwarded = true;
+        Ok(())
+    }
+
+    /// Waits for all commits.
+    ///
+    /// # Errors
+    /// The request's results are invalid. If the outcome is [not applied](Outcome::NotApplied), none of its commands has
+    /// changed anything, and it can run again.
+    pub async fn wait(&self) -> Result<()> {
+        let (commits, mut may_have_written) = {
+            let mut state = self.0.lock();
+            (mem::take(&mut state.commits), state.has_forwarded)
+        };
+        let mut first_error = None;
+        for (is_write, commit) in commits {
+            let error = commit.await.err();
+            may_have_written |=
+                is_write && error.as_ref().is_none_or(|it| it.outcome() == Outcome::Unknown);
+            first_error = first_error.or(error);
+        }
+        let outcome = if may_have_written { Outcome::Unknown } else { Outcome::NotApplied };
+        match first_error {
+            None => Ok(()),
+            Some(error) if error.outcome() == outcome => Err(error),
+            Some(DbaError::Ring { reason, .. }) => Err(failure(reason, outcome)),
+            Some(_) => Err(failure("too few replicas answered in time".to_owned(), outcome)),
+        }
+    }
+}
+
+impl fmt::Debug for PendingCommits {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PendingCommits").finish_non_exhaustive()
+    }
+}
+
+fn failure(reason: String, outcome: Outcome) -> DbaError {
+    DbaError::Ring { operation: "command", reason, outcome, is_retryable: true }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_request_counts_as_not_applied_only_if_none_of_its_writes_was() {
+        use Outcome::{NotApplied, Unknown};
+        let (read, write) = (|outcome| (false, outcome), |outcome| (true, outcome));
+        for (commits, expected) in [
+            ([read(None), write(None)], None),
+            ([read(None), write(Some(NotApplied))], Some(NotApplied)),
+            ([read(Some(Unknown)), write(Some(NotApplied))], Some(NotApplied)),
+            ([read(Some(NotApplied)), write(Some(Unknown))], Some(Unknown)),
+            ([write(None), read(Some(NotApplied))], Some(Unknown)),
+        ] {
+            let pending = PendingCommits::new(false);
+            for (is_write, outcome) in commits {
+                let result = outcome.map_or(Ok(()), |it| Err(failure(String::new(), it)));
+                pending.defer(is_write, Box::pin(ready(result)));
+            }
+            assert_eq!(pending.wait().await.err().map(|it| it.outcome()), expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_command_behind_uncommitted_ones_is_not_forwarded() {
+        let first = PendingCommits::new(false);
+        assert!(first.forward().is_ok() && first.is_empty());
+        let second = PendingCommits::new(true);
+        assert!(second.forward().is_err());
+        assert_eq!(second.wait().await.unwrap_err().outcome(), Outcome::NotApplied);
+    }
+}

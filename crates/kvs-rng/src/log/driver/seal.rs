@@ -1,0 +1,197 @@
+//! Decides when a bucket's [open batch](OpenBatch) ends, and submits it.
+//!
+//! | the batch | is sealed |
+//! |---|---|
+//! | has writes, and the previous entry is uncommitted | after that commit, since the replicas take one message at a time |
+//! | has a pipelined command, or may be [written directly](super::direct_write) | after the thread's other ready tasks have run |
+//! | any other | immediately |
+
+use std::mem;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use kvs_core::Outcome;
+use kvs_core::env::spawn;
+use parking_lot::Mutex;
+use tokio::task::yield_now;
+
+use super::Driver;
+use crate::log::bucket::{BucketLog, OpenBatch, State};
+use crate::log::core::Event;
+use crate::log::disk::writes::Writes;
+use crate::log::entry::Position;
+
+/// This many scheduled buckets are sealed without waiting for more.
+const BUCKETS_MAX: usize = 48;
+/// The number of schedules that the threads share.
+const SCHEDULES: usize = 32;
+/// Every so many commands of a sole client wait anyway, to find out whether there are other clients now.
+const PROBE_EVERY: u32 = 32;
+
+/// The buckets whose batches will be sealed together, separately for each thread.
+#[derive(Default)]
+pub(super) struct Schedules([Arc<Mutex<Schedule>>; SCHEDULES]);
+
+#[derive(Default)]
+struct Schedule {
+    buckets: Vec<Arc<BucketLog>>,
+    has_task: bool,
+    /// The number of commands since the last seal.
+    commands: usize,
+    /// The first entity of the last of those commands.
+    entity: Option<Arc<[u8]>>,
+    /// How many seals in a row had only one command, on that entity.
+    streak: u32,
+}
+
+impl Schedules {
+    fn of_this_thread(&self) -> &Arc<Mutex<Schedule>> {
+        static THREADS: AtomicUsize = AtomicUsize::new(0);
+        thread_local!(static INDEX: usize = THREADS.fetch_add(1, Ordering::Relaxed) % SCHEDULES);
+        let [first, ..] = &self.0;
+        self.0.get(INDEX.with(|index| *index)).unwrap_or(first)
+    }
+}
+
+impl Schedule {
+    /// Counts a command on `entity`. Returns whether a single client seems to be sending sequential commands to it, so that
+    /// waiting won't help.
+    fn add_command(&mut self, entity: &Arc<[u8]>) -> bool {
+        self.commands += 1;
+        if self.commands > 1 || self.entity.as_ref() != Some(entity) {
+            (self.entity, self.streak) = (Some(entity.clone()), 0);
+            return false;
+        }
+        self.streak = self.streak.wrapping_add(1);
+        !self.streak.is_multiple_of(PROBE_EVERY)
+    }
+
+    fn take(&mut self) -> Vec<Arc<BucketLog>> {
+        if mem::take(&mut self.commands) > 1 {
+            self.entity = None;
+        }
+        mem::take(&mut self.buckets)
+    }
+}
+
+/// The task of a schedule. Dropping it, even with its runtime, lets the next command start another.
+struct Task(Arc<Mutex<Schedule>>);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.lock().has_task = false;
+    }
+}
+
+impl State {
+    fn awaits_commit(&self) -> bool {
+        self.core.log().commit < self.last && self.batch.as_ref().is_some_and(|it| it.bytes > 0)
+    }
+}
+
+impl Driver {
+    /// Seals the open batch after a command has joined it, unless more commands are likely to join. Returns
+    /// whether the caller must [schedule](Self::schedule) it, after releasing the bucket's lock.
+    #[must_use]
+    pub(crate) fn joined(
+        self: &Arc<Self>,
+        bucket: &Arc<BucketLog>,
+        state: &mut State,
+        is_pipelined: bool,
+    ) -> bool {
+        if state.awaits_commit() {
+            return false;
+        }
+        if !is_pipelined && !self.can_write_directly(bucket, state) {
+            self.seal(bucket, state);
+            return false;
+        }
+        state.batch.iter_mut().for_each(|batch| batch.is_scheduled = true);
+        true
+    }
+
+    /// Has the batch of a command on `entity` sealed soon.
+    pub(crate) fn schedule(
+        self: &Arc<Self>,
+        bucket: &Arc<BucketLog>,
+        entity: &Arc<[u8]>,
+        is_pipelined: bool,
+    ) {
+        let shared = self.schedules.of_this_thread();
+        let mut schedule = shared.lock();
+        if !schedule.buckets.last().is_some_and(|last| Arc::ptr_eq(last, bucket)) {
+            schedule.buckets.push(bucket.clone());
+        }
+        let is_sequential = schedule.add_command(entity) && !is_pipelined;
+        if is_sequential || schedule.buckets.len() >= BUCKETS_MAX {
+            let buckets = schedule.take();
+            drop(schedule);
+            self.seal_all(buckets);
+        } else if !mem::replace(&mut schedule.has_task, true) {
+            drop(schedule);
+            let (driver, shared) = (self.clone(), shared.clone());
+            let task = Task(shared.clone());
+            spawn(async move {
+                yield_now().await;
+                drop(task);
+                let buckets = shared.lock().take();
+                driver.seal_all(buckets);
+            });
+        }
+    }
+
+    /// Seals the batches of these buckets with one disk write, and one request to each replica.
+    fn seal_all(self: &Arc<Self>, mut buckets: Vec<Arc<BucketLog>>) {
+        // Buckets are always locked in id order. A discarded log and its replacement may both be here.
+        buckets.retain(|bucket| !bucket.is_dead());
+        buckets.sort_unstable_by_key(|bucket| (bucket.id, Arc::as_ptr(bucket)));
+        buckets.dedup_by(|one, other| Arc::ptr_eq(one, other));
+        let rest = self.write_directly(&buckets);
+        if rest.is_empty() {
+            return;
+        }
+        self.batch(|| {
+            for bucket in rest {
+                let mut state = bucket.lock();
+                if let Some(batch) = &mut state.batch {
+                    batch.is_scheduled = false;
+                    self.advance_batch(bucket, &mut state);
+                }
+            }
+        });
+    }
+
+    /// Seals or fails the open batch if its time has come. Call it after each event.
+    pub(super) fn advance_batch(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State) {
+        let Some(batch) = &state.batch else { return };
+        if state.core.serving() != Some(batch.epoch) {
+            state.drop_batch();
+        } else if !batch.is_scheduled && !state.awaits_commit() {
+            self.seal(bucket, state);
+        }
+    }
+
+    /// Appends the open batch as one entry, or has its reads confirmed. Call it before submitting anything else.
+    pub(crate) fn seal(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State) {
+        let Some(OpenBatch { epoch, number, ticket, rows, priority, .. }) = state.batch.take()
+        else {
+            return;
+        };
+        let event = if rows.is_empty() {
+            // The reads must be committed, and must have been the latest state.
+            Event::Confirm { ticket: number, upto: state.last }
+        } else if let Ok(mut writes) = Writes::of_rows(&rows, priority) {
+            if writes.makes_room() && self.announces_space() {
+                writes.tag();
+            }
+            ticket.entry.get_or_init(|| Position { epoch, seq: state.last + 1 });
+            // The commit of the entry also confirms the batch's reads, because it is appended after them.
+            Event::Submit { ticket: number, payloads: vec![writes] }
+        } else {
+            // Running commands have seen these writes, so the epoch has to end with them.
+            state.answer(number, Err(Outcome::NotApplied));
+            Event::StepDown
+        };
+        self.step_locked(bucket, state, event, Vec::new());
+    }
+}
