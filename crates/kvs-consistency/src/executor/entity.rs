@@ -51,6 +51,11 @@ impl Entity {
         Self { claim: None, ..self.clone() }
     }
 
+    /// Returns whether commands carry the type of their values.
+    pub(crate) fn has_claim(&self) -> bool {
+        self.claim.is_some()
+    }
+
     pub(crate) fn name(&self) -> &[u8] {
         &self.name
     }

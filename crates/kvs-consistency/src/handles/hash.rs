@@ -1,6 +1,8 @@
 //! Hashes.
 
+use std::any::{Any, TypeId};
 use std::marker::PhantomData;
+use std::mem;
 
 use kvs_collections::hash::{HashCleared, HashCommand, HashPage};
 use kvs_collections::{Integers, RegisterError};
@@ -76,9 +78,11 @@ impl<V: Value> Hash<V> {
         fields: impl IntoIterator<Item = impl AsRef<[u8]>>,
     ) -> Result<Vec<Option<V>>> {
         let query = Command::Hash(HashCommand::Get { fields: names(fields) });
-        let values: Vec<Option<Bytes>> = match self.entity.run(query.clone()).await {
+        let retry = self.entity.has_claim().then(|| query.clone());
+        let values: Vec<Option<Bytes>> = match self.entity.run(query).await {
             // A field of this handle's type may not exist yet, beside those of another type.
             Err(Failure::Dba(mismatch @ DbaError::TypeMismatch { .. })) => {
+                let Some(query) = retry else { return Err(mismatch) };
                 let values: Vec<Option<Bytes>> = self.entity.unchecked().run(query).await?;
                 if values.iter().flatten().any(|Bytes(value)| Encoded::is_tagged(value)) {
                     return Err(mismatch);
@@ -87,8 +91,7 @@ impl<V: Value> Hash<V> {
             }
             values => values?,
         };
-        let values = values.into_iter();
-        values.map(|value| value.map(|Bytes(value)| V::from_bytes(&value)).transpose()).collect()
+        values.into_iter().map(|value| value.map(decode).transpose()).collect()
     }
 
     /// Returns whether the field exists.
@@ -122,10 +125,7 @@ impl<V: Value> Hash<V> {
         &self,
         fields: impl IntoIterator<Item = (impl AsRef<[u8]>, V)>,
     ) -> Result<u64> {
-        let fields = fields.into_iter().map(|(field, value)| {
-            let value = value.to_bytes()?;
-            Ok((name(field), Bytes(value)))
-        });
+        let fields = fields.into_iter().map(|(field, value)| Ok((name(field), encode(value)?)));
         let fields = fields.collect::<Result<_>>()?;
         Ok(self.run(HashCommand::Put { fields }).await?)
     }
@@ -165,7 +165,7 @@ impl<V: Value> Hash<V> {
     /// On a cluster, the stream reads one snapshot; see [`Feed::all`](crate::Feed::all). In an embedded store, and with
     /// a session, each page is a snapshot, and each field that exists throughout appears once.
     pub fn all(&self) -> BoxStream<'static, (Vec<u8>, V)> {
-        self.list(true, |(Bytes(field), Bytes(value))| Ok((field, V::from_bytes(&value)?)))
+        self.list(true, |(Bytes(field), value)| Ok((field, decode(value)?)))
     }
 
     /// Like [`all`](Self::all), but without the values.
@@ -182,7 +182,7 @@ impl<V: Value> Hash<V> {
         let query = HashCommand::Page { from, limit: checked_limit(limit)?, with_values: true };
         let page: HashPage = self.run(query).await?;
         let fields = page.fields.into_iter();
-        let fields = fields.map(|(field, value)| Ok((field.0, V::from_bytes(&value.0)?)));
+        let fields = fields.map(|(field, value)| Ok((field.0, decode(value)?)));
         Ok((fields.collect::<Result<_>>()?, page.next))
     }
 
@@ -263,6 +263,24 @@ impl Hash<Raw> {
     ) -> Result<i64, RegisterError> {
         self.add(field, by, Integers::Decimal).await
     }
+}
+
+/// Encodes a value. [`Raw`] bytes are moved, not copied.
+fn encode<V: Value>(mut value: V) -> Result<Bytes> {
+    if let Some(Raw(bytes)) = (&mut value as &mut dyn Any).downcast_mut::<Raw>() {
+        return Ok(Bytes(mem::take(bytes)));
+    }
+    value.to_bytes().map(Bytes)
+}
+
+/// Decodes a value. [`Raw`] bytes are moved, not copied.
+fn decode<V: Value>(Bytes(bytes): Bytes) -> Result<V> {
+    let is_raw = TypeId::of::<V>() == TypeId::of::<Raw>();
+    let mut value = V::from_bytes(if is_raw { &[] } else { bytes.as_slice() })?;
+    if let Some(raw) = (&mut value as &mut dyn Any).downcast_mut::<Raw>() {
+        raw.0 = bytes;
+    }
+    Ok(value)
 }
 
 fn name(field: impl AsRef<[u8]>) -> Bytes {

@@ -1,6 +1,7 @@
 //! Hashes: `HSET`, `HGET` and the other `H*` commands.
 
 use std::collections::BTreeSet;
+use std::iter;
 
 use kvs::collections::string::{FloatError, add_floats};
 use kvs::{DbaError, Hash, Raw, RegisterError};
@@ -8,7 +9,7 @@ use kvs_frontend::access::glob;
 use kvs_frontend::types::typed_values;
 
 use super::string::rendered;
-use super::util::args::{LIMIT_MAX, args, args_and_options};
+use super::util::args::{LIMIT_MAX, args, args_and_options, args_and_values};
 use super::util::collect::streamed;
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
@@ -25,29 +26,27 @@ pub(super) fn hash(call: &Call, key: Vec<u8>) -> Hash<Raw> {
     call.entities().hash(key).with(call.options())
 }
 
-/// Groups arguments into field-value pairs.
-fn pairs(arguments: Vec<Vec<u8>>, command: &str) -> Result<Vec<(Vec<u8>, Raw)>, ErrorReply> {
-    let (pairs, rest) = arguments.as_chunks::<2>();
-    if !rest.is_empty() {
+/// Sets the field-value pairs that follow the key, and returns the number of new fields.
+async fn put(call: &Call, request: Request, command: &str) -> Result<u64, ErrorReply> {
+    let ([_, key], rest) = args_and_values(request, command)?;
+    if !rest.len().is_multiple_of(2) {
         return Err(ErrorReply::arity(command));
     }
-    Ok(pairs.iter().map(|[field, value]| (field.clone(), Raw(value.clone()))).collect())
+    let mut rest = rest.into_iter();
+    let pairs = iter::from_fn(move || Some((rest.next()?, Raw(rest.next()?))));
+    Ok(hash(call, key).put_all(pairs).await?)
 }
 
 /// `HSET key field value [field value …]`
-async fn hset(call: &mut Call, mut request: Request) -> CommandResult {
-    let pairs = pairs(request.split_off(request.len().min(2)), "hset")?;
-    let [_, key] = args(request, "hset")?;
-    let added = hash(call, key).put_all(pairs).await?;
+async fn hset(call: &mut Call, request: Request) -> CommandResult {
+    let added = put(call, request, "hset").await?;
     call.reply.count(added);
     Ok(())
 }
 
 /// `HMSET key field value [field value …]`
-async fn hmset(call: &mut Call, mut request: Request) -> CommandResult {
-    let pairs = pairs(request.split_off(request.len().min(2)), "hmset")?;
-    let [_, key] = args(request, "hmset")?;
-    hash(call, key).put_all(pairs).await?;
+async fn hmset(call: &mut Call, request: Request) -> CommandResult {
+    put(call, request, "hmset").await?;
     call.reply.simple("OK");
     Ok(())
 }
@@ -70,9 +69,8 @@ async fn hget(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `HMGET key field [field …]`
-async fn hmget(call: &mut Call, mut request: Request) -> CommandResult {
-    let fields = request.split_off(request.len().min(2));
-    let [_, key] = args(request, "hmget")?;
+async fn hmget(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], fields) = args_and_values(request, "hmget")?;
     let mut values = hash(call, key.clone()).get_all(fields).await?;
     let found = values.iter_mut().flatten().map(|Raw(value)| value).collect();
     typed_values::render(call.entities(), &key, &call.options(), found).await?;
@@ -151,9 +149,8 @@ async fn hstrlen(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `HDEL key field [field …]`
-async fn hdel(call: &mut Call, mut request: Request) -> CommandResult {
-    let fields = request.split_off(request.len().min(2));
-    let [_, key] = args(request, "hdel")?;
+async fn hdel(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], fields) = args_and_values(request, "hdel")?;
     let removed = hash(call, key).remove_all(fields).await?;
     call.reply.count(removed);
     Ok(())

@@ -126,7 +126,7 @@ fn strings_and_hashes_match_redis() {
     bolero::check!().with_type::<Vec<(u8, u8, u8, i8)>>().with_iterations(100).for_each(|seeds| {
         let requests: Vec<_> = seeds.iter().map(|seed| request(*seed)).collect();
         servers.compare(&format!("DEL 0 1 2 0h 1h 2h n m r\r\n{}\r\n", requests.join("\r\n")));
-        // The servers return fields in different orders.
+        // Only small hashes have a defined order of fields.
         for question in ["HGETALL", "HKEYS", "HVALS", "HSCAN"] {
             for key in ["0", "0h", "1h", "2h", "m"] {
                 let cursor = if question == "HSCAN" { "0" } else { "" };

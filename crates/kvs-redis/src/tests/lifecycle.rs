@@ -20,6 +20,21 @@ async fn keys_of_every_type_expire() {
 }
 
 #[tokio::test]
+async fn a_small_hash_keeps_its_order_and_samples_each_field_once() {
+    let (_listening, mut raw) = start_connected(server(None)).await;
+    raw.assert_reply("HSET h d 1 c 2 b 3 a 4 d 5\r\nHDEL h c\r\n", ":4\r\n:1\r\n").await;
+    raw.assert_reply("HSET h c 6\r\nRENAME h k\r\n", ":1\r\n+OK\r\n").await;
+    let values = "*4\r\n$1\r\n5\r\n$1\r\n3\r\n$1\r\n4\r\n$1\r\n6\r\n";
+    raw.assert_reply("HVALS k\r\n", values).await;
+    for _ in 0..20 {
+        let reply = raw.replies_to("HRANDFIELD k 9\r\n").await;
+        let mut fields: Vec<_> = reply.lines().filter(|line| line.len() == 1).collect();
+        fields.sort_unstable();
+        assert_eq!(fields, ["a", "b", "c", "d"]);
+    }
+}
+
+#[tokio::test]
 async fn set_replaces_a_hash_but_not_a_feed() {
     let (_listening, mut raw) = start_connected(server(None)).await;
     raw.replies_to("FEED.ADD feed v\r\n").await;
