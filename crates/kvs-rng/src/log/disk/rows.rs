@@ -118,8 +118,23 @@ pub(crate) async fn get(
     asked: &Key,
 ) -> Result<Option<Vec<u8>>> {
     let stored = raw.get(key(bucket, generation, asked.partition(), asked.clustering())).await?;
-    let Some(stored) = stored else { return Ok(None) };
-    let envelope = Envelope::decode(&stored)?;
+    stored.map_or(Ok(None), |stored| value_in(&stored, clock))
+}
+
+/// Like [`get`], without blocking. Returns `None` if the read would block.
+pub(crate) fn try_get(
+    raw: &StoredRows,
+    clock: &dyn Clock,
+    (bucket, generation): (Bucket, u8),
+    entity: &[u8],
+    clustering: &[u8],
+) -> Option<Result<Option<Vec<u8>>>> {
+    raw.try_get(&key(bucket, generation, entity, clustering), |stored| value_in(stored, clock))
+}
+
+/// Returns the value in a stored row, unless it has expired.
+fn value_in(stored: &[u8], clock: &dyn Clock) -> Result<Option<Vec<u8>>> {
+    let envelope = Envelope::decode(stored)?;
     Ok((!envelope.is_expired(|| clock.now_ms())).then(|| envelope.payload.to_vec()))
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::entity::{CountedRows, Counts, Held, Ranks, header, lay_over};
-use kvs_core::limits::check_partition;
+use kvs_core::limits::{check_clustering, check_partition};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Page, Result, Scan, stream};
 
 use crate::layout::Level;
@@ -45,6 +45,18 @@ pub(super) async fn stored(
     }
 }
 
+/// Like [`stored`], without waiting. Returns `None` if the read would block, or if a snapshot replaced the rows during it.
+fn try_stored(
+    driver: &Driver,
+    bucket: &BucketLog,
+    name: &[u8],
+    clustering: &[u8],
+) -> Option<Result<Option<Vec<u8>>>> {
+    let (generation, clock) = (bucket.now().generation, &*driver.env.clock);
+    let found = rows::try_get(&driver.rows, clock, (bucket.id, generation), name, clustering)?;
+    (bucket.now().generation == generation).then_some(found)
+}
+
 /// Returns the log of the entity's bucket if it is open.
 pub(super) fn open_bucket(driver: &Driver, name: &[u8]) -> Option<Arc<BucketLog>> {
     driver.buckets.get(driver.layouts.current()?.bucket_of(name))
@@ -68,11 +80,11 @@ fn header_in_memory(driver: &Driver, bucket: &BucketLog, name: &[u8]) -> Option<
 
 /// Returns `row`, unless it is the header of an entity that has expired at `now_ms`.
 fn unless_expired(
-    key: &Key,
+    clustering: &[u8],
     row: Option<Vec<u8>>,
     now_ms: impl FnOnce() -> u64,
 ) -> Option<Vec<u8>> {
-    match *key.clustering() == header::CLUSTERING {
+    match *clustering == header::CLUSTERING {
         true => header::unless_expired(row, now_ms),
         false => row,
     }
@@ -84,7 +96,7 @@ impl Dba for CommittedRows {
         key.check()?;
         let bucket = self.driver.bucket_of(key.partition()).await?;
         let found = stored(&self.driver, &bucket, key).await?;
-        Ok(unless_expired(key, found, || self.driver.env.clock.now_ms()))
+        Ok(unless_expired(key.clustering(), found, || self.driver.env.clock.now_ms()))
     }
 
     async fn put_with(&self, _: &Key, _: Vec<u8>, _: &CallOptions) -> Result<()> {
@@ -120,6 +132,24 @@ impl TailRows {
         CommittedRows { driver: self.driver.clone() }
     }
 
+    fn now_ms(&self) -> u64 {
+        self.frozen_ms.unwrap_or_else(|| self.driver.env.clock.now_ms())
+    }
+
+    /// Returns a row if it is unapplied or a cached header. Call it before reading the stored row: a write leaves the
+    /// overlay only after it is stored.
+    fn in_memory(
+        &self,
+        bucket: &BucketLog,
+        name: &[u8],
+        clustering: &[u8],
+    ) -> Option<Option<Vec<u8>>> {
+        match *clustering == header::CLUSTERING {
+            true => header_in_memory(&self.driver, bucket, name),
+            false => bucket.lock().unapplied(name, clustering),
+        }
+    }
+
     async fn bucket_of(&self, name: &[u8]) -> Result<Arc<BucketLog>> {
         match &self.bucket {
             Some(bucket) => Ok(bucket.clone()),
@@ -133,17 +163,22 @@ impl Dba for TailRows {
     async fn get_with(&self, key: &Key, _: &CallOptions) -> Result<Option<Vec<u8>>> {
         key.check()?;
         let bucket = self.bucket_of(key.partition()).await?;
-        // Check the overlay first: a write leaves it only after it is stored.
-        let over = match *key.clustering() == header::CLUSTERING {
-            true => header_in_memory(&self.driver, &bucket, key.partition()),
-            false => bucket.lock().unapplied(key.partition(), key.clustering()),
-        };
-        let found = match over {
+        let found = match self.in_memory(&bucket, key.partition(), key.clustering()) {
             Some(value) => value,
-            None => Box::pin(stored(&self.driver, &bucket, key)).await?,
+            None => stored(&self.driver, &bucket, key).await?,
         };
-        let now_ms = || self.frozen_ms.unwrap_or_else(|| self.driver.env.clock.now_ms());
-        Ok(unless_expired(key, found, now_ms))
+        Ok(unless_expired(key.clustering(), found, || self.now_ms()))
+    }
+
+    fn try_get(&self, name: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        check_partition(name).and(check_clustering(clustering)).ok()?;
+        let owned = if self.bucket.is_some() { None } else { Some(self.driver.owned(name)?.0) };
+        let bucket = self.bucket.as_deref().or(owned.as_deref())?;
+        let found = match self.in_memory(bucket, name, clustering) {
+            Some(value) => Ok(value),
+            None => try_stored(&self.driver, bucket, name, clustering)?,
+        };
+        Some(found.map(|found| unless_expired(clustering, found, || self.now_ms())))
     }
 
     async fn put_with(&self, _: &Key, _: Vec<u8>, _: &CallOptions) -> Result<()> {
