@@ -56,8 +56,8 @@ impl Command {
         }
     }
 
-    /// Runs the command in an empty `scope`. A [refusal](Failure::is_refusal) discards the command's writes and becomes the
-    /// reply.
+    /// Runs the command in a `scope` that is empty or [marked](Scope::mark). A [refusal](Failure::is_refusal) discards the
+    /// command's writes and becomes the reply.
     ///
     /// With a `request`, the reply to an earlier attempt is returned instead, if there is one. Otherwise the new reply is
     /// added to the writes.
@@ -98,6 +98,6 @@ fn refuse(failure: Failure, scope: &Scope) -> Result<Answer, Failure> {
     if !failure.is_refusal() {
         return Err(failure);
     }
-    scope.take();
+    scope.undo();
     Ok(failure.into())
 }

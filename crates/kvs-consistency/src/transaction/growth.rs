@@ -3,7 +3,6 @@
 //! A push adds data, so a full disk refuses it. But a reliable queue is drained by moving each job to another list, which
 //! needs no more space than the job had.
 
-use kvs_core::Batch;
 use kvs_core::entity::operation::Movement;
 
 use crate::reply::Answer;
@@ -18,13 +17,13 @@ pub(super) struct Growth {
 }
 
 impl Growth {
-    /// Counts a command that has made these `writes`.
-    pub(super) fn add(&mut self, movement: Option<Movement>, answer: &Answer, writes: &Batch) {
+    /// Counts a command that has written something. `frees_space` says whether all its writes free disk space.
+    pub(super) fn add(&mut self, movement: Option<Movement>, answer: &Answer, frees_space: bool) {
         match movement {
             _ if self.has_other => {}
             Some(Movement::Push { bytes }) => self.pushed_bytes += bytes,
             Some(Movement::Pop) => self.popped_bytes += answer.bytes().len(),
-            None => self.has_other = !writes.makes_room(),
+            None => self.has_other = !frees_space,
         }
     }
 

@@ -1,13 +1,13 @@
 //! The state of an open transaction at the owner.
 //!
 //! A transaction holds the locks of all its entities from beginning to end. Each entity has a scope that buffers its
-//! writes. Each command runs in a nested scope, which is discarded if the command is refused.
+//! writes. A command runs directly in that scope, and its writes are undone if it is refused.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvs_core::entity::operation::{Context, LifecycleStep, Since};
-use kvs_core::entity::{Begun, Rows, Scope, Submitted, Turn, header, lifecycle, whole};
+use kvs_core::entity::{Begun, Marked, Rows, Scope, Submitted, Turn, header, lifecycle, whole};
 use kvs_core::env::Env;
 use kvs_core::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result};
@@ -24,7 +24,8 @@ pub(crate) struct Open {
     turn: Turn,
     /// The rows below the scopes.
     rows: Arc<dyn Dba>,
-    scopes: BTreeMap<Arc<[u8]>, Arc<Scope>>,
+    /// The locked entities. Each gets its scope when it is first used, because scripts declare many keys that they don't use.
+    scopes: BTreeMap<Arc<[u8]>, Option<Arc<Scope>>>,
     /// The entities whose changes must be recorded in the change log.
     logged: Names,
     /// The number and size of the buffered writes. A rewritten row counts once.
@@ -70,12 +71,11 @@ impl Open {
         };
         let (rows, is_upgraded) =
             (store.rows(), store.cluster().supports(turn.name(), Since::Level2));
-        let scope = |name: Arc<[u8]>| (name.clone(), Arc::new(Scope::new(name, rows.clone())));
-        let scopes = names.into_iter().map(scope).collect();
+        let scopes = names.into_iter().map(|name| (name, None)).collect();
         let (logged, growth) = (Names::new(), Growth::default());
-        let open = Self { turn, rows, scopes, logged, ops: 0, bytes: 0, growth, is_upgraded };
+        let mut open = Self { turn, rows, scopes, logged, ops: 0, bytes: 0, growth, is_upgraded };
         for (name, watched) in unchanged {
-            let scope = open.scope(name)?.clone();
+            let scope = open.scope(name)?;
             if !store.transactions().is_unchanged(name, watched.number)
                 || exists(&scope, name).await? != watched.exists
             {
@@ -95,7 +95,7 @@ impl Open {
             if !store.transactions().try_extend(&mut self.turn, name).await? {
                 return Ok(false);
             }
-            self.scopes.insert(name.clone(), Arc::new(Scope::new(name.clone(), self.rows.clone())));
+            self.scopes.insert(name.clone(), None);
         }
         Ok(true)
     }
@@ -103,29 +103,36 @@ impl Open {
     /// Replaces the rows below the scopes.
     pub(super) fn read_from(&mut self, rows: Arc<dyn Dba>) {
         for (name, scope) in &mut self.scopes {
+            let Some(scope) = scope else { continue };
             let writes = scope.take();
-            *scope = Arc::new(Scope::new(name.clone(), rows.clone()));
+            *scope = Arc::new(Scope::shared(name.clone(), rows.clone()));
             scope.add(writes);
+            scope.mark();
         }
         self.rows = rows;
     }
 
-    fn scope(&self, name: &[u8]) -> Result<&Arc<Scope>> {
-        self.scopes.get(name).ok_or_else(|| {
+    fn scope(&mut self, name: &Arc<[u8]>) -> Result<Arc<Scope>> {
+        let Some(scope) = self.scopes.get_mut(name) else {
             let name = name.escape_ascii();
-            refused(format!("{name} is not one of the transaction's entities"))
-        })
+            return Err(refused(format!("{name} is not one of the transaction's entities")));
+        };
+        let create = || Arc::new(Scope::shared(name.clone(), self.rows.clone()));
+        Ok(scope.get_or_insert_with(create).clone())
     }
 
     /// Returns a watch token for each entity.
     pub(crate) async fn watch(&mut self, store: &dyn EntityStore) -> Result<Unchanged> {
         let mut watched = Unchanged::new();
-        for (name, scope) in &self.scopes {
-            let number = store.transactions().watch(name).ok_or(DbaError::Unsupported {
+        let names: Vec<_> = self.scopes.keys().cloned().collect();
+        for name in names {
+            let number = store.transactions().watch(&name).ok_or(DbaError::Unsupported {
                 operation: "watching an entity",
                 on: "in this store, or after its owner has changed",
             })?;
-            watched.push((name.clone(), Watched { number, exists: exists(scope, name).await? }));
+            let scope = self.scope(&name)?;
+            let exists = exists(&scope, &name).await?;
+            watched.push((name, Watched { number, exists }));
         }
         Ok(watched)
     }
@@ -140,7 +147,7 @@ impl Open {
         command: Command,
         env: &Env,
     ) -> Result<Answer> {
-        let outer = self.scope(name)?.clone();
+        let scope = self.scope(name)?;
         let command = match command {
             // A transaction already reads one snapshot.
             Command::Hold => return Ok(Answer::value(0_u64)),
@@ -149,51 +156,57 @@ impl Open {
             command => command,
         };
         if let Command::Become { other, is_moved } = command {
-            if let Err(error) = check_movable(name, header::type_of(&*outer, name).await?)
-                && exists(self.scope(&other.0)?, &other.0).await?
+            let other: Arc<[u8]> = other.0.into();
+            let source = self.scope(&other)?;
+            if let Err(error) = check_movable(name, header::type_of(&*scope, name).await?)
+                && exists(&source, &other).await?
             {
                 return Ok(Failure::from(error).into());
             }
-            return Ok(Answer::value(self.copy_or_move(&other.0, name, is_moved, env).await?));
+            // Boxed to keep the future of every other command small.
+            let is_found = Box::pin(self.copy_or_move(&other, name, is_moved, env)).await?;
+            return Ok(Answer::value(is_found));
         }
-        let scope = Arc::new(Scope::new(name.clone(), outer.clone()));
         let (command, request) = match command.split_key() {
             Ok(parts) => parts,
             Err(failure) => return Ok(failure.into()),
         };
         let command = command.before_upgrade(|| self.is_upgraded).unwrap_or(command);
         let (is_logged, movement) = (command.is_logged(), command.movement());
+        let _undo_if_cancelled = UndoOnDrop(&scope);
         let answer = command.apply_once(request, &scope, name, env).await?;
-        let writes = scope.take();
-        if !writes.is_empty() {
+        if let Some(marked) = scope.mark() {
             if is_logged {
                 self.logged.insert(name.clone());
             }
-            self.growth.add(movement, &answer, &writes);
-            self.add(&outer, writes)?;
+            self.growth.add(movement, &answer, marked.makes_room);
+            self.count(marked)?;
         }
         Ok(answer)
     }
 
     fn add(&mut self, scope: &Scope, writes: Batch) -> Result<()> {
-        let (ops, bytes) = scope.replaced_by(&writes);
-        self.ops = (self.ops + writes.len()).saturating_sub(ops);
-        self.bytes = (self.bytes + writes.bytes()).saturating_sub(bytes);
-        at_most("operations in a transaction", self.ops, TRANSACTION_OPS_MAX)?;
-        at_most("bytes in a transaction", self.bytes, BATCH_BYTES_MAX)?;
         scope.add(writes);
-        Ok(())
+        scope.mark().map_or(Ok(()), |marked| self.count(marked))
+    }
+
+    /// Fails if a command's writes take the transaction beyond its limits.
+    fn count(&mut self, marked: Marked) -> Result<()> {
+        self.ops = self.ops.saturating_add_signed(marked.rows);
+        self.bytes = self.bytes.saturating_add_signed(marked.bytes);
+        at_most("operations in a transaction", self.ops, TRANSACTION_OPS_MAX)?;
+        Ok(at_most("bytes in a transaction", self.bytes, BATCH_BYTES_MAX)?)
     }
 
     /// Replaces `to` with `from` or a copy of it. Returns `false` if `from` doesn't exist.
     async fn copy_or_move(
         &mut self,
-        from: &[u8],
-        to: &[u8],
+        from: &Arc<[u8]>,
+        to: &Arc<[u8]>,
         is_moved: bool,
         env: &Env,
     ) -> Result<bool> {
-        let (source, target) = (self.scope(from)?.clone(), self.scope(to)?.clone());
+        let (source, target) = (self.scope(from)?, self.scope(to)?);
         let source_rows = Rows::new(source.clone(), from);
         let Some(header) = source_rows.header().await? else { return Ok(false) };
         if from == to {
@@ -203,7 +216,7 @@ impl Open {
         let layout = DataType::layout_of(&header::kind(&header)?).filter(|_| self.is_upgraded);
 
         // Log both names, whatever their types: a search index checks the type itself.
-        self.logged.insert(to.into());
+        self.logged.insert(to.clone());
         let (copy, rows) = Rows::new(target.clone(), to).with_random(env.random.clone()).buffered();
         match layout {
             Some(layout) => lifecycle::copy(&source_rows, &header, layout, &rows).await?,
@@ -217,7 +230,7 @@ impl Open {
         self.add(&target, copy.take())?;
 
         if is_moved {
-            self.logged.insert(from.into());
+            self.logged.insert(from.clone());
             let (removal, rows) = source_rows.buffered();
             match layout {
                 Some(_) => lifecycle::delete(&rows).await?,
@@ -259,11 +272,21 @@ impl Open {
     ) -> Submitted {
         let has_id = self.turn.command().is_some();
         let mark = |batch: Batch| if self.growth.is_none() { batch.making_room() } else { batch };
-        let writes = self.scopes.into_iter().map(|(name, scope)| (name, mark(scope.take())));
+        let writes =
+            self.scopes.into_iter().filter_map(|(name, scope)| Some((name, mark(scope?.take()))));
         let writes = writes.filter(|(_, batch)| !batch.is_empty());
         let writes: Vec<_> = writes.chain(marks).collect();
         let is_needed = has_id || !writes.is_empty() || store.confirms_reads();
         is_needed.then(|| store.transactions().submit_all(self.turn, writes, result))
+    }
+}
+
+/// Discards the writes of a command that hasn't finished.
+struct UndoOnDrop<'a>(&'a Scope);
+
+impl Drop for UndoOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.undo();
     }
 }
 
@@ -312,7 +335,7 @@ mod tests {
         let (names, options) = (Names::from([Arc::from(*b"a")]), CallOptions::default());
         let opened = Open::begin(&store, names, &Unchanged::new(), &options).await.unwrap();
         let Opened::Open(mut open) = opened else { panic!("the transaction has no command id") };
-        let scope = open.scope(b"a").unwrap().clone();
+        let scope = open.scope(&Arc::from(*b"a")).unwrap();
         let half = |row| Batch::new().put([row], vec![7; BATCH_BYTES_MAX / 2]);
         for _ in 0..3 {
             open.add(&scope, half(0x10)).unwrap();

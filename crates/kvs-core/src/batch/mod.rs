@@ -96,7 +96,7 @@ impl Batch {
         Priority::of(self.makes_room(), self.ops.iter().filter_map(Op::value))
     }
 
-    /// Marks that several writes to a row were collapsed into the last one. A put may then hit an existing row, and a
+    /// Marks that a put and a delete of one row were collapsed into the last one. A put may then hit an existing row, and a
     /// delete a missing one.
     pub(crate) fn folded(self) -> Self {
         Self { is_folded: true, ..self }

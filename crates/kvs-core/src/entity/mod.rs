@@ -64,6 +64,7 @@ mod scope;
 mod store;
 mod turn;
 pub mod typed;
+mod undo;
 mod view;
 mod write_buffer;
 
@@ -96,6 +97,7 @@ pub use rows::{Rows, within};
 pub use scope::{Scope, lay_over};
 pub use store::EntityStore;
 pub use turn::{Begun, Turn};
+pub use undo::Marked;
 pub use view::View;
 
 /// The former name of [`changelog`].

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::ranks::RankedWrites;
+use super::undo::{Marked, UndoLog};
 use super::write_buffer::{self, WriteBuffer};
 use crate::batch::Batch;
 use crate::dba::Dba;
@@ -28,6 +29,8 @@ pub struct Scope {
     written: Mutex<WriteBuffer>,
     /// Locked before `written`, if both are held.
     ranked_writes: Mutex<RankedWrites>,
+    /// Locked after `written`, if both are held.
+    undo_log: Option<Mutex<UndoLog>>,
     holds_lock: bool,
 }
 
@@ -35,7 +38,7 @@ impl Scope {
     /// Creates a scope for the entity `name` over the committed `rows`. The caller holds the entity's lock.
     pub fn new(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
         let (written, ranked_writes) = Default::default();
-        Self { name: name.into(), rows, written, ranked_writes, holds_lock: true }
+        Self { name: name.into(), rows, written, ranked_writes, undo_log: None, holds_lock: true }
     }
 
     /// Creates a scope for a caller that doesn't hold the entity's lock, and will discard the writes.
@@ -56,7 +59,41 @@ impl Scope {
     pub fn add(&self, writes: Batch) {
         let mut ranked_writes = self.ranked_writes();
         ranked_writes.note(&writes);
-        self.written().write(writes);
+        let mut written = self.written();
+        match &self.undo_log {
+            Some(log) => log.lock().write(&mut written, writes),
+            None => written.write(writes),
+        }
+    }
+
+    /// Creates a scope that several commands share. Each ends with a [`mark`](Self::mark) or an [`undo`](Self::undo).
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{Batch, RowKind, Store, entity::Scope};
+    /// let scope = Scope::shared(*b"cup", Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// scope.add(Batch::new().put("a", "one"));
+    /// assert_eq!(scope.mark().map(|marked| (marked.rows, marked.bytes)), Some((1, 4)));
+    /// scope.add(Batch::new().put("a", "two").put("b", "three"));
+    /// scope.undo();
+    /// assert_eq!(scope.take(), Batch::new().put("a", "one"));
+    /// ```
+    pub fn shared(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
+        Self { undo_log: Some(Mutex::default()), ..Self::new(name, rows) }
+    }
+
+    /// Keeps the writes to a [shared](Self::shared) scope since the last mark. Returns their effect, if there were any.
+    pub fn mark(&self) -> Option<Marked> {
+        self.undo_log.as_ref()?.lock().mark()
+    }
+
+    /// Discards the writes since the last [mark](Self::mark), or all writes unless the scope is [shared](Self::shared).
+    pub fn undo(&self) {
+        let Some(log) = &self.undo_log else { return drop(self.take()) };
+        let (mut ranked_writes, mut written) = (self.ranked_writes(), self.written());
+        if log.lock().undo(&mut written) {
+            *ranked_writes = RankedWrites::default();
+        }
     }
 
     /// Returns the number and total size of the buffered rows that `writes` would replace.
@@ -78,6 +115,7 @@ impl Scope {
 
     /// Takes the buffered writes as one batch, and leaves the scope empty.
     pub fn take(&self) -> Batch {
+        self.mark();
         *self.ranked_writes() = RankedWrites::default();
         std::mem::take(&mut *self.written()).into_batch()
     }

@@ -1,12 +1,15 @@
 //! The buffer of a command's uncommitted writes.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use crate::batch::{Batch, Op};
 
-/// Rows by clustering key, with `None` for a delete.
-pub(super) type Rows = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+/// A row's value, or `None` for a delete.
+pub(super) type Row = Option<Vec<u8>>;
+/// Rows by clustering key.
+pub(super) type Rows = BTreeMap<Vec<u8>, Row>;
 
 /// The largest batch that is searched linearly. A score on a board with five periods fits.
 const FEW: usize = 32;
@@ -15,7 +18,7 @@ const FEW: usize = 32;
 pub(super) enum WriteBuffer {
     /// One small batch, as most commands write. It is passed on unchanged.
     Once(Batch),
-    /// Any other writes, with whether they all free space and whether a row was written more than once.
+    /// Any other writes, with whether they all free space and whether a row was both put and deleted.
     Rows { rows: Rows, makes_room: bool, is_folded: bool },
 }
 
@@ -51,6 +54,12 @@ impl WriteBuffer {
 
     /// Adds the operations of `batch`.
     pub(super) fn write(&mut self, batch: Batch) {
+        self.write_with(batch, |_, _| {});
+    }
+
+    /// Like [`write`](Self::write), and passes each key to `replaced`, with the buffered write that it replaces. The first
+    /// batch may be left out of that.
+    pub(super) fn write_with(&mut self, batch: Batch, replaced: impl FnMut(&[u8], Option<Row>)) {
         if batch.is_empty() {
             return;
         }
@@ -61,10 +70,7 @@ impl WriteBuffer {
         let is_first = self.is_empty();
         let (rows, makes_room, is_folded) = self.parts();
         *makes_room = batch.makes_room() && (is_first || *makes_room);
-        *is_folded |= batch.is_folded();
-        for (clustering, value) in batch.into_iter().map(row) {
-            *is_folded |= rows.insert(clustering, value).is_some();
-        }
+        *is_folded |= fold(rows, batch, replaced);
     }
 
     /// Returns the buffered keys that start with `prefix`, without it.
@@ -106,10 +112,8 @@ impl WriteBuffer {
             match self {
                 Self::Rows { rows, makes_room, is_folded } => return (rows, makes_room, is_folded),
                 Self::Once(batch) => {
-                    let (makes_room, ops) = (batch.makes_room(), batch.len());
-                    let was_folded = batch.is_folded();
-                    let rows: Rows = std::mem::take(batch).into_iter().map(row).collect();
-                    let is_folded = was_folded || rows.len() < ops;
+                    let (makes_room, mut rows) = (batch.makes_room(), Rows::new());
+                    let is_folded = fold(&mut rows, std::mem::take(batch), |_, _| {});
                     *self = Self::Rows { rows, makes_room, is_folded };
                 }
             }
@@ -117,9 +121,47 @@ impl WriteBuffer {
     }
 }
 
-fn row(op: Op) -> (Vec<u8>, Option<Vec<u8>>) {
+/// Adds `batch` to `rows`, and returns whether that makes them [folded](Batch::folded). Writing a row again in the same way, as
+/// each command does with its header, doesn't: the last write then inserts or removes the row exactly if the first one did.
+fn fold(rows: &mut Rows, batch: Batch, mut replaced: impl FnMut(&[u8], Option<Row>)) -> bool {
+    let mut is_folded = batch.is_folded();
+    for (clustering, value) in batch.into_iter().map(row) {
+        match rows.entry(clustering) {
+            Entry::Vacant(entry) => {
+                replaced(entry.key(), None);
+                entry.insert(value);
+            }
+            Entry::Occupied(mut entry) => {
+                is_folded |= entry.get().is_some() != value.is_some();
+                let before = entry.insert(value);
+                replaced(entry.key(), Some(before));
+            }
+        }
+    }
+    is_folded
+}
+
+fn row(op: Op) -> (Vec<u8>, Row) {
     match op {
         Op::Put { clustering, value } => (clustering, Some(value)),
         Op::Delete { clustering } => (clustering, None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_row_that_is_both_put_and_deleted_folds_a_batch() {
+        let (put, delete) = (Batch::new().put("a", "1"), Batch::new().delete("a"));
+        for (first, second, is_folded) in
+            [(&put, &put, false), (&put, &delete, true), (&delete, &put, true)]
+        {
+            let mut buffer = WriteBuffer::default();
+            buffer.write(first.clone());
+            buffer.write(second.clone());
+            assert_eq!(buffer.into_batch().is_folded(), is_folded);
+        }
     }
 }
