@@ -82,8 +82,9 @@ async fn measure(mut stream: DuplexStream) -> Vec<u64> {
     let scores = String::from_iter((0..MEMBERS).map(|n| format!(" {n} player:{n}")));
     send(&mut stream, &format!("ZADD scores{scores}")).await;
     send(&mut stream, "BOARD.DECLARE board COLUMNS points:i64:high PERIODS day,week,all").await;
-    for first in (0..MEMBERS).step_by(200) {
-        let entries = String::from_iter((first..first + 200).map(|n| format!(" player:{n} {n}")));
+    // Each reply must fit the buffer.
+    for first in (0..MEMBERS).step_by(20) {
+        let entries = String::from_iter((first..first + 20).map(|n| format!(" player:{n} {n}")));
         send(&mut stream, &format!("BOARD.MSUBMIT board SET ENTRIES{entries}")).await;
     }
 
