@@ -69,6 +69,7 @@ mod page_stream;
 mod pending_commits;
 mod rank;
 mod records;
+mod shards;
 
 #[doc(inline)]
 pub use batch::{Batch, Op};

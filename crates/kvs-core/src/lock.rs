@@ -2,16 +2,15 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use quick_cache::DefaultHashBuilder;
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
 use crate::error::{DbaError, Result};
 use crate::options::CallOptions;
+use crate::shards::{Shard, Shards};
 
 /// The locked names, each with its queue of waiters.
 type Table = HashMap<Arc<[u8]>, VecDeque<oneshot::Sender<Held>>, DefaultHashBuilder>;
@@ -19,11 +18,8 @@ type Table = HashMap<Arc<[u8]>, VecDeque<oneshot::Sender<Held>>, DefaultHashBuil
 /// A table of fair async locks by name. An unlocked name takes no memory.
 #[derive(Default)]
 pub struct Locks {
-    table: Mutex<Table>,
+    tables: Shards<Table>,
 }
-
-impl UnwindSafe for Locks {}
-impl RefUnwindSafe for Locks {}
 
 impl Locks {
     /// Locks `name`. Waiters are served in FIFO order.
@@ -53,10 +49,11 @@ impl Locks {
     /// assert!(held.is_some() && locks.try_lock(&name).is_none());
     /// ```
     pub fn try_lock(self: &Arc<Self>, name: &Arc<[u8]>) -> Option<Held> {
-        let mut table = self.table.lock();
+        let shard = self.tables.of(name);
+        let mut table = shard.lock();
         let Entry::Vacant(free) = table.entry(name.clone()) else { return None };
         free.insert(VecDeque::new());
-        Some(Held(Some((self.clone(), name.clone()))))
+        Some(Held(Some((shard.clone(), name.clone()))))
     }
 
     /// Like [`lock`](Self::lock), but fails at the deadline in `options`.
@@ -79,7 +76,8 @@ impl Locks {
 
     /// Waits until every lock that is currently held has been released.
     pub async fn settled(self: &Arc<Self>) {
-        let names: Vec<_> = self.table.lock().keys().cloned().collect();
+        let mut names = BTreeSet::new();
+        self.tables.lock_each().for_each(|table| names.extend(table.keys().cloned()));
         for name in names {
             drop(self.lock(&name).await);
         }
@@ -87,7 +85,7 @@ impl Locks {
 
     /// Joins the queue for `name`. Returns `None` if the lock has become free.
     fn queue_up(&self, name: &[u8]) -> Option<oneshot::Receiver<Held>> {
-        let mut table = self.table.lock();
+        let mut table = self.tables.lock(name);
         let waiters = table.get_mut(name)?;
         if waiters.len() == waiters.capacity() {
             // Drop cancelled waiters before the queue grows.
@@ -98,15 +96,15 @@ impl Locks {
         waiters.push_back(waiter);
         Some(handed_over)
     }
+}
 
-    /// Dequeues the next waiter for `name`, or frees the lock if there is none.
-    fn next(&self, name: &Arc<[u8]>) -> Option<oneshot::Sender<Held>> {
-        let mut table = self.table.lock();
-        let (name, mut waiters) = table.remove_entry(name)?;
-        let next = waiters.pop_front()?;
-        table.insert(name, waiters);
-        Some(next)
-    }
+/// Dequeues the next waiter for `name`, or frees the lock if there is none.
+fn next_waiter(shard: &Shard<Table>, name: &[u8]) -> Option<oneshot::Sender<Held>> {
+    let mut table = shard.lock();
+    let (name, mut waiters) = table.remove_entry(name)?;
+    let next = waiters.pop_front()?;
+    table.insert(name, waiters);
+    Some(next)
 }
 
 /// Awaits `locking` until the deadline in `options`.
@@ -123,13 +121,13 @@ pub(crate) async fn within<T>(
 }
 
 /// A lock guard. Dropping it passes the lock to the next waiter.
-pub struct Held(Option<(Arc<Locks>, Arc<[u8]>)>);
+pub struct Held(Option<(Arc<Shard<Table>>, Arc<[u8]>)>);
 
 impl Drop for Held {
     fn drop(&mut self) {
-        while let Some((locks, name)) = self.0.take()
-            && let Some(next) = locks.next(&name)
-            && let Err(mut unwanted) = next.send(Self(Some((locks, name))))
+        while let Some((shard, name)) = self.0.take()
+            && let Some(next) = next_waiter(&shard, &name)
+            && let Err(mut unwanted) = next.send(Self(Some((shard, name))))
         {
             self.0 = unwanted.0.take();
         }
@@ -201,8 +199,8 @@ mod tests {
         for _ in 0..1_000 {
             assert!(unconstrained(locks.lock(&name)).now_or_never().is_none());
         }
-        assert!(locks.table.lock()[&name].len() < 10);
+        assert!(locks.tables.lock(&name)[&name].len() < 10);
         drop(held);
-        assert!(locks.table.lock().is_empty());
+        assert!(locks.tables.lock(&name).is_empty());
     }
 }
