@@ -9,12 +9,15 @@ use std::future::poll_fn;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering, fence};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering, fence};
 use std::task::{Poll, Waker};
 use std::{iter, mem};
 
 use parking_lot::Mutex;
+use quick_cache::DefaultHashBuilder;
 use tokio::sync::Notify;
+
+use crate::shards::Shards;
 
 type Name = Arc<[u8]>;
 
@@ -38,9 +41,10 @@ type Name = Arc<[u8]>;
 /// ```
 #[derive(Default)]
 pub struct Changes {
-    table: Mutex<Table>,
-    /// Lets a commit skip the lock while no name has a subscriber.
-    is_used: AtomicBool,
+    tables: Shards<Table>,
+    /// The number of names with a subscriber. While it is 0, a commit takes no lock.
+    len: AtomicUsize,
+    next_id: AtomicU64,
     has_new_names: Notify,
 }
 
@@ -52,8 +56,6 @@ struct Table {
     names: BTreeMap<Name, Subscribers>,
     /// The names that [`Changes::new_names`] has not returned yet.
     new_names: BTreeSet<Name>,
-    subscriptions: BTreeMap<u64, Subscription>,
-    next_id: u64,
 }
 
 /// The subscriptions to one name.
@@ -61,9 +63,10 @@ struct Table {
 struct Subscribers {
     count: usize,
     /// The subscriptions without a pending notification, oldest first. A burst of commits visits each of them once.
-    armed: BTreeSet<u64>,
+    armed: BTreeMap<u64, Arc<Mutex<Subscription>>>,
 }
 
+/// The state of a [`Changed`]. Lock it after a [`Table`], never before.
 #[derive(Default)]
 struct Subscription {
     names: BTreeSet<Name>,
@@ -75,9 +78,9 @@ struct Subscription {
 }
 
 impl Subscribers {
-    fn notify(&mut self, name: &Name, subscriptions: &mut BTreeMap<u64, Subscription>) {
-        for id in mem::take(&mut self.armed) {
-            let Some(subscription) = subscriptions.get_mut(&id) else { continue };
+    fn notify(&mut self, name: &Name) {
+        for subscription in mem::take(&mut self.armed).into_values() {
+            let mut subscription = subscription.lock();
             subscription.changed.insert(name.clone());
             if let Some(waker) = subscription.waker.take() {
                 waker.wake();
@@ -96,18 +99,15 @@ impl Changes {
 
     /// Returns an empty subscription, to which names can be [added](Changed::add).
     pub fn subscribe(self: &Arc<Self>) -> Changed {
-        let mut table = self.table.lock();
-        table.next_id += 1;
-        let id = table.next_id;
-        table.subscriptions.insert(id, Subscription::default());
-        Changed { changes: self.clone(), id }
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        Changed { changes: self.clone(), id, subscription: Arc::default() }
     }
 
     /// Returns whether any name has a subscriber. Takes no lock.
     pub fn has_subscribers(&self) -> bool {
         // Pairs with the fence in `Changed::add`: either the writer sees the subscriber, or the subscriber sees the write.
         fence(Ordering::SeqCst);
-        self.is_used.load(Ordering::Relaxed)
+        self.len.load(Ordering::Relaxed) > 0
     }
 
     /// Wakes the subscribers of `name`. Call this once a read would see the change.
@@ -115,11 +115,11 @@ impl Changes {
         if !self.has_subscribers() {
             return;
         }
-        let table = &mut *self.table.lock();
+        let mut table = self.tables.lock(name);
         let Some((name, _)) = table.names.get_key_value(name) else { return };
         let name = name.clone();
         if let Some(subscribers) = table.names.get_mut(&name) {
-            subscribers.notify(&name, &mut table.subscriptions);
+            subscribers.notify(&name);
         }
     }
 
@@ -130,37 +130,31 @@ impl Changes {
 
     /// Wakes the subscribers of the names that match. `matches` must not call into this table.
     pub fn notify_if(&self, matches: impl Fn(&[u8]) -> bool) {
-        let table = &mut *self.table.lock();
-        for (name, subscribers) in table.names.iter_mut().filter(|(name, _)| matches(name)) {
-            subscribers.notify(name, &mut table.subscriptions);
+        for mut table in self.tables.lock_each() {
+            for (name, subscribers) in table.names.iter_mut().filter(|(name, _)| matches(name)) {
+                subscribers.notify(name);
+            }
         }
     }
 
     /// Returns the names that have a subscriber.
     pub fn names(&self) -> BTreeSet<Arc<[u8]>> {
-        self.table.lock().names.keys().cloned().collect()
+        let mut names = BTreeSet::new();
+        self.tables.lock_each().for_each(|table| names.extend(table.names.keys().cloned()));
+        names
     }
 
     /// Waits for names that got their first subscriber since the last call. This is for the one task that subscribes to them
     /// in other processes. Cancel-safe.
     pub async fn new_names(&self) -> BTreeSet<Arc<[u8]>> {
         loop {
-            let names = mem::take(&mut self.table.lock().new_names);
+            let tables = self.tables.lock_each();
+            let names: BTreeSet<_> =
+                tables.flat_map(|mut table| mem::take(&mut table.new_names)).collect();
             if !names.is_empty() {
                 return names;
             }
             self.has_new_names.notified().await;
-        }
-    }
-
-    fn unsubscribe(&self, table: &mut Table, id: u64, name: &[u8]) {
-        let Some(subscribers) = table.names.get_mut(name) else { return };
-        subscribers.armed.remove(&id);
-        subscribers.count -= 1;
-        if subscribers.count == 0 {
-            table.names.remove(name);
-            table.new_names.remove(name);
-            self.is_used.store(!table.names.is_empty(), Ordering::Relaxed);
         }
     }
 }
@@ -169,36 +163,46 @@ impl Changes {
 pub struct Changed {
     changes: Arc<Changes>,
     id: u64,
+    subscription: Arc<Mutex<Subscription>>,
 }
+
+impl UnwindSafe for Changed {}
+impl RefUnwindSafe for Changed {}
 
 impl Changed {
     /// Subscribes to `name`. Returns `false` if the subscription already had that name.
     pub fn add(&self, name: &[u8]) -> bool {
         let name = Name::from(name);
-        let table = &mut *self.changes.table.lock();
-        if !table.subscriptions.get_mut(&self.id).is_some_and(|it| it.names.insert(name.clone())) {
+        let mut table = self.changes.tables.lock(&name);
+        if !self.subscription.lock().names.insert(name.clone()) {
             return false;
         }
         let subscribers = table.names.entry(name.clone()).or_default();
-        subscribers.armed.insert(self.id);
+        subscribers.armed.insert(self.id, self.subscription.clone());
         subscribers.count += 1;
         if subscribers.count == 1 {
             table.new_names.insert(name);
+            self.changes.len.fetch_add(1, Ordering::Relaxed);
             self.changes.has_new_names.notify_one();
         }
-        self.changes.is_used.store(true, Ordering::Relaxed);
         fence(Ordering::SeqCst);
         true
     }
 
     /// Unsubscribes from `name`. Returns `false` if the subscription didn't have that name.
     pub fn remove(&self, name: &[u8]) -> bool {
-        let table = &mut *self.changes.table.lock();
-        let Some(subscription) = table.subscriptions.get_mut(&self.id) else { return false };
+        let mut table = self.changes.tables.lock(name);
+        let mut subscription = self.subscription.lock();
         subscription.changed.remove(name);
         let was_subscribed = subscription.names.remove(name);
-        if was_subscribed {
-            self.changes.unsubscribe(table, self.id, name);
+        if was_subscribed && let Some(subscribers) = table.names.get_mut(name) {
+            subscribers.armed.remove(&self.id);
+            subscribers.count -= 1;
+            if subscribers.count == 0 {
+                table.names.remove(name);
+                table.new_names.remove(name);
+                self.changes.len.fetch_sub(1, Ordering::Relaxed);
+            }
         }
         was_subscribed
     }
@@ -211,11 +215,8 @@ impl Changed {
 
     /// Like [`next`](Self::next), but returns the changed names. Those beyond `limit` are left for the next call.
     pub async fn next_names(&self, limit: usize) -> Vec<Arc<[u8]>> {
-        poll_fn(|context| {
-            let table = &mut *self.changes.table.lock();
-            let Some(subscription) = table.subscriptions.get_mut(&self.id) else {
-                return Poll::Pending;
-            };
+        let names = poll_fn(|context| {
+            let subscription = &mut *self.subscription.lock();
             if subscription.changed.is_empty() {
                 subscription.waker = Some(context.waker().clone());
                 return Poll::Pending;
@@ -227,21 +228,28 @@ impl Changed {
             for name in &names {
                 changed.remove(name);
                 cursor.clone_from(name);
-                if let Some(subscribers) = table.names.get_mut(name) {
-                    subscribers.armed.insert(self.id);
-                }
             }
             Poll::Ready(names)
         })
-        .await
+        .await;
+        // A commit before a name is armed again wakes no task, but the caller's next read sees it.
+        for name in &names {
+            let mut table = self.changes.tables.lock(name);
+            if self.subscription.lock().names.contains(name)
+                && let Some(subscribers) = table.names.get_mut(name)
+            {
+                subscribers.armed.insert(self.id, self.subscription.clone());
+            }
+        }
+        names
     }
 }
 
 impl Drop for Changed {
     fn drop(&mut self) {
-        let table = &mut *self.changes.table.lock();
-        for name in table.subscriptions.remove(&self.id).unwrap_or_default().names {
-            self.changes.unsubscribe(table, self.id, &name);
+        let names = self.subscription.lock().names.clone();
+        for name in names {
+            self.remove(&name);
         }
     }
 }
@@ -347,54 +355,50 @@ const WATCHED_MAX: usize = 65_536;
 ///
 /// The table is kept in memory only. An entity that is missing from the table counts as changed.
 #[derive(Debug, Default)]
-pub struct Watches(Mutex<Tokens>);
-
-impl UnwindSafe for Watches {}
-impl RefUnwindSafe for Watches {}
-
-#[derive(Debug, Default)]
-struct Tokens {
-    last: u64,
-    unchanged: HashMap<Name, u64>,
+pub struct Watches {
+    tokens: Shards<HashMap<Name, u64, DefaultHashBuilder>>,
+    /// The number of tokens in all shards.
+    len: AtomicUsize,
+    last_token: AtomicU64,
 }
 
 impl Watches {
     /// Returns a table whose tokens follow `first`. Pass a random number if an entity can move between stores.
     pub fn starting_at(first: u64) -> Self {
-        Self(Mutex::new(Tokens { last: first, unchanged: HashMap::new() }))
+        Self { last_token: first.into(), ..Self::default() }
     }
 
     /// Watches the entity `name`, and returns its token.
     pub fn watch(&self, name: &Arc<[u8]>) -> u64 {
-        let mut tokens = self.0.lock();
-        if let Some(token) = tokens.unchanged.get(name) {
-            return *token;
+        let is_full = self.len.load(Ordering::Relaxed) >= WATCHED_MAX;
+        if is_full && !self.tokens.lock(name).contains_key(name) {
+            self.all_changed();
         }
-        if tokens.unchanged.len() >= WATCHED_MAX {
-            tokens.unchanged.clear();
-        }
-        tokens.last = tokens.last.wrapping_add(1);
-        let token = tokens.last;
-        tokens.unchanged.insert(name.clone(), token);
-        token
+        *self.tokens.lock(name).entry(name.clone()).or_insert_with(|| {
+            self.len.fetch_add(1, Ordering::Relaxed);
+            self.last_token.fetch_add(1, Ordering::Relaxed).wrapping_add(1)
+        })
     }
 
     /// Returns whether the entity is unchanged since `token` was issued. The caller must hold the entity's lock.
     pub fn is_unchanged(&self, name: &[u8], token: u64) -> bool {
-        self.0.lock().unchanged.get(name) == Some(&token)
+        self.tokens.lock(name).get(name) == Some(&token)
     }
 
     /// Invalidates the entity's token. Call this once the change is visible, and before releasing the entity's lock.
     pub fn changed(&self, name: &[u8]) {
-        let unchanged = &mut self.0.lock().unchanged;
-        if !unchanged.is_empty() {
-            unchanged.remove(name);
+        let mut tokens = self.tokens.lock(name);
+        if !tokens.is_empty() && tokens.remove(name).is_some() {
+            self.len.fetch_sub(1, Ordering::Relaxed);
         }
     }
 
     /// Invalidates all tokens.
     pub fn all_changed(&self) {
-        self.0.lock().unchanged.clear();
+        for mut tokens in self.tokens.lock_each() {
+            self.len.fetch_sub(tokens.len(), Ordering::Relaxed);
+            tokens.clear();
+        }
     }
 }
 
@@ -428,9 +432,8 @@ mod tests {
         drop((one, other));
         assert_eq!(changes.names(), names("1"));
         drop(same);
-        let table = changes.table.lock();
-        assert!(table.names.is_empty() && table.new_names.is_empty());
-        assert!(table.subscriptions.is_empty() && !changes.has_subscribers());
+        assert!(changes.names().is_empty() && !changes.has_subscribers());
+        assert_eq!(changes.new_names().now_or_never(), None);
     }
 
     #[test]
@@ -448,6 +451,25 @@ mod tests {
         changes.notify(b"1");
         assert_eq!(subscription.next_names(9).now_or_never(), Some(names("41")));
         assert_eq!(subscription.next_names(9).now_or_never(), None);
+    }
+
+    #[tokio::test]
+    async fn a_subscriber_misses_no_commit_of_another_thread() {
+        const COMMITS: u64 = 10_000;
+        let (changes, committed) = (Arc::new(Changes::default()), Arc::new(AtomicU64::new(0)));
+        let mut changed = changes.of(b"1");
+        let seen = committed.clone();
+        let writer = std::thread::spawn(move || {
+            for number in 1..=COMMITS {
+                committed.store(number, Ordering::Release);
+                changes.notify(b"1");
+            }
+        });
+        while seen.load(Ordering::Acquire) < COMMITS {
+            changed.next().await;
+        }
+        writer.join().unwrap();
+        assert_eq!(seen.load(Ordering::Acquire), COMMITS);
     }
 
     #[test]
@@ -476,6 +498,7 @@ mod tests {
             watches.watch(&number.to_be_bytes().as_slice().into());
         }
         assert!(!watches.is_unchanged(&two, other));
-        assert!(watches.0.lock().unchanged.len() <= WATCHED_MAX);
+        let len: usize = watches.tokens.lock_each().map(|tokens| tokens.len()).sum();
+        assert!(len <= WATCHED_MAX && len == watches.len.load(Ordering::Relaxed));
     }
 }
