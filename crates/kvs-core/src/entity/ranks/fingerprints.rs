@@ -1,6 +1,6 @@
 //! Order-preserving key fingerprints that take just over one byte per key.
 
-use super::keys::Keys;
+use super::keys::{Keys, common, padded};
 
 /// The number of buckets, selected by a fingerprint's upper 7 bits.
 const BUCKETS: usize = 128;
@@ -154,13 +154,5 @@ impl Fingerprints {
 
 /// Reads eight bytes of a key as an order-preserving number.
 fn number(key: &[u8], from: usize) -> u64 {
-    let mut bytes = [0; 8];
-    let rest = key.get(from..).unwrap_or_default();
-    bytes.iter_mut().zip(rest).for_each(|(byte, found)| *byte = *found);
-    u64::from_be_bytes(bytes)
-}
-
-/// Returns the length of two keys' common prefix.
-pub(super) fn common(one: &[u8], other: &[u8]) -> usize {
-    one.iter().zip(other).take_while(|(one, other)| one == other).count()
+    u64::from_be_bytes(padded(key, from))
 }

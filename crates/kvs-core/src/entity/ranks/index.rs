@@ -1,8 +1,8 @@
 //! An order-statistics index: keys counted in blocks.
 
 use super::By;
-use super::fingerprints::{Fingerprints, common};
-use super::keys::Keys;
+use super::fingerprints::Fingerprints;
+use super::keys::{Keys, common};
 use super::sums::Sums;
 use crate::scan::Order;
 
@@ -333,6 +333,7 @@ impl Index {
             let start = separator(keys.last(), upper.first()).max(shared.copied().collect());
             parts.push((start, upper));
         }
+        keys.pack();
         self.change(at, |_, content| *content = Content::Known(keys));
         for (start, upper) in parts {
             self.add_block(at + 1, start, Content::Known(upper));
@@ -462,6 +463,9 @@ impl Content {
     fn push(&mut self, key: &[u8]) {
         if let Self::Known(keys) = self {
             keys.push(key);
+            if keys.len() == KEYS_FILLED {
+                keys.pack();
+            }
         }
     }
 
@@ -470,6 +474,7 @@ impl Content {
         match self {
             Self::Known(keys) => {
                 let upper = keys.split_off(keys.len() / 2);
+                keys.pack();
                 Some((separator(keys.last(), upper.first()), Self::Known(upper)))
             }
             Self::Compressed(fingerprints) => {

@@ -3,7 +3,7 @@
 use std::ops;
 
 use super::changes::{Changes, Merged};
-use super::fingerprints::common;
+use super::keys::common;
 use super::scanned::{between, edge};
 use super::stored::add_counts;
 use super::{By, Part, Ranks, Scanned};
