@@ -125,7 +125,7 @@ pools! {
     BlockCache:     20 %,  0..=UNBOUNDED, 256, "cached blocks, including index and filter blocks";
     WriteBuffers:   14 %,  0..=256,       256, "memtables, including those that are being flushed";
     EntityHeaders:   3 %,  0..=UNBOUNDED,  32, "cached entity headers and small values";
-    RankCounts:      2 %,  0..=UNBOUNDED,  64, "cached rank counts";
+    RankCounts:      2 %,  0..=UNBOUNDED,  64, "cached rank counts and keys";
     DeletedRanges:   1 %,  0..=16,         16, "cached ranges of deleted rows";
     EntityLogs:      4 %,  0..=128,       128, "committed entries of entity logs";
     Replication:     6 %, 17..=256,       256, "each queue of writes to other nodes or to disk";

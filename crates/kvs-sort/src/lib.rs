@@ -55,7 +55,7 @@
 //!
 //! **Index rows with counts.** In an embedded store, and on a ring at feature level 2, each entry is a row of a
 //! [`Ranking`](kvs_core::entity::Ranking), and counts in the writer's memory give its rank.
-//! They take about two bytes per entry of the leaderboards in use. The
+//! That memory holds the entries of the leaderboards in use, or about two bytes per entry under pressure. The
 //! counts of larger *blocks* are also stored. A block has up to about 4,000 entries, or 1/256 of a leaderboard with
 //! more than a million. So a new score is four small writes. A leaderboard of up to 1,000 entries has no index rows:
 //! its order is derived from the scores, and cached while it is in use.

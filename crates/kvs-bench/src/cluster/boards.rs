@@ -226,7 +226,7 @@ async fn one_node(
         }
         let what = format!("{rank}, {size} members, memory per member");
         let bytes = rank_bytes(&node).await? / size as f64;
-        report.bounded(&what, "bytes", 4.0, bytes);
+        report.add(&what, "bytes", None, bytes, None);
     }
     Ok(())
 }

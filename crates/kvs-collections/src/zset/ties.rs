@@ -1,7 +1,7 @@
 //! Binary search by member, for long members that their keys can't tell apart.
 //!
 //! Each step reads one [pivot](kvs_core::entity::Ranking::pivot) and its tail. A search by rank would instead read a
-//! block of entries in most steps, because entries of long members fill the cache of blocks.
+//! block of entries in most steps, once entries of long members fill the cache of blocks.
 
 use std::ops::Range;
 

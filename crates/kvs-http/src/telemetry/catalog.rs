@@ -252,7 +252,7 @@ const METRICS: &[(&str, Kind, &str)] = &[
     (
         "kvs_entity_ranks_size_bytes",
         Gauge,
-        "Memory of the rank counts of the boards that this node owns. The budget is 64 MiB.",
+        "Memory of the rank indexes of the boards that this node owns. They get 2% of the memory budget.",
     ),
     (
         "kvs_entity_logs_in_doubt",

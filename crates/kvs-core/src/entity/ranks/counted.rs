@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use parking_lot::Mutex;
 
-use super::cache::SharedIndex;
+use super::cache::{CachedIndex, SharedIndex};
 use super::counts::Counts;
 use super::index::{Index, Needs, Rank, Selected, Unread, take};
 use super::keys::Keys;
@@ -56,7 +55,7 @@ impl<'a> Loaded<'a> {
             },
         };
         // Boxed, because most queries hit the cache and should have a small future.
-        let index = Box::pin(load(rows, part, cached(), needs)).await?;
+        let index = Box::pin(load(rows, part, &counts, cached(), needs)).await?;
         counts.cache.insert(counts.group, part.name, part.prefix, &index);
         Ok(Some(Self { rows, part, counts, index }))
     }
@@ -98,7 +97,16 @@ impl<T: CountedRows> Ranks for T {
         let Some(loaded) = Loaded::new(self, part, Needs::Key(key)).await? else {
             return Scanned(self).rank(part, key, is_there).await;
         };
-        let rank = loaded.index.lock().rank(key, is_there);
+        let rank = {
+            let index = loaded.index.lock();
+            match index.rank(key, is_there) {
+                // There is memory for the block's keys again, and they spare later ranks their scans.
+                Rank::AtLeast(..) if loaded.counts.cache.has_spare_memory() => {
+                    Rank::InBlock(index.block_around(key))
+                }
+                rank => rank,
+            }
+        };
         match rank {
             Rank::Exact(before) => Ok(before),
             Rank::AtLeast(mut before, from) => {
@@ -186,6 +194,7 @@ impl<T: CountedRows> Ranks for T {
 async fn load(
     rows: &dyn Dba,
     part: Part<'_>,
+    counts: &Counts,
     cached: Option<SharedIndex>,
     needs: Needs<'_>,
 ) -> Result<SharedIndex> {
@@ -203,6 +212,7 @@ async fn load(
     }
     while !index.lock().has(needs) {
         count_next_page(rows, part, &index).await?;
+        counts.cache.weigh(counts.group, part.name, &index);
     }
     Ok(index)
 }
@@ -248,5 +258,5 @@ fn new_index(part: Part<'_>, blocks: Vec<stored::Block>) -> SharedIndex {
     for block in blocks {
         index.push_block(block.start.0, block.count as usize);
     }
-    Arc::new(Mutex::new(index))
+    CachedIndex::new(index)
 }

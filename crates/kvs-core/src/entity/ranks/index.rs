@@ -19,9 +19,9 @@ const KEYS_COUNTED_MAX: usize = 4_096;
 /// The maximum number of keys in an index with a custom sort key.
 const CUSTOM_KEYS_MAX: u64 = 4_096;
 
-/// The memory budget for full keys. Other blocks keep only fingerprints. Cached keys spare a query a scan, which would
-/// have to skip every tombstone since the last compaction.
-const KNOWN_BYTES_MAX: usize = 128 << 10;
+/// The memory of full keys that an index keeps even under pressure. Cached keys spare a query a scan, which would have
+/// to skip every tombstone since the last compaction.
+const KNOWN_BYTES_MIN: usize = 128 << 10;
 
 /// The memory of a block besides its keys, in bytes.
 const BLOCK_BYTES: usize = 96;
@@ -32,8 +32,8 @@ const FEW: usize = 16;
 
 /// The keys that share a prefix, without that prefix, in *blocks* of about 400 consecutive keys.
 ///
-/// Every block's key count is always known. A recently read block also holds its keys, and most others hold
-/// [`Fingerprints`].
+/// Every block's key count is always known. A block that was read also holds its keys, until memory pressure
+/// [compresses](Self::compress) them to [`Fingerprints`].
 pub(super) struct Index {
     prefix: Vec<u8>,
     /// The custom sort key. Such keys can't be scanned by range, so all of them stay in memory.
@@ -204,7 +204,6 @@ impl Index {
         let mut keys = Keys::default();
         keys.push(key);
         self.add_block(last + 1, start, Content::Known(keys));
-        self.compress_blocks();
     }
 
     /// Inserts a key. Returns `false` if the index must be discarded.
@@ -230,7 +229,6 @@ impl Index {
                 self.add_block(at + 1, start, upper);
             }
         }
-        self.compress_blocks();
         let is_too_long = self.by.is_some() && self.len() > CUSTOM_KEYS_MAX;
         inserted && !is_too_long && self.count(at) < self.counted_max
     }
@@ -274,6 +272,11 @@ impl Index {
             }
             _ => Rank::InBlock(self.unread(at)),
         }
+    }
+
+    /// Returns the block of `key`, so that it can be read.
+    pub(super) fn block_around(&self, key: &[u8]) -> Unread {
+        self.unread(self.block_of(key))
     }
 
     /// Looks up the key at rank `position`, if there is one.
@@ -338,18 +341,22 @@ impl Index {
         for (start, upper) in parts {
             self.add_block(at + 1, start, Content::Known(upper));
         }
-        self.compress_blocks();
         true
     }
 
-    /// Compresses blocks to fingerprints until the full keys fit their budget. The first and last blocks are exempt:
-    /// the first is queried most, and both can receive keys outside the fingerprinted range.
-    fn compress_blocks(&mut self) {
+    /// Returns whether the index has more full keys than it keeps under pressure. The first and last blocks are exempt:
+    /// they are queried most, and can receive keys outside the fingerprinted range.
+    pub(super) fn is_compressible(&self) -> bool {
         let known_bytes = |at| self.content(at).map_or(0, |content| content.bytes().0);
         let exempt = known_bytes(0) + known_bytes(self.blocks.len().saturating_sub(1));
-        let budget = KNOWN_BYTES_MAX.max(exempt);
+        self.by.is_none() && self.known_bytes > KNOWN_BYTES_MIN.max(exempt)
+    }
+
+    /// Compresses blocks to fingerprints until `bytes` are freed, or the index is no longer compressible.
+    pub(super) fn compress(&mut self, bytes: usize) {
+        let wanted = self.bytes().saturating_sub(bytes);
         for _ in 0..self.blocks.len() {
-            if self.known_bytes <= budget || self.by.is_some() {
+            if self.bytes() <= wanted || !self.is_compressible() {
                 return;
             }
             self.hand = if self.hand + 2 < self.blocks.len() { self.hand + 1 } else { 1 };

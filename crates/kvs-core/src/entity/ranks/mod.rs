@@ -2,14 +2,14 @@
 //!
 //! An ordered store finds a row quickly, but must scan to count the rows before it. An entity's only writer can keep
 //! counts in memory instead. An embedded store, or a bucket's owner, sees every batch, and tracks the number of keys in
-//! each *block* of about 400 consecutive keys. It caches the full keys of recently read blocks. For the others it keeps
-//! a fingerprint of just over one byte per key, which nearly always gives a key's position in its block. The total is
-//! about two bytes per row.
+//! each *block* of about 400 consecutive keys. It keeps the keys of every block that it has read, so that a query scans
+//! nothing. Under memory pressure, it replaces them with a fingerprint of just over one byte per key, which gives a
+//! key's position in its block unless many scores are tied. The total is then about two bytes per row.
 //!
 //! An index starts from the [stored counts](with_counts) of larger blocks, and reads each block when a query first
-//! needs it. Without stored counts, it scans from the first row as far as a query requires. An index is dropped under
-//! memory pressure and after a failed write. It is also dropped after five to ten idle minutes, unless building it
-//! scanned more than 4,096 rows without stored counts.
+//! needs it. Without stored counts, it scans from the first row as far as a query requires. An index is dropped if
+//! even fingerprints exceed the budget, and after a failed write. It is also dropped after five to ten idle minutes,
+//! unless building it scanned more than 4,096 rows without stored counts.
 
 mod cache;
 mod changes;

@@ -1,3 +1,5 @@
+mod budget;
+
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -127,12 +129,14 @@ proptest! {
         let mut index = Index::new(PREFIX, None);
         model.iter().for_each(|key| index.push(key));
         index.counted(None);
+        index.compress(usize::MAX);
         for key in (6_000..12_000).map(key) {
             assert!(index.insert(&key) && model.insert(key));
         }
         for key in model.iter().step_by(3).take(removed).cloned().collect::<Vec<_>>() {
             assert!(index.remove(&key) && model.remove(&key));
         }
+        index.compress(usize::MAX);
         assert!(index.bytes() < (160 << 10) + 3 * model.len(), "{} bytes", index.bytes());
 
         let sorted: Vec<_> = model.iter().collect();
@@ -158,6 +162,7 @@ proptest! {
                         let end = end.map_or(sorted.len(), before);
                         sorted[start..end].iter().for_each(|key| keys.push(key));
                         assert!((start..end).contains(&position) && index.learn(&block, keys));
+                        index.compress(usize::MAX);
                     }
                 }
                 if let Some(Selected::Key(selected)) = index.select(position as u64) {
@@ -170,7 +175,7 @@ proptest! {
 }
 
 #[test]
-fn the_index_of_a_million_entries_takes_less_than_two_mib() {
+fn the_compressed_index_of_a_million_entries_takes_less_than_two_mib() {
     let entry = |n: u64| [n.wrapping_mul(0x9E37_79B9_7F4A_7C15), n].map(u64::to_be_bytes).concat();
     let mut entries: Vec<_> = (0..1_000_000).map(entry).collect();
     entries.sort_unstable();
@@ -182,10 +187,12 @@ fn the_index_of_a_million_entries_takes_less_than_two_mib() {
         let (unread, mut keys) = (index.unread_for(Needs::Key(&block[0])), Keys::default());
         block.iter().for_each(|entry| keys.push(entry));
         assert!(index.learn(&unread.unwrap(), keys));
+        index.compress(usize::MAX);
     }
     for n in 0..50_000 {
         assert!(index.remove(&entry(n)) && index.insert(&entry(1_000_000 + n)));
     }
+    index.compress(usize::MAX);
     assert!(index.bytes() < 2 << 20, "{} bytes", index.bytes());
 }
 
@@ -196,6 +203,7 @@ fn a_block_read_during_a_write_is_not_cached() {
     let mut index = Index::new(PREFIX, None);
     (0..20_000).for_each(|n| index.push(&key(n)));
     index.counted(None);
+    index.compress(usize::MAX);
     let unread = |index: &Index| {
         let block = index.select(10_000);
         if let Some(Selected::In(block)) = block { Some(block) } else { None }
@@ -231,6 +239,7 @@ fn counting_continues_after_removals() {
     let mut index = Index::new(PREFIX, None);
     (0..10_000).for_each(|n| index.push(&key(n)));
     index.counted(Some(key(10_000)));
+    index.compress(usize::MAX);
     assert!((0..9_900).all(|n| index.remove(&key(n))));
     (10_000..20_000).for_each(|n| index.push(&key(n)));
     index.counted(None);
@@ -343,6 +352,7 @@ fn blocks_start_where_ties_end() {
     index.push_block(Vec::new(), sorted.len());
     sorted.iter().for_each(|key| keys.push(key));
     assert!(index.learn(&index.unread_for(Needs::Keys(1)).unwrap(), keys));
+    index.compress(usize::MAX);
     let exact = sorted.iter().filter(|key| matches!(index.rank(key, true), Rank::Exact(_))).count();
     assert!(exact * 10 > 9 * sorted.len(), "{exact} ranks need no read");
 }
