@@ -271,8 +271,9 @@ pub(super) const CORE: &[Layer] = &[
         "per-call options",
         &["env", "session", "command_id", "idempotency_key", "pending_commits"],
     ),
-    module("lock", "per-entity locks", &["error", "options"]),
-    module("notify", "change notifications for watchers", &[]),
+    module("shards", "a table split by name, with one mutex per shard", &[]),
+    module("lock", "per-entity locks", &["error", "options", "shards"]),
+    module("notify", "change notifications for watchers", &["shards"]),
     module("rank", "the trait for rank queries", &["error", "scan", "options"]),
     module(
         "dba",
@@ -317,6 +318,7 @@ pub(super) const CORE: &[Layer] = &[
         "entity",
         "serialized execution of commands over any `Dba`",
         &[
+            "shards",
             "batch",
             "limits",
             "memory",

@@ -180,7 +180,11 @@ impl RankCache {
         if is_compressible && !index.is_listed.swap(true, Relaxed) {
             let mut compressible = self.compressible.lock();
             compressible.retain(|it| it.index.strong_count() > 0);
-            compressible.push(Compressible { group, name: name.into(), index: Arc::downgrade(index) });
+            compressible.push(Compressible {
+                group,
+                name: name.into(),
+                index: Arc::downgrade(index),
+            });
         }
         if self.bytes() > self.bytes_max {
             self.free_memory();

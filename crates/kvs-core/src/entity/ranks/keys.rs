@@ -139,8 +139,9 @@ impl Keys {
             return Err(if key < self.prefix() { 0 } else { self.len() });
         }
         let head = head(key, self.common);
-        self.slots
-            .binary_search_by(|slot| slot.head.cmp(&head).then_with(|| slot.key(&self.bytes).cmp(key)))
+        self.slots.binary_search_by(|slot| {
+            slot.head.cmp(&head).then_with(|| slot.key(&self.bytes).cmp(key))
+        })
     }
 
     fn insert_at(&mut self, at: usize, key: &[u8]) {
