@@ -6,11 +6,12 @@
 //! access files on the caller's thread while they have been fast, as they are from the page cache (`read_latency`). A
 //! write blocks only if it is synced or RocksDB is stalling writers.
 //!
-//! `database` handles opening and recovery, and `bulk` handles SST ingestion.
+//! `database` handles opening and recovery, `bulk` SST ingestion, and `filters` the layout of filters and indexes.
 
 mod bulk;
 mod compaction;
 mod database;
+mod filters;
 mod logs;
 mod reclaim;
 mod stats;
@@ -23,7 +24,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use rocksdb::statistics::StatsLevel;
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, DB, DBCompressionType,
+    Cache, ColumnFamily, DB, DBCompressionType,
     DBRawIterator, ErrorKind, Options, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
 };
 
@@ -40,6 +41,7 @@ use crate::format::stored_key::RowKind;
 use crate::scan::{Order, Range, half_open};
 use bulk::BulkLoader;
 use database::Database;
+use filters::Filters;
 
 /// The size of a write batch's header, and the maximum overhead per write in it.
 const BATCH_HEADER_BYTES: usize = 12;
@@ -77,14 +79,9 @@ impl Default for Tuning {
 impl Tuning {
     /// Returns the options for the database and each column family.
     pub fn options(&self) -> Options {
-        let mut blocks = BlockBasedOptions::default();
-        // The cache's shards have at least 32 MiB, so they also hold the unpartitioned filters of older releases.
+        let mut blocks = filters::table_format(filters::needs_partitions(self.block_cache_bytes));
+        // The cache's shards have at least 32 MiB, so they hold whole filters too.
         blocks.set_block_cache(&Cache::new_hyper_clock_cache(self.block_cache_bytes, 0));
-        blocks.set_bloom_filter(10.0, false);
-        // A table of small rows has a filter and an index of several MiB. As single blocks, they would be read whole
-        // after each eviction, and for every lookup if they exceed a shard of the cache.
-        blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-        blocks.set_partition_filters(true);
         blocks.set_pin_top_level_index_and_filter(true);
         blocks.set_cache_index_and_filter_blocks(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
@@ -126,6 +123,7 @@ pub struct RocksDb {
     /// The options that hold the statistics, if they are enabled.
     counts: Option<Options>,
     size: Size,
+    filters: Filters,
     latency: ReadLatency,
     reclaimer: Reclaimer,
     write_buffer_bytes: u64,
@@ -160,7 +158,7 @@ impl RocksDb {
         options.create_if_missing(dir.is_new());
         options.create_missing_column_families(dir.is_new());
         let counts = tuning.counts.then(|| options.clone());
-        let tables = BulkLoader::new(dir.data(), options.clone())
+        let tables = BulkLoader::new(dir.data(), bulk_options(&options))
             .map_err(|error| dir.problem("can't remove partial SST files", error))?;
         let database = Database::open(options, ExpiryHorizon::opening(), &dir)?;
         dir.ready()?;
@@ -174,6 +172,7 @@ impl RocksDb {
             tables,
             counts,
             size: Size { cache_bytes: tuning.block_cache_bytes as u64, ..Size::default() },
+            filters: Filters::new(tuning.block_cache_bytes),
             latency: ReadLatency::default(),
             reclaimer: Reclaimer::new(write_buffer_bytes as u64),
             write_buffer_bytes: write_buffer_bytes as u64,
@@ -187,7 +186,17 @@ impl RocksDb {
             dir,
         };
         engine.database.horizon.opened(&engine);
+        engine.adapt_filters();
         Ok(engine)
+    }
+
+    fn adapt_filters(&self) {
+        if let Some(db) = self.database.writable()
+            && let Some(tables_bytes) = self.stats().tables_bytes
+            && let Err(EngineError::Failed { source, .. }) = self.filters.adapt(db, tables_bytes)
+        {
+            tracing::warn!(error = %source, "can't adapt RocksDB's filters to its size; will retry");
+        }
     }
 
     fn walk_range(
@@ -405,6 +414,7 @@ impl Engine for RocksDb {
     }
 
     fn reclaim_space(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
+        self.adapt_filters();
         self.reclaimer.pass(self, proceed)?;
         self.release_logs()
     }
@@ -452,6 +462,14 @@ fn bound_compactions(options: &mut Options, write_buffer_bytes: usize) {
     options.set_level_zero_stop_writes_trigger(8);
     options.set_soft_pending_compaction_bytes_limit(buffers(8));
     options.set_hard_pending_compaction_bytes_limit(buffers(12));
+}
+
+/// Returns the options for ingested tables. They always get partitions, because a load may be of any size.
+fn bulk_options(options: &Options) -> Options {
+    let (mut options, mut blocks) = (options.clone(), filters::table_format(true));
+    blocks.disable_cache();
+    options.set_block_based_table_factory(&blocks);
+    options
 }
 
 fn read_options(wait: Wait) -> ReadOptions {

@@ -4,6 +4,8 @@ use std::fs;
 use std::ops::Bound;
 use std::time::Duration;
 
+use rocksdb::BlockBasedOptions;
+
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
 use crate::engine::reclaim::Lsm;
@@ -84,6 +86,22 @@ fn the_unpartitioned_filter_of_an_older_release_stays_in_the_cache() {
     db.tables = BulkLoader::new(db.dir.data(), options).unwrap();
     db.bulk_load(&even_rows(400_000)).unwrap();
     assert_eq!(misses_of_repeated_lookups(&db), 0);
+}
+
+#[test]
+fn tables_get_partitions_once_whole_filters_outgrow_their_part_of_the_cache() {
+    let (_dir, mut db) = create(|path| RocksDb::open(path, Tuning::default()));
+    // The filter and index of 1,000 rows fit, and those of 20,000 don't.
+    db.filters.bytes_max = 20_000;
+    for (end, is_partitioned) in [(2_000, false), (40_000, false), (2_000, true)] {
+        db.write(&even_rows(end), false, Wait::Allowed).unwrap();
+        db.flush_all().unwrap();
+        let database = db.database.writable().unwrap();
+        let partitions = filters::table_property(database, "# index partitions").unwrap();
+        assert_eq!(partitions > 0, is_partitioned);
+        db.adapt_filters();
+    }
+    assert!(get(&db, &key(1_000)).unwrap().is_some() && get(&db, &key(1_001)).unwrap().is_none());
 }
 
 #[test]
