@@ -6,13 +6,13 @@ use std::str::FromStr;
 
 use kvs_core::engine::memory::Memory;
 use kvs_core::env::Env;
-use kvs_core::memory::Pool;
+use kvs_core::memory::{MemoryBudget, Pool};
 use kvs_core::store::Folder;
 use kvs_core::{DbaError, Durability, RowKind, Store};
 
 use crate::error::{Error, Result};
 
-/// The default size of the write buffer.
+/// The size of the write buffer without a memory budget.
 #[allow(dead_code, reason = "a build without LSM backends has nothing to size")]
 const WRITE_BUFFER_BYTES: usize = 64 << 20;
 
@@ -131,7 +131,8 @@ impl Options {
         Self { cache_bytes: Some(cache_bytes), ..self }
     }
 
-    /// Sets the memory budget for memtables (`rocksdb` and `fjall`). Less is used on a small file system.
+    /// Sets the memory budget for memtables (`rocksdb` and `fjall`). RocksDB uses at most 128 MiB, and fjall 64 MiB.
+    /// Less is used on a small file system.
     #[must_use]
     pub fn write_buffer_bytes(self, write_buffer_bytes: usize) -> Self {
         Self { write_buffer_bytes: Some(write_buffer_bytes), ..self }
@@ -210,7 +211,8 @@ impl Options {
     /// Returns the sizes of the block cache and the write buffer, for an engine that may hold this many `buffers` at once.
     #[allow(dead_code, reason = "a build without LSM backends has nothing to size")]
     fn sizes(&self, buffers: usize) -> (usize, usize) {
-        let write_buffer = (Pool::WriteBuffers.bytes() / buffers).min(WRITE_BUFFER_BYTES);
+        let write_buffer = MemoryBudget::current()
+            .map_or(WRITE_BUFFER_BYTES, |budget| budget.size_of(Pool::WriteBuffers) / buffers);
         (
             self.cache_bytes.unwrap_or_else(|| Pool::BlockCache.bytes()),
             self.write_buffer_bytes.unwrap_or(write_buffer),

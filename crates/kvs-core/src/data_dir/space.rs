@@ -29,6 +29,9 @@ pub struct DiskRoom {
     pub reserve: u64,
 }
 
+/// The write buffer by which the reserve of a large file system is counted.
+pub(crate) const LARGE_BUFFER_BYTES: u64 = 64 << 20;
+
 /// Refuses writes when the free space is below the reserve.
 pub(crate) struct DiskReserve {
     dir: Option<PathBuf>,
@@ -145,7 +148,7 @@ impl Space {
 
     /// Returns the largest write buffer: 1/128 of the file system, at most 64 MiB.
     pub(crate) fn write_buffer_bytes_max(self) -> u64 {
-        (self.total / 128).clamp(256 << 10, 64 << 20)
+        (self.total / 128).clamp(256 << 10, LARGE_BUFFER_BYTES)
     }
 
     /// Returns the reserve: sixteen write buffers, which is an eighth of a small file system and 1 GiB of a large one.

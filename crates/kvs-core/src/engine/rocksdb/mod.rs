@@ -35,6 +35,7 @@ use super::{
     WriteSet,
 };
 use crate::data_dir::Folder;
+use crate::data_dir::space::LARGE_BUFFER_BYTES;
 use crate::env::open_files_max;
 use crate::error::{Outcome, Result};
 use crate::format::stored_key::RowKind;
@@ -50,6 +51,9 @@ const RECORD_HEADER_BYTES: usize = 16;
 /// On a small file system a compaction into level 1 writes up to twenty buffers: the eight level-0 files at which
 /// writes stop, and level 1 itself at up to three times its target size. The store's reserve covers twelve of them.
 const FIRST_COMPACTION_BUFFERS: u64 = 8;
+
+/// The largest write buffer. The reserve of a large file system has space to flush it beside a compaction.
+const WRITE_BUFFER_BYTES_MAX: usize = 2 * LARGE_BUFFER_BYTES as usize;
 
 /// A table is compacted if half of its rows, or half of any run of this many rows, are tombstones, which slow down
 /// scans.
@@ -98,7 +102,7 @@ impl Tuning {
         // ones, count towards the size above.
         options.set_memtable_prefix_bloom_ratio(0.02);
         options.set_memtable_whole_key_filtering(true);
-        options.set_max_total_wal_size(4 * self.write_buffer_bytes as u64);
+        options.set_max_total_wal_size(4 * LARGE_BUFFER_BYTES.min(self.write_buffer_bytes as u64));
         options.set_manifest_preallocation_size(64 << 10);
         options.add_compact_on_deletion_collector_factory(
             TOMBSTONE_WINDOW_ROWS,
@@ -144,12 +148,14 @@ pub struct RocksDb {
 impl RocksDb {
     /// Opens or creates the store in `path`, with memory sized by `tuning`.
     ///
-    /// On a small file system the write buffer is scaled down, so that there is space to flush it.
+    /// The write buffer has at most 128 MiB. On a small file system it is scaled down, so that there is space to flush it.
     pub fn open(path: &Path, tuning: Tuning) -> Result<Self> {
         let dir = Folder::open(path, "rocksdb")?;
-        let write_buffer_bytes = tuning.write_buffer_bytes.min(dir.write_buffer_bytes_max());
+        let disk_allows = dir.write_buffer_bytes_max();
+        let is_small = disk_allows < tuning.write_buffer_bytes.min(LARGE_BUFFER_BYTES as usize);
+        let most = if is_small { disk_allows } else { WRITE_BUFFER_BYTES_MAX };
+        let write_buffer_bytes = tuning.write_buffer_bytes.min(most);
         let mut options = Tuning { write_buffer_bytes, ..tuning }.options();
-        let is_small = write_buffer_bytes < tuning.write_buffer_bytes;
         if is_small {
             bound_compactions(&mut options, write_buffer_bytes);
         }
@@ -167,6 +173,8 @@ impl RocksDb {
         write_nonblocking.set_no_slowdown(true);
         let mut write_synced = WriteOptions::default();
         write_synced.set_sync(true);
+        // A larger buffer is no reason to keep more garbage on disk.
+        let reclaim_unit = LARGE_BUFFER_BYTES.min(write_buffer_bytes as u64);
         let engine = Self {
             database,
             tables,
@@ -174,8 +182,8 @@ impl RocksDb {
             size: Size { cache_bytes: tuning.block_cache_bytes as u64, ..Size::default() },
             filters: Filters::new(tuning.block_cache_bytes),
             latency: ReadLatency::default(),
-            reclaimer: Reclaimer::new(write_buffer_bytes as u64),
-            write_buffer_bytes: write_buffer_bytes as u64,
+            reclaimer: Reclaimer::new(reclaim_unit),
+            write_buffer_bytes: reclaim_unit,
             read_cached: read_options(Wait::Never),
             read: read_options(Wait::Allowed),
             write_nonblocking,
