@@ -21,11 +21,12 @@ mod tests;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::thread::available_parallelism;
 
 use rocksdb::statistics::StatsLevel;
 use rocksdb::{
-    Cache, ColumnFamily, DB, DBCompressionType,
-    DBRawIterator, ErrorKind, Options, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
+    Cache, ColumnFamily, DB, DBCompressionType, DBRawIterator, ErrorKind, Options, ReadOptions,
+    ReadTier, WriteBatch, WriteOptions, properties,
 };
 
 use super::read_latency::ReadLatency;
@@ -35,7 +36,7 @@ use super::{
     WriteSet,
 };
 use crate::data_dir::Folder;
-use crate::data_dir::space::LARGE_BUFFER_BYTES;
+use crate::data_dir::space::{DiskReserve, LARGE_BUFFER_BYTES};
 use crate::env::open_files_max;
 use crate::error::{Outcome, Result};
 use crate::format::stored_key::RowKind;
@@ -54,6 +55,12 @@ const FIRST_COMPACTION_BUFFERS: u64 = 8;
 
 /// The largest write buffer. The reserve of a large file system has space to flush it beside a compaction.
 const WRITE_BUFFER_BYTES_MAX: usize = 2 * LARGE_BUFFER_BYTES as usize;
+
+/// One flush and one compaction can always run concurrently. The store's reserve covers them.
+const JOBS_MIN: u64 = 2;
+const JOBS_MAX: u64 = 8;
+/// The disk space for each further job: one file and the eleven that it may overlap.
+const JOB_DISK_BYTES: u64 = 12 * LARGE_BUFFER_BYTES;
 
 /// A table is compacted if half of its rows, or half of any run of this many rows, are tombstones, which slow down
 /// scans.
@@ -109,7 +116,7 @@ impl Tuning {
             TOMBSTONE_WINDOW_ROWS / 2,
             0.5,
         );
-        options.set_max_background_jobs(2);
+        options.set_max_background_jobs(JOBS_MIN as i32);
         options.set_max_open_files(i32::try_from(open_files_max() / 4).unwrap_or(i32::MAX));
         options.set_keep_log_file_num(4);
         if self.counts {
@@ -159,8 +166,14 @@ impl RocksDb {
         if is_small {
             bound_compactions(&mut options, write_buffer_bytes);
         }
-        let working_bytes =
-            if is_small { FIRST_COMPACTION_BUFFERS * write_buffer_bytes as u64 } else { 0 };
+        let disk_bytes = DiskReserve::new(Some(dir.path())).room().map_or(0, |disk| disk.total);
+        let cores = available_parallelism().map_or(1, usize::from);
+        let jobs = background_jobs(cores, tuning.block_cache_bytes, disk_bytes);
+        options.set_max_background_jobs(jobs as i32);
+        let working_bytes = match is_small {
+            true => FIRST_COMPACTION_BUFFERS * write_buffer_bytes as u64,
+            false => (jobs - JOBS_MIN) * JOB_DISK_BYTES,
+        };
         options.create_if_missing(dir.is_new());
         options.create_missing_column_families(dir.is_new());
         let counts = tuning.counts.then(|| options.clone());
@@ -455,6 +468,13 @@ impl Engine for RocksDb {
         }
         Ok(())
     }
+}
+
+/// Returns the number of concurrent flushes and compactions: one per two cores, per 128 MiB of block cache and per 64 GiB
+/// of the file system, whichever is least. RocksDB runs a second compaction only while it is behind.
+fn background_jobs(cores: usize, cache_bytes: usize, disk_bytes: u64) -> u64 {
+    let jobs = (cores / 2).min(cache_bytes / (128 << 20)) as u64;
+    jobs.min(disk_bytes / (64 << 30)).clamp(JOBS_MIN, JOBS_MAX)
 }
 
 /// Keeps compactions small on a small file system. One file and the ten that it overlaps on the next level must fit in

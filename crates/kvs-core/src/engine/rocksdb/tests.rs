@@ -25,6 +25,19 @@ fn filters_leave_the_write_buffer_to_writes() {
 }
 
 #[test]
+fn background_jobs_follow_the_scarcest_resource() {
+    for (cores, cache_mib, disk_gib, jobs) in [
+        (2, 2_048, 1_000, 2),
+        (8, 2_048, 1_000, 4),
+        (64, 2_048, 1_000, 8),
+        (64, 400, 1_000, 3),
+        (64, 2_048, 100, 2),
+    ] {
+        assert_eq!(background_jobs(cores, cache_mib << 20, disk_gib << 30), jobs);
+    }
+}
+
+#[test]
 fn scan_once_does_not_fill_the_cache() {
     let (_dir, db) = create(|path| RocksDb::open(path, Tuning::default()));
     let kind = RowKind::Replica as u8;
