@@ -117,7 +117,7 @@ impl Transaction {
             // Only the lowest name gets the reply.
             let (request, reply) = (request.clone(), reply.take());
             let command = Command::Key(KeyCommand::StoreReply { request, reply });
-            match self.open.run(&self.selected().qualify(name).into(), command).await {
+            match self.handles.run_checked(&self.selected().qualify(name).into(), command).await {
                 Ok(answer) => answer.take::<()>()?,
                 // The transaction has failed, perhaps in an earlier command. Its commit reports the first error.
                 Err(_) => break,

@@ -25,10 +25,10 @@ use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 use crate::routing::database::{split_view, stored_name, without_prefix};
 use crate::routing::{Entities, Local, ReadThrottle, begin_remote};
-use crate::transaction::{OpenTransaction, check_movable};
+pub use crate::transaction::LockSet;
+use crate::transaction::{Names, OpenTransaction, check_movable};
 pub(crate) use batch::run_all;
 pub(crate) use entity::{Entity, claim_for};
-pub use on_demand::LockSet;
 pub(crate) use paging::Paging;
 pub use transaction::Transaction;
 pub use wait::Waiter;
@@ -116,8 +116,18 @@ impl Executor {
         unchanged: &Unchanged,
         options: &CallOptions,
     ) -> Result<Transaction> {
-        let (database, store) = split_view(&self.0);
-        let mut stored = BTreeSet::new();
+        let (stored, watched) = self.stored_names(names, unchanged)?;
+        let open = self.begin_stored(&stored, &watched, options).await?;
+        Ok(Transaction::new(open, None, self.selected()))
+    }
+
+    /// Returns the stored names of a transaction's entities, which include those in `unchanged`, and `unchanged` by those names.
+    fn stored_names(
+        &self,
+        names: impl IntoIterator<Item = impl Into<Vec<u8>>>,
+        unchanged: &Unchanged,
+    ) -> Result<(Names, Unchanged)> {
+        let (database, mut stored) = (self.selected(), Names::new());
         for name in names {
             stored.insert(stored_name(database, &name.into())?);
         }
@@ -127,14 +137,22 @@ impl Executor {
             stored.insert(name.clone());
             watched.push((name, *token));
         }
-        let begun = async {
-            match store.begin(&stored, &watched, options).await? {
-                Some(here) => Ok(here),
-                None => begin_remote(store.clone(), stored, &watched, options).await,
-            }
+        Ok((stored, watched))
+    }
+
+    /// Begins a transaction on entities with these stored names, in this process or at their owner.
+    async fn begin_stored(
+        &self,
+        stored: &Names,
+        watched: &Unchanged,
+        options: &CallOptions,
+    ) -> Result<Arc<dyn OpenTransaction>> {
+        let (database, store) = split_view(&self.0);
+        let begun = match store.begin(stored, watched, options).await.transpose() {
+            Some(here) => here,
+            None => Box::pin(begin_remote(store.clone(), stored.clone(), watched, options)).await,
         };
-        let begun = begun.await.map_err(|error| without_prefix(database, error))?;
-        Ok(Transaction::new(begun).in_database(database))
+        begun.map_err(|error| without_prefix(database, error))
     }
 
     /// Returns a token for the entity's current state, like Redis' `WATCH`. Call it before reading the entity, and pass

@@ -13,7 +13,8 @@ use super::Executor;
 use crate::registry::Command;
 use crate::reply::Answer;
 use crate::routing::Entities;
-use crate::transaction::{OpenTransaction, refused};
+use crate::routing::database::view;
+use crate::transaction::{LockSet, OpenTransaction, refused};
 
 /// The maximum number of attempts of [`Executor::transact`].
 const ATTEMPTS_MAX: u32 = 100;
@@ -52,18 +53,20 @@ const BACKOFF: Backoff = Backoff::from_millis(4, 500);
 #[must_use = "nothing changes unless it is committed"]
 pub struct Transaction {
     entities: Executor,
-    pub(super) open: Arc<dyn OpenTransaction>,
+    open: Arc<dyn OpenTransaction>,
+    /// The router behind `entities`. It takes stored names.
+    pub(super) handles: Arc<Handles>,
 }
 
 impl Transaction {
-    pub(crate) fn new(open: Arc<dyn OpenTransaction>) -> Self {
-        let entities = Executor::remote(Arc::new(Handles(Arc::downgrade(&open))));
-        Self { entities, open }
-    }
-
-    /// Makes the transaction's handles use the keys of `database`.
-    pub(super) fn in_database(self, database: Database) -> Self {
-        Self { entities: self.entities.database(database), ..self }
+    /// Wraps `open`, with handles that use the keys of `database`. With `locks`, they lock entities on demand.
+    pub(super) fn new(
+        open: Arc<dyn OpenTransaction>,
+        locks: Option<LockSet>,
+        database: Database,
+    ) -> Self {
+        let handles = Arc::new(Handles { open: Arc::downgrade(&open), locks });
+        Self { entities: Executor::remote(view(database, handles.clone())), open, handles }
     }
 
     /// Renames an entity, replacing any entity named `to`. Returns `false` if `from` doesn't exist. An entity of many
@@ -104,7 +107,10 @@ impl Transaction {
     /// # Errors
     /// Fails if the store fails. If the store failed during an earlier command, nothing is applied.
     pub async fn commit(self) -> Result<()> {
-        self.open.commit().await
+        match self.handles.locks.as_ref().and_then(LockSet::take_failure) {
+            Some(error) => Err(error),
+            None => self.open.commit().await,
+        }
     }
 }
 
@@ -177,7 +183,21 @@ impl Deref for Transaction {
 }
 
 /// The router of a transaction's handles. Its reference is weak, so dropping the [`Transaction`] ends it.
-struct Handles(Weak<dyn OpenTransaction>);
+pub(super) struct Handles {
+    open: Weak<dyn OpenTransaction>,
+    /// Present if the transaction locks entities on demand.
+    locks: Option<LockSet>,
+}
+
+impl Handles {
+    /// Runs a command whose size and arguments have been checked.
+    pub(super) async fn run_checked(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
+        let open = self.open.upgrade().ok_or_else(|| refused("the transaction has ended"))?;
+        let Some(locks) = &self.locks else { return open.run(name, command).await };
+        locks.hold(&*open, name).await?;
+        open.run(name, command).await.inspect_err(|error| locks.fail(error))
+    }
+}
 
 #[async_trait]
 impl Entities for Handles {
@@ -191,9 +211,8 @@ impl Entities for Handles {
     }
 
     async fn run(&self, name: &Arc<[u8]>, command: Command, _: &CallOptions) -> Result<Answer> {
-        let open = self.0.upgrade().ok_or_else(|| refused("the transaction has ended"))?;
         command.check()?;
-        open.run(name, command).await
+        self.run_checked(name, command).await
     }
 
     fn checks_types(&self, _: &[u8]) -> bool {

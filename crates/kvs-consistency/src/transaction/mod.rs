@@ -3,6 +3,7 @@
 mod growth;
 mod leases;
 mod local;
+mod lock_set;
 mod open;
 mod step;
 
@@ -17,6 +18,7 @@ use crate::registry::Command;
 use crate::reply::Answer;
 pub(crate) use leases::Leases;
 pub(crate) use local::{begin, failed};
+pub use lock_set::LockSet;
 pub(crate) use open::check_movable;
 use open::{Open, Opened};
 pub(crate) use step::start;

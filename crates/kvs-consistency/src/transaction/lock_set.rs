@@ -1,0 +1,102 @@
+//! The locks of a transaction that takes them as its commands reach entities.
+//!
+//! Waiting for a lock while holding others could deadlock, so such a transaction only tries each further lock. If one is
+//! taken, the transaction fails, and the caller begins again with all names so far, which are then locked in order. The
+//! set of names grows with each attempt, so two transactions can't keep failing each other.
+
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
+
+use kvs_core::limits::{TRANSACTION_OPS_MAX, at_most};
+use kvs_core::{DbaError, Outcome, Result};
+use parking_lot::Mutex;
+use tokio::task::yield_now;
+
+use super::local::failed;
+use super::{Names, OpenTransaction};
+
+/// A transaction yields after this many commands, so that a caller who polls a future only once can bound its time.
+const COMMANDS_PER_YIELD: usize = 512;
+
+/// The entities that a [transaction on demand](crate::Executor::transaction_on_demand) has locked or tried to lock, by their
+/// [stored names](kvs_core::Database::qualify). It doesn't keep the transaction open.
+#[derive(Clone)]
+pub struct LockSet(Arc<Mutex<State>>);
+
+impl UnwindSafe for LockSet {}
+impl RefUnwindSafe for LockSet {}
+
+struct State {
+    names: Names,
+    /// The number of commands so far.
+    commands: usize,
+    /// The first reason why the transaction can't commit.
+    failure: Option<DbaError>,
+}
+
+impl LockSet {
+    /// Creates the set of a transaction that holds the locks of `names`.
+    pub(crate) fn new(names: Names) -> Self {
+        Self(Arc::new(Mutex::new(State { names, commands: 0, failure: None })))
+    }
+
+    /// Returns the names in order.
+    pub fn names(&self) -> Vec<Vec<u8>> {
+        self.0.lock().names.iter().map(|name| name.to_vec()).collect()
+    }
+
+    /// Returns whether `name` is one of the names.
+    pub fn contains(&self, name: &[u8]) -> bool {
+        self.0.lock().names.contains(name)
+    }
+
+    /// Returns whether the open transaction can no longer commit. Its commit reports the reason.
+    pub fn has_failed(&self) -> bool {
+        self.0.lock().failure.is_some()
+    }
+
+    /// Makes `open` hold the lock of `name` for a command, or else fails the transaction.
+    pub(crate) async fn hold(&self, open: &dyn OpenTransaction, name: &Arc<[u8]>) -> Result<()> {
+        let (is_held, names, commands) = {
+            let mut state = self.0.lock();
+            if let Some(error) = &state.failure {
+                return Err(failed(error));
+            }
+            state.commands += 1;
+            (state.names.contains(name), state.names.len(), state.commands)
+        };
+        if commands.is_multiple_of(COMMANDS_PER_YIELD) {
+            yield_now().await;
+        }
+        if is_held {
+            return Ok(());
+        }
+        let locked = match at_most("entities in a transaction", names + 1, TRANSACTION_OPS_MAX) {
+            Ok(()) => open.try_lock(name).await,
+            Err(error) => Err(error.into()),
+        };
+        let locked = locked.and_then(|is_locked| is_locked.then_some(()).ok_or_else(contended));
+        let mut state = self.0.lock();
+        state.names.insert(name.clone());
+        locked.map_err(|error| failed(state.failure.get_or_insert(error)))
+    }
+
+    /// Records that a command couldn't run.
+    pub(crate) fn fail(&self, error: &DbaError) {
+        self.0.lock().failure.get_or_insert_with(|| failed(error));
+    }
+
+    /// Removes the reason why the transaction can't commit, and returns it.
+    pub(crate) fn take_failure(&self) -> Option<DbaError> {
+        self.0.lock().failure.take()
+    }
+}
+
+fn contended() -> DbaError {
+    DbaError::Ring {
+        operation: "a transaction",
+        reason: "other commands hold the locks of keys that it didn't declare".to_owned(),
+        outcome: Outcome::NotApplied,
+        is_retryable: true,
+    }
+}
