@@ -105,7 +105,7 @@ pub mod entities {
     pub use kvs_core::codec::Bytes;
     pub use kvs_core::entity::idempotency::IdempotentRequest;
     pub use kvs_core::entity::operation;
-    pub use kvs_core::entity::{Changed, Changes, Held, Locks, Names, Place};
+    pub use kvs_core::entity::{Changed, Changes, Held, Locks, Names, PendingCommits, Place};
 }
 
 mod database;

@@ -1,8 +1,12 @@
-//! Views of the numbered databases.
+//! Views of the numbered databases, and of one pipelined request.
+
+use std::sync::Arc;
 
 use kvs_core::Database;
+use kvs_core::entity::PendingCommits;
 
 use super::Executor;
+use crate::routing::Pipelined;
 use crate::routing::database::{split_view, view};
 
 impl Executor {
@@ -47,5 +51,13 @@ impl Executor {
     /// Returns whether listings must leave out the reserved names.
     pub(crate) fn hides_databases(&self) -> bool {
         !self.2 && self.selected().is_zero()
+    }
+
+    /// Returns a view of the same database for one request on a cluster node. Its commands leave their commits in `pending`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pipelined(&self, pending: PendingCommits) -> Self {
+        let (database, store) = split_view(&self.0);
+        Self(view(database, Arc::new(Pipelined { store, pending })), self.claim(), self.2)
     }
 }

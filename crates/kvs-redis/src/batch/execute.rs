@@ -13,12 +13,12 @@ use kvs::{CallOptions, Database, DbaError, Outcome};
 use kvs_frontend::access::users::User;
 use tokio::time::Instant;
 
-use super::result::{BatchError, BatchResult, postpone};
+use super::result::{BatchResult, counted};
 use super::script_host;
 use crate::call::{Batch, Call, Flag, Handler, Server, Step, check_replies};
 use crate::commands::registry;
 use crate::state::pubsub::Deferred;
-use crate::wire::{ErrorCode, ErrorReply, Protocol, Reply, Response};
+use crate::wire::{ErrorReply, Protocol, Reply, Response};
 
 /// The name that stores the idempotency keys of transactions without keys. An entity may have it too, because those aren't data.
 pub(super) const NO_KEY: &[u8] = b"/exec";
@@ -26,15 +26,9 @@ pub(super) const NO_KEY: &[u8] = b"/exec";
 const RESTARTS_MAX: Duration = Duration::from_secs(3);
 /// The delays between the attempts of a transaction.
 const BACKOFF: Backoff = Backoff::from_millis(1, 100);
-/// A pipelined batch that has run for this long is committed before its next script, which has a time limit of its own.
-const SCRIPTS_START_WITHIN: Duration = Duration::from_millis(100);
-/// The maximum total size of a pipelined batch's replies.
-const PIPELINED_REPLIES_BYTES_MAX: usize = 1 << 20;
-/// The number of steps that precede the commands of a pipelined batch, not counting its user.
-const PREAMBLE_STEPS: usize = 2;
 
 /// The result of a batch's commands, and within it that of their commit.
-type Committed = Result<Result<(), DbaError>, BatchError>;
+type Committed = Result<Result<(), DbaError>, ErrorReply>;
 
 impl Batch {
     /// Executes the batch on this node.
@@ -197,6 +191,12 @@ impl Batch {
             undeclared.extend(locks.names().into_iter().filter(|name| !keys.contains(name)));
             return Ok(Err(error));
         }
+        // Subscribers must not see the messages of a pipelined script before its commit.
+        if let Some(pending) = options.pending.as_ref().filter(|_| !deferred.is_empty())
+            && let Err(error) = pending.wait().await
+        {
+            return Ok(Err(error));
+        }
         deferred.publish(&server.pubsub).await;
         Ok(Ok(()))
     }
@@ -217,10 +217,9 @@ fn conclude(server: &Server, mut reply: Reply, committed: Committed) -> BatchRes
         (Ok(Ok(())), Ok(())) => return Ok(reply.finish()),
         (Ok(Ok(())), Err(overflow)) => overflow.into(),
         (Ok(Err(error)), _) => error.into(),
-        (Err(BatchError::Failed(error)), _) => error,
-        (Err(split), _) => return Err(split),
+        (Err(error), _) => error,
     };
-    Err(BatchError::counted(server, error))
+    Err(counted(server, error))
 }
 
 /// Returns whether a transaction that has failed with `error` should run again.
@@ -248,7 +247,7 @@ async fn run_steps(
     locks: &LockSet,
     deferred: &Deferred,
     reply: &mut Reply,
-) -> Result<(), BatchError> {
+) -> Result<(), ErrorReply> {
     let unsupported = || {
         ErrorReply::new(
             "ERR a forwarded transaction contains a command that this node does not support",
@@ -258,19 +257,11 @@ async fn run_steps(
         [Step::User(user), steps @ ..] => (user.clone(), steps),
         steps => (User::full(), steps),
     };
-    reply.array(
-        steps.iter().filter(|step| !matches!(step, Step::Select(_) | Step::Pipelined)).count(),
-    );
+    reply.array(steps.iter().filter(|step| !matches!(step, Step::Select(_))).count());
     let (mut database, mut transaction) = (Database::ZERO, transaction.clone());
-    let (mut is_pipelined, mut has_run, started) = (false, false, Instant::now());
-    for (index, step) in steps.iter().enumerate() {
-        let is_script = step.script().is_some();
-        if is_script && is_pipelined && has_run && started.elapsed() > SCRIPTS_START_WITHIN {
-            postpone(reply, steps.len() - index);
-            break;
-        }
+    let started = Instant::now();
+    for step in steps {
         match step {
-            Step::Pipelined => is_pipelined = true,
             Step::Select(selected) => {
                 database = *selected;
                 transaction = transaction.database(database);
@@ -284,42 +275,23 @@ async fn run_steps(
                 let mut call =
                     Call::new(server, transaction, reply.protocol, database, user.clone());
                 call.deferred = Some(deferred.clone());
-                let split = |error| BatchError::Split {
-                    index: index.saturating_sub(PREAMBLE_STEPS),
-                    error,
-                };
                 let result = match command.map(|command| command.handler) {
                     Some(Handler::Async(handler)) => handler(call, request).await,
-                    Some(Handler::Script) if is_pipelined => {
-                        let ran = script_host::run(call, request, locks, Instant::now());
-                        Box::pin(ran).await.map_err(|error| split(Some(error)))?
-                    }
                     Some(Handler::Script) => {
                         Box::pin(script_host::run(call, request, locks, started)).await?
                     }
-                    _ => return Err(unsupported().into()),
+                    _ => return Err(unsupported()),
                 };
-                has_run = true;
-                if is_pipelined && must_run_individually(&result, reply.len()) {
-                    return Err(split(None));
-                }
                 reply.append_response(result);
             }
-            Step::Once(_) | Step::User(_) => return Err(unsupported().into()),
+            Step::Once(_) | Step::User(_) | Step::Pipelined => return Err(unsupported()),
         }
         check_replies(reply.len())?;
         if let Err(overflow) = reply.check() {
-            return Err(ErrorReply::unavailable(overflow).into());
+            return Err(ErrorReply::unavailable(overflow));
         }
     }
     Ok(())
-}
-
-/// Returns whether a pipelined command with this `result` must leave a batch whose replies have `bytes` so far.
-fn must_run_individually(result: &Response, bytes: usize) -> bool {
-    // Any other error may be due to the transaction, for example to its size limit.
-    let has_failed = result.error().is_some_and(|it| it.code() != ErrorCode::WrongType);
-    has_failed || bytes + result.len() > PIPELINED_REPLIES_BYTES_MAX
 }
 
 /// Converts the error of a transaction that could not start.

@@ -1,4 +1,4 @@
-//! Runs transactions: `EXEC`, scripts, multi-key commands, and the pipelines of databases 1 to 15.
+//! Runs transactions: `EXEC`, scripts and multi-key commands.
 //!
 //! [`route`] takes a [`Batch`](super::call::Batch) to the owner of its keys, where [`execute`] runs its steps.
 //! [`script_host`] runs a step that is a script, with the help of [`listing`]. [`result`] is what the caller gets back.
@@ -9,5 +9,4 @@ mod result;
 mod route;
 mod script_host;
 
-pub(crate) use result::{BatchError, BatchResult, pipelined_replies};
-pub(crate) use route::{run, run_for_handler, serve_peers, single};
+pub(crate) use route::{run_for_handler, serve_peers, single};

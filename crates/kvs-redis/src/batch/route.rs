@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::execute::NO_KEY;
-use super::result::{BatchError, BatchResult, UNKNOWN_TO_OWNER, decode, into_response};
+use super::result::{BatchResult, UNKNOWN_TO_OWNER, counted, decode, into_response};
 use crate::call::{Batch, Call, Owners, ReplyFuture, Server, Step};
 use crate::wire::{ErrorReply, Request, Response};
 
@@ -48,11 +48,7 @@ pub(crate) fn run_for_handler<'a>(
 }
 
 /// Executes a batch atomically, locally or on the owner of its keys.
-pub(crate) async fn run(
-    mut batch: Batch,
-    server: &Arc<Server>,
-    options: &CallOptions,
-) -> BatchResult {
+async fn run(mut batch: Batch, server: &Arc<Server>, options: &CallOptions) -> BatchResult {
     // Scripts get an empty key in place of one that they won't use.
     if batch.keys.iter().any(|key| key.0.is_empty()) && batch.has_script() {
         batch.keys.retain(|key| !key.0.is_empty());
@@ -73,7 +69,7 @@ pub(crate) async fn run(
     let first = batch.keys.iter().min().or(batch.unchanged.first().map(|(key, _)| key));
     let Some((owners, Bytes(first))) = server.owners.get().zip(first) else {
         let result = batch.execute(server, options).await;
-        return result.unwrap_or_else(|error| Err(BatchError::counted(server, error.into())));
+        return result.unwrap_or_else(|error| Err(counted(server, error.into())));
     };
     if owners.region.is_here(first)
         && let Ok(result) = batch.execute(server, options).await
@@ -93,6 +89,9 @@ async fn forward(
     server: &Arc<Server>,
     options: &CallOptions,
 ) -> BatchResult {
+    if let Some(pending) = &options.pending {
+        pending.forward()?;
+    }
     let (owner, retry_for) = (owners.region.other_owner(first), owners.region.deadline(options));
     let has_no_server =
         |node| owners.no_server.lock().get(&node).is_some_and(|until| *until > Instant::now());
@@ -114,7 +113,7 @@ async fn forward(
         }
         Err(error) => DbaError::from(error).into(),
     };
-    Err(BatchError::counted(server, error))
+    Err(counted(server, error))
 }
 
 /// Advances the session past the reads and writes of a forwarded batch. All its keys are in one bucket, so one

@@ -40,7 +40,7 @@ pub(crate) enum Step {
     Once(IdempotentRequest),
     /// Sets the database of the following steps, which is 0 at first. It has no reply. Needs feature level 2.
     Select(Database),
-    /// Marks the following steps as pipelined commands. It has no reply. Needs feature level 2.
+    /// Marks a pipeline of the third release. It is refused, and the sender then runs the commands individually.
     Pipelined,
     /// The user whose rights apply to scripts and to undeclared keys, as the first step. Needs feature level 2.
     User(#[serde(with = "shared")] Arc<User>),

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, OnceLock};
 
-use kvs::entities::Executor;
-use kvs::{CallOptions, Database, IdempotencyKey, Kvs, Session};
+use kvs::entities::{Executor, PendingCommits};
+use kvs::{CallOptions, CommandId, Database, IdempotencyKey, Kvs, Session};
 use kvs_frontend::access::users::User;
 
 use super::multi::Watching;
@@ -38,6 +38,12 @@ pub(crate) struct Call {
     pub(crate) interruption: OnceLock<ErrorReply>,
     /// Whether a script has sent the command.
     pub(crate) is_from_script: bool,
+    /// If the handler doesn't wait for its commits: those, and the executor that collects them.
+    pub(crate) pipelined: Option<(PendingCommits, Executor)>,
+    /// The id of a pop, if the pipeline has chosen it.
+    pub(crate) pop_id: Option<CommandId>,
+    /// Whether an earlier attempt with that id may have been applied.
+    pub(crate) is_repeated: bool,
     pub(crate) reply: Reply,
 }
 
@@ -64,13 +70,32 @@ impl Call {
             blocking_request: None,
             interruption: OnceLock::new(),
             is_from_script: false,
+            pipelined: None,
+            pop_id: None,
+            is_repeated: false,
             reply,
+        }
+    }
+
+    /// Returns a copy of this unused context, whose commands leave their commits in `pending`.
+    pub(crate) fn pipelined(&self, pending: &PendingCommits) -> Self {
+        let (server, user) = (self.server.clone(), self.user.clone());
+        let executor = self.server.database(self.database).pipelined(pending.clone());
+        Self {
+            blocking: self.blocking.clone(),
+            pipelined: Some((pending.clone(), executor)),
+            pop_id: self.pop_id,
+            ..Self::new(server, None, self.reply.protocol, self.database, user)
         }
     }
 
     /// Returns the transaction's executor, or the selected database's outside a transaction.
     pub(crate) fn entities(&self) -> &Executor {
-        self.transaction.as_ref().unwrap_or_else(|| self.server.database(self.database))
+        let pipelined = self.pipelined.as_ref().map(|(_, executor)| executor);
+        self.transaction
+            .as_ref()
+            .or(pipelined)
+            .unwrap_or_else(|| self.server.database(self.database))
     }
 
     /// Returns the store in the selected database, for files and search indexes. It is outside any transaction.
@@ -82,6 +107,7 @@ impl Call {
     pub(crate) fn options(&self) -> CallOptions {
         let mut options = CallOptions::default();
         options.idempotency_key.clone_from(&self.idempotency_key);
+        options.pending = self.pipelined.as_ref().map(|(pending, _)| pending.clone());
         match &self.session {
             Some(session) => options.session(session.clone()),
             None => options,

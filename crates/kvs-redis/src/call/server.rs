@@ -21,6 +21,7 @@ use tokio::sync::watch;
 
 use super::batch::{Batch, Owners};
 use super::client::Client;
+use super::forwarded::Pipelines;
 use super::table::Table;
 use crate::script::Scripts;
 use crate::state::chunk_hints::Hints;
@@ -75,6 +76,8 @@ pub(crate) struct Server {
     pub(crate) clients_max: usize,
     /// Forwards transactions to the nodes that own their keys. Unset without a cluster.
     pub(crate) owners: OnceLock<Owners>,
+    /// The same for pipelines.
+    pub(crate) pipelines: OnceLock<Pipelines>,
     pub(crate) pubsub: PubSub,
     /// The servers that cluster clients see. `None` without `--redis-cluster`.
     pub(crate) topology: Option<Arc<Topology>>,
@@ -130,6 +133,7 @@ impl Server {
             unauthenticated_max: clients_max / 2,
             clients_max,
             owners: OnceLock::new(),
+            pipelines: OnceLock::new(),
             topology: None,
             outage: Outage::default(),
             scripts: Scripts::default(),

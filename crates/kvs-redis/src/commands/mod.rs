@@ -45,5 +45,5 @@ pub(crate) use pubsub::check_subscriber_mode;
 pub(crate) use put_back::{PopRequest, put_back};
 pub(crate) use transaction::queue;
 pub(crate) use unsupported::command as unsupported_command;
-pub(crate) use util::pop::{atomically as pop_atomically, retry_key};
+pub(crate) use util::pop::atomically as pop_atomically;
 pub(crate) use util::precedence::BlockedPops;

@@ -8,7 +8,7 @@ use kvs::entities::Executor;
 use kvs::{CallOptions, Database, DbaError, End, Outcome};
 use tokio::time::Instant;
 
-use super::retry_key;
+use super::util::pop::retry_key;
 use super::util::watch::Watch;
 use crate::call::{Command, Server};
 use crate::wire::{Request, float, is, shown, values};

@@ -48,7 +48,7 @@ pub(super) enum Cost {
 }
 
 impl Cost {
-    /// Returns the cost of running two commands in one batch. A batch ends at its first large reply, so it is charged for
+    /// Returns the cost of running two commands in one call. A call ends at its first large reply, so it is charged for
     /// that reply or else for its writes.
     pub(super) fn and(self, other: Self) -> Self {
         match (self, other) {
@@ -123,7 +123,7 @@ pub(super) struct Admission {
     /// For each request in flight, in order: the command and its number of keys, if it is a read.
     pending: VecDeque<Option<(&'static str, usize)>>,
     /// Whether the ring had other members at the start of the current batch of requests.
-    has_peers: bool,
+    pub(super) has_peers: bool,
 }
 
 impl Admission {

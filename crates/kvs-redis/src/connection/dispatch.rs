@@ -18,7 +18,7 @@ use crate::call::{
 };
 use crate::commands;
 use crate::script;
-use crate::wire::{ErrorReply, QUOTED_BYTES_MAX, Request, Response, is, shown};
+use crate::wire::{CommandResult, ErrorReply, QUOTED_BYTES_MAX, Request, Response, is, shown};
 
 /// Dispatches the requests of one connection, and pairs them with their replies for the logs and the statistics.
 #[derive(Default)]
@@ -28,16 +28,34 @@ pub(super) struct Dispatcher {
     meter: Meter,
 }
 
+/// A request that has been checked.
+pub(super) enum Dispatched {
+    /// An asynchronous handler with its arguments.
+    Ready((AsyncHandler, Call, Request)),
+    Started(ReplyFuture),
+}
+
+impl Dispatched {
+    fn done(client: &mut Client, result: CommandResult) -> Self {
+        Self::Started(Box::pin(ready(finish_reply(&client.server, &mut client.reply, result))))
+    }
+
+    pub(super) fn start(self) -> ReplyFuture {
+        match self {
+            Self::Ready((handler, call, request)) => handler(call, request),
+            Self::Started(future) => future,
+        }
+    }
+}
+
 impl Dispatcher {
-    /// Starts a request. `command` is its table row, if there is one. A synchronous handler runs before this returns, and
-    /// `start` starts an asynchronous one.
+    /// Starts a request. `command` is its table row, if there is one. A synchronous handler runs before this returns.
     pub(super) fn begin(
         &mut self,
         client: &mut Client,
         command: Option<&'static Command>,
         mut request: Request,
-        start: impl FnOnce(AsyncHandler, Call, Request) -> ReplyFuture,
-    ) -> ReplyFuture {
+    ) -> Dispatched {
         self.trace.begin();
         self.meter.begin(command, &request);
         client.server.stats.commands.add(1);
@@ -56,7 +74,7 @@ impl Dispatcher {
         }
         let request = match commands::queue(client, command, &checked, request) {
             Ok(queued) => {
-                return Box::pin(ready(finish_reply(&client.server, &mut client.reply, queued)));
+                return Dispatched::done(client, queued);
             }
             Err(request) => request,
         };
@@ -64,20 +82,20 @@ impl Dispatcher {
             self.trace.report(client, command, &request);
         }
         let result = match checked {
-            Ok(Handler::Async(handler)) => {
+            Ok(Handler::Async(_) | Handler::Script) => {
                 let call = context(client, command, &request);
-                let atomic = command.and_then(|it| atomic(call.database, it, &request));
-                return start(atomic.unwrap_or(handler), call, request);
+                match command.and_then(|it| async_handler(call.database, it, &request)) {
+                    Some(handler) => return Dispatched::Ready((handler, call, request)),
+                    None => Err(ErrorReply::new("ERR the command has no handler")),
+                }
             }
-            Ok(Handler::Script) => {
-                let call = context(client, command, &request);
-                return start(batch::single, call, request);
+            Ok(Handler::AsyncWithClient(handler)) => {
+                return Dispatched::Started(handler(client, request));
             }
-            Ok(Handler::AsyncWithClient(handler)) => return handler(client, request),
             Ok(Handler::Sync(handler)) => handler(client, &request),
             Err(error) => Err(error),
         };
-        Box::pin(ready(finish_reply(&client.server, &mut client.reply, result)))
+        Dispatched::done(client, result)
     }
 
     /// Reports the reply to the oldest request in flight, and the command's own time.
@@ -98,6 +116,19 @@ fn context(client: &Client, command: Option<&'static Command>, request: &Request
     let may_change = |it: &&Command| it.is_blocking() && client.user.name() != DEFAULT;
     call.blocking_request = command.filter(may_change).map(|it| Box::new((it, request.clone())));
     call
+}
+
+/// Returns the handler that runs `request` in `database` without its connection, if there is one.
+pub(super) fn async_handler(
+    database: Database,
+    command: &Command,
+    request: &Request,
+) -> Option<AsyncHandler> {
+    match command.handler {
+        Handler::Async(handler) => Some(atomic(database, command, request).unwrap_or(handler)),
+        Handler::Script => Some(batch::single),
+        _ => None,
+    }
 }
 
 /// Returns a handler that runs `request` in a transaction, if it needs one to be atomic in a database other than 0.

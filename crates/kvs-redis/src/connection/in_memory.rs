@@ -31,6 +31,7 @@ impl InMemoryPort {
         server.scripts.run_in_lockstep();
         let server = Arc::new(server);
         batch::serve_peers(&server);
+        super::pipeline::serve_peers(&server);
         server.pubsub.serve_peers();
         Self { _outage: outage::watch(server.clone()), server }
     }

@@ -49,6 +49,7 @@ pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Resu
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
     batch::serve_peers(&server);
+    super::pipeline::serve_peers(&server);
     server.pubsub.serve_peers();
     server.chunk_hints.serve_peers(&server.kvs);
     let _diagnostics = server.diagnostics.serve_peers(&server.kvs);

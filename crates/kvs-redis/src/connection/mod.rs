@@ -1,15 +1,14 @@
 //! Serves connections.
 //!
 //! - [`listener`] accepts connections, and [`mod@serve`] is the loop of one of them. [`inbox`] buffers its input.
-//! - [`dispatch`] checks each request and starts its handler, and [`pipeline`] runs the commands concurrently. [`admission`]
-//!   limits the commands in flight, and [`batcher`] combines those in databases 1 to 15.
+//! - [`dispatch`] checks each request and starts its handler, and [`pipeline`] runs the commands concurrently and in batches. [`admission`]
+//!   limits the commands in flight.
 //! - [`audit`], [`trace`], [`meter`] and [`latency`] report each command to the logs, the statistics and the metrics.
 //! - [`outage`] sends clients to other nodes, and [`undelivered`] finds the pops whose client has left.
 //! - [`in_memory`] replaces the listener in the simulation.
 
 mod admission;
 mod audit;
-mod batcher;
 mod dispatch;
 mod in_memory;
 mod inbox;

@@ -22,11 +22,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::admission::Admission;
-use super::batcher::Batcher;
-use super::dispatch::Dispatcher;
+use super::dispatch::{Dispatched, Dispatcher};
 use super::inbox::{AHEAD_BYTES_MAX, Inbox};
 use super::latency::Timer;
-use super::pipeline::{Keys, Pipeline};
+use super::pipeline::{Job, Keys, Pipeline, Work};
 use super::undelivered::{RunningPops, Undelivered, unless_left};
 use crate::call::{Client, Command, database};
 use crate::commands::{self, BlockedPops, registry};
@@ -72,7 +71,6 @@ where
         inbox,
         pipeline: Pipeline::new(&client.server.memory),
         admission: Admission::default(),
-        batcher: Batcher::default(),
         dispatcher: Dispatcher::default(),
         replies: Vec::new(),
         writer,
@@ -125,7 +123,6 @@ struct Connection<S> {
     inbox: Inbox<S>,
     pipeline: Pipeline,
     admission: Admission,
-    batcher: Batcher,
     dispatcher: Dispatcher,
     /// The buffered replies.
     replies: Vec<u8>,
@@ -191,12 +188,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     async fn begin(&mut self, request: Request, bytes: usize) -> io::Result<()> {
         let command = request.first().and_then(|name| registry::find(name));
         let pops = command.and_then(|it| BlockedPops::before(&self.client, it, &request));
-        // A command that waits for blocked pops can't share a transaction with the push that wakes them.
-        let batched =
-            self.batcher.accept(&self.client, command.filter(|_| pops.is_none()), &request);
+        // A command that waits for blocked pops must not start before the push that wakes them is committed.
+        let job = command.filter(|it| pops.is_none() && Job::fits(&self.client, it, &request));
         let keys = match self.client.session {
             None if database::of(&self.client, command).is_zero() => Keys::of(command, &request),
-            None if batched.is_some() => Keys::Ordered,
+            None if job.is_some() => Keys::Ordered,
             None => Keys::of(command, &request).in_order(),
             // In a session, each command must see what the previous ones saw.
             Some(_) => Keys::All,
@@ -229,24 +225,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         let is_pop = self.pops.begin(&mut self.client, command, &request);
         let cost = self.admission.begin(&self.client, command, &request, bytes);
-        let future =
-            self.dispatcher.begin(&mut self.client, command, request, |handler, call, request| {
-                match batched {
-                    Some(command) => self.batcher.add(command, handler, call, request, cost),
-                    None => handler(call, request),
-                }
-            });
-        let future = match batched {
-            // A batch is admitted as a whole, and skips its own pops.
-            Some(_) => future,
-            None if is_pop => cost.admit(&self.client.server, unless_left(&self.client, future)),
-            None => cost.admit(&self.client.server, future),
+        let work = match (self.dispatcher.begin(&mut self.client, command, request), job) {
+            (Dispatched::Ready(handler), Some(command)) => {
+                Work::Job(Job::new(command, handler, cost, self.admission.has_peers))
+            }
+            (dispatched, _) => {
+                let future = dispatched.start();
+                let future = if is_pop { unless_left(&self.client, future) } else { future };
+                let future = cost.admit(&self.client.server, future);
+                Work::Single(match pops {
+                    Some(pops) => pops.then(future),
+                    None => future,
+                })
+            }
         };
-        let future = match pops {
-            Some(pops) => pops.then(future),
-            None => future,
-        };
-        self.pipeline.add(keys, bytes, timer, future);
+        self.pipeline.add(keys, bytes, timer, work);
         self.request_deadline = None;
         Ok(())
     }

@@ -23,8 +23,6 @@ pub(crate) enum ErrorCode {
     WrongType,
     /// The client has not logged in.
     NoAuth,
-    /// A pipelined command is left for the next batch. Clients never see this.
-    Postponed,
     Other,
 }
 
@@ -35,7 +33,6 @@ impl ErrorCode {
             b"UNKNOWN" => Self::Unknown,
             b"WRONGTYPE" => Self::WrongType,
             b"NOAUTH" => Self::NoAuth,
-            b"POSTPONED" => Self::Postponed,
             _ => Self::Other,
         }
     }

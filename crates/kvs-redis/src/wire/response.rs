@@ -50,16 +50,6 @@ impl Response {
         Self { bytes: only_element(self.bytes), errors: self.errors }
     }
 
-    /// Splits a transaction's reply into those of its commands.
-    pub(crate) fn into_elements(self) -> Vec<Self> {
-        let mut errors = self.errors.into_iter();
-        let replies = elements(&self.bytes).map(|bytes| {
-            let error = if is_error(bytes) { errors.next() } else { None };
-            Self { bytes: bytes.to_vec(), errors: Vec::from_iter(error) }
-        });
-        replies.collect()
-    }
-
     pub(crate) fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
@@ -160,10 +150,6 @@ mod tests {
         reply.append_response(Response::from_script(b"-NOPERM no\r\n".to_vec(), ErrorReply::new));
         let transaction = reply.finish();
         assert_eq!(transaction.error(), None);
-        let errors = transaction.into_elements().into_iter().map(|it| it.error().cloned());
-        assert_eq!(
-            Vec::from_iter(errors),
-            [None, Some(refused), Some(ErrorReply::new("NOPERM no"))]
-        );
+        assert_eq!(transaction.errors(), [refused, ErrorReply::new("NOPERM no")]);
     }
 }

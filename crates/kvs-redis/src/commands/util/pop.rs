@@ -57,7 +57,7 @@ pub(crate) async fn one<P: Pop>(
 ) -> Result<Option<P::Items>, DbaError> {
     let options = options(call)?;
     // A pop with an idempotency key writes its reply, and polling an empty key shouldn't.
-    if options.idempotency_key.is_some() {
+    if options.idempotency_key.is_some() && !call.is_repeated {
         let started = Instant::now();
         if P::is_empty(call.entities(), key).await? {
             return Ok(None);
@@ -138,6 +138,15 @@ pub(crate) async fn until_resolved<T, F: Future<Output = Result<T, DbaError>>>(
     let started = Instant::now();
     let unknown = match attempt(options.clone()).await {
         Err(error) if error.outcome() == Outcome::Unknown => error,
+        Err(error) if call.is_repeated && !matches!(error, DbaError::WrongType { .. }) => {
+            let reason = "the reply was lost, and the pop could not be repeated".to_owned();
+            DbaError::Ring {
+                operation: "pop",
+                reason,
+                outcome: Outcome::Unknown,
+                is_retryable: true,
+            }
+        }
         result => return result,
     };
     let limit = || if call.is_abandoned(started) { BLOCKED_RETRY_MAX } else { limit };
@@ -181,21 +190,20 @@ pub(crate) async fn at_owner(
 /// then returns the same items. Unlike the result of a command id, the stored reply doesn't stay behind a deleted queue.
 pub(crate) fn options(call: &Call) -> Result<CallOptions, DbaError> {
     let mut options = call.options();
-    if call.transaction.is_none()
-        && let Some(key) = retry_key(&call.server)?
-    {
-        options = options.idempotency_key(key);
+    if call.transaction.is_none() {
+        let key = call.pop_id.map_or_else(|| retry_key(&call.server), |id| key_of(id).map(Some))?;
+        options.idempotency_key = key.or(options.idempotency_key);
     }
     Ok(options)
 }
 
 /// Returns a new idempotency key for a pop, or `None` if there is no other node to lose its reply.
 pub(crate) fn retry_key(server: &Server) -> Result<Option<IdempotencyKey>, DbaError> {
-    if !server.has_peers() {
-        return Ok(None);
-    }
-    let key = IdempotencyKey::new(CommandId::new(&server.env).as_bytes())?;
-    Ok(Some(key.with_window(REPLY_WINDOW)?))
+    server.has_peers().then(|| key_of(CommandId::new(&server.env))).transpose()
+}
+
+fn key_of(id: CommandId) -> Result<IdempotencyKey, DbaError> {
+    Ok(IdempotencyKey::new(id.as_bytes())?.with_window(REPLY_WINDOW)?)
 }
 
 /// Waits out a failover of the stored name `name` with a read, and fails if the client has given up by then. A

@@ -48,6 +48,10 @@ impl Deferred {
         Ok(count)
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.lock().messages.is_empty()
+    }
+
     /// Publishes the buffered messages in order, and waits for the other nodes to deliver them.
     pub(crate) async fn publish(&self, pubsub: &PubSub) {
         let messages = mem::take(&mut *self.0.lock()).messages;

@@ -1,0 +1,74 @@
+//! The router of one pipelined request, which adds its [`PendingCommits`] to every call.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use kvs_core::entity::{Changes, PendingCommits};
+use kvs_core::{CallOptions, Result};
+
+use super::entities::Entities;
+use crate::protocol::transaction::Unchanged;
+use crate::registry::Command;
+use crate::reply::Answer;
+use crate::transaction::OpenTransaction;
+
+/// A router for [`Executor::pipelined`](crate::Executor::pipelined).
+pub(crate) struct Pipelined {
+    pub(crate) store: Arc<dyn Entities>,
+    pub(crate) pending: PendingCommits,
+}
+
+impl Pipelined {
+    fn options(&self, options: &CallOptions) -> CallOptions {
+        let mut options = options.clone();
+        options.pending.get_or_insert_with(|| self.pending.clone());
+        options
+    }
+}
+
+#[async_trait]
+impl Entities for Pipelined {
+    async fn execute(
+        &self,
+        name: &Arc<[u8]>,
+        command: Vec<u8>,
+        options: &CallOptions,
+    ) -> Result<Answer> {
+        self.run(name, Command::from_bytes(&command)?, options).await
+    }
+
+    async fn run(
+        &self,
+        name: &Arc<[u8]>,
+        command: Command,
+        options: &CallOptions,
+    ) -> Result<Answer> {
+        self.store.run(name, command, &self.options(options)).await
+    }
+
+    async fn begin(
+        &self,
+        names: &BTreeSet<Arc<[u8]>>,
+        unchanged: &Unchanged,
+        options: &CallOptions,
+    ) -> Result<Option<Arc<dyn OpenTransaction>>> {
+        self.store.begin(names, unchanged, &self.options(options)).await
+    }
+
+    fn ledgers(&self) -> Vec<Arc<[u8]>> {
+        self.store.ledgers()
+    }
+
+    fn ledger(&self, name: &[u8]) -> Option<Arc<[u8]>> {
+        self.store.ledger(name)
+    }
+
+    fn changes(&self) -> Option<Arc<Changes>> {
+        self.store.changes()
+    }
+
+    fn checks_types(&self, name: &[u8]) -> bool {
+        self.store.checks_types(name)
+    }
+}

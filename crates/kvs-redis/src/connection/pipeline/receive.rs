@@ -1,0 +1,107 @@
+//! Runs the parts of pipelines that other nodes [forward](super::forward).
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use kvs::CommandId;
+use kvs::cluster::sharding::{self, Call as Sent, Handled};
+use kvs::entities::Bytes;
+use kvs::env::uncancelled;
+use kvs::limits::VALUE_BYTES_MAX;
+use kvs_frontend::access::users::User;
+use kvs_frontend::port::RedisStrings;
+use tokio::time::Instant;
+
+use super::{COMMANDS_MAX, Job, Keys, Pipeline, Work};
+use crate::call::{Call, Forwarded, Pipelines, Requests, Server, Step};
+use crate::commands::registry;
+use crate::connection::admission::Cost;
+use crate::connection::dispatch::async_handler;
+use crate::connection::latency::Timer;
+use crate::wire::{Protocol, Request};
+
+/// The name of the sharding region.
+const REGION: &str = "redis/pipelines";
+/// No command starts later than this, so that it has time to finish or fail.
+const START_WITHIN: Duration = Duration::from_millis(500);
+/// The time that is left for the reply.
+const REPLY_TIME: Duration = Duration::from_millis(50);
+/// No command starts once the replies exceed this size.
+const REPLIES_BYTES_ENOUGH: usize = 256 << 10;
+/// The size limit of all replies, which is below the region's.
+const REPLIES_BYTES_MAX: usize = VALUE_BYTES_MAX + 2 * REPLIES_BYTES_ENOUGH;
+
+/// Lets the pipelines of `server` overlap their commits, and joins the region in which it forwards and receives them.
+pub(in crate::connection) fn serve_peers(server: &Arc<Server>) {
+    // Strings that are records have no owner.
+    let Some(sharding) = server.kvs.sharding().filter(|_| server.strings != RedisStrings::Ring)
+    else {
+        return;
+    };
+    let region = sharding.start(REGION, Receiver(Arc::downgrade(server))).ok();
+    server.pipelines.get_or_init(|| Pipelines { region, peers: Default::default() });
+}
+
+struct Receiver(Weak<Server>);
+
+#[async_trait]
+impl sharding::Handler for Receiver {
+    type Message = Requests;
+    type Reply = Vec<Forwarded>;
+    type State = ();
+
+    async fn activate(&self, _key: &[u8]) {}
+
+    /// Messages come from different connections, so the next one needn't wait for this one.
+    async fn handle(&self, (): &mut (), message: Requests, sent: &Sent) -> Handled<Self::Reply> {
+        let (server, time) = (self.0.upgrade(), sent.options().deadline.unwrap_or(START_WITHIN));
+        let deadline = Instant::now() + time.saturating_sub(REPLY_TIME);
+        Handled::Later(Box::pin(uncancelled(async move {
+            let count = message.requests.len();
+            let mut results = match server {
+                Some(server) => run(&server, message, deadline).await,
+                None => Vec::new(),
+            };
+            results.resize_with(count, || Forwarded::NotApplied);
+            Ok(results)
+        })))
+    }
+
+    fn keep(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
+/// Runs the requests up to the first one that this node doesn't know.
+async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<Forwarded> {
+    let Requests { is_resp3, database, user, requests } = message;
+    let protocol = if is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 };
+    let user = if let Some(Step::User(user)) = user { user } else { User::full() };
+    let mut pipeline = Pipeline::new(&server.memory);
+    for (request, pop_id) in requests.into_iter().take(COMMANDS_MAX) {
+        let request: Request = request.into_iter().map(|Bytes(argument)| argument).collect();
+        let command = request.first().and_then(|name| registry::find(name));
+        let Some(command) = command.filter(|it| it.accepts_arity(request.len())) else { break };
+        let Some(handler) = async_handler(database, command, &request) else { break };
+        let keys =
+            if database.is_zero() { Keys::of(Some(command), &request) } else { Keys::Ordered };
+        let mut call = Call::new(server.clone(), None, protocol, database, user.clone());
+        call.pop_id = pop_id.map(CommandId::from_bytes);
+        // The sender has admitted the commands, and times them.
+        let job = Job::new(command, (handler, call, request), Cost::Free, true);
+        pipeline.add(keys, 0, Timer::start(None), Work::Job(job));
+    }
+    let last_start = Instant::now() + START_WITHIN;
+    let results = pipeline.run_forwarded((last_start, deadline), REPLIES_BYTES_ENOUGH).await;
+    let mut bytes = 0;
+    let within_limit = |result| match result {
+        Forwarded::Done(reply) if bytes + reply.len() > REPLIES_BYTES_MAX => Forwarded::Unknown,
+        Forwarded::Done(reply) => {
+            bytes += reply.len();
+            Forwarded::Done(reply)
+        }
+        other => other,
+    };
+    results.map(within_limit).collect()
+}
