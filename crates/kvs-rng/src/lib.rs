@@ -42,6 +42,7 @@ pub mod log;
 pub mod membership;
 pub mod node;
 pub mod peers;
+mod rare_cell;
 pub mod replica;
 #[cfg(test)]
 mod tests;

@@ -19,6 +19,7 @@ const PATH: &str = "xtask/src/tidy/modules.rs";
 pub(super) const MODULES: &[Layer] = &[
     module("bytes", "byte strings in serialized messages", &[]),
     module("watch_cell", "a value whose changes tasks can await", &[]),
+    module("rare_cell", "a mutex that readers skip while it is empty", &[]),
     module("throttle", "the rate limit for background transfers", &[]),
     module("hash", "the mapping from partitions to buckets", &[]),
     module("identity", "node and cluster ids, incarnations", &[]),
@@ -37,7 +38,7 @@ pub(super) const MODULES: &[Layer] = &[
     module(
         "bucket_store",
         "the interface that record and entity storage share, and the write freeze during a layout change",
-        &["hash", "identity", "layout"],
+        &["rare_cell", "hash", "identity", "layout"],
     ),
     module(
         "peers",
@@ -75,7 +76,7 @@ pub(super) const MODULES: &[Layer] = &[
         "log",
         "the replicated logs of entities. **API boundary:** `Entities`, `Owners`, `Logs`. **Invariant:** with several replicas, \
          an entity's rows hold only committed writes (a sole replica may bypass the log); a reply that depends on a write is sent only after that write",
-        &["bytes", "watch_cell", "throttle", "hash", "identity", "layout", "bucket_store", "peers"],
+        &["bytes", "watch_cell", "rare_cell", "throttle", "hash", "identity", "layout", "bucket_store", "peers"],
     ),
     module(
         "coordinator",

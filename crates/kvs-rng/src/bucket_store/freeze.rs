@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::time::Instant;
+
+use crate::rare_cell::RareCell;
 
 /// The deadline until which writes are rejected.
 #[derive(Default)]
-pub(crate) struct WriteFreeze(Mutex<Option<Instant>>);
+pub(crate) struct WriteFreeze(RareCell<Option<Instant>>);
 
 impl WriteFreeze {
     fn set(&self, until: Option<Instant>) {
@@ -41,7 +42,7 @@ impl WriteFreeze {
 
     /// Returns whether writes are currently blocked.
     pub(crate) fn is_on(&self) -> bool {
-        let until = *self.0.lock();
+        let until = self.0.lock_if_set().and_then(|until| *until);
         until.is_some_and(|until| Instant::now() < until)
     }
 }

@@ -27,6 +27,7 @@
 //! - `recovery`: catching up after a restart, data loss or a rebalance.
 //! - `entities`: commands and reads.
 //! - `notify`: wakes waiting readers after a commit.
+//! - `shards`: divides node-wide state by bucket.
 //!
 //! # The protocol
 //! [`core`] has no access to disk, network or clock. Safety doesn't depend on failure detection, nor on clocks unless
@@ -125,6 +126,7 @@ mod notify;
 mod ownership;
 mod participation;
 mod recovery;
+mod shards;
 #[cfg(test)]
 mod tests;
 

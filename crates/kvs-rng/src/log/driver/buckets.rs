@@ -5,7 +5,6 @@ use std::sync::Arc;
 use kvs_core::entity::{HeaderCache, Locks, RankCache};
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Order, Result};
-use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use crate::hash::Bucket;
@@ -19,6 +18,7 @@ use crate::log::disk::writes::Writes;
 use crate::log::entry::Entry;
 use crate::log::participation::Leases;
 use crate::log::recovery::DoubtTracker;
+use crate::log::shards::BucketMap;
 
 /// The page size for loading a log's entries.
 const LOAD_BYTES: usize = 8 << 20;
@@ -45,8 +45,7 @@ pub(crate) struct Buckets {
     pub(crate) ranks: Arc<RankCache>,
     /// The locks of entities.
     pub(crate) locks: Arc<Locks>,
-    /// Indexed by bucket number.
-    pub(crate) open: Mutex<Vec<Slot>>,
+    pub(crate) open: BucketMap<Slot>,
 }
 
 /// The cell that the first task to open a bucket fills.
@@ -54,7 +53,7 @@ pub(crate) type Opening = Arc<OnceCell<Arc<BucketLog>>>;
 
 #[derive(Default)]
 pub(crate) struct Slot {
-    opening: Option<Opening>,
+    opening: Opening,
     /// A copy of the cell's value, which saves every command one pointer dereference.
     log: Option<Arc<BucketLog>>,
 }
@@ -62,7 +61,7 @@ pub(crate) struct Slot {
 impl Slot {
     fn log(&mut self) -> Option<&Arc<BucketLog>> {
         if self.log.is_none() {
-            self.log = self.opening.as_ref()?.get().cloned();
+            self.log = self.opening.get().cloned();
         }
         self.log.as_ref()
     }
@@ -71,31 +70,30 @@ impl Slot {
 impl Buckets {
     /// Returns a bucket's log if it is open.
     pub(crate) fn get(&self, id: Bucket) -> Option<Arc<BucketLog>> {
-        self.open.lock().get_mut(index_of(id))?.log().cloned()
+        self.open.of(id).get_mut(&id)?.log().cloned()
     }
 
-    /// Returns all open logs.
+    /// Returns all open logs, ordered by id.
     pub(crate) fn all(&self) -> Vec<Arc<BucketLog>> {
-        self.open.lock().iter_mut().filter_map(|slot| slot.log().cloned()).collect()
+        let mut all = Vec::new();
+        for mut shard in self.open.each() {
+            all.extend(shard.values_mut().filter_map(|slot| slot.log().cloned()));
+        }
+        all.sort_by_cached_key(|log: &Arc<BucketLog>| log.id);
+        all
     }
 
     /// Returns the cell for a bucket's log, creating it if necessary.
     pub(super) fn slot(&self, id: Bucket) -> Opening {
-        let (mut open, index) = (self.open.lock(), index_of(id));
-        if open.len() <= index {
-            open.resize_with(index + 1, Slot::default);
-        }
-        open.get_mut(index)
-            .map(|slot| slot.opening.get_or_insert_default().clone())
-            .unwrap_or_default()
+        self.open.of(id).entry(id).or_default().opening.clone()
     }
 
     /// Removes the log from the table, so that its next user reloads it.
     pub(super) fn forget(&self, bucket: &Arc<BucketLog>) {
-        let mut open = self.open.lock();
-        let Some(slot) = open.get_mut(index_of(bucket.id)) else { return };
-        if slot.log().is_some_and(|usage| Arc::ptr_eq(usage, bucket)) {
-            *slot = Slot::default();
+        let mut open = self.open.of(bucket.id);
+        let log = open.get_mut(&bucket.id).and_then(Slot::log);
+        if log.is_some_and(|log| Arc::ptr_eq(log, bucket)) {
+            open.remove(&bucket.id);
         }
     }
 
@@ -158,10 +156,6 @@ impl Buckets {
         }
         Ok(entries)
     }
-}
-
-fn index_of(bucket: Bucket) -> usize {
-    usize::try_from(bucket.0).unwrap_or(usize::MAX)
 }
 
 /// Returns a bucket's voters under `layout`.

@@ -33,6 +33,7 @@ use super::notify::Notifier;
 use super::ownership::Ownership;
 use super::participation::{DiskSpace, Leases, Participation};
 use super::recovery::{DoubtTracker, Lag};
+use super::shards::BucketMap;
 use super::{Start, error};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -103,7 +104,7 @@ impl Driver {
             headers: HeaderCache::new(Pool::EntityHeaders.bytes() as u64, HEADER_BYTES_MAX),
             ranks: Arc::default(),
             locks: Arc::default(),
-            open: parking_lot::Mutex::default(),
+            open: BucketMap::default(),
         };
         // With leases, a take-over has to wait for them to expire, so slow owners are left alone.
         let detects_slow_owners = read_lease.is_zero();
@@ -171,11 +172,11 @@ impl Driver {
             if let Some(why) = self.participation.is_over() {
                 return Err(error::unavailable(why));
             }
-            let bucket = match self.buckets.get(id) {
-                Some(bucket) => bucket,
-                None => Box::pin(self.open_bucket(layout, id)).await?,
+            let Some(bucket) = self.buckets.get(id) else {
+                Box::pin(self.open_bucket(layout, id)).await?;
+                continue;
             };
-            // Check after opening, so that a concurrent freeze either sees this log or is seen here.
+            // Check after the lookup, so that a concurrent freeze either sees this log or is seen here.
             if self.participation.freeze.is_on() {
                 return Err(error::unavailable("the ring's membership is changing"));
             }
@@ -186,7 +187,7 @@ impl Driver {
         }
     }
 
-    async fn open_bucket(self: &Arc<Self>, layout: &Layout, id: Bucket) -> Result<Arc<BucketLog>> {
+    async fn open_bucket(self: &Arc<Self>, layout: &Layout, id: Bucket) -> Result<()> {
         let slot = self.buckets.slot(id);
         let opened = slot.get_or_try_init(|| async {
             let (bucket, is_in_doubt) = self.buckets.read(id, layout).await?;
@@ -208,7 +209,7 @@ impl Driver {
         if let Some(newer) = self.layouts.current() {
             self.renew_voters(&bucket, &newer);
         }
-        Ok(bucket)
+        Ok(())
     }
 
     /// Feeds an event to a core, and executes the resulting actions.

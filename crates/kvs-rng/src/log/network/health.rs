@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::slow_owner::LatencyTracker;
@@ -13,6 +12,7 @@ use crate::identity::NodeId;
 use crate::log::disk::format;
 use crate::log::{OWNS, error};
 use crate::peers::{Layouts, PeerError, Peers};
+use crate::rare_cell::RareCell;
 
 /// The name of the ownership probe and its reply in decoding errors.
 pub(crate) const OWNER_QUESTION: &str = "ownership probe";
@@ -27,7 +27,7 @@ pub(crate) struct PeerHealth {
     peers: Arc<dyn Peers>,
     pub(super) layouts: Arc<dyn Layouts>,
     /// The time of each node's last failed call, unless a later call succeeded.
-    failed: Mutex<BTreeMap<NodeId, Instant>>,
+    failed: RareCell<BTreeMap<NodeId, Instant>>,
     pub(crate) latency: LatencyTracker,
 }
 
@@ -44,14 +44,16 @@ impl PeerHealth {
             me,
             peers,
             layouts,
-            failed: Mutex::default(),
+            failed: RareCell::default(),
             latency: LatencyTracker::new(detects_slow_owners),
         }
     }
 
     /// Records a successful call.
     pub(crate) fn answered(&self, node: NodeId) {
-        self.failed.lock().remove(&node);
+        if let Some(mut failed) = self.failed.lock_if_set() {
+            failed.remove(&node);
+        }
     }
 
     /// Records a failed call.
@@ -77,14 +79,16 @@ impl PeerHealth {
 
     /// Returns whether gossip reports the node as up, and its last call succeeded, however long ago that was.
     pub(crate) fn is_responsive(&self, node: NodeId) -> bool {
-        self.peers.is_up(node) && !self.failed.lock().contains_key(&node)
+        self.peers.is_up(node) && self.failed_at(node).is_none()
     }
 
     /// Returns whether gossip reports the node as up, and no call has failed recently.
     pub(crate) fn seems_up(&self, node: NodeId) -> bool {
-        let is_backing_off =
-            || self.failed.lock().get(&node).is_some_and(|failed| failed.elapsed() < BACKOFF);
-        self.peers.is_up(node) && !is_backing_off()
+        self.peers.is_up(node) && self.failed_at(node).is_none_or(|at| at.elapsed() >= BACKOFF)
+    }
+
+    fn failed_at(&self, node: NodeId) -> Option<Instant> {
+        self.failed.lock_if_set()?.get(&node).copied()
     }
 
     /// Calls `to`, and records the result.

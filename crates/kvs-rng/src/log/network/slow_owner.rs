@@ -22,6 +22,7 @@ use tokio::time::{Instant, timeout};
 use super::health::PeerHealth;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
+use crate::rare_cell::RareCell;
 
 /// The minimum latency that counts as late.
 const LATE_MIN: Duration = Duration::from_millis(50);
@@ -46,6 +47,8 @@ const LOADED_FOR: Duration = Duration::from_secs(2);
 pub(crate) struct LatencyTracker {
     is_enabled: bool,
     seen: Mutex<BTreeMap<NodeId, PeerLatency>>,
+    /// The slow nodes, and when each was last found to be slow.
+    slow: RareCell<BTreeMap<NodeId, Instant>>,
 }
 
 #[derive(Default)]
@@ -54,22 +57,22 @@ struct PeerLatency {
     quickest: Option<(Duration, Instant)>,
     /// The number of late replies, and the time of the first.
     late: Option<(u32, Instant)>,
-    slow: Option<Instant>,
     asked: Option<Instant>,
     /// The work in the current window, and when the window began.
     work: Option<(usize, Instant)>,
     loaded: Option<Instant>,
 }
 
-impl PeerLatency {
-    fn is_slow(&self) -> bool {
-        self.slow.is_some_and(|at| at.elapsed() < SLOW)
-    }
-}
-
 impl LatencyTracker {
     pub(super) fn new(is_enabled: bool) -> Self {
-        Self { is_enabled, seen: Mutex::default() }
+        Self { is_enabled, seen: Mutex::default(), slow: RareCell::default() }
+    }
+
+    fn is_slow(&self, node: NodeId) -> bool {
+        self.slow.lock_if_set().is_some_and(|mut slow| {
+            slow.retain(|_, at| at.elapsed() < SLOW);
+            slow.contains_key(&node)
+        })
     }
 
     fn of<T>(&self, node: NodeId, then: impl FnOnce(&mut PeerLatency) -> T) -> T {
@@ -118,11 +121,11 @@ impl LatencyTracker {
             let (before, since) = late.unwrap_or((0, Instant::now()));
             seen.late = Some((before + 1, since));
             if before + 1 >= LATE_MAX {
-                if !seen.is_slow() {
+                if !self.is_slow(node) {
                     tracing::warn!(%node, "a node is slow, so its buckets will be taken over on their next \
                         use; check the load on its machine");
                 }
-                seen.slow = Some(Instant::now());
+                self.slow.lock().insert(node, Instant::now());
             }
         });
     }
@@ -191,7 +194,7 @@ impl PeerHealth {
     pub(crate) fn is_slow(&self, node: NodeId) -> bool {
         node != self.me
             && self.latency.is_enabled
-            && self.latency.of(node, |it| it.is_slow())
+            && self.latency.is_slow(node)
             && !self.latency.is_loaded(node)
     }
 }

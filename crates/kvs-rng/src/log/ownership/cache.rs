@@ -1,32 +1,31 @@
 //! Caches the owners that other nodes have reported.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::hash::Bucket;
 use crate::identity::NodeId;
+use crate::log::shards::BucketMap;
 
 /// How long an entry is valid.
 const AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The last reported owner of each bucket, with the time of the report.
 #[derive(Default)]
-pub(crate) struct OwnerCache(Mutex<BTreeMap<Bucket, (NodeId, Instant)>>);
+pub(crate) struct OwnerCache(BucketMap<(NodeId, Instant)>);
 
 impl OwnerCache {
     /// Records a bucket's owner; `None` removes the entry.
     pub(crate) fn note(&self, bucket: Bucket, owner: Option<NodeId>) {
         match owner {
-            Some(owner) => self.0.lock().insert(bucket, (owner, Instant::now())),
-            None => self.0.lock().remove(&bucket),
+            Some(owner) => self.0.of(bucket).insert(bucket, (owner, Instant::now())),
+            None => self.0.of(bucket).remove(&bucket),
         };
     }
 
     pub(crate) fn of(&self, bucket: Bucket) -> Option<NodeId> {
-        let (owner, at) = *self.0.lock().get(&bucket)?;
+        let (owner, at) = *self.0.of(bucket).get(&bucket)?;
         (at.elapsed() < AGE_MAX).then_some(owner)
     }
 }

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvs_core::{DbaError, Result};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::hash::Bucket;
@@ -15,13 +14,14 @@ use crate::log::Logs;
 use crate::log::bucket::BucketLog;
 use crate::log::driver::Driver;
 use crate::log::entry::Epoch;
+use crate::rare_cell::RareCell;
 
 /// The maximum number of buckets per retry.
 const RETRIED_MAX: usize = 64;
 
 /// The buckets whose last take-over found no majority.
 #[derive(Default)]
-pub(crate) struct UnavailableBuckets(Mutex<BTreeSet<Bucket>>);
+pub(crate) struct UnavailableBuckets(RareCell<BTreeSet<Bucket>>);
 
 impl Driver {
     /// Like [`try_own`](Self::try_own), and records the bucket if it ends up without an owner.
@@ -39,9 +39,12 @@ impl Driver {
             Some(epoch) => Ok(epoch),
             None => Box::pin(self.try_own(bucket, name, until)).await,
         };
+        let unserved = &self.ownership.unserved.0;
         match &owned {
-            Ok(_) | Err(DbaError::NotOwner { .. }) => self.ownership.unserved.0.lock().remove(&id),
-            Err(DbaError::Quorum { .. }) => self.ownership.unserved.0.lock().insert(id),
+            Ok(_) | Err(DbaError::NotOwner { .. }) => {
+                unserved.is_set() && unserved.lock().remove(&id)
+            }
+            Err(DbaError::Quorum { .. }) => unserved.lock().insert(id),
             Err(_) => false,
         };
         owned

@@ -8,16 +8,18 @@
 use std::time::Duration;
 
 use kvs_core::DbaError;
-use parking_lot::Mutex;
 use tokio::time::Instant;
+
+use crate::rare_cell::RareCell;
 
 /// How long the node stops participating after a failed write.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The error of the last log write, if it failed.
 #[derive(Default)]
-pub(crate) struct DiskFailure(Mutex<Option<Failed>>);
+pub(crate) struct DiskFailure(RareCell<Option<Failed>>);
 
+#[derive(PartialEq)]
 struct Failed {
     at: Instant,
     why: String,
@@ -26,14 +28,14 @@ struct Failed {
 impl DiskFailure {
     /// Returns the error if the last write failed less than [`PAUSE`] ago.
     pub(crate) fn why(&self) -> Option<String> {
-        let last = self.0.lock();
+        let last = self.0.lock_if_set()?;
         let failed = last.as_ref().filter(|failed| failed.at.elapsed() < PAUSE)?;
         Some(failed.why.clone())
     }
 
     /// Records a successful write.
     pub(crate) fn written(&self) {
-        if self.0.lock().take().is_some() {
+        if self.0.lock_if_set().is_some_and(|mut last| last.take().is_some()) {
             tracing::info!("this node can write its logs again");
         }
     }

@@ -22,7 +22,6 @@ use futures_util::future::join_all;
 use kvs_core::env::spawn;
 use kvs_core::store::Priority;
 use kvs_core::{DbaError, Ready, Result, Store};
-use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
@@ -36,6 +35,7 @@ use crate::log::driver::Driver;
 use crate::log::entry::Entry;
 use crate::log::network::Item;
 use crate::log::{SPACE, error};
+use crate::rare_cell::RareCell;
 
 const WHAT: &str = "disk space notice";
 /// How often a node checks its disk, and repeats its notice while it is full.
@@ -47,6 +47,7 @@ const NOTICE_TIMEOUT: Duration = Duration::from_millis(500);
 const SMALL_SNAPSHOT_BYTES: usize = 4 << 10;
 
 /// The last notice of a full peer.
+#[derive(PartialEq)]
 struct Notice {
     /// The lowest priority that the peer accepts.
     lowest: Priority,
@@ -57,7 +58,7 @@ struct Notice {
 pub(crate) struct DiskSpace {
     store: Store,
     is_full: AtomicBool,
-    full_peers: Mutex<BTreeMap<NodeId, Notice>>,
+    full_peers: RareCell<BTreeMap<NodeId, Notice>>,
     /// Wakes the task that sends the notices.
     filled: Arc<Notify>,
 }
@@ -80,7 +81,7 @@ impl DiskSpace {
 
     /// Returns whether any other node has said that it is full.
     pub(crate) fn has_full_peer(&self) -> bool {
-        !self.full_peers.lock().is_empty()
+        self.full_peers.is_set()
     }
 
     /// Returns whether another node has said that it refuses writes of this `priority`.

@@ -3,36 +3,34 @@
 //! A starting node doesn't know which entries it has missed, so every log counts as behind. A log is current once it
 //! has reached the commit index in its owner's last message, this node owns it, or a majority reports that it is empty.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-
-use parking_lot::Mutex;
 
 use crate::hash::Bucket;
 use crate::layout::Layout;
 use crate::log::Logs;
 use crate::log::driver::Driver;
+use crate::log::shards::BucketMap;
 
 /// The catch-up state of this node's logs.
 pub(crate) struct Lag {
     /// Whether each log is current. A log without an entry hasn't been checked since the start.
-    current: Mutex<BTreeMap<Bucket, bool>>,
+    current: BucketMap<bool>,
     /// The node has restarted, and has not been fully caught up since.
     is_returning: AtomicBool,
 }
 
 impl Lag {
     pub(crate) fn new(is_returning: bool) -> Self {
-        Self { current: Mutex::default(), is_returning: AtomicBool::new(is_returning) }
+        Self { current: BucketMap::default(), is_returning: AtomicBool::new(is_returning) }
     }
 
     pub(crate) fn note(&self, bucket: Bucket, is_current: bool) {
-        self.current.lock().insert(bucket, is_current);
+        self.current.of(bucket).insert(bucket, is_current);
     }
 
     /// Counts a log as current unless it is known to be behind.
     pub(super) fn assume_current(&self, bucket: Bucket) {
-        self.current.lock().entry(bucket).or_insert(true);
+        self.current.of(bucket).entry(bucket).or_insert(true);
     }
 
     pub(super) fn is_returning(&self) -> bool {
@@ -48,8 +46,7 @@ impl Driver {
             replicas.len() > 1 && replicas.contains(&self.id)
         };
         let mut behind: Vec<Bucket> = layout.buckets().filter(is_shared).collect();
-        let current = self.lag.current.lock();
-        behind.retain(|bucket| current.get(bucket) != Some(&true));
+        behind.retain(|bucket| self.lag.current.of(*bucket).get(bucket) != Some(&true));
         if behind.is_empty() {
             self.lag.is_returning.store(false, Ordering::Relaxed);
         }
