@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kvs_core::env::Env;
 use kvs_core::{DbaError, EntityStore, Result, Store};
+use tokio::runtime::Handle;
 
 use super::core::Limits;
 use super::counters::LogCounters;
@@ -36,6 +37,11 @@ pub const SUBSCRIBE: u16 = 0x0309;
 pub const NOTIFY: u16 = 0x030A;
 /// Reports how full the sender's disk is. Needs feature level 3.
 pub const SPACE: u16 = 0x030B;
+
+/// The buckets are divided among lanes, each with its own writer and its own requests. A node has one lane for this many
+/// of its runtime's worker threads, so a single-threaded simulation has one on any machine.
+const WORKERS_PER_LANE: usize = 4;
+const LANES_MAX: usize = 8;
 
 /// The logs of one node's buckets, which hold its share of all entities. Clones refer to the same logs.
 ///
@@ -89,7 +95,22 @@ impl Logs {
         layouts: Arc<dyn Layouts>,
         env: Env,
     ) -> Result<Self> {
-        let driver = Driver::open(store, start, limits, peers, layouts, env).await?;
+        let workers = Handle::current().metrics().num_workers();
+        let lanes = (workers / WORKERS_PER_LANE).clamp(1, LANES_MAX);
+        Self::open_in_lanes(store, start, limits, lanes, peers, layouts, env).await
+    }
+
+    /// Like [`open_with`](Self::open_with), for a given number of lanes.
+    pub(super) async fn open_in_lanes(
+        store: &Store,
+        start: Start,
+        limits: Limits,
+        lanes: usize,
+        peers: Arc<dyn Peers>,
+        layouts: Arc<dyn Layouts>,
+        env: Env,
+    ) -> Result<Self> {
+        let driver = Driver::open(store, start, limits, lanes, peers, layouts, env).await?;
         let driver = Arc::new(driver);
         driver.start_sweep();
         driver.purge();

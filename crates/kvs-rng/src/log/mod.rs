@@ -61,8 +61,8 @@
 //! - [`Owners`] finds a command's owner, and forwards the command there.
 //! - A read is a command without writes, which the owner confirms with a majority. A [`Session`](kvs_core::Session)
 //!   read can use any replica that has caught up with the session (`entities/view.rs`).
-//! - All buckets share one writer, with group commit. Promises are always synced; entries follow the store's durability
-//!   setting.
+//! - Buckets share a writer, with group commit; there is one per four worker threads (`disk/queue.rs`). Promises are always
+//!   synced; entries follow the store's durability setting.
 //! - Committed entries are applied in batches, or when the bucket is idle (a checkpoint). Until then, readers find them
 //!   in the log.
 //! - A single-replica bucket writes directly to its rows, without an entry (`entities/single_replica.rs`).

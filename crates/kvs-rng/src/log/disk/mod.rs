@@ -7,11 +7,13 @@ mod fixtures;
 pub(crate) mod format;
 mod fuzzy_snapshot;
 mod purge;
+mod queue;
 pub(crate) mod rows;
 mod snapshot;
 mod writer;
 pub(crate) mod writes;
 
 pub(crate) use changes::Changes;
+pub(crate) use queue::Work;
 pub(crate) use snapshot::Consumer;
-pub(crate) use writer::{Work, Writer, WrittenBucket};
+pub(crate) use writer::{Writer, WrittenBucket};

@@ -1,30 +1,26 @@
 //! Writes the changes of all buckets to disk, with group commit.
 //!
-//! One task writes at a time. Changes that arrive during a write share the next write and its sync. (See Gawlick and
-//! Kinkade, *Varieties of Concurrency Control in IMS/VS Fast Path*, 1985.)
+//! One task per [lane](super::queue) writes at a time. Changes that arrive during a write share the next write and its
+//! sync. (See Gawlick and Kinkade, *Varieties of Concurrency Control in IMS/VS Fast Path*, 1985.)
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_core::engine::WriteSet;
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{Result, Store};
-use parking_lot::Mutex;
 
 use super::changes::Changes;
 use super::format::{self, Head};
 use super::fuzzy_snapshot::FuzzySnapshots;
 use super::purge::Purger;
+use super::queue::{Work, WriteQueue};
 use super::rows;
-use super::snapshot::{Consumer, Snapshots};
+use super::snapshot::Snapshots;
 use crate::bucket_store::Removal;
 use crate::log::bucket::BucketLog;
-use crate::log::entry::Position;
-
-/// A write takes queued changes until it has this many bytes.
-const WRITE_BYTES: usize = 8 << 20;
 
 /// Writes the changes of all buckets of a node.
 pub(crate) struct Writer {
@@ -36,59 +32,8 @@ pub(crate) struct Writer {
     pub(crate) purger: Purger,
     /// Deletes buckets that have left this node.
     pub(crate) removal: Removal,
-    queue: Mutex<Queue>,
-    /// The size of the queued work, in bytes.
-    waiting: AtomicUsize,
+    pub(crate) queue: WriteQueue,
     writes: AtomicU64,
-}
-
-#[derive(Default)]
-struct Queue {
-    work: VecDeque<Work>,
-    /// Whether a task is draining the queue.
-    is_writing: bool,
-    is_closed: bool,
-}
-
-/// An item in the writer's queue.
-pub(crate) enum Work {
-    /// Changes that are written atomically.
-    Changes(Vec<Changes>),
-    /// Starts a copy-on-write snapshot for `to` at `position`, of the rows whose inner keys start with `prefix`.
-    Snapshot {
-        bucket: Arc<BucketLog>,
-        to: Consumer,
-        position: Position,
-        prefix: Vec<u8>,
-        then: Callback,
-    },
-    /// A barrier: runs after all earlier work is written.
-    Then(Callback),
-}
-
-/// A callback that runs when the writer reaches its queue item.
-type Callback = Box<dyn FnOnce() + Send>;
-
-impl Work {
-    fn size(&self) -> usize {
-        match self {
-            Self::Changes(changes) => changes.iter().map(Changes::size).sum(),
-            Self::Snapshot { .. } | Self::Then(_) => 0,
-        }
-    }
-
-    /// Returns whether this item can't share a write with others.
-    ///
-    /// A copy-on-write snapshot starts between two writes. The first and last page of an incoming snapshot change what
-    /// the generations hold. A flush whose generation wraps around runs alone so that no write uses a generation twice.
-    fn is_exclusive(&self) -> bool {
-        match self {
-            Self::Snapshot { .. } | Self::Then(_) => true,
-            Self::Changes(changes) => changes
-                .iter()
-                .any(|it| it.begins_or_ends_snapshot() || it.is_flush() && it.head.generation < 2),
-        }
-    }
 }
 
 /// The result of one write.
@@ -126,7 +71,7 @@ impl WrittenBucket {
 }
 
 impl Writer {
-    pub(crate) fn new(store: &Store) -> Self {
+    pub(crate) fn new(store: &Store, lanes: usize) -> Self {
         // Entries and snapshot pages have passed the checks in `participation/disk_space.rs`.
         let store = store.admitted();
         let rows = store.raw();
@@ -137,34 +82,15 @@ impl Writer {
             removal: Removal::default(),
             rows,
             synced: store.synced().raw(),
-            queue: Mutex::default(),
-            waiting: AtomicUsize::new(0),
+            queue: WriteQueue::new(lanes),
             writes: AtomicU64::new(0),
         }
-    }
-
-    /// Queues work. Nothing is written until a caller [begins](Self::begin).
-    pub(crate) fn push(&self, work: Work) {
-        self.waiting.fetch_add(work.size(), Ordering::Relaxed);
-        self.queue.lock().work.push_back(work);
     }
 
     /// Returns whether the queue is too long to accept more commands. Without this limit, faster replicas could keep
     /// committing while the local disk falls behind.
     pub(crate) fn is_full(&self) -> bool {
-        self.waiting.load(Ordering::Relaxed) > Pool::Replication.bytes()
-    }
-
-    /// Returns `true` if there is work and no task is draining the queue. The caller must then call
-    /// [`next`](Self::next) until it returns `None`.
-    pub(crate) fn begin(&self) -> bool {
-        let mut queue = self.queue.lock();
-        !queue.work.is_empty() && !std::mem::replace(&mut queue.is_writing, true)
-    }
-
-    /// Stops writing, as in a crash. Queued changes were never acknowledged, so they can be lost.
-    pub(crate) fn close(&self) {
-        self.queue.lock().is_closed = true;
+        self.queue.bytes() > Pool::Replication.bytes()
     }
 
     /// Counts a write that bypassed the writer.
@@ -177,10 +103,10 @@ impl Writer {
         self.writes.load(Ordering::Relaxed)
     }
 
-    /// Performs the next write. Returns `None` if the queue is empty, which ends the caller's duty to drain it.
-    pub(crate) async fn next(&self) -> Option<WriteDone> {
+    /// Performs a lane's next write. Returns `None` if there is none, which ends the caller's duty to drain the lane.
+    pub(crate) async fn next(&self, lane: usize) -> Option<WriteDone> {
         loop {
-            let taken = self.take()?;
+            let taken = self.queue.take(lane)?;
             let (mut changes, mut abandoned) = (Vec::with_capacity(taken.len()), BTreeMap::new());
             for work in taken {
                 match work {
@@ -194,7 +120,7 @@ impl Writer {
                         abandoned.extend(buckets.filter(|(_, bucket)| !bucket.is_dead()));
                     }
                     Work::Snapshot { bucket, .. } if bucket.is_dead() => {}
-                    Work::Then(then) => then(),
+                    Work::Then(_, then) => then(),
                     Work::Changes(group) => changes.push(group),
                     Work::Snapshot { bucket, to, position, prefix, then } => {
                         // The lock excludes single-replica writes, which bypass the writer.
@@ -209,34 +135,6 @@ impl Writer {
                 return Some(self.write(changes, abandoned.into_values().collect()).await);
             }
         }
-    }
-
-    /// Dequeues the work for one write.
-    fn take(&self) -> Option<Vec<Work>> {
-        let mut queue = self.queue.lock();
-        if queue.is_closed {
-            return None;
-        }
-        let mut taken = Vec::with_capacity(queue.work.len());
-        let mut bytes = 0;
-        while bytes < WRITE_BYTES {
-            let is_exclusive = queue.work.front().is_some_and(Work::is_exclusive);
-            if is_exclusive && !taken.is_empty() {
-                break;
-            }
-            let Some(work) = queue.work.pop_front() else { break };
-            bytes += work.size();
-            taken.push(work);
-            if is_exclusive {
-                break;
-            }
-        }
-        self.waiting.fetch_sub(bytes, Ordering::Relaxed);
-        if taken.is_empty() {
-            queue.is_writing = false;
-            return None;
-        }
-        Some(taken)
     }
 
     async fn write(
@@ -326,13 +224,13 @@ mod tests {
     #[tokio::test]
     async fn queued_changes_share_a_write() {
         let store = Store::memory();
-        let (writer, first, second) = (Writer::new(&store), bucket(1), bucket(2));
-        assert!(!writer.begin(), "the queue is empty");
+        let (writer, first, second) = (Writer::new(&store, 1), bucket(1), bucket(2));
+        assert!(!writer.queue.begin(0), "the queue is empty");
         for work in [change(&first, 1), change(&second, 1), change(&first, 2)] {
-            writer.push(work);
+            writer.queue.push(work);
         }
-        assert!(writer.begin() && !writer.begin(), "only one task writes");
-        let done = writer.next().await.unwrap();
+        assert!(writer.queue.begin(0) && !writer.queue.begin(0), "only one task writes");
+        let done = writer.next(0).await.unwrap();
         done.result.unwrap();
         let numbers = done.buckets.iter().map(|it| (it.bucket.id.0, it.number));
         assert_eq!(numbers.collect::<Vec<_>>(), [(1, 2), (2, 1)]);
@@ -340,9 +238,9 @@ mod tests {
         let heads = format::heads(&store.raw()).await.unwrap();
         let commits = heads.iter().map(|(bucket, head)| (bucket.0, head.commit));
         assert_eq!(commits.collect::<Vec<_>>(), [(1, 2), (2, 1)]);
-        assert!(writer.next().await.is_none());
-        writer.push(change(&first, 3));
-        assert!(writer.begin(), "the previous task has finished");
+        assert!(writer.next(0).await.is_none());
+        writer.queue.push(change(&first, 3));
+        assert!(writer.queue.begin(0), "the previous task has finished");
     }
 
     #[test]
@@ -364,26 +262,26 @@ mod tests {
 
     #[tokio::test]
     async fn changes_after_an_abandoned_write_are_abandoned() {
-        let (writer, first, second) = (Writer::new(&Store::memory()), bucket(1), bucket(2));
+        let (writer, first, second) = (Writer::new(&Store::memory(), 1), bucket(1), bucket(2));
         let of = |buckets: &[&Arc<BucketLog>]| {
             let change = |bucket: &&Arc<BucketLog>| Changes::new(bucket, Head::default());
             Work::Changes(buckets.iter().map(change).collect())
         };
-        writer.push(of(&[&first, &second]));
-        writer.push(of(&[&first]));
+        writer.queue.push(of(&[&first, &second]));
+        writer.queue.push(of(&[&first]));
         second.set_role(Role::Dead);
-        assert!(writer.begin());
-        let done = writer.next().await.unwrap();
+        assert!(writer.queue.begin(0));
+        let done = writer.next(0).await.unwrap();
         assert!(done.buckets.is_empty() && writer.writes() == 0);
         assert_eq!(done.abandoned.iter().map(|it| it.id).collect::<Vec<_>>(), [first.id]);
     }
 
     #[tokio::test]
     async fn changes_after_a_failed_write_are_skipped() {
-        let (writer, bucket) = (Writer::new(&Store::memory()), bucket(1));
-        writer.push(change(&bucket, 1));
+        let (writer, bucket) = (Writer::new(&Store::memory(), 1), bucket(1));
+        writer.queue.push(change(&bucket, 1));
         bucket.set_role(Role::Dead);
-        assert!(writer.begin() && writer.next().await.is_none());
+        assert!(writer.queue.begin(0) && writer.next(0).await.is_none());
         assert_eq!(writer.writes(), 0);
     }
 }

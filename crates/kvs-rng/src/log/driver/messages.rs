@@ -5,6 +5,7 @@ use std::sync::Arc;
 use kvs_core::env::spawn;
 use kvs_core::store::Priority;
 use kvs_core::{Result, StoredRow};
+use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
 
 use super::Driver;
@@ -15,7 +16,7 @@ use crate::log::core::{Event, Message};
 use crate::log::disk::writes::Writes;
 use crate::log::disk::{format, rows};
 use crate::log::error;
-use crate::log::network::{CALL_TIMEOUT, Item, MESSAGES};
+use crate::log::network::{CALL_TIMEOUT, Item, MESSAGES, Route};
 
 impl Driver {
     /// Queues a message, with the rows of a snapshot page if it has any.
@@ -30,26 +31,30 @@ impl Driver {
     }
 
     fn send_item(self: &Arc<Self>, to: NodeId, item: Item) {
-        if self.outbox.push(to, item) && !self.batching.is_active() && self.outbox.begin(to) {
-            self.spawn_sender(to);
+        if let Some(route) = self.outbox.push(to, item)
+            && !self.batching.is_active()
+            && self.outbox.begin(route)
+        {
+            self.spawn_sender(route);
         }
     }
 
     /// Starts sending to each node that has queued messages.
     pub(super) fn start_sending(self: &Arc<Self>) {
-        for to in self.outbox.begin_all() {
-            self.spawn_sender(to);
+        for route in self.outbox.begin_all() {
+            self.spawn_sender(route);
         }
     }
 
-    fn spawn_sender(self: &Arc<Self>, to: NodeId) {
+    fn spawn_sender(self: &Arc<Self>, route: Route) {
         let driver = self.clone();
-        spawn(async move { driver.send_loop(to).await });
+        spawn(async move { driver.send_loop(route).await });
     }
 
-    /// Sends the queued messages for `to`, and delivers the replies.
-    async fn send_loop(self: Arc<Self>, to: NodeId) {
-        while let Some(sent) = self.outbox.next(to).await {
+    /// Sends the queued messages of a route, and delivers the replies.
+    async fn send_loop(self: Arc<Self>, route: Route) {
+        let to = route.to;
+        while let Some(sent) = self.outbox.next(route).await {
             match sent.answers {
                 Some(answers) => drop(self.receive(to, answers).await),
                 None => {
@@ -68,6 +73,10 @@ impl Driver {
     /// # Errors
     /// The request is invalid, or this node is not participating. Nothing was changed.
     pub(crate) async fn handle(self: &Arc<Self>, from: NodeId, body: &[u8]) -> Result<Vec<u8>> {
+        if self.writer.queue.lanes() > 1 {
+            // The transport moves a request that waits to a task of its own, so a peer's lanes are stepped in parallel.
+            yield_now().await;
+        }
         let items: Vec<Item> = format::decode(MESSAGES, body)?;
         self.participation.check()?;
         self.peers.latency.note_work(from, items.len(), body.len());

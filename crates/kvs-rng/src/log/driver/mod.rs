@@ -86,6 +86,7 @@ impl Driver {
         store: &Store,
         start: Start,
         limits: Limits,
+        lanes: usize,
         peers: Arc<dyn Peers>,
         layouts: Arc<dyn Layouts>,
         env: Env,
@@ -119,7 +120,7 @@ impl Driver {
             lag: Lag::new(layouts.current().is_some()),
             waits_for_transfers: AtomicBool::new(true),
             layouts,
-            outbox: Outbox::new(peers.clone()),
+            outbox: Outbox::new(peers.clone(), lanes),
             notifier,
             peers,
             rows: store.raw(),
@@ -127,7 +128,7 @@ impl Driver {
             participation: Participation::new(is_sound),
             space: DiskSpace::new(store),
             buckets,
-            writer: Writer::new(store),
+            writer: Writer::new(store, lanes),
             schedules: Schedules::default(),
             batching: Batching::default(),
             retention: Retention::new(store),
@@ -142,7 +143,7 @@ impl Driver {
     /// Stops all writing, sending, serving and ticking.
     pub(crate) fn close(&self) {
         self.participation.close();
-        self.writer.close();
+        self.writer.queue.close();
         self.outbox.close();
         self.notifier.close();
         self.retry_all();

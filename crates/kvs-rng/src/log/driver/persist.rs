@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use tokio::task::yield_now;
 
 use super::Driver;
+use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::FAILS;
 use crate::log::bucket::{BucketLog, Checkpoint, Role, State};
@@ -22,16 +23,16 @@ const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 impl Driver {
     /// Queues work for the writer, and starts it unless a batch is in progress.
     pub(crate) fn write(self: &Arc<Self>, work: Work) {
-        self.writer.push(work);
+        let lane = self.writer.queue.push(work);
         if !self.batching.is_active() {
-            self.start_writing();
+            self.start_lane(lane);
         }
     }
 
-    /// Waits until all queued work is written.
-    pub(crate) async fn written(self: &Arc<Self>) {
+    /// Waits until the queued work of a bucket is written.
+    pub(crate) async fn written(self: &Arc<Self>, bucket: Bucket) {
         let (then, written) = oneshot::channel();
-        self.write(Work::Then(Box::new(move || {
+        self.write(Work::Then(bucket, Box::new(move || {
             // The caller may have been cancelled.
             let _ = then.send(());
         })));
@@ -47,20 +48,30 @@ impl Driver {
         }
     }
 
-    /// Starts the writer task if there is queued work.
+    /// Starts a writer task for each lane that has queued work.
     pub(super) fn start_writing(self: &Arc<Self>) {
-        if self.writer.begin() {
+        (0..self.writer.queue.lanes()).for_each(|lane| self.start_lane(lane));
+    }
+
+    fn start_lane(self: &Arc<Self>, lane: usize) {
+        if self.writer.queue.begin(lane) {
             let driver = self.clone();
-            spawn(async move { driver.write_loop().await });
+            spawn(async move {
+                driver.write_loop(lane).await;
+                if lane > 0 {
+                    // Lane 0 may have waited for this one.
+                    driver.start_lane(0);
+                }
+            });
         }
     }
 
-    /// Writes until the queue is empty.
-    async fn write_loop(self: Arc<Self>) {
+    /// Writes until the lane is empty.
+    async fn write_loop(self: &Arc<Self>, lane: usize) {
         loop {
             // Let other ready tasks queue their changes first, which is cheaper than another write.
             yield_now().await;
-            let Some(mut done) = self.writer.next().await else { return };
+            let Some(mut done) = self.writer.next(lane).await else { return };
             let buckets = std::mem::take(&mut done.buckets);
             for bucket in std::mem::take(&mut done.abandoned) {
                 self.discard(&bucket);

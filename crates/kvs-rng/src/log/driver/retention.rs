@@ -164,7 +164,7 @@ impl Driver {
                 }]));
             }
             // A closed writer never finishes.
-            let _ = timeout(PERIOD, self.written()).await;
+            let _ = timeout(PERIOD, self.written(log.id)).await;
             sleep(began.elapsed()).await;
         }
     }

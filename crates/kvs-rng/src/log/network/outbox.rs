@@ -3,6 +3,8 @@
 //! Messages that are queued for one node share a request, whatever their buckets. A reply rides on the response to any
 //! request from that node that is being handled, or else goes in a request of its own. Messages may be reordered or
 //! lost, which the protocol tolerates.
+//!
+//! A large machine divides the buckets among several *lanes*. Each has its own lock and requests, and a share of the limits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,19 +12,22 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_core::memory::Pool;
-use parking_lot::Mutex;
 
 use super::health::PeerHealth;
 use super::item::{Item, WHAT};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::REQUEST;
+use crate::log::core::release_capacity;
 use crate::log::disk::format;
+use crate::log::shards::Shards;
 
 /// The size limit of a request. A single message may exceed it.
 const FRAME_BYTES: usize = 4 << 20;
-/// The maximum number of concurrent requests to one node.
+/// The maximum number of concurrent requests to one node, unless the lanes need more.
 const CALLS_MAX: usize = 4;
+/// The number of concurrent requests that each lane may have.
+const LANE_CALLS_MIN: usize = 2;
 /// The size limit of one node's queue. Further messages are dropped.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 /// The base timeout of a request.
@@ -41,19 +46,28 @@ const ITEMS_MAX: usize = 65_536;
 /// Sends the messages of all buckets of a node.
 pub(crate) struct Outbox {
     peers: Arc<PeerHealth>,
-    waiting: Mutex<BTreeMap<NodeId, PeerQueue>>,
+    lanes: Shards<BTreeMap<NodeId, PeerQueue>>,
     calls: AtomicU64,
     is_closed: AtomicBool,
 }
 
-/// The queues of one peer.
+/// A peer, and one of the lanes to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Route {
+    pub(crate) to: NodeId,
+    lane: usize,
+}
+
+/// The queues of one route.
 #[derive(Default)]
 struct PeerQueue {
     items: VecDeque<Item>,
     bytes: usize,
-    /// The number of requests in flight.
+    /// The number of senders, each with at most one request in flight.
     calls: usize,
-    /// Their total size. They share one link, so each may have to wait for the others.
+    /// How many of them have yet to take their first messages.
+    starting: usize,
+    /// The total size of the requests. They share one link, so each may have to wait for the others.
     sending: usize,
     /// Replies that will ride on the response to one of the peer's requests.
     answers: VecDeque<Item>,
@@ -69,18 +83,15 @@ pub(crate) struct Sent {
     pub(crate) answers: Option<Vec<Item>>,
 }
 
-impl PeerQueue {
-    fn begin(&mut self) -> bool {
-        let begins = !self.items.is_empty() && self.calls < CALLS_MAX;
-        self.calls += usize::from(begins);
-        begins
-    }
-}
-
 impl Outbox {
-    pub(crate) fn new(peers: Arc<PeerHealth>) -> Self {
+    pub(crate) fn new(peers: Arc<PeerHealth>, lanes: usize) -> Self {
         let (calls, is_closed) = (AtomicU64::new(0), AtomicBool::new(false));
-        Self { peers, waiting: Mutex::default(), calls, is_closed }
+        Self { peers, lanes: Shards::new(lanes), calls, is_closed }
+    }
+
+    /// Returns one lane's share of a limit.
+    fn share(&self, limit: usize) -> usize {
+        limit / self.lanes.count()
     }
 
     /// Stops sending.
@@ -97,49 +108,62 @@ impl Outbox {
         self.calls.load(Ordering::Relaxed)
     }
 
-    /// Queues a message. Returns `true` if it needs a sender to [begin](Self::begin), and `false` if it was dropped or
-    /// will ride on a response.
-    pub(crate) fn push(&self, to: NodeId, item: Item) -> bool {
+    /// Queues a message. Returns its route if it needs a sender to [begin](Self::begin), and `None` if it was dropped
+    /// or will ride on a response.
+    pub(crate) fn push(&self, to: NodeId, item: Item) -> Option<Route> {
         if self.is_closed() {
-            return false;
+            return None;
         }
-        let mut waiting = self.waiting.lock();
+        let lane = self.lanes.index_of(Bucket(item.bucket));
+        let mut waiting = self.lanes.lock(lane);
         let peer = waiting.entry(to).or_default();
         if !item.message.is_request() && peer.serving > 0 {
             peer.answers.push_back(item);
-            return false;
+            return None;
         }
         let size = item.size();
         if !peer.items.is_empty()
-            && peer.bytes + size > WAITING_BYTES_MAX.min(Pool::Replication.bytes())
+            && peer.bytes + size > self.share(WAITING_BYTES_MAX.min(Pool::Replication.bytes()))
         {
             tracing::warn!(%to, "the send queue for a node is full; dropped a log message");
-            return false;
+            return None;
         }
         peer.bytes += size;
         peer.items.push_back(item);
-        true
+        Some(Route { to, lane })
     }
 
-    /// Returns `true` if messages are queued for `to` and another request is allowed. The caller must then call
+    /// Returns `true` if the route needs another sender, and may have one. The caller must then call
     /// [`next`](Self::next) until it returns `None`.
-    pub(crate) fn begin(&self, to: NodeId) -> bool {
-        self.waiting.lock().get_mut(&to).is_some_and(PeerQueue::begin)
+    pub(crate) fn begin(&self, route: Route) -> bool {
+        self.lanes.lock(route.lane).get_mut(&route.to).is_some_and(|peer| self.add_sender(peer))
     }
 
-    /// Calls [`begin`](Self::begin) for all nodes, and returns those that the caller must send to.
-    pub(crate) fn begin_all(&self) -> Vec<NodeId> {
-        let mut waiting = self.waiting.lock();
-        let begun = waiting.iter_mut().filter_map(|(to, peer)| peer.begin().then_some(*to));
-        begun.collect()
+    /// Calls [`begin`](Self::begin) for all routes, and returns those that the caller must send on.
+    pub(crate) fn begin_all(&self) -> Vec<Route> {
+        let mut begun = Vec::new();
+        for (lane, mut waiting) in self.lanes.each().enumerate() {
+            for (&to, peer) in waiting.iter_mut() {
+                begun.extend(self.add_sender(peer).then_some(Route { to, lane }));
+            }
+        }
+        begun
+    }
+
+    fn add_sender(&self, peer: &mut PeerQueue) -> bool {
+        let begins = peer.bytes > peer.starting * self.share(FRAME_BYTES)
+            && peer.calls < self.share(CALLS_MAX).max(LANE_CALLS_MIN);
+        peer.calls += usize::from(begins);
+        peer.starting += usize::from(begins);
+        begins
     }
 
     /// Sends one request. Returns `None` if the queue is empty, which releases the caller's request slot.
-    pub(crate) async fn next(&self, to: NodeId) -> Option<Sent> {
-        let (items, timeout) = self.take(to)?;
-        let bytes: usize = items.iter().map(Item::size).sum();
-        let sent = self.send(to, items, timeout).await;
-        if let Some(peer) = self.waiting.lock().get_mut(&to) {
+    pub(crate) async fn next(&self, route: Route) -> Option<Sent> {
+        let request = self.take(route)?;
+        let bytes = request.bytes;
+        let sent = self.send(route.to, request).await;
+        if let Some(peer) = self.lanes.lock(route.lane).get_mut(&route.to) {
             peer.sending = peer.sending.saturating_sub(bytes);
         }
         Some(sent)
@@ -147,14 +171,19 @@ impl Outbox {
 
     /// Returns how long a slow network may need for the data that is queued or in flight to a node.
     pub(crate) fn backlog(&self, to: NodeId) -> Duration {
-        let bytes = self.waiting.lock().get(&to).map_or(0, |peer| peer.bytes + peer.sending);
-        time_for(bytes).min(BACKLOG_MAX)
+        time_for(self.total(to, |peer| peer.bytes + peer.sending)).min(BACKLOG_MAX)
     }
 
-    async fn send(&self, to: NodeId, items: Vec<Item>, timeout: Duration) -> Sent {
+    /// Sums a size over the queues of `to` in all lanes.
+    fn total(&self, to: NodeId, size: impl Fn(&PeerQueue) -> usize) -> usize {
+        self.lanes.each().map(|waiting| waiting.get(&to).map_or(0, &size)).sum()
+    }
+
+    async fn send(&self, to: NodeId, Frame { items, bytes }: Frame) -> Sent {
+        let timeout = CALL_TIMEOUT + time_for(self.total(to, |peer| peer.sending));
         let asked = items.iter().filter(|item| item.message.is_request());
         let asked = asked.map(|item| Bucket(item.bucket)).collect();
-        let body = match format::encode(WHAT, &items) {
+        let body = match format::encode_in(Vec::with_capacity(bytes), WHAT, &items) {
             Ok(body) if !self.is_closed() => body,
             Ok(_) => return Sent { asked, answers: None },
             Err(error) => {
@@ -174,39 +203,51 @@ impl Outbox {
         Sent { asked, answers }
     }
 
-    /// Dequeues the messages for one request, and computes its timeout.
-    fn take(&self, to: NodeId) -> Option<(Vec<Item>, Duration)> {
-        let mut waiting = self.waiting.lock();
-        let peer = waiting.get_mut(&to)?;
-        let items = take(&mut peer.items);
-        if items.is_empty() {
+    /// Dequeues the messages for one request.
+    fn take(&self, route: Route) -> Option<Frame> {
+        let mut waiting = self.lanes.lock(route.lane);
+        let peer = waiting.get_mut(&route.to)?;
+        peer.starting = peer.starting.saturating_sub(1);
+        if peer.items.is_empty() {
             peer.calls -= 1;
             return None;
         }
-        let bytes = items.iter().map(Item::size).sum();
-        peer.bytes = peer.bytes.saturating_sub(bytes);
-        peer.sending += bytes;
-        Some((items, CALL_TIMEOUT + time_for(peer.sending)))
+        let mut request = Frame::default();
+        request.fill(&mut peer.items, self.share(FRAME_BYTES));
+        peer.bytes = peer.bytes.saturating_sub(request.bytes);
+        peer.sending += request.bytes;
+        Some(request)
     }
 
     /// Records that a request from `from` is being handled, so that replies wait for its response.
     pub(crate) fn serve(&self, from: NodeId) {
-        self.waiting.lock().entry(from).or_default().serving += 1;
+        self.lanes.each().for_each(|mut waiting| waiting.entry(from).or_default().serving += 1);
     }
 
     /// Takes the replies for a response to `from`.
     pub(crate) fn answers(&self, from: NodeId) -> Vec<Item> {
-        let mut waiting = self.waiting.lock();
-        waiting.get_mut(&from).map(|peer| take(&mut peer.answers)).unwrap_or_default()
+        let mut response = Frame::default();
+        for mut waiting in self.lanes.each() {
+            if let Some(peer) = waiting.get_mut(&from) {
+                response.fill(&mut peer.answers, FRAME_BYTES);
+            }
+        }
+        response.items
     }
 
     /// Records that a request from `from` is finished. If it was the last, returns the leftover replies, which the
     /// caller must send.
-    pub(crate) fn served(&self, from: NodeId) -> VecDeque<Item> {
-        let mut waiting = self.waiting.lock();
-        let Some(peer) = waiting.get_mut(&from) else { return VecDeque::new() };
-        peer.serving = peer.serving.saturating_sub(1);
-        if peer.serving == 0 { std::mem::take(&mut peer.answers) } else { VecDeque::new() }
+    pub(crate) fn served(&self, from: NodeId) -> Vec<Item> {
+        let mut leftover = Vec::new();
+        for mut waiting in self.lanes.each() {
+            let Some(peer) = waiting.get_mut(&from) else { continue };
+            peer.serving = peer.serving.saturating_sub(1);
+            if peer.serving == 0 {
+                leftover.extend(peer.answers.drain(..));
+                release_capacity(&mut peer.answers);
+            }
+        }
+        leftover
     }
 }
 
@@ -215,18 +256,25 @@ fn time_for(bytes: usize) -> Duration {
     TIME_PER_MIB / STEPS_PER_MIB * u32::try_from(bytes / STEP_BYTES).unwrap_or(u32::MAX)
 }
 
-/// Takes as many items as fit in one request.
-fn take(waiting: &mut VecDeque<Item>) -> Vec<Item> {
-    let mut items = Vec::new();
-    let mut bytes = 0;
-    while items.len() < ITEMS_MAX
-        && let Some(item) =
-            waiting.pop_front_if(|item| items.is_empty() || bytes + item.size() <= FRAME_BYTES)
-    {
-        bytes += item.size();
-        items.push(item);
+/// The messages of one request or response, and their size.
+#[derive(Default)]
+struct Frame {
+    items: Vec<Item>,
+    bytes: usize,
+}
+
+impl Frame {
+    /// Takes as many of the `waiting` messages as fit in `bytes_max`. An empty frame takes at least one.
+    fn fill(&mut self, waiting: &mut VecDeque<Item>, bytes_max: usize) {
+        self.items.reserve(waiting.len().min(ITEMS_MAX));
+        while self.items.len() < ITEMS_MAX
+            && let Some(size) = waiting.front().map(Item::size)
+            && (self.items.is_empty() || self.bytes + size <= bytes_max)
+        {
+            self.bytes += size;
+            self.items.extend(waiting.pop_front());
+        }
     }
-    items
 }
 
 #[cfg(test)]
@@ -237,25 +285,30 @@ mod tests {
     use crate::log::entry::Epoch;
     use crate::tests::peer::FakePeer;
 
-    fn outbox() -> (Outbox, NodeId, Epoch) {
+    fn outbox(lanes: usize) -> (Outbox, NodeId, Epoch) {
         let [me, other] = [1, 2].map(|byte| NodeId::from_bytes([byte; 16]));
         let echo = Arc::new(FakePeer::default());
         let peers = PeerHealth::new(me, echo.clone(), echo, false);
         let epoch = Epoch { counter: 1, node: me, incarnation: Incarnation(1) };
-        (Outbox::new(Arc::new(peers)), other, epoch)
+        (Outbox::new(Arc::new(peers), lanes), other, epoch)
+    }
+
+    fn ask(bucket: u32, epoch: Epoch) -> Item {
+        Item::new(Bucket(bucket), Message::Prepare { epoch, layout: 1 }, vec![])
     }
 
     #[tokio::test]
-    async fn queued_messages_share_a_request() {
-        let (outbox, to, epoch) = outbox();
-        assert!(!outbox.begin(to), "the queue is empty");
-        let ask = |bucket| Item::new(Bucket(bucket), Message::Prepare { epoch, layout: 1 }, vec![]);
-        assert!(outbox.push(to, ask(1)) && outbox.push(to, ask(2)));
-        assert!(outbox.begin(to));
-        let sent = outbox.next(to).await.unwrap();
+    async fn queued_messages_share_a_sender_and_a_request() {
+        let (outbox, to, epoch) = outbox(1);
+        assert!(outbox.begin_all().is_empty(), "the queue is empty");
+        let route = outbox.push(to, ask(1, epoch)).unwrap();
+        assert!(outbox.begin(route));
+        assert_eq!(outbox.push(to, ask(2, epoch)), Some(route));
+        assert!(!outbox.begin(route), "the first sender will take it");
+        let sent = outbox.next(route).await.unwrap();
         assert_eq!(sent.asked, [Bucket(1), Bucket(2)]);
-        assert_eq!(sent.answers.unwrap(), [ask(1), ask(2)]);
-        assert!(outbox.next(to).await.is_none());
+        assert_eq!(sent.answers.unwrap(), [ask(1, epoch), ask(2, epoch)]);
+        assert!(outbox.next(route).await.is_none());
         assert_eq!(outbox.calls(), 1);
     }
 
@@ -268,15 +321,28 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn each_lane_has_its_own_requests() {
+        let (outbox, to, epoch) = outbox(2);
+        for bucket in 0..4 {
+            outbox.push(to, ask(bucket, epoch));
+        }
+        let mut asked = Vec::new();
+        for route in outbox.begin_all() {
+            asked.push(outbox.next(route).await.unwrap().asked);
+        }
+        assert_eq!(asked, [[Bucket(0), Bucket(2)], [Bucket(1), Bucket(3)]]);
+    }
+
+    #[tokio::test]
     async fn a_reply_rides_on_a_pending_response() {
-        let (outbox, to, epoch) = outbox();
+        let (outbox, to, epoch) = outbox(2);
         let refused = Message::Refused { epoch, promised: epoch, layout: 1 };
         let answer = || Item::new(Bucket(1), refused.clone(), vec![]);
         outbox.serve(to);
-        assert!(!outbox.push(to, answer()), "the reply waits for the response");
+        assert!(outbox.push(to, answer()).is_none(), "the reply waits for the response");
         assert_eq!(outbox.answers(to), [answer()]);
         outbox.push(to, answer());
         assert_eq!(outbox.served(to), [answer()], "the reply missed the response");
-        assert!(outbox.push(to, answer()), "the reply needs its own request");
+        assert!(outbox.push(to, answer()).is_some(), "the reply needs its own request");
     }
 }

@@ -97,7 +97,7 @@ impl Driver {
 
     async fn forget_some(self: &Arc<Self>, id: Bucket, layout: &Layout) -> Result<bool> {
         self.close_log(id);
-        self.written().await;
+        self.written(id).await;
         let entries = format::entries_after(id, 0);
         let _paused = self.writer.purger.pause().await;
         for range in [rows::generations(id, 0..=u8::MAX), entries] {

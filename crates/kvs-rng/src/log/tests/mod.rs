@@ -14,6 +14,7 @@ mod freeze;
 mod headers;
 mod idle;
 mod lag;
+mod lanes;
 mod leases;
 mod messages;
 mod names;
@@ -72,6 +73,8 @@ struct World {
     extra_delay: Mutex<Duration>,
     /// The limits of nodes that start from now on.
     limits: Mutex<core::Limits>,
+    /// Their number of lanes; 0 means one.
+    lanes: Mutex<usize>,
     /// Their budget for retained entries.
     retention: Mutex<u64>,
     /// The nodes with a stale data directory.
@@ -251,7 +254,8 @@ impl Cluster {
         let is_sound = Box::new(move || !world.unsound.lock().contains(&node));
         let start = Start { node, incarnation, may_have_lost, is_sound, read_lease };
         let (limits, env) = (*self.world.limits.lock(), self.env.clone());
-        let logs = Logs::open_with(&self.stores[n], start, limits, router.clone(), router, env);
+        let (store, lanes) = (&self.stores[n], *self.world.lanes.lock());
+        let logs = Logs::open_in_lanes(store, start, limits, lanes, router.clone(), router, env);
         let logs = logs.await.unwrap();
         logs.limit_retention(*self.world.retention.lock());
         self.world.nodes.lock().insert(node, logs);
