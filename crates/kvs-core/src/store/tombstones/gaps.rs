@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::mem::take;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
@@ -23,7 +25,7 @@ const OVERHEAD_BYTES: usize = 128;
 const GAPS_MAX: usize = 16_384;
 /// A scan adds no gaps if more rows than this were put into its partition while it ran.
 const PUTS_MAX: usize = 16_384;
-/// Partitions share this many write counters.
+/// Partitions share this many [counters](Slot).
 const SLOTS: usize = 4_096;
 
 /// A range of stored keys that contains no live row.
@@ -34,22 +36,37 @@ pub(super) fn partition_id(partition: &[u8]) -> u64 {
     xxh3_64(partition)
 }
 
-#[derive(Default)]
-pub(super) struct Gaps(Mutex<State>);
+pub(super) struct Gaps {
+    state: Mutex<State>,
+    slots: Arc<Slots>,
+    /// The last write failed, and its rows may still appear when the engine recovers. Changed under the lock.
+    is_failing: AtomicBool,
+}
 
 struct State {
     partitions: BTreeMap<u64, Partition>,
     bytes: usize,
     /// Counts scans of tracked partitions.
     tick: u64,
-    /// Write counters by partition. `raw_writes` counts writes of stored keys, whose partition is unknown.
-    writes: Vec<Writes>,
-    raw_writes: Writes,
-    /// The last write failed, and its rows may still appear when the engine recovers.
-    is_failing: bool,
+    slots: Arc<Slots>,
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Slots {
+    by_partition: Vec<Slot>,
+    /// For writes of stored keys, whose partition is unknown.
+    raw: Slot,
+}
+
+/// The counters that some partitions share.
+#[derive(Default)]
+struct Slot {
+    /// How many of these partitions are tracked. While none is, their writes and scans take no lock.
+    tracked: AtomicU32,
+    begun: AtomicU32,
+    finished: AtomicU32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct Writes {
     begun: u32,
     finished: u32,
@@ -80,11 +97,12 @@ pub(super) struct Ticket {
 impl Gaps {
     /// Makes later scans of a partition look for gaps.
     pub(super) fn track(&self, id: u64) {
-        let mut state = self.0.lock();
-        if !state.is_failing && !state.partitions.contains_key(&id) {
+        let mut state = self.state.lock();
+        if !self.is_failing.load(SeqCst) && !state.partitions.contains_key(&id) {
             state.tick += 1;
             let partition = Partition { since: state.tick, used: state.tick, ..Default::default() };
             state.partitions.insert(id, partition);
+            self.slots.of(Some(id)).tracked.fetch_add(1, SeqCst);
             state.bytes += OVERHEAD_BYTES;
             state.evict();
         }
@@ -92,13 +110,16 @@ impl Gaps {
 
     /// Begins a scan, which must be [finished](Self::finish). `None` if the partition isn't tracked.
     pub(super) fn begin(&self, id: u64) -> Option<Ticket> {
-        let state = &mut *self.0.lock();
+        if self.slots.of(Some(id)).tracked.load(SeqCst) == 0 {
+            return None;
+        }
+        let state = &mut *self.state.lock();
         let partition = state.partitions.get_mut(&id)?;
         state.tick += 1;
         partition.used = state.tick;
         partition.scans += 1;
         let (gaps, since, puts) = (partition.gaps.clone(), partition.since, partition.puts.len());
-        Some(Ticket { gaps, id, since, puts, writes: [*state.slot(id), state.raw_writes] })
+        Some(Ticket { gaps, id, since, puts, writes: self.slots.writes(id) })
     }
 
     /// Adds the gaps that a scan found. Returns whether no write to the partition overlapped with the scan.
@@ -106,14 +127,14 @@ impl Gaps {
         let Ticket { gaps, id, since, puts, writes } = ticket;
         // Otherwise changing the gaps would copy them.
         drop(gaps);
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.change(id, |partition| {
             if partition.since == since {
                 partition.learn(found, puts);
             }
         });
         writes.iter().all(|writes| writes.begun == writes.finished)
-            && writes == [*state.slot(id), state.raw_writes]
+            && writes == self.slots.writes(id)
     }
 
     /// Runs `write`, which applies `writes` to the engine.
@@ -125,30 +146,30 @@ impl Gaps {
         if rows(writes).next().is_none() {
             return write();
         }
-        let mut state = self.0.lock();
         for (id, _) in rows(writes) {
-            let writes = state.writes_of(id);
-            writes.begun = writes.begun.wrapping_add(1);
+            self.slots.of(id).begun.fetch_add(1, SeqCst);
         }
-        drop(state);
 
         let written = write();
 
-        let mut state = self.0.lock();
-        if !matches!(written, Err(EngineError::WouldBlock)) {
-            state.is_failing = written.is_err();
+        let (mut locked, has_failed) = (None, written.is_err());
+        let is_attempted = !matches!(written, Err(EngineError::WouldBlock));
+        if is_attempted && (has_failed || self.is_failing.load(SeqCst)) {
+            let state = locked.insert(self.state.lock());
+            self.is_failing.store(has_failed, SeqCst);
+            state.clear();
         }
         for (id, put) in rows(writes) {
-            match (id, put) {
-                (Some(id), Some(key)) => state.change(id, |partition| partition.put(key)),
-                (Some(_), None) => {}
-                (None, _) => state.clear(),
+            let slot = self.slots.of(id);
+            // A read-modify-write, so that the scans of a partition that is tracked after it see the written rows.
+            if id.is_none() || put.is_some() && slot.tracked.fetch_or(0, SeqCst) > 0 {
+                let state = locked.get_or_insert_with(|| self.state.lock());
+                match id.zip(put) {
+                    Some((id, key)) => state.change(id, |partition| partition.put(key)),
+                    None => state.clear(),
+                }
             }
-            let writes = state.writes_of(id);
-            writes.finished = writes.finished.wrapping_add(1);
-        }
-        if state.is_failing {
-            state.clear();
+            slot.finished.fetch_add(1, SeqCst);
         }
         written
     }
@@ -166,31 +187,31 @@ fn rows(writes: &WriteSet) -> impl Iterator<Item = (Option<u64>, Option<&[u8]>)>
     })
 }
 
-impl Default for State {
+impl Default for Gaps {
     fn default() -> Self {
-        Self {
-            partitions: BTreeMap::new(),
-            bytes: 0,
-            tick: 0,
-            writes: vec![Writes::default(); SLOTS],
-            raw_writes: Writes::default(),
-            is_failing: false,
-        }
+        let by_partition = (0..SLOTS).map(|_| Slot::default()).collect();
+        let slots = Arc::new(Slots { by_partition, raw: Slot::default() });
+        let state = State { partitions: BTreeMap::new(), bytes: 0, tick: 0, slots: slots.clone() };
+        Self { state: Mutex::new(state), slots, is_failing: AtomicBool::new(false) }
+    }
+}
+
+impl Slots {
+    fn of(&self, id: Option<u64>) -> &Slot {
+        id.and_then(|id| self.by_partition.get(id as usize % SLOTS)).unwrap_or(&self.raw)
+    }
+
+    /// Returns the counts of the writes that may affect a partition.
+    fn writes(&self, id: u64) -> [Writes; 2] {
+        [self.of(Some(id)), &self.raw].map(|slot| {
+            // In this order, equal counts mean that no write was in flight.
+            let finished = slot.finished.load(SeqCst);
+            Writes { begun: slot.begun.load(SeqCst), finished }
+        })
     }
 }
 
 impl State {
-    fn slot(&mut self, id: u64) -> &mut Writes {
-        self.writes.get_mut(id as usize % SLOTS).unwrap_or(&mut self.raw_writes)
-    }
-
-    fn writes_of(&mut self, id: Option<u64>) -> &mut Writes {
-        match id {
-            Some(id) => self.slot(id),
-            None => &mut self.raw_writes,
-        }
-    }
-
     /// Changes a partition if it is tracked, and enforces the limits.
     fn change(&mut self, id: u64, change: impl FnOnce(&mut Partition)) {
         let Some(partition) = self.partitions.get_mut(&id) else { return };
@@ -214,14 +235,20 @@ impl State {
             let mut used: Vec<u64> = self.partitions.values().map(|it| it.used).collect();
             used.sort_unstable();
             let median = used.get(used.len().saturating_sub(1) / 2).copied().unwrap_or_default();
-            self.partitions.retain(|_, partition| partition.used > median);
-            self.bytes = self.partitions.values().map(|it| it.bytes + OVERHEAD_BYTES).sum();
+            self.retain(|partition| partition.used > median);
         }
     }
 
     fn clear(&mut self) {
-        self.partitions.clear();
-        self.bytes = 0;
+        self.retain(|_| false);
+    }
+
+    /// Stops tracking the partitions that `keeps` rejects.
+    fn retain(&mut self, keeps: impl Fn(&Partition) -> bool) {
+        for (id, _) in self.partitions.extract_if(.., |_, partition| !keeps(partition)) {
+            self.slots.of(Some(id)).tracked.fetch_sub(1, SeqCst);
+        }
+        self.bytes = self.partitions.values().map(|it| it.bytes + OVERHEAD_BYTES).sum();
     }
 }
 
@@ -312,6 +339,16 @@ mod tests {
     }
 
     #[test]
+    fn an_untracked_partition_takes_no_lock() {
+        let (gaps, id) = (Gaps::default(), partition_id(b"\x02p\0\x01"));
+        gaps.track(id);
+        let mut locked = gaps.state.lock();
+        locked.clear();
+        put(&gaps, "c", || {});
+        assert!(gaps.begin(id).is_none());
+    }
+
+    #[test]
     fn memory_is_bounded_and_recently_used_partitions_stay() {
         let gaps = Gaps::default();
         let long = "a".repeat(1 << 10);
@@ -320,7 +357,7 @@ mod tests {
                 gaps.track(id);
                 gaps.finish(gaps.begin(id).unwrap(), vec![gap(&long, "b")]);
             }
-            assert!(gaps.0.lock().bytes <= Pool::DeletedRanges.bytes());
+            assert!(gaps.state.lock().bytes <= Pool::DeletedRanges.bytes());
         }
         assert!(gaps.begin(1).is_none());
         assert_eq!(gaps.begin(0).unwrap().since, 1);
