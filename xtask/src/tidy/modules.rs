@@ -76,7 +76,17 @@ pub(super) const MODULES: &[Layer] = &[
         "log",
         "the replicated logs of entities. **API boundary:** `Entities`, `Owners`, `Logs`. **Invariant:** with several replicas, \
          an entity's rows hold only committed writes (a sole replica may bypass the log); a reply that depends on a write is sent only after that write",
-        &["bytes", "watch_cell", "rare_cell", "throttle", "hash", "identity", "layout", "bucket_store", "peers"],
+        &[
+            "bytes",
+            "watch_cell",
+            "rare_cell",
+            "throttle",
+            "hash",
+            "identity",
+            "layout",
+            "bucket_store",
+            "peers",
+        ],
     ),
     module(
         "coordinator",

@@ -193,6 +193,9 @@ fn families(options: &Options, horizon: &ExpiryHorizon) -> Vec<ColumnFamilyDescr
     let names = RowKind::ALL.map(RowKind::name).into_iter().chain([DEFAULT_COLUMN_FAMILY_NAME]);
     let family = |name| {
         let mut options = options.clone();
+        if name == RowKind::Log.name() {
+            options = with_insert_hints(&mut options).unwrap_or(options);
+        }
         if expiry::KINDS.iter().any(|kind| kind.name() == name) {
             let horizon = horizon.clone();
             options.set_compaction_filter("expired", move |_level, key: &[u8], value: &[u8]| {
@@ -207,6 +210,12 @@ fn families(options: &Options, horizon: &ExpiryHorizon) -> Vec<ColumnFamilyDescr
     names.map(family).collect()
 }
 
+/// Makes the memtable remember its last insert position for each bucket's log. The keys of a log share six bytes and
+/// ascend, so an insert then needs no search of the skip list. The bindings have no setter for this option.
+fn with_insert_hints(options: &mut Options) -> Result<Options, rocksdb::Error> {
+    options.get_options_from_string("memtable_insert_with_hint_prefix_extractor=fixed:6")
+}
+
 /// Returns whether opening failed because a closed log is missing or shorter than its synced length, which RocksDB
 /// records in the manifest.
 fn lacks_logs(error: &rocksdb::Error) -> bool {
@@ -219,6 +228,11 @@ mod tests {
     use super::super::{RocksDb, Tuning};
     use super::*;
     use crate::engine::tests::put;
+
+    #[test]
+    fn rocksdb_accepts_the_option_for_insert_hints() {
+        with_insert_hints(&mut Tuning::default().options()).unwrap();
+    }
 
     #[test]
     fn the_read_only_handle_is_closed_after_the_first_write() {

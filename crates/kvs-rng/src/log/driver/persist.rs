@@ -32,10 +32,13 @@ impl Driver {
     /// Waits until the queued work of a bucket is written.
     pub(crate) async fn written(self: &Arc<Self>, bucket: Bucket) {
         let (then, written) = oneshot::channel();
-        self.write(Work::Then(bucket, Box::new(move || {
-            // The caller may have been cancelled.
-            let _ = then.send(());
-        })));
+        self.write(Work::Then(
+            bucket,
+            Box::new(move || {
+                // The caller may have been cancelled.
+                let _ = then.send(());
+            }),
+        ));
         // The sender is dropped on shutdown.
         let _ = written.await;
     }

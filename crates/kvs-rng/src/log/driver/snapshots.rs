@@ -58,11 +58,14 @@ impl Driver {
             let then = Box::new(move || drop(spawn(send)));
             Work::Snapshot { bucket, to: Consumer::Replica(to), position, prefix: Vec::new(), then }
         } else {
-            Work::Then(bucket.id, Box::new(move || {
-                let backlog = |node| driver.outbox.backlog(node);
-                driver.writer.fuzzy.begin(&bucket, to, position, page, backlog);
-                spawn(send);
-            }))
+            Work::Then(
+                bucket.id,
+                Box::new(move || {
+                    let backlog = |node| driver.outbox.backlog(node);
+                    driver.writer.fuzzy.begin(&bucket, to, position, page, backlog);
+                    spawn(send);
+                }),
+            )
         });
     }
 

@@ -3,7 +3,10 @@ use kvs_core::entity::Begun;
 use super::*;
 
 /// Increments all these counters in one transaction.
-pub(super) async fn add_to_all(entities: &dyn EntityStore, counters: &[String]) -> Result<(), DbaError> {
+pub(super) async fn add_to_all(
+    entities: &dyn EntityStore,
+    counters: &[String],
+) -> Result<(), DbaError> {
     let options = CallOptions::default();
     let names: BTreeSet<Arc<[u8]>> = counters.iter().map(|name| name.as_bytes().into()).collect();
     let Begun::Turn(turn) = entities.begin_all(names.clone(), &options).await? else {
