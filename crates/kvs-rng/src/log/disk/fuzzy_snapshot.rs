@@ -11,7 +11,6 @@ use std::time::Duration;
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{Order, Result, StoredRow};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::changes::Changes;
@@ -21,6 +20,7 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::bucket::BucketLog;
 use crate::log::entry::Position;
+use crate::rare_cell::RareCell;
 
 /// The limit on buffered changes for all snapshots together. Beyond it, the largest snapshot is aborted and restarted,
 /// since its replica can't keep up with the writes.
@@ -33,7 +33,7 @@ const PATIENCE_PER_PAGE: Duration = Duration::from_millis(10);
 /// The snapshots that are being sent.
 pub(crate) struct FuzzySnapshots {
     rows: StoredRows,
-    running: Mutex<BTreeMap<(Bucket, NodeId), Snapshot>>,
+    running: RareCell<BTreeMap<(Bucket, NodeId), Snapshot>>,
 }
 
 struct Snapshot {
@@ -122,7 +122,7 @@ impl Snapshot {
 
 impl FuzzySnapshots {
     pub(crate) fn new(rows: StoredRows) -> Self {
-        Self { rows, running: Mutex::default() }
+        Self { rows, running: RareCell::default() }
     }
 
     /// Returns whether this page has been started.
@@ -194,7 +194,7 @@ impl FuzzySnapshots {
     /// Buffers the rows that `changes` is about to write.
     pub(crate) fn note(&self, changes: &Changes) -> Result<()> {
         let bucket = changes.bucket.id;
-        if changes.apply.is_empty() {
+        if changes.apply.is_empty() || !self.running.is_set() {
             return Ok(());
         }
         let mut running = self.running.lock();

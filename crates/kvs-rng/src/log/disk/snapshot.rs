@@ -13,7 +13,6 @@ use std::time::Duration;
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{Order, Range, Result, StoredRow};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::changes::Changes;
@@ -22,6 +21,7 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::bucket::BucketLog;
 use crate::log::entry::Position;
+use crate::rare_cell::RareCell;
 
 /// A page ends once it has this many bytes.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
@@ -57,7 +57,7 @@ impl Consumer {
 /// The active copy-on-write snapshots.
 pub(crate) struct Snapshots {
     rows: StoredRows,
-    running: Mutex<BTreeMap<(Bucket, Consumer), Snapshot>>,
+    running: RareCell<BTreeMap<(Bucket, Consumer), Snapshot>>,
 }
 
 struct Snapshot {
@@ -97,7 +97,7 @@ pub(crate) type Page = (Vec<StoredRow>, bool);
 
 impl Snapshots {
     pub(crate) fn new(rows: StoredRows) -> Self {
-        Self { rows, running: Mutex::default() }
+        Self { rows, running: RareCell::default() }
     }
 
     /// Starts a snapshot of the rows whose inner keys start with `prefix`, replacing the consumer's previous one. Does
@@ -164,7 +164,7 @@ impl Snapshots {
 
     /// Returns whether the bucket has an active snapshot.
     pub(crate) fn is_running(&self, bucket: Bucket) -> bool {
-        let mut running = self.running.lock();
+        let Some(mut running) = self.running.lock_if_set() else { return false };
         running.retain(|_, it| it.used.elapsed() < IDLE_MAX);
         running.keys().any(|(of, _)| *of == bucket)
     }

@@ -19,7 +19,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct DiskFailure(RareCell<Option<Failed>>);
 
-#[derive(PartialEq)]
 struct Failed {
     at: Instant,
     why: String,

@@ -47,7 +47,6 @@ const NOTICE_TIMEOUT: Duration = Duration::from_millis(500);
 const SMALL_SNAPSHOT_BYTES: usize = 4 << 10;
 
 /// The last notice of a full peer.
-#[derive(PartialEq)]
 struct Notice {
     /// The lowest priority that the peer accepts.
     lowest: Priority,
