@@ -1,7 +1,10 @@
-//! Clients that write many requests before they read the first reply.
+//! Clients that send many requests before they read the first reply.
 
+use futures_util::future::join_all;
+use kvs::cluster::Quorum;
 use tokio::sync::Semaphore;
 
+use super::nodes::{GROUPS, start_nodes, wait_for_owners};
 use super::shutdown::GatedStore;
 use super::*;
 use crate::connection::pipeline::COMMANDS_MAX;
@@ -132,4 +135,43 @@ fn a_pipeline_is_answered_like_its_commands_one_by_one() {
         assert_eq!(found.replace(&pipelined, &sequential), expected, "{:?}", requests(&pipelined));
     });
     runtime.block_on(kvs.shutdown());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pipeline_on_one_key_takes_few_round_trips() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes: [Kvs; 3] = start_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
+    let mut clients = join_all(nodes.iter().map(|it| start_connected(entity_server(it.clone())))).await;
+    let rounds = || nodes.iter().map(|it| it.node().unwrap().logs().counters().rounds).sum::<u64>();
+    let expected: String = (1..=100).map(|n| format!(":{n}\r\n")).collect();
+    let expected = expected + &(1..=100).map(|n| format!("$3\r\n{n:03}\r\n")).collect::<String>();
+    let pushes: String = (1..=100).map(|n| format!("LPUSH queue {n:03}\r\n")).collect();
+    let pipeline = pushes + &"RPOP queue\r\n".repeat(100);
+    for database in [0, 1] {
+        for (_listening, raw) in &mut clients {
+            raw.assert_reply(format!("SELECT {database}\r\n"), "+OK\r\n").await;
+            // The first pipelines find the owner, and whether it runs pipelines.
+            eventually(async || {
+                let before = rounds();
+                assert_eq!(raw.replies_to(&pipeline).await, expected);
+                rounds() - before <= 10
+            })
+            .await;
+        }
+    }
+    join_all(nodes.iter().map(Kvs::shutdown)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pipeline_keeps_its_order_on_the_keys_of_an_application() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes: [Kvs; 2] = start_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let (_listening, mut raw) = start_connected(entity_server(nodes[0].clone())).await;
+    wait_for_owners(&mut raw).await;
+    for round in 0..3 {
+        let requests = (0..GROUPS).map(|n| format!("INCR {{{n}}}\r\nINCR {{{n}}}\r\n"));
+        let replies = format!(":{}\r\n:{}\r\n", 2 * round + 1, 2 * round + 2).repeat(GROUPS);
+        raw.assert_reply(requests.collect::<String>(), replies).await;
+    }
+    join_all(nodes.iter().map(Kvs::shutdown)).await;
 }

@@ -1,5 +1,6 @@
 //! A cluster of logs in one process, over links that can be cut.
 
+mod batches;
 mod catch_up;
 mod checkpoint;
 mod commands;

@@ -1,0 +1,85 @@
+//! Commands that share an entry.
+
+use futures_util::future::join_all;
+use kvs_core::Scan;
+use kvs_core::entity::{Begun, PendingCommits};
+
+use super::*;
+
+/// Returns a cluster whose bucket of `{a}` has an owner, and that owner.
+async fn owned() -> (Arc<Cluster>, usize) {
+    let cluster = Cluster::new(3, "3,2,2").await;
+    cluster.set_level(Level::V2);
+    cluster.add(0, "{a}").await;
+    let owner = cluster.replicas("{a}")[0];
+    (cluster, owner)
+}
+
+fn pipelined() -> (PendingCommits, CallOptions) {
+    let (pending, mut options) = (PendingCommits::new(false), CallOptions::default());
+    options.pending = Some(pending.clone());
+    (pending, options)
+}
+
+#[tokio::test(start_paused = true)]
+async fn commands_that_wait_for_a_commit_share_the_next_entry() {
+    let (cluster, owner) = owned().await;
+    let (logs, bucket) = (cluster.logs(owner).unwrap(), cluster.layout.bucket_of(b"{a}"));
+    let (before, options) = (committed(&logs, bucket), CallOptions::default());
+    let names = ["{a}1", "{a}2", "{a}3"].repeat(10);
+    let added = join_all(names.iter().map(|name| add_at(&logs, name, &options))).await;
+    let added = Vec::from_iter(added.into_iter().map(Result::unwrap));
+    assert_eq!(added, Vec::from_iter((0..30).map(|n| n / 3)));
+    assert_eq!(committed(&logs, bucket), before + 2);
+    cluster.assert_converges("{a}3", 10).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_or_slow_command_affects_no_other() {
+    let (cluster, owner) = owned().await;
+    let (logs, (pending, options)) = (cluster.logs(owner).unwrap(), pipelined());
+    let slow = logs.entities().begin(Arc::from(*b"{a}slow"), &options).await.unwrap();
+    assert!(matches!(slow, Begun::Turn(_)));
+    assert_eq!(add_at(&logs, "{a}", &options).await.unwrap(), 1);
+    let entities = logs.entities();
+    let failing = entity::run(&*entities, *b"{a}", &options, async |scope| {
+        scope.delete(&Key::new("{a}", [0x10])).await?;
+        Err::<(), _>(DbaError::encode("command", "it fails"))
+    });
+    assert!(failing.await.is_err());
+    assert_eq!(add_at(&logs, "{a}", &options).await.unwrap(), 2);
+    pending.wait().await.unwrap();
+    cluster.assert_converges("{a}", 3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_loses_an_open_batch_as_a_whole() {
+    let (cluster, owner) = owned().await;
+    let logs = cluster.logs(owner).unwrap();
+    cluster.cut(owner);
+    let ((appended, first), (open, second)) = (pipelined(), pipelined());
+    assert_eq!(add_at(&logs, "{a}", &first).await.unwrap(), 1);
+    let bucket = logs.driver.buckets.get(cluster.layout.bucket_of(b"{a}")).unwrap();
+    until("the first batch is sealed", async || bucket.lock().batch.is_none()).await;
+    assert_eq!(add_at(&logs, "{a}", &second).await.unwrap(), 2);
+    assert_eq!(read_at(&logs, "{a}", &second).await.unwrap(), 3);
+    assert_eq!(appended.wait().await.unwrap_err().outcome(), Outcome::Unknown);
+    assert_eq!(open.wait().await.unwrap_err().outcome(), Outcome::NotApplied);
+    assert_eq!(cluster.add((owner + 1) % 3, "{a}").await, 1);
+    cluster.heal();
+    cluster.assert_converges("{a}", 2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scan_sees_the_open_batch_above_unapplied_entries() {
+    let (cluster, owner) = owned().await;
+    let (entities, (pending, options)) = (cluster.logs(owner).unwrap().entities(), pipelined());
+    let puts = (0x10..0x20).fold(Batch::new(), |batch, n| batch.put([n], []));
+    write_batch(&*entities, b"{a}rows", puts, &CallOptions::default()).await.unwrap();
+    let deletes = (0x10..0x18).fold(Batch::new(), |batch, n| batch.delete([n]));
+    write_batch(&*entities, b"{a}rows", deletes.put([0x11], []), &options).await.unwrap();
+    let page = entities.rows().scan(b"{a}rows", &Scan::all().limit(3)).await.unwrap();
+    assert_eq!(Vec::from_iter(page.rows().map(|row| row.clustering[0])), [0x11, 0x18, 0x19]);
+    assert!(page.resume.is_some());
+    pending.wait().await.unwrap();
+}
