@@ -141,7 +141,8 @@ fn a_pipeline_is_answered_like_its_commands_one_by_one() {
 async fn a_pipeline_on_one_key_takes_few_round_trips() {
     let directory = tempfile::tempdir().unwrap();
     let nodes: [Kvs; 3] = start_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
-    let mut clients = join_all(nodes.iter().map(|it| start_connected(entity_server(it.clone())))).await;
+    let mut clients =
+        join_all(nodes.iter().map(|it| start_connected(entity_server(it.clone())))).await;
     let rounds = || nodes.iter().map(|it| it.node().unwrap().logs().counters().rounds).sum::<u64>();
     let expected: String = (1..=100).map(|n| format!(":{n}\r\n")).collect();
     let expected = expected + &(1..=100).map(|n| format!("$3\r\n{n:03}\r\n")).collect::<String>();

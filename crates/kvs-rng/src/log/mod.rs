@@ -2,11 +2,11 @@
 //!
 //! An entity (a feed, a leaderboard, …) is a partition whose commands execute serially on one node, its *owner*. All
 //! entities of a bucket share one owner and one log. The owner executes a command against the state at the end of the
-//! log, and appends the resulting writes as an entry. The entry is *committed* once a majority of the bucket's replicas
+//! log, and appends the writes of all waiting commands as one entry. The entry is *committed* once a majority of the bucket's replicas
 //! has it on disk. Every replica applies committed entries to its rows.
 //!
 //! ```text
-//!  command ─▶ Entities ─▶ lock ─▶ scope: rows + overlay ─▶ submit
+//!  command ─▶ Entities ─▶ lock ─▶ scope: rows + overlay ─▶ batch
 //!                                                            │ unlock: the next command sees these writes
 //!                                 ┌──────────────────────────▼─────────────┐
 //!    other nodes ◀── outbox ◀─────┤ core: events in, actions out, no I/O   ├──▶ outcome
