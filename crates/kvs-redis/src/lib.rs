@@ -85,6 +85,7 @@ pub use kvs_frontend::port::RedisStrings;
 #[doc(inline)]
 pub use kvs_frontend::{Security, ServeError};
 pub use port::{Options, serve, serve_shared};
+pub use script::configure_runtime;
 
 impl Server {
     /// Creates a server for `kvs`, with all commands.

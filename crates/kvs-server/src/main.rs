@@ -60,7 +60,10 @@ fn main() -> ExitCode {
 }
 
 fn run(cli: Cli) -> Result {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    #[cfg(feature = "server")]
+    kvs_redis::configure_runtime(&mut builder);
+    let runtime = builder.enable_all().build();
     let runtime =
         runtime.map_err(|source| Failure::input("cannot start the async runtime", source))?;
     let mut out = Output::new(cli.json);

@@ -1,7 +1,8 @@
 //! Executes a batch on this node, in one transaction.
 //!
 //! A script or a `SORT` may use keys that it doesn't declare, so the transaction locks keys on demand. If such a lock is
-//! taken, the batch starts again with all keys that it has reached.
+//! taken, the batch starts again with all keys that it has reached. It also starts again if its script was interrupted on the
+//! runtime's thread.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use super::result::{BatchResult, counted};
 use super::script_host;
 use crate::call::{Batch, Call, Flag, Handler, Server, Step, check_replies};
 use crate::commands::registry;
+use crate::script::Placement;
 use crate::state::pubsub::Deferred;
 use crate::wire::{ErrorReply, Protocol, Reply, Response};
 
@@ -91,6 +93,11 @@ impl Batch {
         Reply::new(if self.is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 })
     }
 
+    /// Returns the stored names of the declared keys.
+    fn declared<C: FromIterator<Vec<u8>>>(&self) -> C {
+        self.keys.iter().map(|Bytes(key)| key.clone()).collect()
+    }
+
     pub(super) fn has_script(&self) -> bool {
         self.steps.iter().any(|step| step.script().is_some())
     }
@@ -118,8 +125,7 @@ impl Batch {
         }
     }
 
-    /// Executes the commands in one transaction, which locks the `undeclared` keys too. If the commit fails, it adds the keys
-    /// that the commands have reached to them.
+    /// Prepares the scripts, and [runs the transaction](Self::transact) until none of them is interrupted.
     async fn attempt(
         &self,
         server: &Arc<Server>,
@@ -127,21 +133,47 @@ impl Batch {
         undeclared: &mut BTreeSet<Vec<u8>>,
         reply: &mut Reply,
     ) -> Committed {
+        let mut scripts = 0;
         for step in &self.steps {
             if let Some((name, script)) = step.script() {
-                Box::pin(server.scripts.prepare(&server.kvs, name, script)).await;
+                server.scripts.prepare(&server.kvs, name, script).await;
+                scripts += 1;
             }
         }
+        // An interruption would repeat the work of the other scripts, and monitors would see commands twice.
+        let is_inline = scripts == 1 && !server.monitors.is_active();
+        let mut placement = if is_inline { Placement::Inline } else { Placement::Thread };
+        loop {
+            let committed = self.transact(server, options, undeclared, reply, &mut placement).await;
+            if placement != Placement::Interrupted {
+                return committed;
+            }
+            (placement, *reply) = (Placement::Thread, self.reply());
+        }
+    }
+
+    /// Executes the commands in one transaction, which locks the `undeclared` keys too. If the commit fails, it adds the keys
+    /// that the commands have reached to them.
+    async fn transact(
+        &self,
+        server: &Arc<Server>,
+        options: &CallOptions,
+        undeclared: &mut BTreeSet<Vec<u8>>,
+        reply: &mut Reply,
+        placement: &mut Placement,
+    ) -> Committed {
         let (steps, once) = match self.steps.split_last() {
             Some((Step::Once(request), steps)) => (steps, Some(request)),
             _ => (self.steps.as_slice(), None),
         };
-        let keys: BTreeSet<_> = self.keys.iter().map(|Bytes(key)| key.clone()).collect();
+        // Only an idempotency key needs the set.
+        let keys: BTreeSet<_> = if once.is_some() { self.declared() } else { BTreeSet::new() };
         let unchanged = self.unchanged.iter();
         let unchanged: Unchanged =
             unchanged.map(|(Bytes(key), watched)| (key.as_slice().into(), *watched)).collect();
         let entities = server.kvs.entities();
-        let names: Vec<_> = keys.union(undeclared).cloned().collect();
+        let mut names: Vec<_> = self.declared();
+        names.extend(undeclared.iter().cloned());
         let begun = entities.transaction_on_demand(names, &unchanged, options).await;
         if let Err(DbaError::Changed { .. }) = begun {
             // The change may be an earlier attempt of this transaction.
@@ -169,7 +201,9 @@ impl Batch {
             // The commit below confirms that the earlier attempt was committed.
             Ok(Some(first_reply)) => reply.append_response(Response::decode(first_reply)),
             Ok(None) => {
-                let ran = run_steps(steps, server, &transaction, &locks, &deferred, reply).await;
+                let ran =
+                    run_steps(steps, server, &transaction, &locks, &deferred, reply, placement)
+                        .await;
                 // The commit of a failed transaction reports the cause.
                 if !locks.has_failed() {
                     ran?;
@@ -188,7 +222,8 @@ impl Batch {
             }
         }
         if let Err(error) = transaction.commit().await {
-            undeclared.extend(locks.names().into_iter().filter(|name| !keys.contains(name)));
+            let declared: BTreeSet<_> = self.declared();
+            undeclared.extend(locks.names().into_iter().filter(|name| !declared.contains(name)));
             return Ok(Err(error));
         }
         // Subscribers must not see the messages of a pipelined script before its commit.
@@ -247,6 +282,7 @@ async fn run_steps(
     locks: &LockSet,
     deferred: &Deferred,
     reply: &mut Reply,
+    placement: &mut Placement,
 ) -> Result<(), ErrorReply> {
     let unsupported = || {
         ErrorReply::new(
@@ -278,7 +314,7 @@ async fn run_steps(
                 let result = match command.map(|command| command.handler) {
                     Some(Handler::Async(handler)) => handler(call, request).await,
                     Some(Handler::Script) => {
-                        Box::pin(script_host::run(call, request, locks, started)).await?
+                        Box::pin(script_host::run(call, request, locks, started, placement)).await?
                     }
                     _ => return Err(unsupported()),
                 };

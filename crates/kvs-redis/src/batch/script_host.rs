@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::listing::Transaction;
 use crate::call::{Call, Client, Command, Flag, Handler, access, database, show_to_monitors};
 use crate::commands::registry;
-use crate::script::{Host, Invocation, block_on};
+use crate::script::{Host, Invocation, Placement, run_command};
 use crate::state::ClientInfo;
 use crate::wire::{ErrorReply, Protocol, Request, Response};
 
@@ -26,12 +26,13 @@ const LISTINGS: [&str; 4] = ["DBSIZE", "KEYS", "RANDOMKEY", "SCAN"];
 /// `started`.
 ///
 /// # Errors
-/// Fails if the script was stopped. The transaction must then be discarded.
+/// Fails if the script was stopped or [interrupted](Placement::Interrupted). The transaction must then be discarded.
 pub(super) async fn run(
     call: Call,
     request: Request,
     locks: &LockSet,
     started: Instant,
+    placement: &mut Placement,
 ) -> Result<Response, ErrorReply> {
     let server = call.server.clone();
     server.scripts.check_enabled()?;
@@ -44,11 +45,15 @@ pub(super) async fn run(
                 runtime: Handle::current(),
                 is_read_only: invocation.is_read_only,
             };
-            server.scripts.run(invocation, Box::new(host), started).await?
+            server.scripts.run(invocation, Box::new(host), started, placement).await?
         }
         Err(error) => Err(error),
     };
-    Ok(reply.unwrap_or_else(|error| server.fail(error)))
+    match reply {
+        // The commit reports the cause, so this error isn't counted.
+        Err(error) if locks.has_failed() => Err(error),
+        reply => Ok(reply.unwrap_or_else(|error| server.fail(error))),
+    }
 }
 
 /// The server, as a running script sees it.
@@ -99,12 +104,12 @@ impl ScriptHost {
         match command.handler {
             Handler::Async(handler) if LISTINGS.contains(&command.name) => {
                 let reply =
-                    block_on(&self.runtime, handler(self.call(None, protocol), request.clone()));
+                    run_command(&self.runtime, handler(self.call(None, protocol), request.clone()));
                 let transaction =
                     Transaction { host: self, locks: &self.locks, database: self.database.get() };
                 Ok(transaction.with_own_writes(&request, reply))
             }
-            Handler::Async(handler) if !command.has(Flag::NoMulti) => Ok(block_on(
+            Handler::Async(handler) if !command.has(Flag::NoMulti) => Ok(run_command(
                 &self.runtime,
                 handler(self.call(self.transaction(), protocol), request),
             )),

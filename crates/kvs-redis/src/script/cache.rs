@@ -65,6 +65,11 @@ impl Cache {
         self.0.lock().copies.get(digest).map(|(script, _)| script.clone())
     }
 
+    /// Returns whether this node has a copy of a script whose lease hasn't expired.
+    pub(super) fn is_leased(&self, digest: &[u8]) -> bool {
+        self.0.lock().copies.get(digest).is_some_and(|(_, since)| since.elapsed() < LEASE)
+    }
+
     /// Returns a script. If the ring can't be read, this node's copy is used.
     pub(crate) async fn find(
         &self,

@@ -19,8 +19,8 @@ thread_local! {
     static TASK: RefCell<Option<Sender<Command>>> = const { RefCell::new(None) };
 }
 
-/// Runs a command for the script on this thread, and returns its reply.
-pub(crate) fn block_on(runtime: &Handle, command: BoxFuture<'static, Response>) -> Response {
+/// Runs a command for the script on this script thread, and returns its reply.
+pub(super) fn block_on(runtime: &Handle, command: BoxFuture<'static, Response>) -> Response {
     let Some(task) = TASK.with_borrow(Clone::clone) else { return runtime.block_on(command) };
     let (sender, reply) = mpsc::channel();
     // If the task was dropped, this drops `sender`.

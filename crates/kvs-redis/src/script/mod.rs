@@ -5,7 +5,8 @@
 //! writes are committed, as in Redis. A script that exceeds a limit is [stopped](stop), and its transaction is discarded.
 //!
 //! - [`source`] parses a script, and [`cache`] finds it by its digest.
-//! - [`pool`] has the threads that run scripts, and [`vm`] the Lua state of each, which `sandbox.lua` restricts.
+//! - [`inline`] runs short scripts on the runtime's threads, and [`pool`] has the threads for all others.
+//! - [`vm`] is the Lua state of a thread, which `sandbox.lua` restricts.
 //! - [`redis`] is the `redis` table. It runs commands through the [`Host`], and [`convert`] translates their replies.
 //! - [`libraries`] has the other functions that are written in Rust.
 //! - [`lockstep`] makes the threads deterministic in a simulation.
@@ -13,6 +14,7 @@
 mod cache;
 mod convert;
 mod host;
+mod inline;
 mod libraries;
 mod lockstep;
 mod pool;
@@ -27,6 +29,7 @@ use std::time::Duration;
 
 use kvs::Kvs;
 use tokio::sync::watch;
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::wire::{ErrorReply, Request, Response, decimal};
@@ -38,12 +41,15 @@ use stop::Stop;
 use vm::Vm;
 
 pub(crate) use host::Host;
-pub(crate) use lockstep::block_on;
+pub use inline::configure_runtime;
+pub(crate) use inline::{Placement, run_command};
 
 /// How long the scripts of one transaction may run. Commands wait 3 seconds for a lock, so they outlast a script.
 const TIME_MAX: Duration = Duration::from_secs(2);
 /// `SCRIPT KILL` spares scripts that have run for less than this.
 const KILLABLE_AFTER: Duration = Duration::from_millis(100);
+/// A task yields after an inline script that took longer than this, so that a pipeline of them doesn't starve other tasks.
+const YIELD_AFTER: Duration = Duration::from_micros(500);
 
 /// The script engine of a server.
 pub(crate) struct Scripts {
@@ -102,10 +108,14 @@ impl Scripts {
 
     /// Fetches or stores the `script` of the command `name` before its keys are locked. [`Invocation::parse`] reports any problem.
     pub(crate) async fn prepare(&self, kvs: &Kvs, name: &[u8], script: &[u8]) {
-        let cache = &self.cache;
-        if !self.is_enabled {
-            return;
+        if self.is_enabled && !(takes_digest(name) && self.cache.is_leased(script)) {
+            // Boxed to keep this future small.
+            Box::pin(self.fetch_or_store(kvs, name, script)).await;
         }
+    }
+
+    async fn fetch_or_store(&self, kvs: &Kvs, name: &[u8], script: &[u8]) {
+        let cache = &self.cache;
         if takes_digest(name) {
             drop(cache.find(kvs, script).await);
         } else if !matches!(cache.find(kvs, digest(script).as_bytes()).await, Ok(Some(_)))
@@ -119,15 +129,29 @@ impl Scripts {
     /// Runs a script, whose time limit counts from `started`. The inner result is its reply or its own error.
     ///
     /// # Errors
-    /// Fails if the script was stopped. Its transaction must then be discarded.
+    /// Fails if the script was stopped, or was interrupted, which changes `placement`. Its transaction must then be discarded.
     pub(crate) async fn run(
         &self,
         invocation: Invocation,
         host: Box<dyn Host>,
         started: Instant,
+        placement: &mut Placement,
     ) -> Result<Result<Response, ErrorReply>, ErrorReply> {
         let context = Context::new(host);
-        self.supervise(started, move |vm| vm.run(&invocation, context)).await
+        if *placement == Placement::Inline && invocation.script.begin_run() && inline::is_possible()
+        {
+            let Some(reply) = inline::run(|vm| vm.run(&invocation, context)) else {
+                invocation.script.note_interruption();
+                *placement = Placement::Interrupted;
+                return Err(ErrorReply::new("ERR the script was interrupted; nothing was changed"));
+            };
+            if started.elapsed() > YIELD_AFTER {
+                yield_now().await;
+            }
+            return Ok(reply);
+        }
+        // Boxed to keep this future small.
+        Box::pin(self.supervise(started, move |vm| vm.run(&invocation, context))).await
     }
 
     /// Runs `work` on a script thread. Returns at the time limit, counted from `started`, even if the thread is stuck.
@@ -203,11 +227,12 @@ impl Invocation {
             return Err(ErrorReply::new("ERR Number of keys can't be greater than number of args"));
         }
         let script = if !takes_digest(&name) {
-            Arc::new(Script::parse(&script)?)
+            let cached = cache.cached(digest(&script).as_bytes());
+            cached.map_or_else(|| Script::parse(&script).map(Arc::new), Ok)?
         } else if let Some(cached) = cache.cached(&script) {
             cached
         } else {
-            cache.find(kvs, &script).await?.ok_or_else(unknown)?
+            Box::pin(cache.find(kvs, &script)).await?.ok_or_else(unknown)?
         };
         if is_read_only(&name) && script.may_write == Some(true) {
             return Err(ErrorReply::new(

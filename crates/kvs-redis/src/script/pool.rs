@@ -1,4 +1,4 @@
-//! The threads that run scripts.
+//! The threads that run the scripts that can't run [inline](super::inline).
 //!
 //! Lua 5.1 can't yield through `pcall`, so a script needs a thread while it waits for a command. Threads start on demand, and
 //! each keeps its Lua state. The one that was used last is used next, because its state has the most compiled scripts.
@@ -16,24 +16,27 @@ use tokio::time::timeout;
 
 use super::lockstep::Lockstep;
 use super::stop::Stop;
-use super::vm::Vm;
+use super::vm::{MEMORY_BYTES_MAX, STACK_BYTES, Vm};
 use crate::wire::ErrorReply;
 
 /// The maximum number of scripts that run at once. With the memory limit of each, it bounds the memory of all.
 const THREADS_MAX: usize = 16;
 /// How long a script waits for a thread.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// Enough for Lua's 200 nested C calls and the deepest conversion, in a debug build.
-const STACK_BYTES: usize = 32 << 20;
 
-/// Returns the number of threads. Each needs 8 MiB of the memory budget, which is enough for the state of typical scripts.
+/// Returns the threads' share of the memory for scripts. The states of inline scripts get the other half.
+fn bytes() -> usize {
+    memory::Pool::Scripts.bytes() / 2
+}
+
+/// Returns the number of threads. Each needs 4 MiB, which is enough for the state of typical scripts.
 fn threads() -> usize {
-    (memory::Pool::Scripts.bytes() >> 23).min(THREADS_MAX)
+    (bytes() >> 22).min(THREADS_MAX)
 }
 
 /// Returns the size above which a thread discards its state after a script. This also bounds the cache of compiled scripts.
 fn idle_bytes_max() -> usize {
-    memory::Pool::Scripts.bytes() / threads()
+    bytes() / threads()
 }
 
 /// A job gets its thread's Lua state, which is `None` at first.
@@ -78,7 +81,7 @@ impl Pool {
                     return tracing::error!(target: "kvs::resp::script::pool", %error, "could not create a Lua state");
                 }
             };
-            let output = vm.begin(stop).map(|()| work(&vm));
+            let output = vm.begin(stop, MEMORY_BYTES_MAX).map(|_| work(&vm));
             *state = vm.finish(idle_bytes_max());
             idle.lock().push(own_queue);
             drop(permit);

@@ -6,7 +6,7 @@ use super::convert::{self, tagged};
 use super::host::Context;
 use super::libraries::function::{Arguments, as_number, define};
 use super::source::digest;
-use super::stop;
+use super::stop::{self, Stop};
 use crate::wire::{ErrorReply, Limits, Protocol, REDIS_VERSION, Response};
 
 const TARGET: &str = "kvs::resp::script::redis";
@@ -131,6 +131,9 @@ fn log(arguments: &Arguments<'_>) -> Result<()> {
     };
     if !(0..=3).contains(&level) {
         return raise("Invalid debug level.");
+    }
+    if Stop::of(arguments.lua).is_inline() {
+        return Err(stop::because(arguments.lua, "an interruption would repeat the message"));
     }
     if !Context::of(arguments.lua)?.may_log() {
         return Ok(());

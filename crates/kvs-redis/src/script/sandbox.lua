@@ -103,12 +103,17 @@ end
 
 -- No list that fits in memory is longer. A sparse table can still claim to be.
 local LENGTH_MAX = memory_max / 16
+-- A call that moves more entries than this takes long enough to check the stop signal first.
+local LENGTH_UNCHECKED = 10000
 -- The difference of two such indexes fits in a C int.
 local INDEX_MAX = 2 ^ 30 - 1
 
 local function check_list(t)
   if originals[t] then error(READ_ONLY, 0) end
-  if type(t) == 'table' and #t > LENGTH_MAX then error('table too large') end
+  if type(t) == 'table' and #t > LENGTH_UNCHECKED then
+    check()
+    if #t > LENGTH_MAX then error('table too large') end
+  end
 end
 
 local function is_beyond(index, limit)
@@ -141,8 +146,9 @@ local insert, remove, sort, foreach, foreachi = table.insert, table.remove, tabl
 
 function table.insert(t, ...)
   check_list(t)
-  if select('#', ...) == 2 and is_beyond((...) or 1, LENGTH_MAX) then
-    error("bad argument #2 to 'insert' (position out of bounds)")
+  if select('#', ...) == 2 and is_beyond((...) or 1, LENGTH_UNCHECKED) then
+    check()
+    if is_beyond((...), LENGTH_MAX) then error("bad argument #2 to 'insert' (position out of bounds)") end
   end
   insert(t, ...)
 end

@@ -1,5 +1,7 @@
 //! A script's source, digest and shebang line.
 
+use std::sync::atomic::{AtomicU8, Ordering};
+
 use crate::wire::{ErrorReply, shown};
 
 /// The length of a digest.
@@ -9,6 +11,11 @@ const SOURCE_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of [`JUMPS`] in a script. Lua's compiler can't be interrupted, and takes quadratic time for a chain of them.
 const JUMPS_MAX: usize = 10_000;
 const JUMPS: [&[u8]; 4] = [b"and", b"or", b"elseif", b"break"];
+/// The maximum size and number of [`JUMPS`] of a script that is compiled on a worker thread.
+const INLINE_BYTES_MAX: usize = 128 << 10;
+const INLINE_JUMPS_MAX: usize = 1_000;
+/// How many runs of a script go to a script thread after one was interrupted. That bounds the share of repeated work.
+const RUNS_AFTER_INTERRUPTION: u8 = 16;
 /// The byte that makes Lua read a chunk as bytecode, which it doesn't verify.
 const BYTECODE_MARK: u8 = 0x1b;
 /// The shebang flags about situations that don't arise here.
@@ -27,6 +34,9 @@ pub(crate) struct Script {
     /// What the shebang line declares, if there is one.
     pub(super) may_write: Option<bool>,
     code_start: usize,
+    compiles_quickly: bool,
+    /// The number of runs before the script runs inline again.
+    thread_runs: AtomicU8,
 }
 
 impl Script {
@@ -36,7 +46,7 @@ impl Script {
                 "ERR a script is limited to {SOURCE_BYTES_MAX} bytes; pass data as arguments"
             )));
         }
-        if has_too_many_jumps(source) {
+        if has_more_jumps(source, JUMPS_MAX) {
             return Err(ErrorReply::new(format!(
                 "ERR a script may contain the words and, or, elseif and break at most {JUMPS_MAX} times; pass data as arguments"
             )));
@@ -51,7 +61,30 @@ impl Script {
             code_start = end.ok_or_else(|| ErrorReply::new("ERR Invalid script shebang"))?;
             may_write = Some(allows_writes(source.split_at(code_start).0)?);
         }
-        Ok(Self { digest: digest(source), source: source.to_vec(), may_write, code_start })
+        Ok(Self {
+            digest: digest(source),
+            source: source.to_vec(),
+            may_write,
+            code_start,
+            compiles_quickly: source.len() <= INLINE_BYTES_MAX
+                && !has_more_jumps(source, INLINE_JUMPS_MAX),
+            thread_runs: AtomicU8::new(0),
+        })
+    }
+
+    /// Counts a run, and returns whether it should be [inline](super::inline).
+    pub(super) fn begin_run(&self) -> bool {
+        let count_down = |runs: u8| runs.checked_sub(1);
+        self.compiles_quickly
+            && self
+                .thread_runs
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down)
+                .is_err()
+    }
+
+    /// Sends the next runs to a script thread.
+    pub(super) fn note_interruption(&self) {
+        self.thread_runs.store(RUNS_AFTER_INTERRUPTION, Ordering::Relaxed);
     }
 
     /// Returns the source without the shebang.
@@ -60,10 +93,10 @@ impl Script {
     }
 }
 
-fn has_too_many_jumps(source: &[u8]) -> bool {
+fn has_more_jumps(source: &[u8], limit: usize) -> bool {
     let words = source.split(|byte| !byte.is_ascii_alphabetic());
     // Each takes at least three bytes, so most scripts needn't be read.
-    source.len() > 3 * JUMPS_MAX && words.filter(|word| JUMPS.contains(word)).count() > JUMPS_MAX
+    source.len() > 3 * limit && words.filter(|word| JUMPS.contains(word)).count() > limit
 }
 
 pub(super) fn compile_error(message: &str) -> ErrorReply {
@@ -91,4 +124,21 @@ fn allows_writes(shebang: &[u8]) -> Result<bool, ErrorReply> {
         }
     }
     Ok(allows_writes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_stays_off_worker_threads_if_it_was_interrupted_or_compiles_slowly() {
+        let script = Script::parse(b"return 1").unwrap();
+        assert!(script.begin_run());
+        script.note_interruption();
+        assert!((0..RUNS_AFTER_INTERRUPTION).all(|_| !script.begin_run()));
+        assert!(script.begin_run());
+
+        let chain = format!("return 1{}", " or 1".repeat(INLINE_JUMPS_MAX + 1));
+        assert!(!Script::parse(chain.as_bytes()).unwrap().begin_run());
+    }
 }

@@ -6,14 +6,33 @@
 use std::sync::{Arc, OnceLock};
 
 use mlua::{Error, Lua, Result};
+use tokio::time::Instant;
 
 /// The reason why a script must stop, once there is one. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct Stop(Arc<OnceLock<String>>);
+pub(super) struct Stop {
+    reason: Arc<OnceLock<String>>,
+    /// When a [check](Self::check) sets the signal. Only an inline script, which no task can supervise, has a deadline.
+    deadline: Option<Instant>,
+}
 
 impl Stop {
+    /// Creates the signal of an inline script.
+    pub(super) fn at(deadline: Instant) -> Self {
+        Self { reason: Arc::default(), deadline: Some(deadline) }
+    }
+
+    pub(super) fn is_inline(&self) -> bool {
+        self.deadline.is_some()
+    }
+
     pub(super) fn reason(&self) -> Option<&str> {
-        self.0.get().map(String::as_str)
+        self.reason.get().map(String::as_str)
+    }
+
+    /// Sets the signal, unless it is already set.
+    pub(super) fn set(&self, reason: impl Into<String>) {
+        self.reason.get_or_init(|| reason.into());
     }
 
     /// Returns the signal of the script that `lua` is running.
@@ -23,6 +42,9 @@ impl Stop {
 
     /// Fails if the script must stop.
     pub(super) fn check(&self) -> Result<()> {
+        if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            self.set("the script ran for too long");
+        }
         self.reason().map_or(Ok(()), |_| Err(stopped()))
     }
 
@@ -36,7 +58,7 @@ pub(super) struct Guard(Stop);
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        self.0.0.get_or_init(String::new);
+        self.0.set("");
     }
 }
 
@@ -48,7 +70,7 @@ pub(super) fn check(lua: &Lua) -> Result<()> {
 /// Stops the running script, and returns the error to raise.
 pub(super) fn because(lua: &Lua, reason: impl Into<String>) -> Error {
     if let Some(stop) = lua.app_data_ref::<Stop>() {
-        stop.0.get_or_init(|| reason.into());
+        stop.set(reason);
     }
     stopped()
 }

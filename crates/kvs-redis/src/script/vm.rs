@@ -18,10 +18,12 @@ use crate::wire::{ErrorReply, Response};
 type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// How much memory a script may allocate, counting its arguments and its uncollected garbage.
-const MEMORY_BYTES_MAX: usize = 64 << 20;
+pub(super) const MEMORY_BYTES_MAX: usize = 64 << 20;
+/// The stack of a thread that runs scripts. Enough for Lua's 200 nested C calls and the deepest conversion, in a debug build.
+pub(super) const STACK_BYTES: usize = 32 << 20;
 /// The size of a string that each state keeps. Lua collects garbage whenever its heap has doubled, which a nearly empty heap
 /// does every few scripts. That took 13% of the time of BullMQ's scripts.
-const BALLAST_BYTES: usize = 2 << 20;
+const BALLAST_BYTES: usize = 1 << 20;
 /// The number of instructions between checks of the stop signal.
 const INSTRUCTIONS_PER_CHECK: u32 = 500;
 /// The chunk name of scripts.
@@ -79,20 +81,36 @@ impl Vm {
         Ok(Self { lua, compiled, globals, environment, xpcall, handler, uncaught })
     }
 
-    /// Sets the limits of the next job.
-    pub(super) fn begin(&self, stop: Stop) -> Result<()> {
+    /// Sets the limits of the next job, which may allocate `bytes_max`. Returns the size that the state may then reach.
+    pub(super) fn begin(&self, stop: Stop, bytes_max: usize) -> Result<usize> {
         self.lua.set_app_data(stop);
-        self.lua.set_memory_limit(self.lua.used_memory() + MEMORY_BYTES_MAX).map(drop)
+        let limit = self.used_bytes() + bytes_max;
+        self.lua.set_memory_limit(limit).map(|_| limit)
     }
 
-    /// Forgets the last job. Returns `None` if the state must not be reused, or is larger than `bytes_max`.
+    /// Returns the size of the state, including its garbage.
+    pub(super) fn used_bytes(&self) -> usize {
+        self.lua.used_memory()
+    }
+
+    /// Returns whether the transaction of the current job has failed.
+    pub(super) fn has_failed(&self) -> bool {
+        Context::of(&self.lua).is_ok_and(|context| context.host.has_failed())
+    }
+
+    /// Forgets the last job. Returns `None` if the state must not be reused, or doesn't fit into `bytes_max`.
     pub(super) fn finish(self, bytes_max: usize) -> Option<Self> {
         self.lua.remove_app_data::<Context>();
         self.uncaught.take();
         libraries::reset(&self.lua);
         self.globals.raw_set("KEYS", Value::Nil).ok()?;
         self.globals.raw_set("ARGV", Value::Nil).ok()?;
-        (self.lua.used_memory() <= bytes_max).then_some(self)
+        if self.used_bytes() <= bytes_max {
+            return Some(self);
+        }
+        self.lua.gc_collect().ok()?;
+        // A state that is nearly full would be collected after every script.
+        (self.used_bytes() <= bytes_max / 4 * 3).then_some(self)
     }
 
     /// Compiles a script, unless it is cached.

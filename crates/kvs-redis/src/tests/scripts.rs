@@ -26,6 +26,13 @@ async fn serve(server: Server) -> (Listening, Raw) {
     serve_for(server, SOON).await
 }
 
+/// Runs `test` on a runtime whose only worker thread runs scripts inline.
+fn with_inline_scripts(test: impl Future<Output = ()>) {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    crate::configure_runtime(&mut builder);
+    builder.worker_threads(1).enable_all().build().unwrap().block_on(test);
+}
+
 /// Asserts that a script is stopped for `reason`, and that its write is discarded and its key unlocked.
 async fn assert_stopped(raw: &mut Raw, script: &str, reason: &str) {
     let writing = eval(&format!("redis.call('SET', KEYS[1], 1) {script}"), &["k"]);
@@ -195,8 +202,36 @@ async fn the_sandbox_refuses_unsafe_functions_and_keeps_scripts_apart() {
     }
 }
 
-#[tokio::test]
-async fn a_long_script_stalls_no_other_client_and_can_be_killed() {
+#[test]
+fn an_interrupted_script_takes_effect_once() {
+    with_inline_scripts(async {
+        let (_listening, mut raw) = serve(server(None)).await;
+        let interruptions = [
+            "",
+            "for i = 1, 1e7 do end",
+            "assert(pcall(function() return ('x'):rep(2^21) end))",
+            "for i = 1, 600 do redis.pcall('GET', 'other') end",
+            "redis.log(redis.LOG_DEBUG, 'x')",
+        ];
+        for (count, interruption) in (1..).zip(interruptions) {
+            let script =
+                format!("local count = redis.call('INCR', 'k') {interruption} return count");
+            let requests = format!("MULTI\r\nINCR before\r\n{}EXEC\r\n", eval(&script, &["k"]));
+            let expected = format!("+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:{count}\r\n:{count}\r\n");
+            assert_eq!(raw.replies_to(&requests).await, expected, "{interruption}");
+        }
+        let keyless = eval("return redis.call('INCR', 'k')", &[]);
+        assert_eq!(raw.replies_to(&keyless).await, ":6\r\n");
+        assert_stopped(&mut raw, "pcall(string.rep, 'x', 2^40)", "bytes of memory").await;
+    });
+}
+
+#[test]
+fn a_long_script_stalls_no_other_client_and_can_be_killed() {
+    with_inline_scripts(kill_a_long_script());
+}
+
+async fn kill_a_long_script() {
     let (listening, mut busy) = serve(server(None)).await;
     let mut other = Raw::connect(&listening).await;
     busy.send(eval("redis.call('SET', KEYS[1], 1) while true do end", &["k"])).await;
