@@ -55,9 +55,11 @@ pub(crate) fn write_with(number: f64, write: impl FnOnce(&str)) {
     }
 }
 
-/// Returns the number if it is written like an integer. Zero isn't, because it has a sign.
+/// Returns the number if it is written like an integer. Negative zero isn't, because it keeps its sign.
 fn as_integer(number: f64, digits: i32) -> Option<i64> {
-    let is_integer = number.fract() == 0.0 && number != 0.0 && number.abs() < 10_f64.powi(digits);
+    let is_negative_zero = number == 0.0 && number.is_sign_negative();
+    let is_integer =
+        number.fract() == 0.0 && !is_negative_zero && number.abs() < 10_f64.powi(digits);
     is_integer.then_some(number as i64)
 }
 
