@@ -22,7 +22,7 @@ use crate::error::{DbaError, Outcome, Result};
 /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
 /// let commits = PendingCommits::new(false);
 /// commits.defer(true, Box::pin(async { Ok(()) }));
-/// assert!(commits.is_behind() && !commits.is_empty());
+/// assert!(commits.is_behind() && commits.is_ordered());
 /// commits.wait().await?;
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```
@@ -32,17 +32,19 @@ pub struct PendingCommits(Arc<Mutex<State>>);
 impl UnwindSafe for PendingCommits {}
 impl RefUnwindSafe for PendingCommits {}
 
+#[derive(Default)]
 struct State {
     /// Each commit, and whether it writes.
     commits: Vec<(bool, BoxFuture<'static, Result<()>>)>,
     is_behind: bool,
     has_forwarded: bool,
+    is_refused: bool,
 }
 
 impl PendingCommits {
     /// Starts a request. `is_behind` says whether it must follow requests whose commits are pending.
     pub fn new(is_behind: bool) -> Self {
-        Self(Arc::new(Mutex::new(State { commits: Vec::new(), is_behind, has_forwarded: false })))
+        Self(Arc::new(Mutex::new(State { is_behind, ..State::default() })))
     }
 
     /// Returns whether the next command follows uncommitted ones. It must then run at their owner, and see their writes.
@@ -50,9 +52,10 @@ impl PendingCommits {
         self.0.lock().is_behind
     }
 
-    /// Returns whether there is nothing to wait for.
-    pub fn is_empty(&self) -> bool {
-        self.0.lock().commits.is_empty()
+    /// Returns whether the request has commits to wait for, and they may succeed. The next request can then start behind it.
+    pub fn is_ordered(&self) -> bool {
+        let state = self.0.lock();
+        !state.commits.is_empty() && !state.is_refused
     }
 
     /// Adds the commit of a command, or the confirmation of a read.
@@ -71,6 +74,7 @@ impl PendingCommits {
             || failure("the owner changed during a pipeline".to_owned(), Outcome::NotApplied);
         if self.is_behind() {
             self.defer(false, Box::pin(ready(Err(overtakes()))));
+            self.0.lock().is_refused = true;
             return Err(overtakes());
         }
         self.0.lock().has_forwarded = true;
@@ -141,9 +145,9 @@ mod tests {
     #[tokio::test]
     async fn a_command_behind_uncommitted_ones_is_not_forwarded() {
         let first = PendingCommits::new(false);
-        assert!(first.forward().is_ok() && first.is_empty());
+        assert!(first.forward().is_ok() && !first.is_ordered());
         let second = PendingCommits::new(true);
-        assert!(second.forward().is_err());
+        assert!(second.forward().is_err() && !second.is_ordered());
         assert_eq!(second.wait().await.unwrap_err().outcome(), Outcome::NotApplied);
     }
 }

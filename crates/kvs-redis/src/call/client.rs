@@ -113,6 +113,7 @@ impl Client {
             pipelined: None,
             pop_id: None,
             is_repeated: false,
+            stores_empty_pop: false,
             deferred: None,
             blocking_request: None,
             interruption: OnceLock::new(),

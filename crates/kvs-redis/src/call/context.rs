@@ -44,6 +44,8 @@ pub(crate) struct Call {
     pub(crate) pop_id: Option<CommandId>,
     /// Whether an earlier attempt with that id may have been applied.
     pub(crate) is_repeated: bool,
+    /// Whether that pop must store its reply even if it finds nothing.
+    pub(crate) stores_empty_pop: bool,
     pub(crate) reply: Reply,
 }
 
@@ -73,6 +75,7 @@ impl Call {
             pipelined: None,
             pop_id: None,
             is_repeated: false,
+            stores_empty_pop: false,
             reply,
         }
     }
@@ -85,6 +88,7 @@ impl Call {
             blocking: self.blocking.clone(),
             pipelined: Some((pending.clone(), executor)),
             pop_id: self.pop_id,
+            stores_empty_pop: self.stores_empty_pop,
             ..Self::new(server, None, self.reply.protocol, self.database, user)
         }
     }

@@ -14,7 +14,7 @@ use crate::wire::{CommandResult, ErrorReply, Request, decimal};
 /// typed clients, which send stored names.
 const ONLY_IN_DATABASE_0: [&str; 2] = ["ENTITY.", "RING."];
 
-fn needs_database_0(command: &Command) -> bool {
+pub(crate) fn needs_database_0(command: &Command) -> bool {
     command.accesses_data() && ONLY_IN_DATABASE_0.iter().any(|it| command.name.starts_with(it))
 }
 

@@ -57,7 +57,7 @@ pub(crate) async fn one<P: Pop>(
 ) -> Result<Option<P::Items>, DbaError> {
     let options = options(call)?;
     // A pop with an idempotency key writes its reply, and polling an empty key shouldn't.
-    if options.idempotency_key.is_some() && !call.is_repeated {
+    if options.idempotency_key.is_some() && !call.stores_empty_pop {
         let started = Instant::now();
         if P::is_empty(call.entities(), key).await? {
             return Ok(None);

@@ -109,6 +109,13 @@ impl InFlight {
         if self.has_waited {
             self.timer.resume(Instant::now());
         }
+        if let Stage::Queued(Work::Job(job)) = &mut self.stage
+            && job.call.pop_id.is_some()
+        {
+            // If the sender repeats this pop, it must not take what a later command has pushed.
+            let may_push = |it: &Stage| matches!(it, Stage::Queued(Work::Job(it)) if it.may_push());
+            job.call.stores_empty_pop |= conflicting(later, &self.keys).any(may_push);
+        }
         let is_followed =
             |keys: &Keys| conflicting(later, keys).any(|it| matches!(it, Stage::Queued(_)));
         self.stage = match (mem::take(&mut self.stage), route) {

@@ -74,6 +74,9 @@ impl Job {
             && client.session.is_none()
             && matches!(command.handler, Handler::Async(_) | Handler::Script)
             && database::fits_transaction(command)
+            && !database::needs_database_0(command)
+            // It reports the closing to another entity, which must not happen before the commit.
+            && command.name != "BOARD.CLOSE"
             && keys.next().is_some()
             && (keys.next().is_none() || !database::of(client, Some(command)).is_zero())
     }
@@ -115,10 +118,16 @@ impl Job {
         }
     }
 
+    /// Returns whether the command may give a pop something to take.
+    pub(super) fn may_push(&self) -> bool {
+        !self.command.is_read_only(&self.request) && !PopRequest::can_undo(self.command)
+    }
+
     /// Runs the command until it is committed.
     pub(super) fn run(self) -> ReplyFuture {
         let Self { handler, call, request, cost, .. } = self;
-        if cost == Cost::Free {
+        // Refusing a repeated pop would lose its items.
+        if cost == Cost::Free || call.is_repeated {
             return handler(call, request);
         }
         let server = call.server.clone();
@@ -130,11 +139,15 @@ impl Job {
         self.identify();
         let (pending, is_ordered) = (PendingCommits::new(is_behind), Arc::<AtomicBool>::default());
         let handling = (self.handler)(self.call.pipelined(&pending), self.request.clone());
+        // A write keeps its reservation until the commit. A read needs it only until the size of its reply is known.
+        let is_write = matches!(self.cost, Cost::Write(_));
+        let handling =
+            if is_write { handling } else { self.cost.admit(&self.call.server, handling) };
         let ordered = is_ordered.clone();
         let committing = Box::pin(async move {
             let reply = handling.await;
             // The memory of a large reply is accounted for only once it is final.
-            if !pending.is_empty() && reply.len() <= ORDERED_REPLY_BYTES_MAX {
+            if pending.is_ordered() && reply.len() <= ORDERED_REPLY_BYTES_MAX {
                 // Return to `Attempt::poll`, which decides when to continue.
                 let pause = |_: &mut Context<'_>| match ordered.swap(true, Ordering::Relaxed) {
                     true => Poll::Ready(()),
@@ -144,13 +157,12 @@ impl Job {
             }
             pending.wait().await.map(|()| reply)
         });
-        if self.cost == Cost::Free {
+        if !is_write {
             return Attempt { future: committing, is_ordered };
         }
         let (cost, server) = (self.cost, self.call.server.clone());
         let future = Box::pin(async move {
-            let size = |result: &Result<Response, _>| result.as_ref().map_or(0, |it| it.len());
-            let admitted = cost.run(&server, committing, size).await;
+            let admitted = cost.run(&server, committing, |_| 0).await;
             admitted.unwrap_or_else(|overloaded| Ok(overloaded.into()))
         });
         Attempt { future, is_ordered }
@@ -165,6 +177,7 @@ impl Job {
         }
         // Only a repetition can find the items that a pop has removed.
         self.call.is_repeated = self.call.pop_id.is_some();
+        self.call.stores_empty_pop = true;
         self.call.is_repeated
     }
 }

@@ -22,7 +22,7 @@ pub(crate) struct OpenBatch {
     pub(crate) ticket: Arc<Ticket>,
     /// The last write to each row, by entity. Empty if all commands only read.
     pub(crate) rows: BTreeMap<Arc<[u8]>, Written>,
-    /// The total size of the commands' writes.
+    /// An upper bound on the encoded size of `rows`.
     pub(crate) bytes: usize,
     /// The lowest priority of those writes.
     pub(crate) priority: Priority,
@@ -50,10 +50,16 @@ impl State {
         }
         for (name, writes) in writes {
             let rows = batch.rows.entry(name.clone()).or_default();
-            rows.extend(std::mem::take(writes).into_iter().map(|op| match op {
-                Op::Put { clustering, value } => (clustering, Some(value)),
-                Op::Delete { clustering } => (clustering, None),
-            }));
+            for op in std::mem::take(writes) {
+                let (clustering, value) = match op {
+                    Op::Put { clustering, value } => (clustering, Some(value)),
+                    Op::Delete { clustering } => (clustering, None),
+                };
+                let key_bytes = clustering.len();
+                if let Some(replaced) = rows.insert(clustering, value) {
+                    batch.bytes -= key_bytes + replaced.map_or(0, |it| it.len());
+                }
+            }
         }
         self.batch.insert(batch).ticket.clone()
     }

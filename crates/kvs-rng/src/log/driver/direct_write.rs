@@ -14,12 +14,15 @@ use super::Driver;
 use crate::log::bucket::{BucketLog, Completion, OpenBatch, State};
 use crate::log::disk::rows;
 
+/// Larger batches use the log, because they would block the thread and the other buckets.
+const BYTES_MAX: usize = 64 << 10;
+
 impl Driver {
-    /// Returns whether the open batch has writes, no other write is in flight, and this node is the only replica.
+    /// Returns whether the open batch has a few writes, no other write is in flight, and this node is the only replica.
     pub(super) fn can_write_directly(&self, bucket: &BucketLog, state: &State) -> bool {
         !self.syncs
             && state.core.commits_by_writing()
-            && state.batch.as_ref().is_some_and(|batch| batch.bytes > 0)
+            && state.batch.as_ref().is_some_and(|batch| (1..=BYTES_MAX).contains(&batch.bytes))
             && [bucket.now().applied, state.head.commit] == [state.core.log().commit; 2]
     }
 
@@ -60,6 +63,8 @@ impl Driver {
     /// Updates the bucket's state after the direct write of its batch, and completes the commands.
     fn wrote(&self, bucket: &BucketLog, state: &mut State) {
         let Some(OpenBatch { number, rows, .. }) = state.batch.take() else { return };
+        // The cache is read without the lock, so the headers of a transaction must not change one by one.
+        rows.keys().skip(1).for_each(|name| self.buckets.headers.forget(name));
         for (name, written) in &rows {
             // The writes to each entity count as one entry.
             state.head.floor = state.core.wrote();
