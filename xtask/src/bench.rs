@@ -1,69 +1,130 @@
 //! `cargo xtask bench`: builds the benchmarks and runs one suite.
 
+use std::env;
+use std::ffi::OsString;
+use std::path::Path;
 use std::process::Command;
 
-use clap::Subcommand;
+use clap::ValueEnum;
 
-use crate::PassThrough;
-use crate::cargo::{Metadata, Profile};
-use crate::setup::{self, libraries};
-use crate::sh::{self, Result};
+use crate::cargo::{Metadata, Profile, cargo};
+use crate::releases;
+use crate::setup::{self, conda, libraries, redis};
+use crate::sh::{self, Error, Result};
 
-/// A benchmark suite. Its arguments go to `kvs-bench`.
-#[derive(Subcommand)]
+/// The release that `peers` compares with, unless `--baseline` names a binary.
+const BASELINE: &str = "058947e";
+/// The benchmarks start servers from the `kvs` binary in their own directory, so both are built together.
+const TARGETS: [&str; 8] =
+    ["-p", "kvs-bench", "-p", "kvs-server", "--bin", "kvs-bench", "--bin", "kvs"];
+
+/// A benchmark suite.
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Suite {
+    /// Commands on one node and on three, compared with Valkey, Kvrocks and an earlier release.
+    Peers,
     /// The embedded store on each backend, compared with the raw engine.
-    Embedded(PassThrough),
+    Embedded,
     /// Records on three nodes, compared with etcd and Redis if they are installed.
-    Cluster(PassThrough),
+    Cluster,
     /// Feeds on three nodes, compared with etcd and Redis if they are installed.
-    Entities(PassThrough),
-    /// Commands and job queues on one server, compared with Redis and Kvrocks if they are installed.
-    ///
-    /// Its flags include `--only` and `--jobs`.
-    Server(PassThrough),
-    /// One server with 1, 10 and 50 million keys, compared with Kvrocks if it is installed.
-    ///
-    /// Its flags include `--keys`, `--values` and `--backend`.
-    Scale(PassThrough),
-    /// Leaderboards and sorted sets, compared with Kvrocks and Valkey if they are installed.
-    ///
-    /// Its flags include `--members` and `--quick`.
-    Boards(PassThrough),
+    Entities,
+    /// Job queues and the memory budget.
+    Server,
+    /// The same as `peers --rows scale`: one server with 1, 10 and 50 million keys.
+    Scale,
+    /// The rows of `peers` with scores and ranks.
+    Boards,
     /// Server-sent events, timelines and retention, compared with Redis if it is installed.
-    ///
-    /// Its flags include `--only` and `--readers`.
-    Live(PassThrough),
+    Live,
     /// Rebalancing to a third node, compared with copying the same rows into raw RocksDB.
-    Move(PassThrough),
+    Move,
     /// Full-text search, compared with plain tantivy.
-    Search(PassThrough),
+    Search,
     /// How evenly the ring places buckets, and how much data moves when nodes join or leave.
-    RingPlacement(PassThrough),
+    RingPlacement,
 }
 
-/// Builds `kvs-bench` and runs one of its suites.
-pub(crate) fn run(suite: Suite) -> Result {
-    let (name, PassThrough { args }) = match suite {
-        Suite::Embedded(args) => ("embedded", args),
-        Suite::Cluster(args) => ("cluster", args),
-        Suite::Entities(args) => ("entities", args),
-        Suite::Server(args) => ("server", args),
-        Suite::Scale(args) => ("scale", args),
-        Suite::Boards(args) => ("boards", args),
-        Suite::Live(args) => ("live", args),
-        Suite::Move(args) => ("move", args),
-        Suite::Search(args) => ("search", args),
-        Suite::RingPlacement(args) => ("ring-placement", args),
-    };
+/// Builds `kvs-bench`, installs what the suite needs, and runs the suite with `args`.
+pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     let metadata = Metadata::load()?;
-    setup::ready(&metadata)?;
-    // The benchmarks start servers from the `kvs` binary in the same directory.
-    let packages = ["-p", "kvs-bench", "-p", "kvs-server", "--bin", "kvs"];
-    let bench = metadata.build(Profile::Dist, "kvs-bench", &packages)?;
+    let bench = metadata.program(Profile::Dist, "kvs-bench");
+    // The benchmark links the store, so every change to the store would otherwise rebuild it.
+    let is_reused = !values(args, "--kvs").is_empty()
+        && sh::ask(Command::new(&bench).args(["peers", "--help"])).is_some();
+    if !is_reused {
+        setup::ready(&metadata)?;
+        sh::run(cargo(["build", "--profile", Profile::Dist.name()]).args(TARGETS))?;
+    }
     let mut command = Command::new(bench);
-    if name == "server" {
+    command.args(suite.to_possible_value().as_ref().map(|it| it.get_name())).args(args);
+    if args.iter().any(|arg| arg == "--help" || arg == "-h") {
+        return sh::hand_over_to(&mut command);
+    }
+    if matches!(suite, Suite::Peers | Suite::Server | Suite::Scale | Suite::Boards) {
+        command.env("PATH", path_with_peers(&metadata, args)?);
+    }
+    if matches!(suite, Suite::Peers | Suite::Server) && selects(args, "--rows", "bullmq") {
         command.env(libraries::DIR_VARIABLE, libraries::ready(&metadata)?);
     }
-    sh::hand_over_to(command.arg(name).args(args))
+    let lacks_baseline = suite == Suite::Peers && values(args, "--baseline").is_empty();
+    if lacks_baseline && selects(args, "--columns", "baseline") {
+        setup::ready(&metadata)?;
+        let baseline = releases::build(&metadata, BASELINE, Profile::Dist, &TARGETS)?;
+        command.arg("--baseline").arg(baseline);
+    }
+    sh::hand_over_to(&mut command)
+}
+
+/// Installs the selected servers that are missing, and returns a `PATH` that has them. Warns if an installation fails.
+fn path_with_peers(metadata: &Metadata, args: &[OsString]) -> Result<OsString> {
+    let mut path: Vec<_> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
+    let peers = [("valkey", "valkey-server"), ("kvrocks", "kvrocks"), ("redis", "redis-server")];
+    for (column, binary) in peers {
+        if !selects(args, "--columns", column) || setup::find(binary).is_some() {
+            continue;
+        }
+        let installed = match column {
+            "redis" => redis::ready(metadata),
+            _ => conda::ready(metadata, binary, binary),
+        };
+        match installed {
+            Ok(server) => path.extend(server.parent().map(Path::to_path_buf)),
+            Err(Error::Message(why)) => eprintln!("warning: {why}"),
+            Err(error) => return Err(error),
+        }
+    }
+    env::join_paths(path).map_err(|e| Error::Message(format!("PATH can't be extended: {e}")))
+}
+
+/// Returns whether the list `flag` has an item that starts with `prefix`. An absent flag selects everything.
+fn selects(args: &[OsString], flag: &str, prefix: &str) -> bool {
+    let lists = values(args, flag);
+    let mut items = lists.iter().flat_map(|list| list.split(','));
+    lists.is_empty() || items.any(|item| item.starts_with(prefix))
+}
+
+/// Returns the values of `flag`, given as `--flag value` or `--flag=value`.
+fn values<'a>(args: &'a [OsString], flag: &str) -> Vec<&'a str> {
+    let words = args.iter().filter_map(|arg| arg.to_str()).flat_map(|arg| arg.splitn(2, '='));
+    let pairs = words.clone().zip(words.skip(1));
+    pairs.filter(|(name, _)| *name == flag).map(|(_, value)| value).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_baseline_is_needed_only_for_its_columns() {
+        for (line, expected) in [
+            ("--rows get", true),
+            ("--columns one,baseline-one", true),
+            ("--columns one --columns=baseline-three", true),
+            ("--columns=one,three --kvs baseline/kvs", false),
+        ] {
+            let args: Vec<_> = line.split(' ').map(OsString::from).collect();
+            assert_eq!(selects(args, "--columns", "baseline"), expected, "{line}");
+        }
+    }
 }

@@ -44,7 +44,7 @@ pub(crate) enum Profile {
 }
 
 impl Profile {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Dev => "dev",
             Self::Release => "release",
@@ -53,7 +53,7 @@ impl Profile {
     }
 
     /// Returns the profile's subdirectory of the target directory.
-    fn dir(self) -> &'static str {
+    pub(crate) fn dir(self) -> &'static str {
         match self {
             Self::Dev => "debug",
             Self::Release => "release",

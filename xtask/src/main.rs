@@ -79,8 +79,9 @@ enum Task {
     CheckModel(PassThrough),
     /// Run benchmarks. Every suite takes `--json`, and lists its other flags with `-- --help`.
     Bench {
-        #[command(subcommand)]
         suite: bench::Suite,
+        #[command(flatten)]
+        flags: PassThrough,
     },
     /// Run all checks that a change must pass, stopping at the first failure.
     Ci {
@@ -107,7 +108,7 @@ fn main() -> ExitCode {
         Task::Tidy { write } => tidy::run(write),
         Task::Sim(PassThrough { args }) => checker::run("kvs-sim", args),
         Task::CheckModel(PassThrough { args }) => checker::run("kvs-model", args),
-        Task::Bench { suite } => bench::run(suite),
+        Task::Bench { suite, flags } => bench::run(suite, &flags.args),
         Task::Ci { no_test } => ci::run(no_test),
     };
     match outcome {

@@ -1,16 +1,17 @@
 //! Benchmarks of `kvs` against its raw storage engines and against other databases.
 //!
 //! Absolute rates depend on the machine and its load, so compare the **ratio** between the two sides of one run. The
-//! sides alternate rounds, so any disturbance slows both.
+//! sides alternate, so a lasting disturbance slows both.
 //!
 //! | suite | measures | baseline |
 //! |---|---|---|
+//! | `peers` | CPU time, rate and latency of commands, on one node and on three | Valkey, Kvrocks and an earlier build |
 //! | `embedded` | the embedded store | each raw engine |
 //! | `cluster` | records on three nodes | etcd and Redis, if installed |
 //! | `entities` | feeds on three nodes | etcd puts and Redis streams |
-//! | `server` | one server, command by command and as a job queue | Redis and Kvrocks |
-//! | `scale` | one server with 1, 10 and 50 million keys | Kvrocks |
-//! | `boards` | scores and ranks, on one node and on three | Kvrocks and Valkey |
+//! | `server` | job queues and the memory budget | the start of the run, and the budget |
+//! | `scale` | the row `scale` of `peers`: 1, 10 and 50 million keys | Kvrocks |
+//! | `boards` | the rows of `peers` with scores and ranks | Kvrocks and Valkey |
 //! | `live` | server-sent events, timelines and retention | Redis `PUBLISH`, and other commands |
 //! | `move` | rebalancing to a third node | a raw copy of the same rows |
 //! | `search` | full-text indexes | plain tantivy |
@@ -25,12 +26,11 @@ mod raw;
 mod report;
 mod search;
 
-use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+use cluster::comparison::{self, Row};
 use raw::Engine;
 
 /// Benchmarks of kvs.
@@ -42,17 +42,19 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Commands on one node and on three, compared with Valkey, Kvrocks and an earlier build.
+    Peers(comparison::Options),
     /// The embedded store, compared with the raw engines.
     Embedded(embedded::Settings),
     /// Records on three nodes, compared with etcd and Redis.
     Cluster(cluster::Settings),
     /// Feeds on three nodes, compared with etcd and Redis.
     Entities(cluster::entities::Settings),
-    /// Commands and job queues on one server, compared with Redis and Kvrocks.
+    /// Job queues and the memory budget.
     Server(cluster::server::Settings),
-    /// One server with millions of keys, compared with Kvrocks.
-    Scale(cluster::scale::Settings),
-    /// Leaderboards and sorted sets, compared with Kvrocks and Valkey.
+    /// The same as `peers --rows scale`: one server with millions of keys.
+    Scale(comparison::Options),
+    /// The rows of `peers` with scores and ranks.
     Boards(cluster::boards::Settings),
     /// Server-sent events, timelines and retention, compared with Redis.
     Live(cluster::live::Settings),
@@ -62,14 +64,6 @@ enum Command {
     Search(search::Settings),
     /// How evenly the ring places buckets, and how much data moves when nodes join or leave.
     RingPlacement(placement::Settings),
-    /// A minimal server that only stores what clients send; started by `server`.
-    #[command(hide = true)]
-    BareServer {
-        /// The listen address.
-        address: SocketAddr,
-        /// The data directory.
-        directory: PathBuf,
-    },
     /// Loads keys and prints the process's peak memory in bytes; started by `embedded`.
     #[command(hide = true)]
     Load {
@@ -82,17 +76,17 @@ enum Command {
 
 fn main() -> ExitCode {
     let done = match Cli::parse().command {
+        Command::Peers(options) => comparison::run(&options, &Row::defaults()),
         Command::Embedded(settings) => embedded::run(&settings),
         Command::Cluster(settings) => cluster::run(&settings),
         Command::Entities(settings) => cluster::entities::run(&settings),
         Command::Server(settings) => cluster::server::run(&settings),
-        Command::Scale(settings) => cluster::scale::run(&settings),
+        Command::Scale(options) => comparison::run(&options, &[Row::Scale]),
         Command::Boards(settings) => cluster::boards::run(&settings),
         Command::Live(settings) => cluster::live::run(&settings),
         Command::Move(settings) => cluster::rebalance::run(&settings),
         Command::Search(settings) => search::run(&settings),
         Command::RingPlacement(settings) => placement::run(&settings),
-        Command::BareServer { address, directory } => cluster::bare::serve(address, &directory),
         Command::Load { engine, keys } => memory::load(engine, keys),
     };
     match done {
@@ -106,3 +100,22 @@ fn main() -> ExitCode {
 
 /// Any error aborts the benchmark.
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_flags_of_released_suites_are_accepted() {
+        for line in [
+            "server --json --seconds 1 --client redis-benchmark --only commands,collections,bullmq",
+            "server --only memory --memory-mib 512 --program kvs --jobs 10000 --install-peers",
+            "scale --json --keys 5000,6000 --values small --backend rocksdb,fjall --gets 10",
+            "boards --members 2000,3000 --cluster-members 2000 --commands 1000 --ties --quick",
+            "boards --json --baseline kvs",
+        ] {
+            let parsed = Cli::try_parse_from(["kvs-bench"].into_iter().chain(line.split(' ')));
+            assert_eq!(parsed.err().map(|error| error.to_string()), None, "{line}");
+        }
+    }
+}

@@ -1,6 +1,8 @@
 //! Prints results as a table or as JSON lines.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "the output of a command")]
 
+use std::fmt::Display;
+
 use comfy_table::{CellAlignment, Table};
 use serde::Serialize;
 use tokio::runtime::Builder;
@@ -109,23 +111,15 @@ impl Report {
         if self.json {
             return;
         }
-        let mut table = Table::new();
-        table.load_style(comfy_table::presets::ASCII_MARKDOWN);
-        table.set_header([
-            &self.engine,
-            "unit",
-            "baseline",
-            "baseline value",
-            "kvs",
-            "ratio",
-            "goal",
-        ]);
+        let header =
+            [self.engine.as_str(), "unit", "baseline", "baseline value", "kvs", "ratio", "goal"];
+        let mut rows = vec![header.map(str::to_owned).to_vec()];
         for line in &self.lines {
             let number = |number: Option<f64>, digits: usize| {
                 number.map_or_else(String::new, |number| format!("{number:.digits$}"))
             };
             let (name, theirs) = line.reference.clone().unzip();
-            table.add_row([
+            rows.push(vec![
                 line.what.clone(),
                 line.unit.to_owned(),
                 name.unwrap_or_default(),
@@ -135,11 +129,26 @@ impl Report {
                 number(line.target, 2),
             ]);
         }
-        for column in table.column_iter_mut().skip(3) {
-            column.set_cell_alignment(CellAlignment::Right);
-        }
-        println!("{table}\n");
+        print_table(rows, 3);
     }
+}
+
+/// Prints a table whose first row is its header, unless it has no other row. Numbers start at column `first_number`.
+pub(crate) fn print_table(rows: Vec<Vec<String>>, first_number: usize) {
+    let mut rows = rows.into_iter();
+    let Some(header) = rows.next().filter(|_| rows.len() > 0) else { return };
+    let mut table = Table::new();
+    table.load_style(comfy_table::presets::ASCII_MARKDOWN);
+    table.set_header(header).add_rows(rows);
+    for column in table.column_iter_mut().skip(first_number) {
+        column.set_cell_alignment(CellAlignment::Right);
+    }
+    println!("{table}\n");
+}
+
+/// Prints progress or a warning to stderr.
+pub(crate) fn note(message: impl Display) {
+    eprintln!("{message}");
 }
 
 /// Prints an error to stderr.

@@ -10,6 +10,7 @@ use crate::cargo::Metadata;
 use crate::sh::{Error, Result};
 
 mod apt;
+pub(crate) mod conda;
 mod cxx;
 mod libclang;
 pub(crate) mod libraries;
@@ -30,7 +31,7 @@ To use other locations, set LIBCLANG_PATH and CXX.
 `cargo xtask demo` needs none of this.";
 
 /// Searches `PATH` for a binary.
-fn find(name: &str) -> Option<PathBuf> {
+pub(crate) fn find(name: &str) -> Option<PathBuf> {
     env::split_paths(&env::var_os("PATH")?).map(|dir| dir.join(name)).find(|path| path.is_file())
 }
 

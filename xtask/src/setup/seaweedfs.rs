@@ -2,11 +2,10 @@
 
 use std::env;
 use std::path::PathBuf;
-use std::process::Command;
 
-use super::find;
+use super::conda;
 use crate::cargo::Metadata;
-use crate::sh::{self, Error, Result};
+use crate::sh::Result;
 
 /// The environment variable that tells the tests where the server is.
 pub(crate) const SERVER_VARIABLE: &str = "TEST_SEAWEEDFS";
@@ -18,15 +17,5 @@ pub(crate) fn ready(metadata: &Metadata) -> Result<PathBuf> {
     if let Some(server) = env::var_os(SERVER_VARIABLE) {
         return Ok(server.into());
     }
-    let dir = metadata.target_directory.join("seaweedfs");
-    let server = dir.join("bin/weed");
-    if !server.is_file() {
-        let missing =
-            || Error::Message(format!("missing: micromamba, or `weed` in {SERVER_VARIABLE}"));
-        let create =
-            ["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"];
-        let mut micromamba = Command::new(find("micromamba").ok_or_else(missing)?);
-        sh::run(micromamba.args(create).arg("--prefix").arg(&dir).arg(PACKAGE))?;
-    }
-    Ok(server)
+    conda::ready(metadata, PACKAGE, "weed")
 }

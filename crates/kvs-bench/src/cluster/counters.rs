@@ -1,13 +1,10 @@
-//! The nodes' own entity counters: commands per replication round, and requests between idle nodes.
+//! The nodes' own entity counters.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::kvs::Processes;
-use super::load::{self, Keys, Load, Operation};
 use super::resp::connect_to;
 use crate::Result;
 use crate::report::Report;
@@ -17,43 +14,24 @@ const QUIESCE: Duration = Duration::from_secs(30);
 /// The duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// Reports the number of commands per quorum round trip, and the requests that idle nodes send.
-pub(super) async fn measure(nodes: &Processes, time: Duration, report: &mut Report) -> Result {
-    let load = Load { operation: Operation::Put, keys: Keys::Among(1), clients: 64, time };
-    let before = read_counters(nodes.addresses()).await?;
-    load::run(&nodes.feeds(), load).await?;
-    let after = read_counters(nodes.addresses()).await?;
-    let commands =
-        increase("commands", &before, &after)? / increase("rounds", &before, &after)?.max(1.0);
-    report.add("commands per round trip", "commands", None, commands, None);
-
+/// Reports the requests that idle nodes send.
+pub(super) async fn idle_requests(addresses: &[SocketAddr], report: &mut Report) -> Result {
     sleep(QUIESCE).await;
-    let before = read_counters(nodes.addresses()).await?;
+    let before = read("calls", addresses).await?;
     sleep(IDLE).await;
-    let after = read_counters(nodes.addresses()).await?;
-    let calls = increase("calls", &before, &after)?;
+    let calls = read("calls", addresses).await? - before;
     report.add("idle for 10 s, all nodes", "requests", None, calls, None);
     Ok(())
 }
 
-type Counters = BTreeMap<String, f64>;
-
-fn increase(name: &str, before: &Counters, after: &Counters) -> Result<f64> {
-    let of = |counters: &Counters| counters.get(name).copied().ok_or("INFO lacks a counter");
-    Ok(of(after)? - of(before)?)
-}
-
-/// Returns the counters of `INFO entities`, summed over all nodes.
-async fn read_counters(addresses: &[SocketAddr]) -> Result<Counters> {
-    let mut counters = Counters::new();
+/// Returns a counter of `INFO entities`, summed over all nodes.
+pub(super) async fn read(name: &str, addresses: &[SocketAddr]) -> Result<f64> {
+    let mut sum = 0.0;
     for address in addresses {
         let mut connection = connect_to(*address, 0).await?;
         let info: String = redis::cmd("INFO").arg("entities").query_async(&mut connection).await?;
-        for (name, count) in info.lines().filter_map(|line| line.split_once(':')) {
-            if let Ok(count) = count.trim().parse::<f64>() {
-                *counters.entry(name.to_owned()).or_default() += count;
-            }
-        }
+        let count = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+        sum += count.ok_or("INFO lacks a counter")?.trim().parse::<f64>()?;
     }
-    Ok(counters)
+    Ok(sum)
 }

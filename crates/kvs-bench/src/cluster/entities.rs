@@ -82,7 +82,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     }
     drop(sides);
     drop((always, leased, etcd, redis));
-    counters::measure(&interval, time, report).await?;
+    counters::idle_requests(interval.addresses(), report).await?;
     fail_over(interval, report).await
 }
 

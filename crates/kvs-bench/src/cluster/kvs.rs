@@ -1,7 +1,6 @@
 //! The `kvs` clusters under test: server processes, optionally with one node embedded in this process.
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,8 +9,7 @@ use kvs::{ClusterConfig, Dba, Key, Kvs};
 use tempfile::TempDir;
 
 use super::load::{Client, Target};
-use super::metrics::Metrics;
-use super::node::{Addresses, Node, SINGLE_NODE, THREE_REPLICAS};
+use super::node::{Addresses, Node, Program, SINGLE_NODE, THREE_REPLICAS};
 use super::process::{self, free_address};
 use super::resp::Resp;
 use crate::Result;
@@ -38,12 +36,12 @@ impl Processes {
 
     /// Starts `nodes` servers, and waits until each accepts writes, which are refused while nodes join.
     pub(super) async fn start(nodes: usize, flags: &[&str]) -> Result<Self> {
-        Self::start_program(&process::kvs()?, nodes, flags).await
+        Self::start_program(&Program::at(process::kvs()?), nodes, flags).await
     }
 
     /// Like [`start`](Self::start), with this `kvs` binary.
     pub(super) async fn start_program(
-        program: &Path,
+        program: &Program,
         nodes: usize,
         flags: &[&str],
     ) -> Result<Self> {
@@ -57,7 +55,7 @@ impl Processes {
     }
 
     /// Starts the servers without writing to them.
-    async fn spawn(program: &Path, nodes: usize, flags: &[&str]) -> Result<Self> {
+    async fn spawn(program: &Program, nodes: usize, flags: &[&str]) -> Result<Self> {
         let quorum = if nodes == 1 { SINGLE_NODE } else { THREE_REPLICAS };
         let founding = ["--quorum", quorum];
         let mut processes = Self { nodes: vec![], resp: vec![] };
@@ -75,15 +73,6 @@ impl Processes {
     /// Returns the total CPU time of all servers.
     pub(super) fn cpu_seconds(&self) -> Result<f64> {
         self.nodes.iter().map(|node| node.server.cpu_seconds()).sum()
-    }
-
-    /// Returns the value of a metric on each server.
-    pub(super) async fn metric(&self, name: &str) -> Result<Vec<f64>> {
-        let mut values = Vec::new();
-        for node in &self.nodes {
-            values.push(Metrics::of(node.addresses.http).await?.sum(name, ""));
-        }
-        Ok(values)
     }
 
     pub(super) fn nodes(&self) -> &[Node] {
@@ -131,7 +120,7 @@ pub(super) struct Library {
 impl Library {
     pub(super) async fn start() -> Result<Self> {
         // The ring must still be empty when the third node joins, or it would rebalance.
-        let others = Processes::spawn(&process::kvs()?, 2, &[]).await?;
+        let others = Processes::spawn(&Program::at(process::kvs()?), 2, &[]).await?;
         let directory = tempfile::tempdir()?;
         let mut config = ClusterConfig::new(directory.path(), free_address()?);
         config.node.join = vec![others.first()?.addresses.rpc.to_string()];

@@ -3,59 +3,32 @@
 //! The node is loaded with values of several sizes, none of which compress. Then clients read and overwrite random keys of all
 //! sizes. The kernel tracks the peak, so no spike is missed. A refused command fails the benchmark.
 
-use std::cell::Cell;
-use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use futures_util::future::{try_join, try_join_all};
 
-use super::node::{Addresses, Node, SINGLE_NODE};
-use super::pipeline::mix;
+use super::node::{Addresses, Node, Program, SINGLE_NODE};
+use super::pipeline::{Load, mix, scattered};
 use crate::Result;
 use crate::measure::now;
 use crate::report::Report;
 
 /// Each size of value in bytes, and how many times the budget its values add up to.
 const SIZES: [(usize, f64); 4] = [(100, 0.5), (4 << 10, 3.5), (64 << 10, 4.0), (1 << 20, 2.0)];
-/// The number of concurrent clients.
-const CLIENTS: u64 = 50;
 /// A pipeline has up to this many commands, and holds about [`PIPELINE_BYTES`] of values.
 const PIPELINE_MAX: usize = 32;
 const PIPELINE_BYTES: usize = 64 << 10;
-/// Values are cut from this many random bytes, far more than the compression's window.
-const NOISE_BYTES: u64 = 16 << 20;
 /// The duration of the random reads and writes.
 const MIXED_TIME: Duration = Duration::from_secs(30);
-
-/// The keys with one size of value.
-#[derive(Clone, Copy)]
-struct Keys {
-    value_bytes: usize,
-    count: u64,
-}
-
-impl Keys {
-    fn pipeline(self) -> u64 {
-        (PIPELINE_BYTES / self.value_bytes).clamp(1, PIPELINE_MAX) as u64
-    }
-
-    /// Encodes the name of a key. Consecutive keys are far apart.
-    fn name(self, key: u64) -> String {
-        let name = format!("{:016x}:{}", mix(key), self.value_bytes);
-        format!("${}\r\n{name}\r\n", name.len())
-    }
-}
+/// The writers of each size of value, next to three times as many readers.
+const WRITERS: usize = 3;
+/// The pipelines that each of those clients sends in a round.
+const ROUND_PIPELINES: usize = 50;
 
 /// Runs the benchmark on a node of `program` with a budget of `budget_mib`.
-pub(super) async fn measure(program: &Path, budget_mib: u64, report: &mut Report) -> Result {
+pub(super) async fn measure(program: &Program, budget_mib: u64, report: &mut Report) -> Result {
     let flags = ["--quorum", SINGLE_NODE, "--memory", &format!("{budget_mib}MiB")];
     let node = Node::start_program(program, Addresses::free()?, None, &flags).await?;
-    let noise: Vec<u8> = (0..NOISE_BYTES / 8).flat_map(|n| mix(n).to_le_bytes()).collect();
-    let connecting = (0..CLIENTS).map(|_| Client::connect(node.addresses.resp, &noise));
-    let mut clients = try_join_all(connecting).await?;
     let mut record = |what: &str, commands: u64, took: Duration| -> Result {
         let peak = node.server.peak_resident_kib()? as f64 / 1024.0;
         let budget = Some(("budget".to_owned(), budget_mib as f64));
@@ -64,89 +37,35 @@ pub(super) async fn measure(program: &Path, budget_mib: u64, report: &mut Report
         Ok(())
     };
 
-    let all = SIZES.map(|(value_bytes, times)| {
+    let (addresses, mut all) = ([node.addresses.resp], Vec::new());
+    // Each size of value has its own length of keys, so that their keys differ.
+    for ((value_bytes, times), key_bytes) in SIZES.into_iter().zip(16..) {
         let count = ((budget_mib << 20) as f64 * times / value_bytes as f64).ceil() as u64;
-        Keys { value_bytes, count }
-    });
-    for keys in all {
-        let (began, next) = (now(), &Cell::new(0));
-        try_join_all(clients.iter_mut().map(|client| client.fill(keys, next))).await?;
-        let what = format!("SET of {} values of {} bytes", keys.count, keys.value_bytes);
-        record(&what, keys.count, now() - began)?;
+        let depth = (PIPELINE_BYTES / value_bytes).clamp(1, PIPELINE_MAX);
+        let set = Load::new(&addresses, "SET {key} {random}");
+        let (set, began) = (Load { key_bytes, value_bytes, depth, ..set }, now());
+        set.send(0..count, scattered).await?;
+        record(&format!("SET of {count} values of {value_bytes} bytes"), count, began.elapsed())?;
+        all.push((set, count));
     }
-    let (began, seed) = (now(), &Cell::new(0));
-    let commands = try_join_all(clients.iter_mut().map(|client| client.mix(&all, seed))).await?;
-    record("random GET and SET of all sizes, 3 to 1", commands.iter().sum(), now() - began)
+    let (began, mut commands) = (now(), 0);
+    while began.elapsed() < MIXED_TIME {
+        let rounds = all.iter().map(|&(set, count)| round(set, count, commands));
+        let sent = try_join_all(rounds).await?;
+        commands += sent.into_iter().sum::<u64>();
+    }
+    record("random GET and SET of all sizes, 3 to 1", commands, began.elapsed())
 }
 
-struct Client<'a> {
-    stream: BufReader<TcpStream>,
-    noise: &'a [u8],
-    buffer: Vec<u8>,
-}
-
-impl<'a> Client<'a> {
-    async fn connect(address: SocketAddr, noise: &'a [u8]) -> Result<Self> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        Ok(Self { stream: BufReader::new(stream), noise, buffer: Vec::new() })
+/// Reads and overwrites random keys among the first `count`, starting at request `first`. Returns the number of commands.
+async fn round(set: Load<'_>, count: u64, first: u64) -> Result<u64> {
+    let writes = (WRITERS * ROUND_PIPELINES * set.depth) as u64;
+    let (middle, key) = (first + writes, |n| scattered(mix(n) % count));
+    let get = Load { request: "GET {key}", clients: 3 * WRITERS, ..set };
+    let writing = Load { clients: WRITERS, ..set }.send(first..middle, key);
+    let (_, read) = try_join(writing, get.send(middle..middle + 3 * writes, key)).await?;
+    if read.reply_bytes < 3 * writes * set.value_bytes as u64 {
+        return Err("GET did not find the keys that were set".into());
     }
-
-    /// Sets keys until all clients together have set each one.
-    async fn fill(&mut self, keys: Keys, next: &Cell<u64>) -> Result {
-        while next.get() < keys.count {
-            let first = next.replace(next.get() + keys.pipeline());
-            self.run(keys, (first..next.get().min(keys.count)).map(|key| (key, true))).await?;
-        }
-        Ok(())
-    }
-
-    /// Reads and writes random keys for [`MIXED_TIME`]. Returns the number of commands.
-    async fn mix(&mut self, all: &[Keys], seed: &Cell<u64>) -> Result<u64> {
-        let random = || mix(seed.replace(seed.get() + 1));
-        let (until, mut commands) = (now() + MIXED_TIME, 0);
-        while now() < until {
-            let keys = *all.get(random() as usize % all.len()).ok_or("no keys")?;
-            let chosen =
-                (0..keys.pipeline()).map(|_| (random() % keys.count, random().is_multiple_of(4)));
-            commands += self.run(keys, chosen).await?;
-        }
-        Ok(commands)
-    }
-
-    /// Sends one pipeline, given as keys and whether to write them, and checks the replies. Returns their number.
-    async fn run(
-        &mut self,
-        keys: Keys,
-        commands: impl Iterator<Item = (u64, bool)>,
-    ) -> Result<u64> {
-        let (bytes, mut count) = (keys.value_bytes, 0);
-        self.buffer.clear();
-        for (key, is_write) in commands {
-            count += 1;
-            let name = keys.name(key);
-            if is_write {
-                let start = mix(!key) as usize % (self.noise.len() - bytes);
-                let head = format!("*3\r\n$3\r\nSET\r\n{name}${bytes}\r\n");
-                self.buffer.extend_from_slice(head.as_bytes());
-                self.buffer
-                    .extend_from_slice(self.noise.get(start..start + bytes).ok_or("no value")?);
-                self.buffer.extend_from_slice(b"\r\n");
-            } else {
-                self.buffer.extend_from_slice(format!("*2\r\n$3\r\nGET\r\n{name}").as_bytes());
-            }
-        }
-        self.stream.write_all(&self.buffer).await?;
-        let (found, mut line) = (format!("${bytes}\r\n"), String::new());
-        for _ in 0..count {
-            line.clear();
-            self.stream.read_line(&mut line).await?;
-            if line == found {
-                self.stream.read_exact(&mut vec![0; bytes + 2]).await?;
-            } else if line != "+OK\r\n" {
-                return Err(format!("unexpected reply {line:?}").into());
-            }
-        }
-        Ok(count)
-    }
+    Ok(4 * writes)
 }

@@ -4,8 +4,9 @@
 //! in alternating rounds. Each client is a task in this process, with its own connection to one node and one request in
 //! flight.
 
-pub(crate) mod bare;
 pub(crate) mod boards;
+mod churn;
+pub(crate) mod comparison;
 mod counters;
 pub(crate) mod entities;
 mod etcd;
@@ -21,12 +22,9 @@ mod node;
 mod peers;
 mod pipeline;
 mod process;
-mod queues;
 pub(crate) mod rebalance;
-mod redis_benchmark;
 mod resp;
 mod results;
-pub(crate) mod scale;
 pub(crate) mod server;
 mod slices;
 mod wakeup;

@@ -1,7 +1,7 @@
 //! One `kvs` server process with a temporary data directory.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
 
 use tempfile::TempDir;
@@ -14,6 +14,19 @@ pub(super) struct Node {
     pub(super) server: Server,
     pub(super) addresses: Addresses,
     pub(super) directory: TempDir,
+}
+
+/// A `kvs` binary.
+pub(super) struct Program {
+    pub(super) path: PathBuf,
+    /// The number of worker threads. By default, a single node uses all cores and each node of a cluster a third.
+    pub(super) threads: Option<usize>,
+}
+
+impl Program {
+    pub(super) fn at(path: PathBuf) -> Self {
+        Self { path, threads: None }
+    }
 }
 
 /// The listen addresses of a server.
@@ -38,33 +51,36 @@ impl Node {
         member: Option<SocketAddr>,
         flags: &[&str],
     ) -> Result<Self> {
-        Self::start_program(&process::kvs()?, addresses, member, flags).await
+        Self::start_program(&Program::at(process::kvs()?), addresses, member, flags).await
     }
 
     /// Like [`start`](Self::start), with this `kvs` binary.
     pub(super) async fn start_program(
-        program: &Path,
+        program: &Program,
         addresses: Addresses,
         member: Option<SocketAddr>,
         flags: &[&str],
     ) -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let Addresses { rpc, resp, http } = addresses;
-        let mut command = Command::new(program);
+        let mut command = Command::new(&program.path);
         command.arg("serve").arg("--data-dir").arg(directory.path());
         command.args(["--node-name", &rpc.to_string(), "--rpc-addr", &rpc.to_string()]);
         command.args(["--resp-addr", &resp.to_string(), "--http-addr", &http.to_string()]);
         if let Some(member) = member {
             command.args(["--join", &member.to_string()]);
         }
-        if !flags.contains(&SINGLE_NODE) {
-            process::share_cores(&mut command, "TOKIO_WORKER_THREADS");
+        if let Some(threads) = program.threads {
+            command.env(THREADS_VARIABLE, threads.to_string());
+        } else if !flags.contains(&SINGLE_NODE) {
+            process::share_cores(&mut command, THREADS_VARIABLE);
         }
         let server = Server::start(command.args(flags), resp).await?;
         Ok(Self { server, addresses, directory })
     }
 }
 
+const THREADS_VARIABLE: &str = "TOKIO_WORKER_THREADS";
 /// The quorum of a single node, which may use all cores.
 pub(super) const SINGLE_NODE: &str = "1,1,1";
 /// The quorum of a cluster of three or more nodes.

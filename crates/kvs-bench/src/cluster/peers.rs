@@ -17,7 +17,12 @@ pub(super) fn install() -> Result {
     if status.success() { Ok(()) } else { Err(format!("apt-get exited with {status}").into()) }
 }
 
-fn is_installed(program: &str) -> bool {
+/// The binaries of the servers that speak the Redis protocol.
+pub(super) const REDIS: &str = "redis-server";
+pub(super) const VALKEY: &str = "valkey-server";
+pub(super) const KVROCKS: &str = "kvrocks";
+
+pub(super) fn is_installed(program: &str) -> bool {
     Command::new(program).arg("--version").output().is_ok_and(|output| output.status.success())
 }
 
@@ -29,10 +34,22 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    /// Starts the command that `command` returns for a free address, with a new directory as its last argument.
-    pub(super) async fn start(command: impl FnOnce(SocketAddr) -> Command) -> Result<Self> {
+    /// Starts [`REDIS`], [`VALKEY`] or [`KVROCKS`] on loopback.
+    ///
+    /// Kvrocks gets the cache size, compression and number of threads that kvs has. The others sync once a second.
+    pub(super) async fn start(program: &str) -> Result<Self> {
         let (directory, address) = (tempfile::tempdir()?, free_address()?);
-        let server = Server::start(command(address).arg(directory.path()), address).await?;
+        let mut command = Command::new(program);
+        command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
+        if program == KVROCKS {
+            command.args(["--rocksdb.block_cache_size", "256", "--rocksdb.compression", "lz4"]);
+            command.args(["--workers", &process::cores().to_string()]);
+        } else {
+            command.args(["--appendonly", "yes", "--appendfsync", "everysec", "--save", ""]);
+            // A rewrite runs in a child process, whose CPU time would not be counted.
+            command.args(["--auto-aof-rewrite-percentage", "0"]);
+        }
+        let server = Server::start(command.arg("--dir").arg(directory.path()), address).await?;
         Ok(Self { address, server, _directory: directory })
     }
 
@@ -84,38 +101,7 @@ pub(super) async fn etcd() -> Result<Option<EtcdCluster>> {
     Ok(Some(EtcdCluster { addresses, _servers: servers, _directory: directory }))
 }
 
-/// The flags with which Redis and Valkey sync once a second.
-const SYNC_EVERY_SECOND: &[&str] =
-    &["--appendonly", "yes", "--appendfsync", "everysec", "--save", ""];
-
 /// Starts Redis, if it is installed.
 pub(super) async fn redis() -> Result<Option<Peer>> {
-    start_if_installed("redis-server", SYNC_EVERY_SECOND).await
-}
-
-/// Starts Valkey, if it is installed.
-pub(super) async fn valkey() -> Result<Option<Peer>> {
-    start_if_installed("valkey-server", SYNC_EVERY_SECOND).await
-}
-
-/// Starts Kvrocks, if it is installed, with the cache size, compression and number of threads that kvs has.
-pub(super) async fn kvrocks() -> Result<Option<Peer>> {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from).to_string();
-    let mut flags = vec!["--rocksdb.block_cache_size", "256", "--rocksdb.compression", "lz4"];
-    flags.extend(["--workers", cores.as_str()]);
-    start_if_installed("kvrocks", &flags).await
-}
-
-/// Starts a server that takes Redis' flags for its address and directory.
-async fn start_if_installed(program: &str, flags: &[&str]) -> Result<Option<Peer>> {
-    if !is_installed(program) {
-        return Ok(None);
-    }
-    let command = |address: SocketAddr| {
-        let mut command = Command::new(program);
-        command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
-        command.args(flags).arg("--dir");
-        command
-    };
-    Peer::start(command).await.map(Some)
+    if is_installed(REDIS) { Peer::start(REDIS).await.map(Some) } else { Ok(None) }
 }

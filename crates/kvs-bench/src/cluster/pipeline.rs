@@ -3,8 +3,6 @@
 
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -14,148 +12,168 @@ use tokio::net::TcpStream;
 use crate::Result;
 use crate::measure::{Speed, now};
 
-/// The arguments of a command, which can include placeholders such as [`KEY`] and [`VALUE`].
-pub(super) type Words = &'static [&'static str];
-
-/// A placeholder for a key that changes with each command.
-pub(super) const KEY: &str = "{key}";
-/// A placeholder for a number below [`KEYS`] that changes with each command.
-pub(super) const NUMBER: &str = "{number}";
-/// A placeholder for a random number of twelve digits that changes with each command.
-pub(super) const RANDOM_NUMBER: &str = "{random number}";
-/// A placeholder for a constant 100-byte value.
-pub(super) const VALUE: &str = "{value}";
-/// A placeholder for a random 100-byte value that changes with each command.
-pub(super) const RANDOM_VALUE: &str = "{random value}";
-/// The length of values.
+/// The default length of values.
 pub(super) const VALUE_BYTES: usize = 100;
-/// The number of distinct keys.
-pub(super) const KEYS: u64 = 100_000;
-
-/// The stride between consecutive keys. It visits every key, and never two adjacent ones in a row.
-const STEP: u64 = 61_803;
-/// The period of the numbers, which differs from that of the keys.
-const PRIME: u64 = 99_991;
-/// The number of digits in a key.
+/// The default number of clients, which three nodes can share equally.
+pub(super) const CLIENTS: usize = 48;
+/// The start of each key.
+const PREFIX: &str = "key:";
+/// The number of digits in a key or a number.
 const DIGITS: usize = 12;
 /// The number of keys with that many digits.
 pub(super) const KEY_SPACE: u64 = 1_000_000_000_000;
 /// The distance between consecutive [`scattered`] keys. It is coprime to [`KEY_SPACE`], so no key repeats.
 const KEY_STEP: u128 = 618_033_988_749;
-/// The number of clients in [`send`].
-const CLIENTS: usize = 50;
-/// Commands in each of their pipelines.
-const PIPELINE: usize = 16;
 
-/// A connection that repeatedly sends one pipeline and waits for its replies.
-pub(super) struct Connection {
-    stream: TcpStream,
-    requests: Vec<u8>,
-    /// The offsets in `requests` at which keys end.
-    keys: Vec<usize>,
-    /// The offsets at which numbers end.
-    numbers: Vec<usize>,
-    /// The offsets at which random numbers end.
-    random_numbers: Vec<usize>,
-    /// The offsets at which random values end.
-    random_values: Vec<usize>,
-    commands: u64,
-    replies: Vec<u8>,
-    sequence: Arc<AtomicU64>,
+/// Clients that send the same request over and over, in pipelines.
+#[derive(Clone, Copy)]
+pub(super) struct Load<'a> {
+    /// The servers, over which the clients are spread.
+    pub(super) addresses: &'a [SocketAddr],
+    pub(super) database: u8,
+    /// One or more commands, separated by `;`. These words are placeholders:
+    ///
+    /// | word | replacement |
+    /// |---|---|
+    /// | `{key}` | the next key |
+    /// | `{number}` | a random number below `scores` |
+    /// | `{value}` | a constant value |
+    /// | `{random}` | a random value |
+    pub(super) request: &'a str,
+    pub(super) clients: usize,
+    /// The number of requests in a pipeline.
+    pub(super) depth: usize,
+    pub(super) key_bytes: usize,
+    pub(super) value_bytes: usize,
+    pub(super) scores: u64,
 }
 
-impl Connection {
-    /// Opens a connection whose pipeline has `commands` commands. Connections share `sequence` to pick their keys.
-    pub(super) async fn open(
-        address: SocketAddr,
-        words: &[&str],
-        commands: usize,
-        sequence: Arc<AtomicU64>,
-    ) -> Result<Self> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        let (mut requests, mut keys, mut numbers) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut random_numbers, mut random_values) = (Vec::new(), Vec::new());
-        for _ in 0..commands {
-            requests.extend(format!("*{}\r\n", words.len()).into_bytes());
-            for word in words {
-                let content = match *word {
-                    KEY => key_text(0),
-                    NUMBER | RANDOM_NUMBER => "0".repeat(DIGITS),
-                    VALUE | RANDOM_VALUE => ".".repeat(VALUE_BYTES),
-                    word => word.to_owned(),
-                };
-                requests.extend(format!("${}\r\n{content}", content.len()).into_bytes());
-                match *word {
-                    KEY => keys.push(requests.len()),
-                    NUMBER => numbers.push(requests.len()),
-                    RANDOM_NUMBER => random_numbers.push(requests.len()),
-                    RANDOM_VALUE => random_values.push(requests.len()),
-                    _ => {}
+/// The result of a [`Load`].
+pub(super) struct Sent {
+    /// The number of requests, and their total duration.
+    pub(super) speed: Speed,
+    pub(super) reply_bytes: u64,
+    /// The latency of each pipeline.
+    pub(super) latencies: Vec<Duration>,
+}
+
+impl<'a> Load<'a> {
+    pub(super) fn new(addresses: &'a [SocketAddr], request: &'a str) -> Self {
+        Self {
+            addresses,
+            database: 0,
+            request,
+            clients: CLIENTS,
+            depth: 16,
+            key_bytes: PREFIX.len() + DIGITS,
+            value_bytes: VALUE_BYTES,
+            scores: KEY_SPACE,
+        }
+    }
+
+    /// Sends a request for each of `numbers`, rounded up to whole pipelines. Each client sends an equal share.
+    ///
+    /// `key` maps the position of a `{key}`, counted from request 0, to the key's numeric part. An error reply fails the run.
+    pub(super) async fn send(self, numbers: Range<u64>, key: impl Fn(u64) -> u64) -> Result<Sent> {
+        let addresses = self.addresses.iter().cycle().take(self.clients);
+        let opening = addresses.map(|address| Connection::open(*address, self.database));
+        let connections = try_join_all(opening).await?;
+        let (pipeline, key, start) = (Pipeline::encode(self), &key, now());
+        let clients = connections.into_iter().enumerate().map(|(client, mut connection)| {
+            let firsts = numbers.clone().step_by(self.depth).skip(client).step_by(self.clients);
+            let mut pipeline = pipeline.clone();
+            async move {
+                let (mut reply_bytes, mut latencies) = (0, Vec::new());
+                for first in firsts {
+                    pipeline.fill_in(self, first, key);
+                    let start = now();
+                    reply_bytes += connection.exchange(&pipeline.bytes, pipeline.commands).await?;
+                    latencies.push(start.elapsed());
                 }
-                requests.extend(b"\r\n");
+                Result::Ok((reply_bytes, latencies))
+            }
+        });
+        let (reply_bytes, latencies): (Vec<u64>, Vec<Vec<Duration>>) =
+            try_join_all(clients).await?.into_iter().unzip();
+        let (took, latencies) = (start.elapsed(), latencies.concat());
+        let speed = Speed::new((latencies.len() * self.depth) as u64, took);
+        Ok(Sent { speed, reply_bytes: reply_bytes.into_iter().sum(), latencies })
+    }
+}
+
+/// An encoded pipeline, and the offsets at which its placeholders end.
+#[derive(Clone, Default)]
+struct Pipeline {
+    bytes: Vec<u8>,
+    commands: u64,
+    keys: Vec<usize>,
+    numbers: Vec<usize>,
+    random_values: Vec<usize>,
+}
+
+impl Pipeline {
+    fn encode(load: Load<'_>) -> Self {
+        let (mut pipeline, key_bytes) = (Self::default(), load.key_bytes);
+        let commands = (0..load.depth).flat_map(|_| load.request.split_terminator(';'));
+        for words in commands.map(str::split_whitespace) {
+            pipeline.commands += 1;
+            pipeline.bytes.extend(format!("*{}\r\n", words.clone().count()).into_bytes());
+            for word in words {
+                let (content, ends) = match word {
+                    "{key}" => (format!("{PREFIX:0<key_bytes$}"), Some(&mut pipeline.keys)),
+                    "{number}" => ("0".repeat(DIGITS), Some(&mut pipeline.numbers)),
+                    "{value}" => (".".repeat(load.value_bytes), None),
+                    "{random}" => (".".repeat(load.value_bytes), Some(&mut pipeline.random_values)),
+                    word => (word.to_owned(), None),
+                };
+                pipeline.bytes.extend(format!("${}\r\n{content}", content.len()).into_bytes());
+                if let Some(ends) = ends {
+                    ends.push(pipeline.bytes.len());
+                }
+                pipeline.bytes.extend(b"\r\n");
             }
         }
-        let commands = u64::try_from(commands)?;
-        let replies = Vec::new();
-        Ok(Self {
-            stream,
-            requests,
-            keys,
-            numbers,
-            random_numbers,
-            random_values,
-            commands,
-            replies,
-            sequence,
-        })
+        pipeline
     }
 
-    /// Switches to a database, unless it is 0.
-    async fn select(mut self, database: u8) -> Result<Self> {
-        if database > 0 {
-            self.stream.write_all(format!("SELECT {database}\r\n").as_bytes()).await?;
-            self.receive(1).await?;
+    /// Overwrites the placeholders for the requests from number `first` on.
+    fn fill_in(&mut self, load: Load<'_>, first: u64, key: impl Fn(u64) -> u64) {
+        let positions = |ends: &[usize]| first * (ends.len() / load.depth) as u64..;
+        for (end, n) in self.keys.iter().zip(positions(&self.keys)) {
+            write_digits(&mut self.bytes, *end, key(n));
         }
-        Ok(self)
-    }
-
-    /// Sends the pipeline once and waits for the replies.
-    pub(super) async fn round(&mut self) -> Result {
-        let sequence = self.sequence.clone();
-        let next_key = || sequence.fetch_add(1, Ordering::Relaxed) % KEYS * STEP % KEYS;
-        self.round_with(next_key).await.map(drop)
-    }
-
-    /// Like [`round`](Self::round), with the caller's keys. Returns the total size of the replies.
-    pub(super) async fn round_with(&mut self, next_key: impl Fn() -> u64) -> Result<u64> {
-        for end in &self.keys {
-            write_digits(&mut self.requests, *end, next_key());
+        for (end, n) in self.numbers.iter().zip(positions(&self.numbers)) {
+            // Callers derive keys from `mix(n)`, and a key must not determine its number.
+            write_digits(&mut self.bytes, *end, mix(!n) % load.scores);
         }
-        for end in &self.random_values {
-            static VALUES: AtomicU64 = AtomicU64::new(0);
-            let value = self.requests.get_mut(end - VALUE_BYTES..*end).unwrap_or_default();
-            let seeds = VALUES.fetch_add(VALUE_BYTES as u64, Ordering::Relaxed)..;
-            for (chunk, seed) in value.chunks_mut(8).zip(seeds) {
+        for (end, n) in self.random_values.iter().zip(positions(&self.random_values)) {
+            let value = self.bytes.get_mut(end - load.value_bytes..*end).unwrap_or_default();
+            for (chunk, seed) in value.chunks_mut(8).zip(n * load.value_bytes as u64..) {
                 chunk.iter_mut().zip(mix(seed).to_le_bytes()).for_each(|(to, from)| *to = from);
             }
         }
-        for end in &self.numbers {
-            // Use a separate counter, or each key would always get the same number.
-            static NUMBERS: AtomicU64 = AtomicU64::new(0);
-            let number = NUMBERS.fetch_add(STEP, Ordering::Relaxed) % PRIME;
-            write_digits(&mut self.requests, *end, number);
+    }
+}
+
+struct Connection {
+    stream: TcpStream,
+    replies: Vec<u8>,
+}
+
+impl Connection {
+    async fn open(address: SocketAddr, database: u8) -> Result<Self> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        let mut connection = Self { stream, replies: Vec::with_capacity(16 << 10) };
+        if database > 0 {
+            connection.exchange(format!("SELECT {database}\r\n").as_bytes(), 1).await?;
         }
-        for end in &self.random_numbers {
-            static NUMBERS: AtomicU64 = AtomicU64::new(0);
-            write_digits(&mut self.requests, *end, mix(NUMBERS.fetch_add(1, Ordering::Relaxed)));
-        }
-        self.stream.write_all(&self.requests).await?;
-        self.receive(self.commands).await
+        Ok(connection)
     }
 
-    /// Waits for `missing` replies, and returns their total size.
-    async fn receive(&mut self, mut missing: u64) -> Result<u64> {
+    /// Sends `requests`, waits for `missing` replies, and returns their total size.
+    async fn exchange(&mut self, requests: &[u8], mut missing: u64) -> Result<u64> {
+        self.stream.write_all(requests).await?;
         let mut reply_bytes = 0;
         while missing > 0 {
             if self.stream.read_buf(&mut self.replies).await? == 0 {
@@ -171,7 +189,7 @@ impl Connection {
 
 /// Returns the key with this numeric part.
 pub(super) fn key_text(number: u64) -> String {
-    format!("key:{number:0DIGITS$}")
+    format!("{PREFIX}{number:0DIGITS$}")
 }
 
 /// Returns the numeric part of the `n`-th key in a scattered order.
@@ -219,81 +237,22 @@ fn take(replies: &[u8], missing: &mut u64) -> Result<usize> {
     Ok(taken)
 }
 
-/// A workload in which each client sends pipelines of `depth` commands.
-#[derive(Clone, Copy)]
-pub(super) struct Load<'a> {
-    pub(super) words: &'a [&'a str],
-    pub(super) clients: usize,
-    pub(super) depth: usize,
-    pub(super) time: Duration,
-}
-
-/// Runs `load` against the server at `address`.
-pub(super) async fn run(address: SocketAddr, load: Load<'_>) -> Result<Speed> {
-    let sequence = Arc::new(AtomicU64::new(0));
-    let mut connections = Vec::new();
-    for _ in 0..load.clients {
-        connections
-            .push(Connection::open(address, load.words, load.depth, sequence.clone()).await?);
-    }
-    let start = now();
-    let working = connections.into_iter().map(|mut connection| {
-        kvs::env::spawn(async move {
-            let mut commands = 0;
-            while start.elapsed() < load.time {
-                connection.round().await.map_err(|error| error.to_string())?;
-                commands += connection.commands;
-            }
-            Ok::<_, String>(commands)
-        })
-    });
-    let mut commands = 0;
-    for client in working.collect::<Vec<_>>() {
-        commands += client.await??;
-    }
-    Ok(Speed::new(commands, start.elapsed()))
-}
-
-/// Sends a command for each of `numbers`, rounded up to whole pipelines. `words` must include [`KEY`]. Returns the rate and
-/// the bytes of all replies.
-pub(super) async fn send(
-    address: SocketAddr,
-    words: &[&str],
-    numbers: Range<u64>,
-    key: impl Fn(u64) -> u64,
-) -> Result<(Speed, u64)> {
-    send_in(address, 0, words, numbers, key).await
-}
-
-/// Like [`send`], in a database.
-pub(super) async fn send_in(
-    address: SocketAddr,
-    database: u8,
-    words: &[&str],
-    numbers: Range<u64>,
-    key: impl Fn(u64) -> u64,
-) -> Result<(Speed, u64)> {
-    let open = async |_| {
-        Connection::open(address, words, PIPELINE, Arc::default()).await?.select(database).await
-    };
-    let mut connections = try_join_all((0..CLIENTS).map(open)).await?;
-    let (next, start) = (AtomicU64::new(numbers.start), now());
-    let client = async |connection: &mut Connection| -> Result<u64> {
-        let mut reply_bytes = 0;
-        while next.load(Ordering::Relaxed) < numbers.end {
-            let next_key = || key(next.fetch_add(1, Ordering::Relaxed));
-            reply_bytes += connection.round_with(next_key).await?;
-        }
-        Ok(reply_bytes)
-    };
-    let reply_bytes = try_join_all(connections.iter_mut().map(&client)).await?;
-    let speed = Speed::new(next.load(Ordering::Relaxed) - numbers.start, start.elapsed());
-    Ok((speed, reply_bytes.into_iter().sum()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn placeholders_are_numbered_across_requests() {
+        let request = "GET {key}; ZADD {key} {number} {value};";
+        let sizes = Load { key_bytes: 17, value_bytes: 2, ..Load::new(&[], request) };
+        let load = Load { depth: 1, scores: 1, ..sizes };
+        let mut pipeline = Pipeline::encode(load);
+        pipeline.fill_in(load, 3, |n| n);
+        let expected = "*2 $3 GET $17 key:0000000000006 \
+                        *4 $4 ZADD $17 key:0000000000007 $12 000000000000 $2 .. ";
+        assert_eq!(str::from_utf8(&pipeline.bytes).unwrap().replace("\r\n", " "), expected);
+        assert_eq!(pipeline.commands, 2);
+    }
 
     #[test]
     fn replies_are_counted_however_they_are_fragmented() {

@@ -77,9 +77,23 @@ impl Drop for Server {
 /// already set. Every system gets the same limit.
 pub(super) fn share_cores(command: &mut Command, variable: &str) {
     if std::env::var_os(variable).is_none() {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        command.env(variable, (cores / 3).max(1).to_string());
+        command.env(variable, (cores() / 3).max(1).to_string());
     }
+}
+
+pub(super) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Runs `command` until it exits, and returns its standard output.
+pub(super) fn output(command: &mut Command) -> Result<String> {
+    let name = command.get_program().to_string_lossy().into_owned();
+    let output = command.stderr(Stdio::inherit()).output();
+    let output = output.map_err(|error| format!("{name}: {error}"))?;
+    if !output.status.success() {
+        return Err(format!("{name} exited with {}", output.status).into());
+    }
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Returns a loopback address whose port is currently free.

@@ -14,6 +14,7 @@ use clap::{Args, ValueEnum, value_parser};
 use redis::Cmd;
 use redis::aio::MultiplexedConnection;
 
+use super::comparison::{self, Column, Options, Row};
 use super::kvs::Processes;
 use super::resp::connect_to;
 use crate::Result;
@@ -63,7 +64,11 @@ pub(crate) fn run(settings: &Settings) -> Result {
                     timeline::measure(&Processes::start(3, &[]).await?, report).await?
                 }
                 Part::FanOut => fan_out::measure(settings.readers, report).await?,
-                Part::Add => adds::plain(settings.baseline.as_deref(), report).await?,
+                Part::Add => {
+                    let options = Options::new(settings.json, settings.baseline.clone());
+                    let columns = [Column::One, Column::BaselineOne];
+                    comparison::measure(&options, &[Row::FeedAdd], &columns).await?
+                }
                 Part::Capped => adds::capped(settings.adds, report).await?,
             }
         }

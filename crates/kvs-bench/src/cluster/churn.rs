@@ -6,14 +6,14 @@ use futures_util::future::try_join_all;
 use redis::aio::MultiplexedConnection;
 use redis::{Value, cmd, pipe};
 
-use super::DATABASE;
+use super::kvs::Processes;
+use super::pipeline::VALUE_BYTES;
+use super::resp::connect_to;
+use super::slices::Slices;
 use crate::Result;
-use crate::cluster::kvs::Processes;
-use crate::cluster::pipeline::VALUE_BYTES;
-use crate::cluster::resp::connect_to;
-use crate::cluster::slices::Slices;
 use crate::report::Report;
 
+const DATABASE: u8 = 1;
 const CLIENTS: u64 = 4;
 /// A client adds this many jobs in one pipeline, and then takes as many.
 const BATCH: u64 = 25;
@@ -23,7 +23,7 @@ const QUEUE: &str = "queue";
 const GROUP: &str = "workers";
 
 #[derive(Clone, Copy, PartialEq)]
-pub(in crate::cluster) enum Queue {
+pub(super) enum Queue {
     List,
     SortedSet,
     ConsumerGroup,
@@ -76,7 +76,7 @@ impl Queue {
 /// The ids and fields of stream entries.
 type Entries = Vec<(String, Value)>;
 
-pub(in crate::cluster) async fn measure(queue: Queue, jobs: u64, report: &mut Report) -> Result {
+pub(super) async fn measure(queue: Queue, jobs: u64, report: &mut Report) -> Result {
     let nodes = Processes::single().await?;
     let node = nodes.first()?;
     let connect = || connect_to(node.addresses.resp, DATABASE);

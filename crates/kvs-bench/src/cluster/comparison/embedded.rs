@@ -1,0 +1,37 @@
+//! The embedded store of a build. Each build links its own, so this runs the `kvs-bench` next to the build's `kvs`.
+
+use std::process::Command;
+
+use serde::Deserialize;
+
+use super::columns::Column;
+use super::options::Options;
+use super::table::{Figure, RATE};
+use crate::Result;
+use crate::cluster::process;
+
+/// The measurements to keep, by their names in the `embedded` suite.
+const WANTED: [&str; 3] = ["put", "get", "feed add"];
+const KEYS: &str = "300000";
+
+/// A line of that suite's JSON output.
+#[derive(Deserialize)]
+struct Line {
+    what: String,
+    ours: f64,
+}
+
+pub(super) fn measure(column: Column, options: &Options) -> Result<Vec<Figure>> {
+    let bench = column.kvs(options)?.with_file_name("kvs-bench");
+    let mut figures = Vec::new();
+    for part in ["records", "features"] {
+        let flags = ["embedded", "--json", "--backend", "rocksdb", "--keys", KEYS, "--only", part];
+        for line in process::output(Command::new(&bench).args(flags))?.lines() {
+            let Line { what, ours } = serde_json::from_str(line)?;
+            if WANTED.contains(&what.as_str()) {
+                figures.push(Figure::new(&format!("embedded {what}"), RATE, ours));
+            }
+        }
+    }
+    Ok(figures)
+}

@@ -1,0 +1,23 @@
+//! Installs programs from conda-forge, each into its own directory under `target`.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use super::find;
+use crate::cargo::Metadata;
+use crate::sh::{self, Error, Result};
+
+/// Installs `package` if needed, and returns the path of its `binary`. The package may have a minimum version: `name>=1.2`.
+pub(crate) fn ready(metadata: &Metadata, package: &str, binary: &str) -> Result<PathBuf> {
+    let name = package.split_once(">=").map_or(package, |(name, _)| name);
+    let dir = metadata.target_directory.join(name);
+    let path = dir.join("bin").join(binary);
+    if !path.is_file() {
+        let missing = || Error::Message(format!("missing: micromamba, to install `{binary}`"));
+        let create =
+            ["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"];
+        let mut micromamba = Command::new(find("micromamba").ok_or_else(missing)?);
+        sh::run(micromamba.args(create).arg("--prefix").arg(&dir).arg(package))?;
+    }
+    Ok(path)
+}
