@@ -10,6 +10,7 @@ use kvs::entities::{Executor, LockSet};
 use kvs_frontend::access::users::Denied;
 use kvs_frontend::access::users::refusals::{Context, Reason, Refusal};
 use tokio::runtime::Handle;
+use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use super::listing::Transaction;
@@ -103,8 +104,13 @@ impl ScriptHost {
         show_to_monitors(&self.call.server, self.database.get(), &"lua", command, &request);
         match command.handler {
             Handler::Async(handler) if LISTINGS.contains(&command.name) => {
-                let reply =
-                    run_command(&self.runtime, handler(self.call(None, protocol), request.clone()));
+                let listing = handler(self.call(None, protocol), request.clone());
+                // Yielding interrupts an inline script, which would otherwise read all keys without releasing its thread.
+                let listing = Box::pin(async move {
+                    yield_now().await;
+                    listing.await
+                });
+                let reply = run_command(&self.runtime, listing);
                 let transaction =
                     Transaction { host: self, locks: &self.locks, database: self.database.get() };
                 Ok(transaction.with_own_writes(&request, reply))

@@ -212,6 +212,7 @@ fn an_interrupted_script_takes_effect_once() {
             "assert(pcall(function() return ('x'):rep(2^21) end))",
             "for i = 1, 600 do redis.pcall('GET', 'other') end",
             "redis.log(redis.LOG_DEBUG, 'x')",
+            "assert(#redis.call('KEYS', 'k') == 1)",
         ];
         for (count, interruption) in (1..).zip(interruptions) {
             let script =
@@ -221,7 +222,7 @@ fn an_interrupted_script_takes_effect_once() {
             assert_eq!(raw.replies_to(&requests).await, expected, "{interruption}");
         }
         let keyless = eval("return redis.call('INCR', 'k')", &[]);
-        assert_eq!(raw.replies_to(&keyless).await, ":6\r\n");
+        assert_eq!(raw.replies_to(&keyless).await, ":7\r\n");
         assert_stopped(&mut raw, "pcall(string.rep, 'x', 2^40)", "bytes of memory").await;
     });
 }
