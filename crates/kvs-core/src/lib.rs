@@ -47,6 +47,8 @@ pub mod limits;
 pub mod memory;
 pub mod scan;
 pub mod session;
+#[doc(hidden)]
+pub mod shards;
 pub mod store;
 pub mod stream;
 #[cfg(any(test, feature = "conformance"))]
@@ -69,7 +71,6 @@ mod page_stream;
 mod pending_commits;
 mod rank;
 mod records;
-mod shards;
 
 #[doc(inline)]
 pub use batch::{Batch, Op};

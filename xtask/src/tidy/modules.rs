@@ -282,7 +282,7 @@ pub(super) const CORE: &[Layer] = &[
         "per-call options",
         &["env", "session", "command_id", "idempotency_key", "pending_commits"],
     ),
-    module("shards", "a table split by name, with one mutex per shard", &[]),
+    module("shards", "state split by name or number, with one mutex per shard", &[]),
     module("lock", "per-entity locks", &["error", "options", "shards"]),
     module("notify", "change notifications for watchers", &["shards"]),
     module("rank", "the trait for rank queries", &["error", "scan", "options"]),

@@ -27,7 +27,7 @@
 //! - `recovery`: catching up after a restart, data loss or a rebalance.
 //! - `entities`: commands and reads.
 //! - `notify`: wakes waiting readers after a commit.
-//! - `shards`: divides node-wide state by bucket.
+//! - `bucket_map`: shards node-wide tables by bucket.
 //!
 //! # The protocol
 //! [`core`] has no access to disk, network or clock. Safety doesn't depend on failure detection, nor on clocks unless
@@ -114,6 +114,7 @@ pub mod entry;
 pub use entry::{Entry, Epoch, Payload, Position};
 
 mod bucket;
+mod bucket_map;
 mod bucket_store;
 mod counters;
 mod disk;
@@ -126,7 +127,6 @@ mod notify;
 mod ownership;
 mod participation;
 mod recovery;
-mod shards;
 #[cfg(test)]
 mod tests;
 

@@ -11,12 +11,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use kvs_core::shards::Shards;
+
 use super::changes::Changes;
 use super::snapshot::Consumer;
 use crate::hash::Bucket;
 use crate::log::bucket::BucketLog;
 use crate::log::entry::Position;
-use crate::log::shards::Shards;
 
 /// A write takes queued changes until it has this many bytes.
 const WRITE_BYTES: usize = 8 << 20;
@@ -110,23 +111,24 @@ impl WriteQueue {
     pub(crate) fn push(&self, work: Work) -> usize {
         self.bytes.fetch_add(work.size(), Ordering::Relaxed);
         if let Some(bucket) = work.bucket() {
+            let index = self.lanes.index_of(bucket.0 as usize);
             // Check under the lock, so that a lane which lane 0 has found drained stays empty.
-            let mut lane = self.lanes.of(bucket);
+            let mut lane = self.lanes.lock_at(index);
             if !self.is_merged.load(Ordering::SeqCst) {
                 lane.work.push_back(work);
-                return self.lanes.index_of(bucket);
+                return index;
             }
         } else {
             self.is_merged.store(true, Ordering::SeqCst);
         }
-        self.lanes.lock(0).work.push_back(work);
+        self.lanes.lock_at(0).work.push_back(work);
         0
     }
 
     /// Returns `true` if the lane has work and no task is draining it. The caller must then call
     /// [`Writer::next`](super::Writer::next) until it returns `None`, and after any other lane begin lane 0.
     pub(crate) fn begin(&self, lane: usize) -> bool {
-        let mut lane = self.lanes.lock(lane);
+        let mut lane = self.lanes.lock_at(lane);
         !lane.work.is_empty() && !std::mem::replace(&mut lane.is_writing, true)
     }
 
@@ -137,7 +139,7 @@ impl WriteQueue {
 
     /// Dequeues the work for one write.
     pub(super) fn take(&self, index: usize) -> Option<Vec<Work>> {
-        let mut lane = self.lanes.lock(index);
+        let mut lane = self.lanes.lock_at(index);
         if self.is_closed.load(Ordering::SeqCst) {
             return None;
         }
@@ -163,7 +165,7 @@ impl WriteQueue {
     /// Returns whether lane 0 has to wait for the other lanes.
     fn is_merging(&self) -> bool {
         let is_busy = |index| {
-            let lane = self.lanes.lock(index);
+            let lane = self.lanes.lock_at(index);
             lane.is_writing || !lane.work.is_empty()
         };
         self.is_merged.load(Ordering::SeqCst) && (1..self.lanes()).any(is_busy)

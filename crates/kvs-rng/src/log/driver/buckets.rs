@@ -18,7 +18,7 @@ use crate::log::disk::writes::Writes;
 use crate::log::entry::Entry;
 use crate::log::participation::Leases;
 use crate::log::recovery::DoubtTracker;
-use crate::log::shards::BucketMap;
+use crate::log::bucket_map::BucketMap;
 
 /// The page size for loading a log's entries.
 const LOAD_BYTES: usize = 8 << 20;

@@ -33,7 +33,7 @@ use super::notify::Notifier;
 use super::ownership::Ownership;
 use super::participation::{DiskSpace, Leases, Participation};
 use super::recovery::{DoubtTracker, Lag};
-use super::shards::BucketMap;
+use super::bucket_map::BucketMap;
 use super::{Start, error};
 use crate::hash::Bucket;
 use crate::identity::NodeId;

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_core::memory::Pool;
+use kvs_core::shards::Shards;
 
 use super::health::PeerHealth;
 use super::item::{Item, WHAT};
@@ -20,7 +21,6 @@ use crate::identity::NodeId;
 use crate::log::REQUEST;
 use crate::log::core::release_capacity;
 use crate::log::disk::format;
-use crate::log::shards::Shards;
 
 /// The size limit of a request. A single message may exceed it.
 const FRAME_BYTES: usize = 4 << 20;
@@ -114,8 +114,8 @@ impl Outbox {
         if self.is_closed() {
             return None;
         }
-        let lane = self.lanes.index_of(Bucket(item.bucket));
-        let mut waiting = self.lanes.lock(lane);
+        let lane = self.lanes.index_of(item.bucket as usize);
+        let mut waiting = self.lanes.lock_at(lane);
         let peer = waiting.entry(to).or_default();
         if !item.message.is_request() && peer.serving > 0 {
             peer.answers.push_back(item);
@@ -136,13 +136,13 @@ impl Outbox {
     /// Returns `true` if the route needs another sender, and may have one. The caller must then call
     /// [`next`](Self::next) until it returns `None`.
     pub(crate) fn begin(&self, route: Route) -> bool {
-        self.lanes.lock(route.lane).get_mut(&route.to).is_some_and(|peer| self.add_sender(peer))
+        self.lanes.lock_at(route.lane).get_mut(&route.to).is_some_and(|peer| self.add_sender(peer))
     }
 
     /// Calls [`begin`](Self::begin) for all routes, and returns those that the caller must send on.
     pub(crate) fn begin_all(&self) -> Vec<Route> {
         let mut begun = Vec::new();
-        for (lane, mut waiting) in self.lanes.each().enumerate() {
+        for (lane, mut waiting) in self.lanes.lock_each().enumerate() {
             for (&to, peer) in waiting.iter_mut() {
                 begun.extend(self.add_sender(peer).then_some(Route { to, lane }));
             }
@@ -163,7 +163,7 @@ impl Outbox {
         let request = self.take(route)?;
         let bytes = request.bytes;
         let sent = self.send(route.to, request).await;
-        if let Some(peer) = self.lanes.lock(route.lane).get_mut(&route.to) {
+        if let Some(peer) = self.lanes.lock_at(route.lane).get_mut(&route.to) {
             peer.sending = peer.sending.saturating_sub(bytes);
         }
         Some(sent)
@@ -176,7 +176,7 @@ impl Outbox {
 
     /// Sums a size over the queues of `to` in all lanes.
     fn total(&self, to: NodeId, size: impl Fn(&PeerQueue) -> usize) -> usize {
-        self.lanes.each().map(|waiting| waiting.get(&to).map_or(0, &size)).sum()
+        self.lanes.lock_each().map(|waiting| waiting.get(&to).map_or(0, &size)).sum()
     }
 
     async fn send(&self, to: NodeId, Frame { items, bytes }: Frame) -> Sent {
@@ -205,7 +205,7 @@ impl Outbox {
 
     /// Dequeues the messages for one request.
     fn take(&self, route: Route) -> Option<Frame> {
-        let mut waiting = self.lanes.lock(route.lane);
+        let mut waiting = self.lanes.lock_at(route.lane);
         let peer = waiting.get_mut(&route.to)?;
         peer.starting = peer.starting.saturating_sub(1);
         if peer.items.is_empty() {
@@ -221,13 +221,13 @@ impl Outbox {
 
     /// Records that a request from `from` is being handled, so that replies wait for its response.
     pub(crate) fn serve(&self, from: NodeId) {
-        self.lanes.each().for_each(|mut waiting| waiting.entry(from).or_default().serving += 1);
+        self.lanes.lock_each().for_each(|mut waiting| waiting.entry(from).or_default().serving += 1);
     }
 
     /// Takes the replies for a response to `from`.
     pub(crate) fn answers(&self, from: NodeId) -> Vec<Item> {
         let mut response = Frame::default();
-        for mut waiting in self.lanes.each() {
+        for mut waiting in self.lanes.lock_each() {
             if let Some(peer) = waiting.get_mut(&from) {
                 response.fill(&mut peer.answers, FRAME_BYTES);
             }
@@ -239,7 +239,7 @@ impl Outbox {
     /// caller must send.
     pub(crate) fn served(&self, from: NodeId) -> Vec<Item> {
         let mut leftover = Vec::new();
-        for mut waiting in self.lanes.each() {
+        for mut waiting in self.lanes.lock_each() {
             let Some(peer) = waiting.get_mut(&from) else { continue };
             peer.serving = peer.serving.saturating_sub(1);
             if peer.serving == 0 {

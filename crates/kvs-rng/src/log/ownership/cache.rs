@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::log::shards::BucketMap;
+use crate::log::bucket_map::BucketMap;
 
 /// How long an entry is valid.
 const AGE_MAX: Duration = Duration::from_secs(30);

@@ -9,7 +9,7 @@ use crate::hash::Bucket;
 use crate::layout::Layout;
 use crate::log::Logs;
 use crate::log::driver::Driver;
-use crate::log::shards::BucketMap;
+use crate::log::bucket_map::BucketMap;
 
 /// The catch-up state of this node's logs.
 pub(crate) struct Lag {
