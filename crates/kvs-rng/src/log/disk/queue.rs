@@ -19,7 +19,7 @@ use crate::hash::Bucket;
 use crate::log::bucket::BucketLog;
 use crate::log::entry::Position;
 
-/// A write takes queued changes until it has this many bytes.
+/// A write takes queued changes until it has its lane's share of this many bytes.
 const WRITE_BYTES: usize = 8 << 20;
 
 /// An item in the writer's queue.
@@ -148,7 +148,7 @@ impl WriteQueue {
             return None;
         }
         let (mut taken, mut bytes) = (Vec::with_capacity(lane.work.len()), 0);
-        while bytes < WRITE_BYTES
+        while bytes < WRITE_BYTES / self.lanes()
             && let Some(work) = lane.work.pop_front_if(|it| taken.is_empty() || !it.is_exclusive())
         {
             let is_exclusive = work.is_exclusive();

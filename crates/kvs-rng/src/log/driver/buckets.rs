@@ -11,6 +11,7 @@ use crate::hash::Bucket;
 use crate::identity::{Incarnation, NodeId};
 use crate::layout::Layout;
 use crate::log::bucket::{BucketLog, NodeUsage, Retained, Spare, State};
+use crate::log::bucket_map::BucketMap;
 use crate::log::core::{Core, Limits, Voters};
 use crate::log::disk::format::{self, Head};
 use crate::log::disk::rows;
@@ -18,7 +19,6 @@ use crate::log::disk::writes::Writes;
 use crate::log::entry::Entry;
 use crate::log::participation::Leases;
 use crate::log::recovery::DoubtTracker;
-use crate::log::bucket_map::BucketMap;
 
 /// The page size for loading a log's entries.
 const LOAD_BYTES: usize = 8 << 20;

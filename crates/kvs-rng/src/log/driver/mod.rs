@@ -24,6 +24,7 @@ use kvs_core::{DbaError, Result, Store, StoredRow};
 use tokio::sync::Notify;
 
 use super::bucket::{BucketLog, NodeUsage, Spare, State};
+use super::bucket_map::BucketMap;
 use super::core::{Action, Event, Limits};
 use super::counters::Counters;
 use super::disk::Writer;
@@ -33,7 +34,6 @@ use super::notify::Notifier;
 use super::ownership::Ownership;
 use super::participation::{DiskSpace, Leases, Participation};
 use super::recovery::{DoubtTracker, Lag};
-use super::bucket_map::BucketMap;
 use super::{Start, error};
 use crate::hash::Bucket;
 use crate::identity::NodeId;

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use kvs_core::memory::Pool;
 use kvs_core::shards::Shards;
+use parking_lot::MutexGuard;
 
 use super::health::PeerHealth;
 use super::item::{Item, WHAT};
@@ -121,13 +122,17 @@ impl Outbox {
             peer.answers.push_back(item);
             return None;
         }
-        let size = item.size();
+        let (size, limit) = (item.size(), WAITING_BYTES_MAX.min(Pool::Replication.bytes()));
+        // One large message can exceed a lane's share, so a lane may also use what the others leave.
+        let total = || self.total(to, |peer| peer.bytes);
         if !peer.items.is_empty()
-            && peer.bytes + size > self.share(WAITING_BYTES_MAX.min(Pool::Replication.bytes()))
+            && peer.bytes + size > self.share(limit)
+            && MutexGuard::unlocked(&mut waiting, total) + size > limit
         {
             tracing::warn!(%to, "the send queue for a node is full; dropped a log message");
             return None;
         }
+        let peer = waiting.entry(to).or_default();
         peer.bytes += size;
         peer.items.push_back(item);
         Some(Route { to, lane })
@@ -221,7 +226,9 @@ impl Outbox {
 
     /// Records that a request from `from` is being handled, so that replies wait for its response.
     pub(crate) fn serve(&self, from: NodeId) {
-        self.lanes.lock_each().for_each(|mut waiting| waiting.entry(from).or_default().serving += 1);
+        self.lanes
+            .lock_each()
+            .for_each(|mut waiting| waiting.entry(from).or_default().serving += 1);
     }
 
     /// Takes the replies for a response to `from`.
@@ -280,6 +287,7 @@ impl Frame {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bytes::Bytes;
     use crate::identity::Incarnation;
     use crate::log::core::Message;
     use crate::log::entry::Epoch;
@@ -331,6 +339,15 @@ mod tests {
             asked.push(outbox.next(route).await.unwrap().asked);
         }
         assert_eq!(asked, [[Bucket(0), Bucket(2)], [Bucket(1), Bucket(3)]]);
+    }
+
+    #[test]
+    fn a_lane_may_fill_the_whole_queue() {
+        let (outbox, to, epoch) = outbox(8);
+        let half = WAITING_BYTES_MAX.min(Pool::Replication.bytes()) / 2;
+        let large = || Item { rows: vec![(Bytes(vec![]), Bytes(vec![0; half]))], ..ask(0, epoch) };
+        assert!(outbox.push(to, large()).is_some() && outbox.push(to, ask(8, epoch)).is_some());
+        assert!(outbox.push(to, large()).is_none());
     }
 
     #[tokio::test]

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::hash::Bucket;
 use crate::layout::Layout;
 use crate::log::Logs;
-use crate::log::driver::Driver;
 use crate::log::bucket_map::BucketMap;
+use crate::log::driver::Driver;
 
 /// The catch-up state of this node's logs.
 pub(crate) struct Lag {
