@@ -121,7 +121,9 @@ pub(crate) async fn within<T>(
 }
 
 /// A lock guard. Dropping it passes the lock to the next waiter.
-pub struct Held(Option<(Arc<Shard<Table>>, Arc<[u8]>)>);
+pub struct Held(Option<(SharedTable, Arc<[u8]>)>);
+
+type SharedTable = Arc<Shard<Table>>;
 
 impl Drop for Held {
     fn drop(&mut self) {

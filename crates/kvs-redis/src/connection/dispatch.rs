@@ -29,6 +29,7 @@ pub(super) struct Dispatcher {
 }
 
 /// A request that has been checked.
+#[expect(clippy::large_enum_variant, reason = "it is only returned, and never stored")]
 pub(super) enum Dispatched {
     /// An asynchronous handler with its arguments.
     Ready((AsyncHandler, Call, Request)),

@@ -203,7 +203,7 @@ pub(crate) fn retry_key(server: &Server) -> Result<Option<IdempotencyKey>, DbaEr
 }
 
 fn key_of(id: CommandId) -> Result<IdempotencyKey, DbaError> {
-    Ok(IdempotencyKey::new(id.as_bytes())?.with_window(REPLY_WINDOW)?)
+    IdempotencyKey::new(id.as_bytes())?.with_window(REPLY_WINDOW)
 }
 
 /// Waits out a failover of the stored name `name` with a read, and fails if the client has given up by then. A

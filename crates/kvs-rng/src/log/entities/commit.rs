@@ -46,7 +46,7 @@ pub(super) async fn commit(
     }
     let pending = guard.pending.take();
     let cost = (size, priority.unwrap_or(Priority::Vital));
-    match join(driver, name, guard, writes, cost, pending.is_some())? {
+    match join(driver, name, *guard, writes, cost, pending.is_some())? {
         Some(joined) => finish(pending, joined.is_write, joined.outcome()).await,
         None => Ok(()),
     }
@@ -67,7 +67,7 @@ pub(super) async fn finish(
 fn join(
     driver: Arc<Driver>,
     name: &Arc<[u8]>,
-    guard: Box<CommandGuard>,
+    guard: CommandGuard,
     writes: &mut [(Arc<[u8]>, Batch)],
     (size, priority): (usize, Priority),
     is_pipelined: bool,
@@ -99,7 +99,7 @@ fn join(
     let is_open = driver.joined(bucket, &mut state, is_pipelined);
     drop(state);
     writes.iter().for_each(|(name, _)| driver.watches.changed(name));
-    let CommandGuard { bucket, until, session, slot, lock, other_locks, .. } = *guard;
+    let CommandGuard { bucket, until, session, slot, lock, other_locks, .. } = guard;
     drop((lock, other_locks));
     if is_open {
         driver.schedule(&bucket, name, is_pipelined);
