@@ -124,7 +124,7 @@ mod tests {
             ("--columns=one,three --kvs baseline/kvs", false),
         ] {
             let args: Vec<_> = line.split(' ').map(OsString::from).collect();
-            assert_eq!(selects(args, "--columns", "baseline"), expected, "{line}");
+            assert_eq!(selects(&args, "--columns", "baseline"), expected, "{line}");
         }
     }
 }

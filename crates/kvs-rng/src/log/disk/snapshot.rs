@@ -312,7 +312,7 @@ mod tests {
             let changes = Changes { apply, ..Changes::new(&bucket, Head::default()) };
             snapshots.keep(&changes).await.unwrap();
             let mut writes = WriteSet::default();
-            changes.add_to(&mut writes).unwrap();
+            changes.add_to(&mut writes, &mut Vec::new()).unwrap();
             snapshots.rows.write(writes).await.unwrap();
         };
         let to = NodeId::from_bytes([2; 16]);
