@@ -138,13 +138,16 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
 }
 
 async fn serve_connection(
-    mut stream: TcpStream,
+    stream: TcpStream,
     from: SocketAddr,
     address: SocketAddr,
     server: Arc<Server>,
     slot: Option<Place>,
     stop: watch::Receiver<bool>,
 ) {
+    // Tokio reads an accepted socket without polling it, so a quick pop would miss that its client has already left. A socket
+    // that is registered again is polled first.
+    let Ok(mut stream) = stream.into_std().and_then(TcpStream::from_std) else { return };
     let local_address = stream.local_addr().unwrap_or(address);
     let Some((client, registration)) = server.register(from, local_address) else {
         // Best effort: the connection is closed either way.
