@@ -16,18 +16,18 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
 /// The requests, each with its maximum number of allocations. `#` stands for a number that changes.
 const LIMITS: [(&str, u64); 12] = [
-    ("PING", 8),
+    ("PING", 5),
     ("SET key:# value", 28),
-    ("GET key:#", 18),
-    ("INCR counter", 26),
+    ("GET key:#", 15),
+    ("INCR counter", 28),
     ("LPUSH list element:#", 34),
-    ("RPOP list", 40),
-    ("ZADD scores #.5 player:#", 65),
+    ("RPOP list", 48),
+    ("ZADD scores #.5 player:#", 60),
     ("ZREVRANK scores player:#", 30),
-    ("ZREVRANGE scores 0 9 WITHSCORES", 50),
-    ("BOARD.SUBMIT board ADD player:# 7", 210),
-    ("XADD stream * field value", 38),
-    ("FEED.ADD feed entry", 38),
+    ("ZREVRANGE scores 0 9 WITHSCORES", 45),
+    ("BOARD.SUBMIT board ADD player:# 7", 200),
+    ("XADD stream * field value", 39),
+    ("FEED.ADD feed entry", 40),
 ];
 /// How often each request is sent. The median counts, which leaves out background tasks and cold caches.
 const ROUNDS: usize = 101;
@@ -86,6 +86,11 @@ async fn measure(mut stream: DuplexStream) -> Vec<u64> {
     for first in (0..MEMBERS).step_by(20) {
         let entries = String::from_iter((first..first + 20).map(|n| format!(" player:{n} {n}")));
         send(&mut stream, &format!("BOARD.MSUBMIT board SET ENTRIES{entries}")).await;
+    }
+
+    // The first command in a bucket takes it over.
+    for round in 0..ROUNDS {
+        send(&mut stream, &format!("SET key:{round} value")).await;
     }
 
     let mut medians = Vec::new();

@@ -106,15 +106,22 @@ async fn a_former_owner_does_not_miss_the_subscriber_of_its_successor() {
     let replicas = cluster.replicas("h");
     let [first, second] = [replicas[0], replicas[1]]
         .map(|node| Logged { kvs: cluster.entities(node), store: cluster.logs(node).entities() });
-    let wait_for_owner = async |kvs: &Executor| while kvs.hash::<u8>("h").len().await.is_err() {};
+    let wait_for_owner = async |kvs: &Executor| {
+        for _ in 0..100 {
+            if kvs.hash::<u8>("h").len().await.is_ok() {
+                return;
+            }
+        }
+        panic!("the bucket has no owner");
+    };
     first.assert_unsubscribed().await;
 
-    cluster.cut(replicas[0]);
+    cluster.kill(replicas[0]);
     wait_for_owner(second.kvs).await;
     second.follow().await;
     cluster.heal();
     wait_for_owner(first.kvs).await;
-    cluster.cut(replicas[1]);
+    cluster.kill(replicas[1]);
     wait_for_owner(first.kvs).await;
     assert!(first.write().await && !first.is_cached());
 }

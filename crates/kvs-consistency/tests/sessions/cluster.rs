@@ -177,7 +177,7 @@ impl Cluster {
         self.links.cut.lock().insert(self.ids[n]);
     }
 
-    /// Cuts node `n` off for good, and lets the other nodes see it as down.
+    /// Cuts node `n` off, and lets the other nodes see it as down.
     pub(crate) fn kill(&self, n: usize) {
         self.cut(n);
         self.links.down.lock().insert(self.ids[n]);
@@ -185,6 +185,7 @@ impl Cluster {
 
     pub(crate) fn heal(&self) {
         self.links.cut.lock().clear();
+        self.links.down.lock().clear();
         for logs in self.links.nodes.lock().values() {
             self.ids.iter().for_each(|id| logs.seen_up(*id));
         }

@@ -222,7 +222,7 @@ fn an_interrupted_script_takes_effect_once() {
             assert_eq!(raw.replies_to(&requests).await, expected, "{interruption}");
         }
         let keyless = eval("return redis.call('INCR', 'k')", &[]);
-        assert_eq!(raw.replies_to(&keyless).await, ":7\r\n");
+        assert_eq!(raw.replies_to(&(keyless + "DEL k\r\n")).await, ":7\r\n:1\r\n");
         assert_stopped(&mut raw, "pcall(string.rep, 'x', 2^40)", "bytes of memory").await;
     });
 }

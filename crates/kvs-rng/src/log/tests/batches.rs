@@ -65,8 +65,10 @@ async fn a_failover_loses_an_open_batch_as_a_whole() {
     assert_eq!(read_at(&logs, "{a}", &second).await.unwrap(), 3);
     assert_eq!(appended.wait().await.unwrap_err().outcome(), Outcome::Unknown);
     assert_eq!(open.wait().await.unwrap_err().outcome(), Outcome::NotApplied);
+    cluster.kill(owner, true);
     assert_eq!(cluster.add((owner + 1) % 3, "{a}").await, 1);
     cluster.heal();
+    cluster.start(owner, false).await;
     cluster.assert_converges("{a}", 2).await;
 }
 

@@ -105,7 +105,7 @@ async fn a_dropped_runtime_blocks_no_writes() {
     let entities = cluster.logs(0).unwrap().entities();
     assert_eq!((cluster.add(0, "a").await, cluster.add(0, "b").await), (0, 0));
     let turn = entities.try_begin(&Arc::from(*b"a"), &CallOptions::default()).unwrap();
-    let other = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let other = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let entered = other.enter();
     assert!(
         entities.submit(turn, Batch::new().put([0x11], []), Vec::new()).now_or_never().is_none()
