@@ -57,7 +57,9 @@ impl Workload for Pipelines {
 async fn work(mut client: Client) {
     let context = client.context.clone();
     while context.is_working() {
-        let requests = (0..context.draw.between(1, 6)).map(|_| draw_request(&context)).collect();
+        let longest = if context.draw.chance(10) { 24 } else { 6 };
+        let count = context.draw.between(1, longest);
+        let requests = (0..count).map(|_| draw_request(&context)).collect();
         client.send(requests, Patience::draw(&context.draw, 0)).await;
         context.pause(1_500).await;
     }
