@@ -124,7 +124,7 @@ macro_rules! pools {
 pools! {
     BlockCache:     20 %,  0..=UNBOUNDED, 256, "cached blocks, including index and filter blocks";
     WriteBuffers:   14 %,  0..=256,       256, "memtables, including those that are being flushed";
-    EntityHeaders:   3 %,  0..=UNBOUNDED,  32, "cached entity headers and small values";
+    EntityHeaders:   3 %,  0..=UNBOUNDED,  32, "cached entity headers, small values and other rows";
     RankCounts:      2 %,  0..=UNBOUNDED,  64, "cached rank counts and keys";
     DeletedRanges:   1 %,  0..=16,         16, "cached ranges of deleted rows";
     EntityLogs:      4 %,  0..=128,       128, "committed entries of entity logs";

@@ -85,7 +85,7 @@ pub use crate::lock::{Held, Locks};
 pub use crate::notify::{Changed, Changes, RemoteSubscription, SubscriptionUpdate, Watches};
 pub use crate::pending_commits::PendingCommits;
 pub use crate::rank::{By, Part, Ranks};
-pub use cache::HeaderCache;
+pub use cache::{HeaderCache, RowCache, RowKey};
 pub use collection::{Collection, CollectionState};
 pub use history::RESULTS_KEPT;
 pub use hooks::{changes, lock, ranks};

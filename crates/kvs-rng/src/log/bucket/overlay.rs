@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
-use kvs_core::entity::{HeaderCache, header};
 use kvs_core::scan::is_empty;
 use kvs_core::{Order, Range, Result};
 
@@ -38,21 +37,22 @@ impl Overlay {
         Ok(())
     }
 
-    /// Drops the writes up to entry `seq`, which are committed and applied. Headers that no later entry overwrites move
-    /// to the cache.
-    pub(crate) fn drop_to(&mut self, seq: u64, headers: &HeaderCache) -> Result<()> {
+    /// Drops the writes up to entry `seq`, which are committed and applied. Passes the entity, clustering key and value
+    /// of those that no later entry overwrites to `applied`.
+    pub(crate) fn drop_to(
+        &mut self,
+        seq: u64,
+        applied: impl Fn(&[u8], &[u8], Option<&[u8]>),
+    ) -> Result<()> {
         while let Some((oldest, writes)) = self.order.pop_front_if(|(at, _)| *at <= seq) {
             for part in writes.parts() {
                 let entity = part.entity()?;
                 let Some(rows) = self.entities.get_mut(entity) else { continue };
                 part.for_each(|clustering, _| {
-                    if rows.get(clustering).is_none_or(|(last, _)| *last != oldest) {
-                        return;
-                    }
-                    if let Some((_, value)) = rows.remove(clustering)
-                        && clustering == header::CLUSTERING
+                    if rows.get(clustering).is_some_and(|(last, _)| *last == oldest)
+                        && let Some((_, value)) = rows.remove(clustering)
                     {
-                        headers.keep(entity, value.as_deref());
+                        applied(entity, clustering, value.as_deref());
                     }
                 })?;
                 if rows.is_empty() {
@@ -128,16 +128,16 @@ mod tests {
 
     #[test]
     fn a_later_write_outlasts_an_earlier_one() {
-        let (mut overlay, headers) = (Overlay::default(), HeaderCache::new(1 << 20, 100));
+        let mut overlay = Overlay::default();
         let writes = |batch| Writes::new(b"e", &batch).unwrap();
         overlay.add(1, &writes(Batch::new().put("a", "1").put("b", "1"))).unwrap();
         overlay.add(2, &writes(Batch::new().delete("b"))).unwrap();
         assert_eq!(overlay.get(b"e", b"a"), Some(Some(b"1".to_vec())));
         assert_eq!(overlay.get(b"e", b"b"), Some(None));
         assert_eq!(overlay.get(b"f", b"b"), None);
-        overlay.drop_to(1, &headers).unwrap();
+        overlay.drop_to(1, |_, row, _| assert_eq!(row, b"a")).unwrap();
         assert_eq!((overlay.get(b"e", b"a"), overlay.get(b"e", b"b")), (None, Some(None)));
-        overlay.drop_to(2, &headers).unwrap();
+        overlay.drop_to(2, |_, row, value| assert_eq!((row, value), (&b"b"[..], None))).unwrap();
         assert!(overlay.entities.is_empty());
     }
 }

@@ -110,7 +110,7 @@ impl Driver {
             self.lag.note(bucket.id, false);
         }
         let is_head_new = !changes.keep_head();
-        let headers = &self.buckets.headers;
+        let cache = &self.buckets.cache;
         let head = &mut state.head;
         head.promised = changes.promised.unwrap_or(head.promised);
         head.layout = changes.layout.unwrap_or(head.layout);
@@ -122,7 +122,7 @@ impl Driver {
             head.commit = install.position.seq;
             head.generation = head.spare_generation();
             state.last = install.position.seq;
-            headers.forget_all();
+            cache.forget_all();
             state.pending.clear();
             state.retained.release(install.position.seq);
             state.checkpoint = Checkpoint::default();
@@ -139,7 +139,7 @@ impl Driver {
         for entry in &changes.append {
             let seq = entry.position.seq;
             for part in entry.payload.iter().flat_map(Writes::parts) {
-                part.entity().map_or_else(|_| headers.forget_all(), |name| headers.forget(name));
+                part.entity().map_or_else(|_| cache.forget_all(), |name| cache.forget(name));
             }
             state.last = seq;
             state.usage.add(&self.buckets.usage, entry);

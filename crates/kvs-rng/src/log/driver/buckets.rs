@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kvs_core::entity::{HeaderCache, Locks, RankCache};
+use kvs_core::entity::{Locks, RankCache, RowCache, RowKey};
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Order, Result};
 use tokio::sync::OnceCell;
@@ -10,7 +10,7 @@ use tokio::sync::OnceCell;
 use crate::hash::Bucket;
 use crate::identity::{Incarnation, NodeId};
 use crate::layout::Layout;
-use crate::log::bucket::{BucketLog, NodeUsage, Retained, Spare, State};
+use crate::log::bucket::{BucketLog, NodeUsage, Retained, Role, Spare, State};
 use crate::log::bucket_map::BucketMap;
 use crate::log::core::{Core, Limits, Voters};
 use crate::log::disk::format::{self, Head};
@@ -23,8 +23,8 @@ use crate::log::recovery::DoubtTracker;
 /// The page size for loading a log's entries.
 const LOAD_BYTES: usize = 8 << 20;
 
-/// Larger headers are not cached.
-pub(crate) const HEADER_BYTES_MAX: usize = 4 << 10;
+/// Larger rows are not cached.
+pub(crate) const CACHED_BYTES_MAX: usize = 4 << 10;
 
 /// The bucket logs that have been used since the node started.
 pub(crate) struct Buckets {
@@ -35,12 +35,12 @@ pub(crate) struct Buckets {
     pub(crate) doubts: DoubtTracker,
     pub(crate) leases: Leases,
     pub(crate) usage: NodeUsage,
-    /// Committed entity headers. A single replica serves `GET` from this cache, which saves more than half of the CPU time
-    /// of a pipelined `GET`.
+    /// Applied rows. A single replica serves `GET` from this cache, which saves more than half of the CPU time of a
+    /// pipelined `GET`.
     ///
-    /// **Invariant:** no log entry writes to an entity after its cached header. Appending
-    /// such an entry first evicts the header, and both eviction and insertion hold the bucket's lock.
-    pub(crate) headers: HeaderCache,
+    /// **Invariant:** no log entry overwrites a cached header. Appending such an entry first evicts the header. Other rows
+    /// are cached for the owner's epoch, and read only through the overlay. All changes hold the bucket's lock.
+    pub(crate) cache: RowCache,
     /// The rank counts of the buckets that this node owns.
     pub(crate) ranks: Arc<RankCache>,
     /// The locks of entities.
@@ -68,6 +68,17 @@ impl Slot {
 }
 
 impl Buckets {
+    /// Returns a function that updates the cache after the owner of `bucket` has applied a write. It takes the entity, the
+    /// clustering key and the value.
+    pub(crate) fn cache_updater(&self, bucket: &BucketLog) -> impl Fn(&[u8], &[u8], Option<&[u8]>) {
+        let role = bucket.now().role;
+        move |name, clustering, value| {
+            if let Role::Serving { epoch, .. } = role {
+                self.cache.wrote_row(RowKey::new(epoch.counter, name, clustering), value);
+            }
+        }
+    }
+
     /// Returns a bucket's log if it is open.
     pub(crate) fn get(&self, id: Bucket) -> Option<Arc<BucketLog>> {
         self.open.of(id).get_mut(&id)?.log().cloned()

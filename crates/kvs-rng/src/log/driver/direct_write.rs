@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use kvs_core::engine::WriteSet;
-use kvs_core::entity::header;
 use kvs_core::store::Priority;
 
 use super::Driver;
@@ -64,14 +63,13 @@ impl Driver {
     fn wrote(&self, bucket: &BucketLog, state: &mut State) {
         let Some(OpenBatch { number, rows, .. }) = state.batch.take() else { return };
         // The cache is read without the lock, so the headers of a transaction must not change one by one.
-        rows.keys().skip(1).for_each(|name| self.buckets.headers.forget(name));
+        rows.keys().skip(1).for_each(|name| self.buckets.cache.forget(name));
+        let update_cache = self.buckets.cache_updater(bucket);
         for (name, written) in &rows {
             // The writes to each entity count as one entry.
             state.head.floor = state.core.wrote();
             state.unlogged.add(state.head.floor.seq, name);
-            if let Some(header) = written.get(&header::CLUSTERING[..]) {
-                self.buckets.headers.keep(name, header.as_deref());
-            }
+            written.iter().for_each(|(row, value)| update_cache(name, row, value.as_deref()));
             self.notifier.committed(name);
         }
         let position = state.head.floor;

@@ -16,7 +16,7 @@ mod trim;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use kvs_core::entity::{HeaderCache, Watches};
+use kvs_core::entity::{RowCache, Watches};
 use kvs_core::env::{Env, spawn};
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
@@ -41,7 +41,7 @@ use crate::layout::{Layout, Stage};
 use crate::peers::{Layouts, Peers};
 use crate::throttle::Throttle;
 use batch::Batching;
-use buckets::{Buckets, HEADER_BYTES_MAX, voters};
+use buckets::{Buckets, CACHED_BYTES_MAX, voters};
 use retention::Retention;
 use seal::Schedules;
 use sweep::Sweep;
@@ -102,7 +102,7 @@ impl Driver {
             doubts,
             leases,
             usage: NodeUsage::new(&limits),
-            headers: HeaderCache::new(Pool::EntityHeaders.bytes() as u64, HEADER_BYTES_MAX),
+            cache: RowCache::new(Pool::EntityHeaders.bytes() as u64, CACHED_BYTES_MAX),
             ranks: Arc::default(),
             locks: Arc::default(),
             open: BucketMap::default(),

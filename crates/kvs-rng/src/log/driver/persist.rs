@@ -115,11 +115,13 @@ impl Driver {
     fn persisted(self: &Arc<Self>, written: &WrittenBucket, state: &mut State) {
         let WrittenBucket { bucket, number: upto, head, .. } = written;
         if let Some(head) = head {
-            if let Err(error) = state.overlay.drop_to(head.commit, &self.buckets.headers) {
+            if let Err(error) =
+                state.overlay.drop_to(head.commit, self.buckets.cache_updater(bucket))
+            {
                 tracing::error!(node = %self.id, bucket = %bucket.id, %error, "could not decode a log entry");
             }
             if head.generation != bucket.now().generation {
-                self.buckets.headers.forget_all();
+                self.buckets.cache.forget_all();
                 self.purge();
             }
             let is_in_doubt = head.doubt.is_some();
@@ -184,7 +186,7 @@ impl Driver {
 
     pub(crate) fn discard_locked(&self, bucket: &Arc<BucketLog>, state: &mut State) {
         self.buckets.leases.forgot();
-        self.buckets.headers.forget_all();
+        self.buckets.cache.forget_all();
         self.buckets.forget(bucket);
         bucket.set_role(Role::Dead);
         state.lose_all();

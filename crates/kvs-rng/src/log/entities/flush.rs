@@ -93,7 +93,7 @@ impl Entities {
             (state.last, outcome)
         };
         await_outcome(bucket, &outcome, until).await?;
-        // Until the flush is applied, the header cache still returns flushed entities.
+        // Until the flush is applied, the cache still returns flushed entities.
         let applied = bucket.progress.until(|it| it.applied >= seq || it.role == Role::Dead);
         timeout_at(until, applied).await.map(drop).map_err(|_elapsed| error::lost(Outcome::Unknown))
     }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs_core::entity::{CountedRows, Counts, Held, Ranks, header, lay_over};
+use kvs_core::entity::{CountedRows, Counts, Held, Ranks, RowKey, header, lay_over};
 use kvs_core::limits::{check_clustering, check_partition};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Page, Result, Scan, stream};
 
 use crate::layout::Level;
-use crate::log::bucket::BucketLog;
+use crate::log::bucket::{BucketLog, Progress};
 use crate::log::disk::rows;
 use crate::log::driver::Driver;
 
@@ -52,9 +52,28 @@ fn try_stored(
     name: &[u8],
     clustering: &[u8],
 ) -> Option<Result<Option<Vec<u8>>>> {
-    let (generation, clock) = (bucket.now().generation, &*driver.env.clock);
-    let found = rows::try_get(&driver.rows, clock, (bucket.id, generation), name, clustering)?;
-    (bucket.now().generation == generation).then_some(found)
+    let (before, clock) = (bucket.now(), &*driver.env.clock);
+    let place = (bucket.id, before.generation);
+    let found = rows::try_get(&driver.rows, clock, place, name, clustering)?;
+    if let Ok(value) = &found {
+        cache(driver, (bucket, before), name, clustering, value.as_deref());
+    }
+    (bucket.now().generation == before.generation).then_some(found)
+}
+
+/// Caches a stored row that the owner has read, unless a write may have overtaken the read, which began at `before`.
+fn cache(
+    driver: &Driver,
+    (bucket, before): (&BucketLog, Progress),
+    name: &[u8],
+    clustering: &[u8],
+    value: Option<&[u8]>,
+) {
+    let Some(epoch) = before.serving() else { return };
+    let state = bucket.lock();
+    if bucket.now() == before && state.unapplied(name, clustering).is_none() {
+        driver.buckets.cache.keep_row(RowKey::new(epoch.counter, name, clustering), value);
+    }
 }
 
 /// Returns the log of the entity's bucket if it is open.
@@ -68,14 +87,23 @@ pub(crate) fn refused<T>() -> Result<T> {
 
 /// Returns an entity's header as the next command sees it, if it is in memory.
 pub(super) fn header(driver: &Driver, bucket: &BucketLog, name: &[u8]) -> Option<Option<Vec<u8>>> {
-    let header = header_in_memory(driver, bucket, name)?;
+    let header = in_memory(driver, bucket, name, &header::CLUSTERING)?;
     Some(header::unless_expired(header, || driver.env.clock.now_ms()))
 }
 
-/// Like [`header()`], but also returns an expired header.
-fn header_in_memory(driver: &Driver, bucket: &BucketLog, name: &[u8]) -> Option<Option<Vec<u8>>> {
-    let unapplied = bucket.lock().unapplied(name, &header::CLUSTERING);
-    unapplied.or_else(|| driver.buckets.headers.get(name))
+/// Returns a row if it is unapplied or cached, even an expired header. Call it before reading the stored row: a write
+/// leaves the overlay only after it is stored.
+fn in_memory(
+    driver: &Driver,
+    bucket: &BucketLog,
+    name: &[u8],
+    clustering: &[u8],
+) -> Option<Option<Vec<u8>>> {
+    let state = bucket.lock();
+    let (unapplied, epoch) = (state.unapplied(name, clustering), state.core.serving());
+    drop(state);
+    unapplied
+        .or_else(|| driver.buckets.cache.get_row(RowKey::new(epoch?.counter, name, clustering)))
 }
 
 /// Returns `row`, unless it is the header of an entity that has expired at `now_ms`.
@@ -136,20 +164,6 @@ impl TailRows {
         self.frozen_ms.unwrap_or_else(|| self.driver.env.clock.now_ms())
     }
 
-    /// Returns a row if it is unapplied or a cached header. Call it before reading the stored row: a write leaves the
-    /// overlay only after it is stored.
-    fn in_memory(
-        &self,
-        bucket: &BucketLog,
-        name: &[u8],
-        clustering: &[u8],
-    ) -> Option<Option<Vec<u8>>> {
-        match *clustering == header::CLUSTERING {
-            true => header_in_memory(&self.driver, bucket, name),
-            false => bucket.lock().unapplied(name, clustering),
-        }
-    }
-
     async fn bucket_of(&self, name: &[u8]) -> Result<Arc<BucketLog>> {
         match &self.bucket {
             Some(bucket) => Ok(bucket.clone()),
@@ -163,18 +177,24 @@ impl Dba for TailRows {
     async fn get_with(&self, key: &Key, _: &CallOptions) -> Result<Option<Vec<u8>>> {
         key.check()?;
         let bucket = self.bucket_of(key.partition()).await?;
-        let found = match self.in_memory(&bucket, key.partition(), key.clustering()) {
+        let (name, clustering) = (key.partition(), key.clustering());
+        let found = match in_memory(&self.driver, &bucket, name, clustering) {
             Some(value) => value,
-            None => stored(&self.driver, &bucket, key).await?,
+            None => {
+                let before = bucket.now();
+                let found = stored(&self.driver, &bucket, key).await?;
+                cache(&self.driver, (&bucket, before), name, clustering, found.as_deref());
+                found
+            }
         };
-        Ok(unless_expired(key.clustering(), found, || self.now_ms()))
+        Ok(unless_expired(clustering, found, || self.now_ms()))
     }
 
     fn try_get(&self, name: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
         check_partition(name).and(check_clustering(clustering)).ok()?;
         let owned = if self.bucket.is_some() { None } else { Some(self.driver.owned(name)?.0) };
         let bucket = self.bucket.as_deref().or(owned.as_deref())?;
-        let found = match self.in_memory(bucket, name, clustering) {
+        let found = match in_memory(&self.driver, bucket, name, clustering) {
             Some(value) => Ok(value),
             None => try_stored(&self.driver, bucket, name, clustering)?,
         };

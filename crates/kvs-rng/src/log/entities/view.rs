@@ -155,7 +155,7 @@ pub(crate) async fn header(
     if !bucket.serves_alone() {
         return Ok(None);
     }
-    let header = match driver.buckets.headers.get(name) {
+    let header = match driver.buckets.cache.get(name) {
         Some(header) => header,
         None => {
             let Some((seq, mut over)) = committed(&bucket, name, 0)? else { return Ok(None) };
@@ -165,7 +165,7 @@ pub(crate) async fn header(
             };
             let state = bucket.lock();
             if is_untouched(&bucket, &state, name, seq, u64::MAX) {
-                driver.buckets.headers.keep(name, header.as_deref());
+                driver.buckets.cache.keep(name, header.as_deref());
             }
             header
         }
@@ -180,7 +180,7 @@ pub(crate) fn try_header(
     options: &CallOptions,
 ) -> Option<Option<Vec<u8>>> {
     let (bucket, _) = driver.owned(name).filter(|(bucket, _)| bucket.serves_alone())?;
-    Some(seen(driver, &bucket, driver.buckets.headers.get(name)?, options))
+    Some(seen(driver, &bucket, driver.buckets.cache.get(name)?, options))
 }
 
 /// Advances the reader's session, and returns the committed header unless it has expired.

@@ -1,6 +1,7 @@
 //! A cluster of logs in one process, over links that can be cut.
 
 mod batches;
+mod cache;
 mod catch_up;
 mod checkpoint;
 mod commands;
@@ -12,7 +13,6 @@ mod disk_space;
 mod entity_snapshots;
 mod flush;
 mod freeze;
-mod headers;
 mod idle;
 mod lag;
 mod lanes;

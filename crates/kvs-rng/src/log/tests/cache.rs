@@ -1,5 +1,8 @@
+//! The cache of headers and other rows.
+
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kvs_core::entity::RowKey;
 use kvs_core::entity::header::CLUSTERING;
 
 use super::*;
@@ -88,4 +91,47 @@ async fn a_header_is_never_stale() {
     }
     writer.await.unwrap();
     assert_eq!(get(&*entities).await, Some(5_000));
+}
+
+/// Returns the counter "a" if node `n` owns it and has cached it.
+fn cached(cluster: &Cluster, n: usize) -> Option<u64> {
+    let driver = cluster.logs(n).unwrap().driver;
+    let (_, epoch) = driver.owned(b"a")?;
+    driver.buckets.cache.get_row(RowKey::new(epoch.counter, b"a", &[0x10])).map(number)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cached_row_follows_writes_and_flushes() {
+    for (nodes, quorum) in [(1, "1,1,1"), (3, "3,2,2")] {
+        let cluster = Cluster::new(nodes, quorum).await;
+        let owner = cluster.replicas("a")[0];
+        for before in [0, 1, 2, 0, 1] {
+            assert_eq!(cluster.add(owner, "a").await, before);
+            until("the write is cached", async || cached(&cluster, owner) == Some(before + 1))
+                .await;
+            if before == 2 {
+                let entities = cluster.logs(owner).unwrap().entities();
+                entities.flush(b"a", &CallOptions::default()).await.unwrap();
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_owner_that_returns_ignores_the_rows_that_it_had_cached() {
+    let cluster = Cluster::new(3, "3,2,2").await;
+    let [first, second, _] = cluster.replicas("a")[..] else { panic!() };
+    cluster.add(first, "a").await;
+    until("the write is cached", async || cached(&cluster, first) == Some(1)).await;
+
+    cluster.cut(first);
+    cluster.world.down.lock().insert(cluster.ids[first]);
+    assert_eq!(cluster.add(second, "a").await, 1);
+    cluster.heal();
+    assert_eq!(cluster.add(second, "a").await, 2);
+    cluster.assert_converges("a", 3).await;
+
+    cluster.kill(second, true);
+    assert_eq!(cluster.add(first, "a").await, 3);
+    until("the write is cached", async || cached(&cluster, first) == Some(4)).await;
 }
