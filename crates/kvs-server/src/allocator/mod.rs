@@ -7,11 +7,15 @@
 //! system after up to 100 ms, in which a busy node frees about as much again.
 #![expect(unsafe_code, reason = "an allocator can't be written or configured without it")]
 
+mod thread_cache;
+
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use mimalloc::MiMalloc;
+
+use thread_cache::Class;
 
 /// Smaller blocks don't count towards a collection. A hundred of them are negligible.
 const LARGE_BYTES: usize = 8 << 10;
@@ -46,7 +50,7 @@ pub(crate) fn fit_into(budget: kvs::memory::MemoryBudget) {
     }
 }
 
-/// mimalloc, with a collection after a certain amount of large allocations.
+/// mimalloc behind a [cache of small blocks](thread_cache), with a collection after a certain amount of large allocations.
 pub(crate) struct Allocator;
 
 #[inline]
@@ -61,32 +65,62 @@ fn before_allocating(bytes: usize) {
     }
 }
 
-// SAFETY: every call is passed on to `MiMalloc` unchanged. `before_allocating` neither allocates nor unwinds.
+/// Returns the layout that mimalloc gets for `layout`.
+#[inline]
+fn padded(layout: Layout) -> Layout {
+    Class::of(layout).map_or(layout, Class::layout)
+}
+
+// SAFETY: every block comes from `MiMalloc` with its padded layout, and the cache hands it out only for layouts that are
+// padded to the same one. Neither the cache nor `before_allocating` allocates or unwinds.
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        if let Some(block) = Class::of(layout).and_then(Class::take) {
+            return block.as_ptr();
+        }
         before_allocating(layout.size());
         // SAFETY: the caller upholds the same contract.
-        unsafe { MiMalloc.alloc(layout) }
+        unsafe { MiMalloc.alloc(padded(layout)) }
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         before_allocating(layout.size());
         // SAFETY: the caller upholds the same contract.
-        unsafe { MiMalloc.alloc_zeroed(layout) }
+        unsafe { MiMalloc.alloc_zeroed(padded(layout)) }
     }
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        before_allocating(size);
-        // SAFETY: the caller upholds the same contract.
-        unsafe { MiMalloc.realloc(block, layout, size) }
+        // SAFETY: the caller guarantees that this layout is valid.
+        let new = unsafe { Layout::from_size_align_unchecked(size, layout.align()) };
+        if Class::of(layout).or(Class::of(new)).is_none() {
+            before_allocating(size);
+            // SAFETY: the caller upholds the same contract, and neither layout is padded.
+            return unsafe { MiMalloc.realloc(block, layout, size) };
+        }
+        if padded(layout) == padded(new) {
+            return block;
+        }
+        // SAFETY: the caller owns `block`. The new block is another one, and both have at least the size that is copied.
+        unsafe {
+            let moved = self.alloc(new);
+            if !moved.is_null() {
+                moved.copy_from_nonoverlapping(block, layout.size().min(size));
+                self.dealloc(block, layout);
+            }
+            moved
+        }
     }
 
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        // SAFETY: the caller upholds the same contract.
-        unsafe { MiMalloc.dealloc(block, layout) }
+        // SAFETY: the caller no longer uses the block, which has the padded layout.
+        unsafe {
+            if !Class::of(layout).is_some_and(|class| class.keep(block)) {
+                MiMalloc.dealloc(block, padded(layout));
+            }
+        }
     }
 }
