@@ -64,6 +64,7 @@ mod heads;
 mod idempotency_key;
 mod key;
 mod lock;
+mod lock_guard;
 mod notify;
 mod options;
 mod page;

@@ -1,19 +1,18 @@
 //! Per-name locks that serialize read-modify-write.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use quick_cache::DefaultHashBuilder;
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
 use crate::error::{DbaError, Result};
+use crate::lock_guard::Table;
 use crate::options::CallOptions;
-use crate::shards::{Shard, Shards};
+use crate::shards::Shards;
 
-/// The locked names, each with its queue of waiters.
-type Table = HashMap<Arc<[u8]>, VecDeque<oneshot::Sender<Held>>, DefaultHashBuilder>;
+pub use crate::lock_guard::Held;
 
 /// A table of fair async locks by name. An unlocked name takes no memory.
 #[derive(Default)]
@@ -53,7 +52,7 @@ impl Locks {
         let mut table = shard.lock();
         let Entry::Vacant(free) = table.entry(name.clone()) else { return None };
         free.insert(VecDeque::new());
-        Some(Held(Some((shard.clone(), name.clone()))))
+        Some(Held::new(shard.clone(), name.clone()))
     }
 
     /// Like [`lock`](Self::lock), but fails at the deadline in `options`.
@@ -98,15 +97,6 @@ impl Locks {
     }
 }
 
-/// Dequeues the next waiter for `name`, or frees the lock if there is none.
-fn next_waiter(shard: &Shard<Table>, name: &[u8]) -> Option<oneshot::Sender<Held>> {
-    let mut table = shard.lock();
-    let (name, mut waiters) = table.remove_entry(name)?;
-    let next = waiters.pop_front()?;
-    table.insert(name, waiters);
-    Some(next)
-}
-
 /// Awaits `locking` until the deadline in `options`.
 pub(crate) async fn within<T>(
     options: &CallOptions,
@@ -117,22 +107,6 @@ pub(crate) async fn within<T>(
         Some(deadline) => tokio::time::timeout(deadline, locking)
             .await
             .map_err(|_elapsed| DbaError::Deadline { operation: "command" }),
-    }
-}
-
-/// A lock guard. Dropping it passes the lock to the next waiter.
-pub struct Held(Option<(SharedTable, Arc<[u8]>)>);
-
-type SharedTable = Arc<Shard<Table>>;
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        while let Some((shard, name)) = self.0.take()
-            && let Some(next) = next_waiter(&shard, &name)
-            && let Err(mut unwanted) = next.send(Self(Some((shard, name))))
-        {
-            self.0 = unwanted.0.take();
-        }
     }
 }
 

@@ -10,6 +10,7 @@ use futures_core::future::BoxFuture;
 use parking_lot::Mutex;
 
 use crate::error::{DbaError, Outcome, Result};
+use crate::lock_guard::Held;
 
 /// The commits that one request of a pipeline has not waited for.
 ///
@@ -39,6 +40,9 @@ struct State {
     is_behind: bool,
     has_forwarded: bool,
     is_refused: bool,
+    /// Whether the request is being [polled with a lock](PendingCommits::with_lock), and that lock between two commands.
+    keeps_lock: bool,
+    lock: Option<Held>,
 }
 
 impl PendingCommits {
@@ -63,6 +67,46 @@ impl PendingCommits {
         let mut state = self.0.lock();
         state.commits.push((is_write, commit));
         state.is_behind = true;
+    }
+
+    /// Calls `poll`, in which the request's commands may use `lock`, and replace it with their own.
+    ///
+    /// A pipeline passes the lock of a hot entity from request to request that way, and drops it before its task yields.
+    /// Otherwise each request would queue behind one of every other connection.
+    ///
+    /// ```
+    /// use std::sync::Arc;
+    /// use kvs_core::entity::{Locks, PendingCommits};
+    ///
+    /// let (locks, name, mut lock) = (Arc::new(Locks::default()), Arc::from(*b"cup"), None);
+    /// let (first, second) = (PendingCommits::new(false), PendingCommits::new(true));
+    /// first.with_lock(&mut lock, || first.release(locks.try_lock(&name).unwrap()));
+    /// assert!(locks.try_lock(&name).is_none());
+    /// assert!(second.with_lock(&mut lock, || second.take_lock(&name)).is_some());
+    /// ```
+    pub fn with_lock<T>(&self, lock: &mut Option<Held>, poll: impl FnOnce() -> T) -> T {
+        let exchange = |lock: &mut Option<Held>, keeps_lock| {
+            let mut state = self.0.lock();
+            mem::swap(&mut state.lock, lock);
+            state.keeps_lock = keeps_lock;
+        };
+        exchange(lock, true);
+        let polled = poll();
+        exchange(lock, false);
+        polled
+    }
+
+    /// Returns the lock that the [previous command](Self::with_lock) has left, if it is that of `name`. Releases any other.
+    pub fn take_lock(&self, name: &[u8]) -> Option<Held> {
+        let lock = self.0.lock().lock.take();
+        lock.filter(|lock| lock.is_of(name))
+    }
+
+    /// Releases the lock of an ordered command, or leaves it to the [next one](Self::with_lock).
+    pub fn release(&self, lock: Held) {
+        let mut state = self.0.lock();
+        let released = if state.keeps_lock { state.lock.replace(lock) } else { Some(lock) };
+        drop((state, released));
     }
 
     /// Records that a command is about to be sent to its owner.

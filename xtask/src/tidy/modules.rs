@@ -276,14 +276,19 @@ pub(super) const CORE: &[Layer] = &[
     module("session", "session tokens", &["limits", "error", "codec"]),
     module("command_id", "the ids that make retries safe", &["error", "env"]),
     module("idempotency_key", "the same, chosen by the caller", &["limits", "error", "codec"]),
-    module("pending_commits", "the commits that a pipeline waits for separately", &["error"]),
+    module("shards", "state split by name or number, with one mutex per shard", &[]),
+    module("lock_guard", "the guard of an entity's lock", &["shards"]),
+    module(
+        "pending_commits",
+        "the commits that a pipeline waits for separately",
+        &["error", "lock_guard"],
+    ),
     module(
         "options",
         "per-call options",
         &["env", "session", "command_id", "idempotency_key", "pending_commits"],
     ),
-    module("shards", "state split by name or number, with one mutex per shard", &[]),
-    module("lock", "per-entity locks", &["error", "options", "shards"]),
+    module("lock", "per-entity locks", &["error", "shards", "lock_guard", "options"]),
     module("notify", "change notifications for watchers", &["shards"]),
     module("rank", "the trait for rank queries", &["error", "scan", "options"]),
     module(

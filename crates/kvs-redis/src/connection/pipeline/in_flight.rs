@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use kvs::Outcome;
+use kvs::entities::Held;
 use tokio::time::Instant;
 
 use super::forward::{Calls, Route};
@@ -136,11 +137,12 @@ impl InFlight {
         };
     }
 
-    /// Polls the command, and returns its reply if it finishes.
+    /// Polls the command, and returns its reply if it finishes. `lock` passes from one attempt to the next.
     pub(super) fn poll(
         &mut self,
         (earlier, later): Neighbors<'_>,
         cx: &mut Context<'_>,
+        lock: &mut Option<Held>,
     ) -> Option<Response> {
         match &mut self.stage {
             Stage::Running(future) => match future.as_mut().poll(cx) {
@@ -149,7 +151,7 @@ impl InFlight {
             },
             Stage::Attempting(_, attempt) => {
                 let is_behind = || conflicting(earlier, &self.keys).rev().any(Stage::is_active);
-                let Poll::Ready(result) = attempt.poll(cx, is_behind) else { return None };
+                let Poll::Ready(result) = attempt.poll((cx, lock), is_behind) else { return None };
                 let Stage::Attempting(job, _) = mem::take(&mut self.stage) else { return None };
                 result.map_err(|it| self.stage = Stage::Lost(job, it.outcome(), it.into())).ok()
             }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
-use kvs::entities::PendingCommits;
+use kvs::entities::{Held, PendingCommits};
 use kvs::{CommandId, DbaError, Outcome};
 
 use crate::call::{AsyncHandler, Call, Client, Command, Handler, ReplyFuture, database};
@@ -36,6 +36,7 @@ pub(in crate::connection) struct Job {
 pub(super) struct Attempt {
     /// Fails if the commit does.
     future: BoxFuture<'static, Result<Response, DbaError>>,
+    pending: PendingCommits,
     is_ordered: Arc<AtomicBool>,
 }
 
@@ -48,11 +49,11 @@ impl Attempt {
     /// Polls the attempt. Commits finish in order, so one that `is_behind` another needs no waker or timer of its own.
     pub(super) fn poll(
         &mut self,
-        context: &mut Context<'_>,
+        (context, lock): (&mut Context<'_>, &mut Option<Held>),
         is_behind: impl FnOnce() -> bool,
     ) -> Poll<Result<Response, DbaError>> {
         if !self.is_ordered() {
-            let polled = self.future.as_mut().poll(context);
+            let polled = self.pending.with_lock(lock, || self.future.as_mut().poll(context));
             if polled.is_ready() || !self.is_ordered() {
                 return polled;
             }
@@ -143,11 +144,11 @@ impl Job {
         let is_write = matches!(self.cost, Cost::Write(_));
         let handling =
             if is_write { handling } else { self.cost.admit(&self.call.server, handling) };
-        let ordered = is_ordered.clone();
+        let (commits, ordered) = (pending.clone(), is_ordered.clone());
         let committing = Box::pin(async move {
             let reply = handling.await;
             // The memory of a large reply is accounted for only once it is final.
-            if pending.is_ordered() && reply.len() <= ORDERED_REPLY_BYTES_MAX {
+            if commits.is_ordered() && reply.len() <= ORDERED_REPLY_BYTES_MAX {
                 // Return to `Attempt::poll`, which decides when to continue.
                 let pause = |_: &mut Context<'_>| match ordered.swap(true, Ordering::Relaxed) {
                     true => Poll::Ready(()),
@@ -155,17 +156,17 @@ impl Job {
                 };
                 poll_fn(pause).await;
             }
-            pending.wait().await.map(|()| reply)
+            commits.wait().await.map(|()| reply)
         });
         if !is_write {
-            return Attempt { future: committing, is_ordered };
+            return Attempt { future: committing, pending, is_ordered };
         }
         let (cost, server) = (self.cost, self.call.server.clone());
         let future = Box::pin(async move {
             let admitted = cost.run(&server, committing, |_| 0).await;
             admitted.unwrap_or_else(|overloaded| Ok(overloaded.into()))
         });
-        Attempt { future, is_ordered }
+        Attempt { future, pending, is_ordered }
     }
 
     /// Prepares another attempt after one was lost with this `outcome`, and returns whether that is safe. `is_overtaken` says

@@ -22,6 +22,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use kvs::Outcome;
+use kvs::entities::Held;
 use tokio::time::{Instant, timeout_at};
 
 use super::latency::Timer;
@@ -106,14 +107,14 @@ impl Pipeline {
 
     /// Polls all commands that can make progress. They share one waker, because there are few and they usually finish together.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let mut has_advanced = !self.is_running();
+        let (mut has_advanced, mut lock) = (!self.is_running(), None);
         loop {
             has_advanced |= self.receive(context);
             // Whether a lost attempt has to be looked at again.
             let (mut has_lost, mut is_unsettled) = (false, false);
             for index in 0..self.commands.len() {
                 let was_lost = self.is_lost(index);
-                let is_done = self.step(index, context);
+                let is_done = self.step(index, context, &mut lock);
                 has_advanced |= is_done;
                 is_unsettled |= was_lost != self.is_lost(index) || is_done && has_lost;
                 has_lost |= was_lost;
@@ -133,7 +134,7 @@ impl Pipeline {
     }
 
     /// Starts or polls one command, and returns whether that finished it.
-    fn step(&mut self, index: usize, context: &mut Context<'_>) -> bool {
+    fn step(&mut self, index: usize, context: &mut Context<'_>, lock: &mut Option<Held>) -> bool {
         let number = self.first.wrapping_add(index);
         let Some((earlier, [command, later @ ..])) =
             self.commands.make_contiguous().split_at_mut_checked(index)
@@ -143,7 +144,7 @@ impl Pipeline {
         if matches!(command.stage, Stage::Queued(_)) && self.is_open {
             command.start(number, (earlier, later), self.calls.as_mut());
         }
-        let Some(reply) = command.poll((earlier, later), context) else { return false };
+        let Some(reply) = command.poll((earlier, later), context, lock) else { return false };
         self.finish(index, reply);
         true
     }

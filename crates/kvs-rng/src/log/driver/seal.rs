@@ -3,7 +3,7 @@
 //! | the batch | is sealed |
 //! |---|---|
 //! | has writes, and the previous entry is uncommitted | after that commit, since the replicas take one message at a time |
-//! | has a pipelined command, or may be [written directly](super::direct_write) | after the thread's other ready tasks have run |
+//! | has a pipelined command, or may be [written directly](super::direct_write) | after the thread's other ready tasks have run, or once it is large |
 //! | any other | immediately |
 
 use std::mem;
@@ -23,6 +23,8 @@ use crate::log::entry::Position;
 
 /// This many scheduled buckets are sealed without waiting for more.
 const BUCKETS_MAX: usize = 48;
+/// So is a batch of this size, which keeps it in the CPU's cache, and small enough for a direct write.
+const BYTES_ENOUGH: usize = 32 << 10;
 /// The number of schedules that the threads share.
 const SCHEDULES: usize = 32;
 /// Every so many commands of a sole client wait anyway, to find out whether there are other clients now.
@@ -74,6 +76,13 @@ impl Schedule {
     }
 }
 
+/// What the caller of [`Driver::joined`] knows about the batch that it has to schedule.
+pub(crate) struct Unsealed {
+    is_large: bool,
+    /// Whether more commands are on their way, in the same pipeline or waiting for a lock.
+    expects_more: bool,
+}
+
 /// The task of a schedule. Dropping it, even with its runtime, lets the next command start another.
 struct Task(Arc<Mutex<Schedule>>);
 
@@ -90,24 +99,26 @@ impl State {
 }
 
 impl Driver {
-    /// Seals the open batch after a command has joined it, unless more commands are likely to join. Returns
-    /// whether the caller must [schedule](Self::schedule) it, after releasing the bucket's lock.
+    /// Seals the open batch after a command has joined it, unless more commands are likely to join. If it returns
+    /// the batch, the caller must [schedule](Self::schedule) it after releasing the bucket's lock.
     #[must_use]
     pub(crate) fn joined(
         self: &Arc<Self>,
         bucket: &Arc<BucketLog>,
         state: &mut State,
         is_pipelined: bool,
-    ) -> bool {
+    ) -> Option<Unsealed> {
         if state.awaits_commit() {
-            return false;
+            return None;
         }
         if !is_pipelined && !self.can_write_directly(bucket, state) {
             self.seal(bucket, state);
-            return false;
+            return None;
         }
-        state.batch.iter_mut().for_each(|batch| batch.is_scheduled = true);
-        true
+        let batch = state.batch.as_mut()?;
+        batch.is_scheduled = true;
+        let expects_more = is_pipelined || bucket.commands.load(Ordering::Relaxed) > 1;
+        Some(Unsealed { is_large: batch.bytes >= BYTES_ENOUGH, expects_more })
     }
 
     /// Has the batch of a command on `entity` sealed soon.
@@ -115,15 +126,15 @@ impl Driver {
         self: &Arc<Self>,
         bucket: &Arc<BucketLog>,
         entity: &Arc<[u8]>,
-        is_pipelined: bool,
+        batch: &Unsealed,
     ) {
         let shared = self.schedules.of_this_thread();
         let mut schedule = shared.lock();
         if !schedule.buckets.last().is_some_and(|last| Arc::ptr_eq(last, bucket)) {
             schedule.buckets.push(bucket.clone());
         }
-        let is_sequential = schedule.add_command(entity) && !is_pipelined;
-        if is_sequential || schedule.buckets.len() >= BUCKETS_MAX {
+        let is_sequential = schedule.add_command(entity) && !batch.expects_more;
+        if is_sequential || batch.is_large || schedule.buckets.len() >= BUCKETS_MAX {
             let buckets = schedule.take();
             drop(schedule);
             self.seal_all(buckets);

@@ -46,7 +46,7 @@ pub(super) async fn commit(
     }
     let pending = guard.pending.take();
     let cost = (size, priority.unwrap_or(Priority::Vital));
-    match join(driver, name, *guard, writes, cost, pending.is_some())? {
+    match join(driver, name, *guard, writes, cost, pending.as_ref())? {
         Some(joined) => finish(pending, joined.is_write, joined.outcome()).await,
         None => Ok(()),
     }
@@ -70,8 +70,9 @@ fn join(
     guard: CommandGuard,
     writes: &mut [(Arc<[u8]>, Batch)],
     (size, priority): (usize, Priority),
-    is_pipelined: bool,
+    pending: Option<&PendingCommits>,
 ) -> Result<Option<Joined>> {
+    let is_pipelined = pending.is_some();
     let (bucket, is_write) = (&guard.bucket, !writes.is_empty());
     let mut state = bucket.lock();
     // Below feature level 2, a replica may reject an entry for several entities.
@@ -96,13 +97,16 @@ fn join(
     }
     let ticket = state.join_batch(guard.epoch, writes, (size, priority));
     guard.counts.apply();
-    let is_open = driver.joined(bucket, &mut state, is_pipelined);
+    let unsealed = driver.joined(bucket, &mut state, is_pipelined);
     drop(state);
     writes.iter().for_each(|(name, _)| driver.watches.changed(name));
     let CommandGuard { bucket, until, session, slot, lock, other_locks, .. } = guard;
-    drop((lock, other_locks));
-    if is_open {
-        driver.schedule(&bucket, name, is_pipelined);
+    match pending.filter(|_| other_locks.is_empty()) {
+        Some(pending) => pending.release(lock),
+        None => drop((lock, other_locks)),
+    }
+    if let Some(batch) = unsealed {
+        driver.schedule(&bucket, name, &batch);
     }
     Ok(Some(Joined { driver, ticket, seen, is_write, until, session, slot }))
 }

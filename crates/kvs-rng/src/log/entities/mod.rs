@@ -141,6 +141,12 @@ impl Entities {
         TailRows { driver: self.driver.clone(), bucket: None, frozen_ms: None }
     }
 
+    /// Locks an entity if it is free, or if the previous command of the pipeline has left its lock.
+    fn try_lock(&self, name: &Arc<[u8]>, options: &CallOptions) -> Option<Held> {
+        let left = options.pending.as_ref().and_then(|pending| pending.take_lock(name));
+        left.or_else(|| self.driver.buckets.locks.try_lock(name))
+    }
+
     /// Submits a command on several entities.
     async fn submit_transaction(
         self,
@@ -221,7 +227,7 @@ impl EntityStore for Entities {
         let slot = CommandSlot::new(&bucket)?;
         // Yield occasionally, so that a loop of commands that never block can't starve other tasks.
         consume_budget().await;
-        let lock = match self.driver.buckets.locks.try_lock(&name) {
+        let lock = match self.try_lock(&name, options) {
             Some(lock) => lock,
             None => timeout_at(until, unconstrained(self.driver.buckets.locks.lock(&name)))
                 .await
@@ -266,7 +272,7 @@ impl EntityStore for Entities {
         // If the owner is deposed after this, it rejects whatever is submitted under this epoch.
         let (bucket, epoch) = self.driver.owned(name)?;
         let (until, slot) = (until(options).ok()?, CommandSlot::new(&bucket).ok()?);
-        let lock = self.driver.buckets.locks.try_lock(name)?;
+        let lock = self.try_lock(name, options)?;
         let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
         Some(Turn::new(name.clone(), None, guard))
     }
@@ -333,6 +339,8 @@ impl capability::Transactions for Entities {
         let mut bucket = self.driver.bucket_of(&name).await?;
         let other_buckets = self.other_buckets(&bucket, &names)?;
         let slot = CommandSlot::new(&bucket)?;
+        // Locks are taken in order, so release any that the pipeline's previous command has left.
+        drop(options.pending.as_ref().and_then(|pending| pending.take_lock(&name)));
         let locked = timeout_at(until, self.driver.buckets.locks.lock_all(&names)).await;
         let mut other_locks = locked.map_err(|_elapsed| timed_out())?;
         let Some(lock) = other_locks.pop() else { return Err(timed_out()) };

@@ -1,5 +1,6 @@
 //! Commands that share an entry.
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use kvs_core::Scan;
 use kvs_core::entity::{Begun, PendingCommits};
@@ -83,5 +84,20 @@ async fn a_scan_sees_the_open_batch_above_unapplied_entries() {
     let page = entities.rows().scan(b"{a}rows", &Scan::all().limit(3)).await.unwrap();
     assert_eq!(Vec::from_iter(page.rows().map(|row| row.clustering[0])), [0x11, 0x18, 0x19]);
     assert!(page.resume.is_some());
+    pending.wait().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pipeline_keeps_its_lock_between_commands() {
+    let (cluster, owner) = owned().await;
+    let (logs, (pending, options)) = (cluster.logs(owner).unwrap(), pipelined());
+    let (mut lock, unpipelined) = (None, CallOptions::default());
+    let mut add = || pending.with_lock(&mut lock, || add_at(&logs, "{a}", &options).now_or_never());
+    assert_eq!(add().unwrap().unwrap(), 1);
+    let mut other = Box::pin(add_at(&logs, "{a}", &unpipelined));
+    assert!(other.as_mut().now_or_never().is_none());
+    assert_eq!(add().unwrap().unwrap(), 2);
+    drop(lock);
+    assert_eq!(other.await.unwrap(), 3);
     pending.wait().await.unwrap();
 }
