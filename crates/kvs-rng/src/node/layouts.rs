@@ -4,6 +4,7 @@
 //! have finished, and any leftover data of buckets that return to this node is deleted.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use crate::bucket_store::{BucketStore, BucketStoreError, BucketStores};
 use crate::consensus::Consensus;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::Layout;
+use crate::layout::{Layout, Level};
 use crate::peers::Layouts;
 use crate::replica::Replica;
 use crate::watch_cell::WatchCell;
@@ -45,6 +46,8 @@ pub(super) struct LayoutManager {
     entered: RwLock<Option<Arc<Layout>>>,
     /// The version of `entered`.
     version: WatchCell<Option<u64>>,
+    /// Its feature level, which commands read without a lock. Zero without a layout.
+    level: AtomicU16,
     replica: Replica,
     /// Writes through this handle are synced.
     raw: StoredRows,
@@ -66,6 +69,7 @@ impl LayoutManager {
             consensus,
             newest,
             version: WatchCell::new(entered.as_ref().map(|layout| layout.version())),
+            level: AtomicU16::new(entered.as_ref().map_or(0, |layout| layout.level().number())),
             entered: RwLock::new(entered),
             replica,
             raw: store.vital().raw(),
@@ -132,7 +136,11 @@ impl LayoutManager {
             tracing::warn!(version = newest.version(), %error, "could not apply a new layout; retrying");
             return false;
         }
-        *self.entered.write() = Some(newest.clone());
+        {
+            let mut entered = self.entered.write();
+            self.level.store(newest.level().number(), Ordering::Release);
+            *entered = Some(newest.clone());
+        }
         self.version.update(|version| *version = Some(newest.version()));
         drop(change);
         for duration in self.joint.lock().update(&newest) {
@@ -310,6 +318,10 @@ fn key() -> Vec<u8> {
 impl Layouts for LayoutManager {
     fn current(&self) -> Option<Arc<Layout>> {
         self.entered.read().clone()
+    }
+
+    fn has_level(&self, level: Level) -> bool {
+        self.level.load(Ordering::Acquire) >= level.number()
     }
 
     async fn fetch_newer(&self, from: NodeId) {
