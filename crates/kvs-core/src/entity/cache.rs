@@ -2,7 +2,7 @@
 
 use std::hash::BuildHasher;
 
-use quick_cache::sync::{Cache, EntryAction, EntryResult};
+use quick_cache::sync::{Cache, EntryAction};
 use quick_cache::{DefaultHashBuilder, Weighter};
 
 use super::header;
@@ -135,18 +135,20 @@ impl RowCache {
         }
         let capacity = length + key.name.len() + key.clustering.len();
         let capacity = capacity.next_multiple_of(STEP_BYTES);
-        let entry = self.entries.entry(&hash, None, |_, cached| {
-            if !(capacity..=2 * capacity).contains(&cached.bytes.capacity()) {
-                return EntryAction::ReplaceWithGuard;
-            }
-            cached.fill(key, value);
-            EntryAction::Retain(())
-        });
-        if let EntryResult::Vacant(slot) | EntryResult::Replaced(slot, _) = entry {
+        let mut is_reused = false;
+        if self.entries.contains_key(&hash) {
+            self.entries.entry(&hash, None, |_, cached| {
+                is_reused = (capacity..=2 * capacity).contains(&cached.bytes.capacity());
+                if is_reused {
+                    cached.fill(key, value);
+                }
+                EntryAction::Retain(())
+            });
+        }
+        if !is_reused {
             let mut cached = Entry { bytes: Vec::with_capacity(capacity), ..Entry::default() };
             cached.fill(key, value);
-            // Fails if the entry was invalidated concurrently.
-            let _ = slot.insert(cached);
+            self.entries.insert(hash, cached);
         }
     }
 

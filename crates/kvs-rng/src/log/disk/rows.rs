@@ -109,33 +109,30 @@ pub(crate) fn belongs_to(bucket: Bucket, inner: &[u8], hashing: Hashing) -> bool
     })
 }
 
-/// Reads a row from one generation of a bucket.
+/// Reads a row from one generation of a bucket. It may be an expired header, which a clock reset can bring back.
 pub(crate) async fn get(
     raw: &StoredRows,
-    clock: &dyn Clock,
     bucket: Bucket,
     generation: u8,
     asked: &Key,
 ) -> Result<Option<Vec<u8>>> {
     let stored = raw.get(key(bucket, generation, asked.partition(), asked.clustering())).await?;
-    stored.map_or(Ok(None), |stored| value_in(&stored, clock))
+    stored.map_or(Ok(None), |stored| value_in(&stored))
 }
 
 /// Like [`get`], without blocking. Returns `None` if the read would block.
 pub(crate) fn try_get(
     raw: &StoredRows,
-    clock: &dyn Clock,
-    (bucket, generation): (Bucket, u8),
+    bucket: Bucket,
+    generation: u8,
     entity: &[u8],
     clustering: &[u8],
 ) -> Option<Result<Option<Vec<u8>>>> {
-    raw.try_get(&key(bucket, generation, entity, clustering), |stored| value_in(stored, clock))
+    raw.try_get(&key(bucket, generation, entity, clustering), value_in)
 }
 
-/// Returns the value in a stored row, unless it has expired.
-fn value_in(stored: &[u8], clock: &dyn Clock) -> Result<Option<Vec<u8>>> {
-    let envelope = Envelope::decode(stored)?;
-    Ok((!envelope.is_expired(|| clock.now_ms())).then(|| envelope.payload.to_vec()))
+fn value_in(stored: &[u8]) -> Result<Option<Vec<u8>>> {
+    Ok(Some(Envelope::decode(stored)?.payload.to_vec()))
 }
 
 /// Reads a page of a partition from one generation of its bucket.

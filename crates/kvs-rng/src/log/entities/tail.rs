@@ -28,7 +28,7 @@ pub(crate) struct TailRows {
     pub(crate) frozen_ms: Option<u64>,
 }
 
-/// Reads a stored row of a bucket.
+/// Reads a stored row of a bucket, even an expired header.
 pub(super) async fn stored(
     driver: &Driver,
     bucket: &BucketLog,
@@ -36,8 +36,7 @@ pub(super) async fn stored(
 ) -> Result<Option<Vec<u8>>> {
     loop {
         let generation = bucket.now().generation;
-        let clock = &*driver.env.clock;
-        let found = rows::get(&driver.rows, clock, bucket.id, generation, key).await?;
+        let found = rows::get(&driver.rows, bucket.id, generation, key).await?;
         // Retry if a snapshot replaced the rows during the read.
         if bucket.now().generation == generation {
             return Ok(found);
@@ -52,9 +51,8 @@ fn try_stored(
     name: &[u8],
     clustering: &[u8],
 ) -> Option<Result<Option<Vec<u8>>>> {
-    let (before, clock) = (bucket.now(), &*driver.env.clock);
-    let place = (bucket.id, before.generation);
-    let found = rows::try_get(&driver.rows, clock, place, name, clustering)?;
+    let before = bucket.now();
+    let found = rows::try_get(&driver.rows, bucket.id, before.generation, name, clustering)?;
     if let Ok(value) = &found {
         cache(driver, (bucket, before), name, clustering, value.as_deref());
     }
@@ -236,8 +234,7 @@ impl Dba for TailRows {
 
     /// Below feature level 2 there are no counts, so leaderboards keep the skip lists that older nodes read.
     fn ranks(&self) -> Option<&dyn Ranks> {
-        let layout = self.driver.layouts.current()?;
-        if layout.level() >= Level::V2 { Some(self) } else { None }
+        if self.driver.layouts.has_level(Level::V2) { Some(self) } else { None }
     }
 }
 

@@ -135,3 +135,16 @@ async fn an_owner_that_returns_ignores_the_rows_that_it_had_cached() {
     assert_eq!(cluster.add(first, "a").await, 3);
     until("the write is cached", async || cached(&cluster, first) == Some(4)).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_expired_header_is_found_at_an_earlier_time() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    let (key, now_ms) = (Key::new("a", CLUSTERING), cluster.env.clock.now_ms());
+    let (header, logs) = (header::ending(&[1], now_ms + 5_000), cluster.logs(0).unwrap());
+    let batch = Batch::new().put(CLUSTERING, header.clone());
+    write_batch(&*logs.entities(), b"a", batch, &CallOptions::default()).await.unwrap();
+    sleep(Duration::from_secs(6)).await;
+    logs.driver.buckets.cache.forget_all();
+    assert_eq!(logs.entities().rows().get(&key).await.unwrap(), None);
+    assert_eq!(logs.entities().rows_at(now_ms).get(&key).await.unwrap(), Some(header));
+}
