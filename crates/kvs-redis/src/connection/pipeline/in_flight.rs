@@ -127,7 +127,9 @@ impl InFlight {
             }
             (Stage::Queued(Work::Job(mut job)), route) => match job.skipped() {
                 Some(reply) => Stage::Running(Box::pin(ready(reply))),
-                None if route == Route::Here && (last.is_some() || is_followed(&self.keys)) => {
+                None if route == Route::Here
+                    && (last.is_some() || job.needs_commit() && is_followed(&self.keys)) =>
+                {
                     let attempt = job.attempt(last.is_some());
                     Stage::Attempting(job, attempt)
                 }

@@ -119,6 +119,11 @@ impl Job {
         }
     }
 
+    /// Returns whether the command waits for a commit or a confirmation, which later commands could share.
+    pub(super) fn needs_commit(&self) -> bool {
+        self.has_peers || !self.command.is_read_only(&self.request)
+    }
+
     /// Returns whether the command may give a pop something to take.
     pub(super) fn may_push(&self) -> bool {
         !self.command.is_read_only(&self.request) && !PopRequest::can_undo(self.command)
