@@ -214,12 +214,13 @@ fn a_weak_quorum_is_detected() {
     assert!(found, "twenty seeds with a weak quorum, and no read missed a write");
 }
 
-/// Returns an ordinary seed with three nodes that fails without `rule`, for the rules that only few seeds depend on.
+/// Returns a seed that fails without `rule`, for the rules that only few seeds depend on.
 fn pinned_seed(rule: Rule) -> Option<u64> {
     match rule {
         Rule::ConfirmedTime => Some(130),
         Rule::SteadyTime => Some(110),
         Rule::LogReserve => Some(29),
+        Rule::AbandonedPops => Some(1659),
         _ => None,
     }
 }
