@@ -234,9 +234,12 @@ impl Node {
         drop(self.child.take().expect("the node is running"));
     }
 
-    /// Pauses the process with SIGSTOP.
+    /// Pauses the process with SIGSTOP. On Linux it waits for that, because the threads continue until one has taken the signal.
     pub(crate) fn freeze(&self) {
         self.signal("-STOP");
+        let stat = format!("/proc/{}/stat", self.child.as_ref().unwrap().id());
+        let is_stopped = || fs::read_to_string(&stat).ok().is_none_or(|it| it.contains(") T "));
+        until_true("the node doesn't stop", is_stopped);
     }
 
     /// Resumes the process with SIGCONT.
