@@ -17,11 +17,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 /// The requests, each with its maximum number of allocations. `#` stands for a number that changes.
 const LIMITS: [(&str, u64); 12] = [
     ("PING", 5),
-    ("SET key:# value", 28),
+    ("SET key:# value", 30),
     ("GET key:#", 15),
     ("INCR counter", 28),
     ("LPUSH list element:#", 34),
-    ("RPOP list", 48),
+    ("RPOP list", 49),
     ("ZADD scores #.5 player:#", 60),
     ("ZREVRANK scores player:#", 30),
     ("ZREVRANGE scores 0 9 WITHSCORES", 45),

@@ -133,6 +133,7 @@ mod tests {
         let blocks = [(); 9].map(|()| Vec::<u8>::with_capacity(4_000));
         let fourth = blocks[3].as_ptr();
         drop(blocks);
-        assert_eq!(Vec::<u8>::with_capacity(4_096).as_ptr(), fourth);
+        let next = Vec::<u8>::with_capacity(4_096);
+        assert_eq!(next.as_ptr(), fourth);
     }
 }
