@@ -77,6 +77,13 @@ fn service_resumes_after_an_old_directory_and_a_long_absence() {
     }
 }
 
+/// An owner freezes while two pipelined scripts are on their way to it.
+#[test]
+fn a_script_with_an_unknown_outcome_is_not_repeated() {
+    let run = run(Scenario::new(398, None));
+    assert!(run.violations.is_empty(), "{}", report(&run));
+}
+
 #[test]
 fn a_ring_is_saved_under_load_and_restored() {
     let run = run(Scenario::new(134, None));

@@ -312,7 +312,8 @@ impl Command {
         self.has(Flag::ReadOnly) || self.has(Flag::Write) || self.has(Flag::RunsScript)
     }
 
-    /// Returns whether `request` is certain to change nothing, so that a read-only client may send it.
+    /// Returns whether `request` changes nothing itself, so that a read-only client may send it. A script's commands are
+    /// checked separately.
     pub(crate) fn is_read_only(&self, request: &Request) -> bool {
         let may_change =
             self.has(Flag::Write) || self.has(Flag::Admin) || self.has(Flag::MayReplicate);

@@ -162,9 +162,7 @@ impl InFlight {
                     return None;
                 };
                 let is_overtaken = conflicting(later, &self.keys).any(|stage| match stage {
-                    Stage::Lost(job, Outcome::Unknown, _) => {
-                        !job.command.is_read_only(&job.request)
-                    }
+                    Stage::Lost(job, Outcome::Unknown, _) => job.may_write(),
                     stage => stage.is_done(),
                 });
                 if !job.prepare_retry(outcome, is_overtaken) {

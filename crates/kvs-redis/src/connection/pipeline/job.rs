@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use kvs::entities::{Held, PendingCommits};
 use kvs::{CommandId, DbaError, Outcome};
 
-use crate::call::{AsyncHandler, Call, Client, Command, Handler, ReplyFuture, database};
+use crate::call::{AsyncHandler, Call, Client, Command, Flag, Handler, ReplyFuture, database};
 use crate::commands::PopRequest;
 use crate::connection::admission::Cost;
 use crate::connection::undelivered::skipped;
@@ -119,14 +119,22 @@ impl Job {
         }
     }
 
+    /// Returns whether the command may change anything. `EVAL` may, although a read-only client can send it.
+    pub(super) fn may_write(&self) -> bool {
+        if self.command.has(Flag::RunsScript) {
+            return !self.command.has(Flag::ReadOnly);
+        }
+        !self.command.is_read_only(&self.request)
+    }
+
     /// Returns whether the command waits for a commit or a confirmation, which later commands could share.
     pub(super) fn needs_commit(&self) -> bool {
-        self.has_peers || !self.command.is_read_only(&self.request)
+        self.has_peers || self.may_write()
     }
 
     /// Returns whether the command may give a pop something to take.
     pub(super) fn may_push(&self) -> bool {
-        !self.command.is_read_only(&self.request) && !PopRequest::can_undo(self.command)
+        self.may_write() && !PopRequest::can_undo(self.command)
     }
 
     /// Runs the command until it is committed.
@@ -178,7 +186,7 @@ impl Job {
     /// whether a later command on the same key may have taken effect.
     pub(super) fn prepare_retry(&mut self, outcome: Outcome, is_overtaken: bool) -> bool {
         self.is_retry = true;
-        if outcome == Outcome::NotApplied || self.command.is_read_only(&self.request) {
+        if outcome == Outcome::NotApplied || !self.may_write() {
             return !is_overtaken;
         }
         // Only a repetition can find the items that a pop has removed.
