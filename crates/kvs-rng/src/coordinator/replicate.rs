@@ -44,7 +44,7 @@ impl Coordinator {
             let Some(current) = self.reread(bucket, &items).await else { break };
             (layout, items) = current;
             // A write-blocking backup didn't wait for the writes of a node that was absent.
-            if layout.saver().is_some_and(|saver| saver.absent.contains(&self.id())) {
+            if layout.is_absent(self.id()) {
                 break;
             }
         }

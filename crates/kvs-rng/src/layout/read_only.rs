@@ -48,6 +48,11 @@ impl Layout {
         self.saver.as_ref()
     }
 
+    /// Returns whether writes are blocked, and `node` was [down](Saver::absent) when that began.
+    pub(crate) fn is_absent(&self, node: NodeId) -> bool {
+        self.saver().is_some_and(|saver| saver.absent.contains(&node))
+    }
+
     /// Checks that a client may write, or the restore with the id `restore`.
     pub(crate) fn check_writer(&self, restore: Option<u64>) -> Result<(), DbaError> {
         match (self.saver.as_deref(), restore) {

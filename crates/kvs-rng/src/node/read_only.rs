@@ -90,10 +90,7 @@ impl Node {
         let stopped = self.change_with_retry(Change::Stop(saver)).await?;
 
         let (version, until) = (stopped.version(), Instant::now() + STOP_MAX);
-        let is_absent = |member: &&Member| {
-            stopped.saver().is_some_and(|saver| saver.absent.contains(&member.id))
-        };
-        let others = self.others(&stopped).filter(|member| !is_absent(member));
+        let others = self.others(&stopped).filter(|member| !stopped.is_absent(member.id));
         let others = try_join_all(others.map(|it| wait_for_version(client, it, version, until)));
         let here = async {
             self.layouts.reach(version).await;

@@ -147,7 +147,7 @@ impl Driver {
             // accept nothing from older layouts.
             let layout = self.layouts.current()?;
             // A node that was down when a backup started may not know of it, and must not own buckets.
-            if layout.saver().is_some_and(|saver| saver.absent.contains(&from)) {
+            if layout.is_absent(from) {
                 return None;
             }
             let since = layout.moved(bucket.id);

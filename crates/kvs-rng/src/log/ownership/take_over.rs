@@ -81,7 +81,7 @@ impl Driver {
         let opened = self.buckets.get(bucket);
         if let Some(opened) = &opened
             && matches!(opened.now().role, Role::Serving { .. })
-            && self.seems_up(self.id)
+            && self.may_own(self.id)
         {
             return Some(self.id);
         }
@@ -92,15 +92,16 @@ impl Driver {
         let preferred = preferred_owners(&layout).take(database.number().into());
         let preferred = preferred.filter(|(of, ..)| *of == database).map(|(.., owner)| owner);
         let mut likely = known.into_iter().chain(preferred).chain(replicas.iter().copied());
-        let first = likely.find(|node| self.seems_up(*node))?;
+        let first = likely.find(|node| self.may_own(*node))?;
         if !leaves_slow_owner(database) || !self.is_slow_owner(first, opened.as_deref()) {
             return Some(first);
         }
         // Prefer this node unless it is too far behind, since another replica may not consider the owner slow.
-        let may_own = opened.is_none_or(|bucket| bucket.lock().holder.is_none());
+        let is_current = opened.is_none_or(|bucket| bucket.lock().holder.is_none());
         let here = replicas.iter().filter(|node| **node == self.id);
-        let mut others = here.chain(replicas).copied().filter(|node| may_own || *node != self.id);
-        others.find(|node| self.seems_up(*node) && !self.is_slow_owner(*node, None)).or(Some(first))
+        let mut others =
+            here.chain(replicas).copied().filter(|node| is_current || *node != self.id);
+        others.find(|node| self.may_own(*node) && !self.is_slow_owner(*node, None)).or(Some(first))
     }
 
     /// Returns this node's epoch as the bucket's owner, taking the bucket over first if necessary.
@@ -144,6 +145,9 @@ impl Driver {
                         if owns.await.unwrap_or(false) {
                             return Err(defer_to(bucket, owner));
                         }
+                    }
+                    if !self.may_own(self.id) {
+                        return Err(error::not_owner(name, self.likely_owner(bucket.id)));
                     }
                     if std::mem::replace(&mut has_tried, true) {
                         if !bucket.lock().voters.majority(|node| self.seems_up(node)) {
@@ -204,6 +208,11 @@ impl Driver {
         self.peers.seems_up(node)
     }
 
+    /// Returns whether `node` appears to be up, and the other replicas would accept it as an owner.
+    fn may_own(&self, node: NodeId) -> bool {
+        self.seems_up(node) && !self.layouts.current().is_some_and(|it| it.is_absent(node))
+    }
+
     /// Returns whether a bucket should be taken from `node` because it is slow. `bucket` is the local log, if it is
     /// open.
     fn is_slow_owner(&self, node: NodeId, bucket: Option<&BucketLog>) -> bool {
@@ -215,7 +224,7 @@ impl Driver {
     /// Returns whether `node` is up and claims to own the bucket or to be taking it over, or whether this node is too
     /// far behind and must defer to it. Concurrent callers share one probe. `name` is the entity that is needed.
     pub(crate) async fn owns(&self, bucket: &BucketLog, node: NodeId, name: &[u8]) -> bool {
-        if !self.seems_up(node) {
+        if !self.may_own(node) {
             return false;
         }
         if bucket.lock().holder == Some(node) {
