@@ -1,6 +1,6 @@
 //! A record of every version that was ever assigned to a write, as observed on the disks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvs_core::format::stored_key;
@@ -24,6 +24,8 @@ pub struct Mint {
     pub id: Option<Id>,
     /// The expiry time, if any, in milliseconds since 1970 UTC.
     pub ends_ms: Option<u64>,
+    /// Whether the coordinator's disk has lost data since.
+    pub is_orphaned: bool,
 }
 
 /// All versioned writes by key, in the order of their assignment. Clones share them.
@@ -34,6 +36,8 @@ pub struct Mint {
 pub struct Mints {
     history: History,
     seen: Arc<Mutex<Seen>>,
+    /// The versions that one disk stored before any other.
+    own: Arc<Mutex<BTreeSet<Dot>>>,
 }
 
 #[derive(Debug, Default)]
@@ -46,7 +50,20 @@ struct Seen {
 impl Mints {
     /// Creates an empty record that takes its event numbers from `history`.
     pub fn new(history: History) -> Self {
-        Self { history, seen: Arc::default() }
+        Self { history, seen: Arc::default(), own: Arc::default() }
+    }
+
+    /// Returns a handle for another disk.
+    pub(crate) fn for_disk(self) -> Self {
+        Self { own: Arc::default(), ..self }
+    }
+
+    /// Records that this handle's disk has lost data.
+    pub(crate) fn orphan(&self) {
+        let (mut seen, own) = (self.seen.lock(), self.own.lock());
+        for mint in seen.by_key.values_mut().flatten() {
+            mint.is_orphaned |= own.contains(&mint.rank.1);
+        }
     }
 
     /// Observes a row that is being stored.
@@ -70,7 +87,9 @@ impl Mints {
                     seen.by_dot.insert(sibling.dot, named);
                     let rank = (sibling.timestamp.to_bits(), sibling.dot);
                     let ends_ms = sibling.expires_at_ms;
-                    let mint = Mint { at: self.history.event(), rank, id, ends_ms };
+                    let mint =
+                        Mint { at: self.history.event(), rank, id, ends_ms, is_orphaned: false };
+                    self.own.lock().insert(sibling.dot);
                     seen.by_key.entry(key.clone()).or_default().push(mint);
                 }
             }

@@ -72,7 +72,7 @@ type Undo = (Vec<u8>, Option<Vec<u8>>);
 impl SimDisk {
     /// Creates an empty disk that reports every write to `mints`.
     pub fn new(mints: Mints) -> Self {
-        Self { state: Arc::default(), mints, horizon: ExpiryHorizon::default() }
+        Self { state: Arc::default(), mints: mints.for_disk(), horizon: ExpiryHorizon::default() }
     }
 
     /// Sets the clock for the expiry horizon.
@@ -95,12 +95,16 @@ impl SimDisk {
         for (key, before) in lost.iter().flatten().rev() {
             state.set(key, before.clone());
         }
+        if !lost.is_empty() {
+            self.mints.orphan();
+        }
         lost.len()
     }
 
     /// Erases the disk.
     pub fn wipe(&self) {
         *self.state.lock() = State::default();
+        self.mints.orphan();
     }
 
     /// Takes a copy of the rows, replacing any earlier copy.
@@ -114,6 +118,7 @@ impl SimDisk {
         let mut state = self.state.lock();
         state.rows = state.copy.clone();
         state.unsynced.clear();
+        self.mints.orphan();
     }
 
     /// Freezes a row, after setting it to `value` if one is given.

@@ -5,7 +5,8 @@ use crate::history::{Action, Operation, Outcome};
 
 const CHECK: &str = "batches are atomic";
 
-/// Includes batches with an unknown outcome: if one row is read, so is every other row or a newer value.
+/// Includes batches with an unknown outcome: if one row is read, so is every other row or a newer value. The exception is a
+/// batch whose coordinator lost its disk, because read repair may have copied only some rows before.
 pub(super) fn check(operations: &[Operation], order: &Order) -> Vec<Violation> {
     let last: Vec<_> = operations.iter().filter(|read| read.round.is_some()).collect();
     let mut violations = Vec::new();
@@ -27,6 +28,9 @@ pub(super) fn check(operations: &[Operation], order: &Order) -> Vec<Violation> {
                 // A delete has no id to identify it by.
                 None => continue,
             };
+            if batch.outcome != Outcome::Done && versions.iter().any(|it| it.is_orphaned) {
+                continue;
+            }
             let half = last.iter().filter(|read| read.start >= shown.start).find(|read| {
                 let Outcome::Found(found) = &read.outcome else { return false };
                 let Some(found) = found.get(key) else { return false };

@@ -60,7 +60,7 @@ fn order_with_expiry(
     for (at, timestamp, id, key) in versions {
         let dot = Dot::new(NodeId::from_bytes([1; 16]), *at);
         let (ends_ms, id) = (ends_ms(*id), (*id > 0).then_some(Id(*id)));
-        let version = Mint { at: *at, rank: (*timestamp, dot), id, ends_ms };
+        let version = Mint { at: *at, rank: (*timestamp, dot), id, ends_ms, is_orphaned: false };
         by_key.entry(Key::from(*key)).or_default().push(version);
     }
     Order::new(by_key)
@@ -249,6 +249,17 @@ fn half_a_batch_is_found() {
         let half = [batch.clone(), read(4, 5, &[("a", 1)]), read(6, 7, &[("b", 0)])];
         let acknowledged = usize::from(outcome == Done);
         assert_eq!(check(&half, &versions), Found { batches: 1, acknowledged, ..NONE });
+    }
+    // The only complete copy of an unacknowledged batch may be lost.
+    let orphaned = |key| {
+        let orphan = |version: &Mint| Mint { is_orphaned: true, ..*version };
+        (Key::from(key), versions.of(&Key::from(key)).iter().map(orphan).collect())
+    };
+    let orphaned = Order::new(["a", "b"].map(orphaned).into());
+    for (outcome, batches) in [(Done, 1), (Unknown, 0)] {
+        let batch = write(0, 3, &[("a", 1), ("b", 2)], outcome);
+        let half = [batch, read(4, 5, &[("a", 1)]), read(6, 7, &[("b", 0)])];
+        assert_eq!(check(&half, &orphaned).batches, batches);
     }
     // A row that was overwritten since is acceptable.
     let batch = write(0, 3, &[("a", 1), ("b", 2)], Unknown);

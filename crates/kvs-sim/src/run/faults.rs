@@ -32,6 +32,7 @@ impl Driver<'_> {
             Fault::Lose(node) => {
                 self.stop(node, false);
                 self.on(node, |it| it.has_left.store(true, SeqCst));
+                self.on(node, |it| it.disk.wipe());
             }
             Fault::Copy(node) => self.on(node, |it| it.disk.copy()),
             Fault::PutBack(node) => self.on(node, |it| it.disk.put_back()),
