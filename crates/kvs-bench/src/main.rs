@@ -1,7 +1,6 @@
 //! Benchmarks of `kvs` against its raw storage engines and against other databases.
 //!
-//! Absolute rates depend on the machine and its load, so compare the **ratio** between the two sides of one run. The
-//! sides alternate, so a lasting disturbance slows both.
+//! Absolute rates depend on the machine and its load, so compare the **ratio** between the two sides of one run.
 //!
 //! | suite | measures | baseline |
 //! |---|---|---|

@@ -320,6 +320,14 @@ impl Command {
         self.read_only_if.map_or(!may_change, |predicate| predicate(request))
     }
 
+    /// Returns whether `request` may change anything. `EVAL` may, although a read-only client can send it.
+    pub(crate) fn may_write(&self, request: &Request) -> bool {
+        if self.has(Flag::RunsScript) {
+            return !self.has(Flag::ReadOnly);
+        }
+        !self.is_read_only(request)
+    }
+
     /// Returns whether `count` arguments, including the name, satisfy the arity.
     pub(crate) fn accepts_arity(&self, count: usize) -> bool {
         let count = i64::try_from(count).unwrap_or(i64::MAX);

@@ -19,10 +19,7 @@ pub(super) fn effect(server: &Server, user: &User, database: Database, line: &st
     let is_refused = user.is_read_only_password()
         || !command.accepts_arity(request.len())
         || access::check(user, user.resolve(database), command, &request).is_err();
-    // Only the `_RO` commands promise that their script doesn't write.
-    let only_reads =
-        if is_script { command.has(Flag::ReadOnly) } else { command.is_read_only(&request) };
-    if is_refused || only_reads {
+    if is_refused || !command.may_write(&request) {
         return Effect::None;
     }
     // Outside of a transaction, a command such as `MSET` may have keys in several buckets.

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use kvs::entities::{Held, PendingCommits};
 use kvs::{CommandId, DbaError, Outcome};
 
-use crate::call::{AsyncHandler, Call, Client, Command, Flag, Handler, ReplyFuture, database};
+use crate::call::{AsyncHandler, Call, Client, Command, Handler, ReplyFuture, database};
 use crate::commands::PopRequest;
 use crate::connection::admission::Cost;
 use crate::connection::undelivered::skipped;
@@ -119,12 +119,8 @@ impl Job {
         }
     }
 
-    /// Returns whether the command may change anything. `EVAL` may, although a read-only client can send it.
     pub(super) fn may_write(&self) -> bool {
-        if self.command.has(Flag::RunsScript) {
-            return !self.command.has(Flag::ReadOnly);
-        }
-        !self.command.is_read_only(&self.request)
+        self.command.may_write(&self.request)
     }
 
     /// Returns whether the command waits for a commit or a confirmation, which later commands could share.
