@@ -168,7 +168,8 @@ impl Driver {
         }
     }
 
-    /// Asks a majority to confirm this node's ownership. The round goes to all replicas, after the open batch.
+    /// Asks a majority to confirm this node's ownership. The round goes to all replicas, and ends once all earlier commands
+    /// are committed.
     pub(crate) async fn confirm(
         self: &Arc<Self>,
         bucket: &Arc<BucketLog>,
@@ -177,7 +178,7 @@ impl Driver {
             let mut state = bucket.lock();
             self.seal(bucket, &mut state);
             let (number, ticket) = state.wait(0);
-            let event = Event::Confirm { ticket: number, upto: 0 };
+            let event = Event::Confirm { ticket: number, upto: state.last };
             self.step_locked(bucket, &mut state, event, Vec::new());
             ticket
         };

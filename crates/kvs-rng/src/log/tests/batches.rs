@@ -3,7 +3,7 @@
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use kvs_core::Scan;
-use kvs_core::entity::{Begun, PendingCommits};
+use kvs_core::entity::{Begun, PendingCommits, Place, header};
 
 use super::*;
 
@@ -99,5 +99,19 @@ async fn a_pipeline_keeps_its_lock_between_commands() {
     assert_eq!(add().unwrap().unwrap(), 2);
     drop(lock);
     assert_eq!(other.await.unwrap(), 3);
+    pending.wait().await.unwrap();
+}
+
+/// A pipelined script may list keys.
+#[tokio::test(start_paused = true)]
+async fn a_listing_includes_the_open_batch() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    cluster.add(0, "{a}").await;
+    let (entities, (pending, options)) = (cluster.logs(0).unwrap().entities(), pipelined());
+    let writes = Batch::new().put(header::CLUSTERING, header::encode("counter", &1).unwrap());
+    write_batch(&*entities, b"{a}new", writes, &options).await.unwrap();
+    let cursor = Place::part(cluster.layout.bucket_of(b"{a}").0);
+    let page = entities.names(b"{a}new", &cursor, 3, &CallOptions::default()).await.unwrap();
+    assert_eq!(page.names.len(), 1);
     pending.wait().await.unwrap();
 }
