@@ -1,9 +1,10 @@
 //! Per-key concurrency limits.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use kvs_core::shards::Shards;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
@@ -14,16 +15,16 @@ use crate::error::Cause;
 /// A key takes memory only while a caller holds or awaits its permits.
 pub(crate) struct Limiter<K: Ord> {
     /// Each key's semaphore and number of callers.
-    table: Mutex<BTreeMap<K, (Arc<Semaphore>, usize)>>,
+    table: Shards<BTreeMap<K, (Arc<Semaphore>, usize)>>,
     /// The number of permits per key.
     capacity: usize,
     /// The unit of a permit, for error messages.
     unit: &'static str,
 }
 
-impl<K: Ord + Clone> Limiter<K> {
+impl<K: Ord + Hash + Clone> Limiter<K> {
     pub(crate) fn new(capacity: usize, unit: &'static str) -> Self {
-        Self { table: Mutex::default(), capacity, unit }
+        Self { table: Shards::default(), capacity, unit }
     }
 
     /// Waits for `permits` of the key's permits. Fails at `deadline`.
@@ -33,8 +34,11 @@ impl<K: Ord + Clone> Limiter<K> {
         permits: u32,
         deadline: Instant,
     ) -> Result<Permit<K>, Cause> {
-        let semaphore = self.semaphore(key);
-        let registration = Registration { limiter: self.clone(), key: key.clone() };
+        let mut hasher = DefaultHasher::new();
+        key.hash(&mut hasher);
+        let shard = hasher.finish() as usize;
+        let semaphore = self.semaphore(shard, key);
+        let registration = Registration { limiter: self.clone(), shard, key: key.clone() };
         let permit = match semaphore.clone().try_acquire_many_owned(permits) {
             Ok(permit) => Ok(permit),
             Err(_none_left) => {
@@ -52,8 +56,8 @@ impl<K: Ord + Clone> Limiter<K> {
         Ok(Permit { _permit: permit, _registration: registration })
     }
 
-    fn semaphore(&self, key: &K) -> Arc<Semaphore> {
-        let mut table = self.table.lock();
+    fn semaphore(&self, shard: usize, key: &K) -> Arc<Semaphore> {
+        let mut table = self.table.lock_at(shard);
         let new = || (Arc::new(Semaphore::new(self.capacity)), 0);
         let (semaphore, callers) = table.entry(key.clone()).or_insert_with(new);
         *callers += 1;
@@ -70,12 +74,13 @@ pub(crate) struct Permit<K: Ord> {
 
 struct Registration<K: Ord> {
     limiter: Arc<Limiter<K>>,
+    shard: usize,
     key: K,
 }
 
 impl<K: Ord> Drop for Registration<K> {
     fn drop(&mut self) {
-        let mut table = self.limiter.table.lock();
+        let mut table = self.limiter.table.lock_at(self.shard);
         let Some((_, callers)) = table.get_mut(&self.key) else { return };
         *callers -= 1;
         if *callers == 0 {
@@ -102,9 +107,9 @@ mod tests {
         assert!(limiter.acquire(&other, 1, soon()).await.is_ok());
         drop(first);
         let third = limiter.acquire(&id, 1, soon()).await.unwrap();
-        assert_eq!(limiter.table.lock().len(), 1);
+        assert_eq!(limiter.table.lock_each().map(|it| it.len()).sum::<usize>(), 1);
         drop((_second, third));
-        assert_eq!(limiter.table.lock().len(), 0);
+        assert_eq!(limiter.table.lock_each().map(|it| it.len()).sum::<usize>(), 0);
     }
 
     #[tokio::test(start_paused = true)]

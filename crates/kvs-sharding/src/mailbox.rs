@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use kvs_core::shards::Shards;
+use parking_lot::MutexGuard;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::{Instant, timeout_at};
 
@@ -13,7 +14,7 @@ use crate::error::Cause;
 
 /// The active and recently idle entities of one region.
 pub(crate) struct Mailboxes<S> {
-    records: Mutex<Records<S>>,
+    records: Shards<Records<S>>,
     keep: Duration,
     mailbox_max: usize,
     idle_max: usize,
@@ -56,13 +57,18 @@ struct Slot<S> {
 
 impl<S> Mailboxes<S> {
     pub(crate) fn new(keep: Duration, mailbox_max: usize, idle_max: usize) -> Self {
-        let records = Records { entities: BTreeMap::new(), idle: BTreeMap::new(), next_number: 0 };
-        Self { records: Mutex::new(records), keep, mailbox_max, idle_max }
+        // Idle entities are evicted in the order of their last use, which takes a single table.
+        let records = if keep.is_zero() { Shards::default() } else { Shards::new(1) };
+        Self { records, keep, mailbox_max, idle_max }
+    }
+
+    fn records(&self, shard: u32) -> MutexGuard<'_, Records<S>> {
+        self.records.lock_at(shard as usize)
     }
 
     /// Adds a message to the entity's mailbox. Fails if the mailbox is full.
     pub(crate) fn enqueue(self: &Arc<Self>, name: Name) -> Result<Enqueued<S>, Cause> {
-        let mut records = self.records.lock();
+        let mut records = self.records(name.0);
         let Records { entities, idle, .. } = &mut *records;
         let record = entities.entry(name.clone()).or_insert_with(Record::new);
         if record.messages >= self.mailbox_max {
@@ -78,7 +84,7 @@ impl<S> Mailboxes<S> {
     }
 
     fn dequeue(&self, name: &Name) {
-        let mut records = self.records.lock();
+        let mut records = self.records(name.0);
         let Records { entities, idle, next_number } = &mut *records;
         let Some(record) = entities.get_mut(name) else { return };
         record.messages -= 1;
@@ -103,7 +109,7 @@ impl<S> Mailboxes<S> {
     pub(crate) fn sweep(&self) {
         let now = Instant::now();
         loop {
-            let mut records = self.records.lock();
+            let mut records = self.records(0);
             let first = records.idle.first_key_value();
             if first.is_none_or(|(&(since, _), _)| now.duration_since(since) < self.keep) {
                 return;
@@ -117,7 +123,7 @@ impl<S> Mailboxes<S> {
     /// Hands over the entities of `shard`: refuses queued messages, lets running ones finish, and drops all state.
     #[cfg(feature = "cluster")]
     pub(crate) fn hand_over(&self, shard: u32) {
-        let mut records = self.records.lock();
+        let mut records = self.records(shard);
         let start: Name = (shard, Arc::default());
         let in_shard =
             records.entities.range(start..).take_while(|((other, _), _)| *other == shard);
@@ -131,16 +137,23 @@ impl<S> Mailboxes<S> {
     /// Hands over the entities for which `is_lost` returns `true`.
     #[cfg(feature = "cluster")]
     pub(crate) fn hand_over_if(&self, is_lost: impl Fn(&[u8]) -> bool) {
-        let names: Vec<_> = self.records.lock().entities.keys().cloned().collect();
+        let mut names = Vec::new();
+        self.records.lock_each().for_each(|it| names.extend(it.entities.keys().cloned()));
         for name in names.iter().filter(|(_, entity)| is_lost(entity)) {
-            let removed = self.records.lock().hand_over(name);
+            let removed = self.records(name.0).hand_over(name);
             drop(removed);
         }
     }
 
     /// Returns the number of entities in memory.
     pub(crate) fn len(&self) -> usize {
-        self.records.lock().entities.len()
+        self.records.lock_each().map(|records| records.entities.len()).sum()
+    }
+}
+
+impl<S> Default for Records<S> {
+    fn default() -> Self {
+        Self { entities: BTreeMap::new(), idle: BTreeMap::new(), next_number: 0 }
     }
 }
 

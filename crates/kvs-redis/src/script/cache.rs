@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use kvs::memory::Pool;
 use kvs::{Batch, CallOptions, DbaError, Key, Kvs, SCRIPTS_PARTITION, Scan};
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use tokio::time::{Instant, sleep};
 
 use super::source::{DIGEST_BYTES, Script};
@@ -48,7 +48,7 @@ struct Record {
 }
 
 #[derive(Default)]
-pub(crate) struct Cache(Mutex<State>);
+pub(crate) struct Cache(RwLock<State>);
 
 #[derive(Default)]
 struct State {
@@ -62,12 +62,12 @@ struct State {
 impl Cache {
     /// Returns this node's copy of a script, even if its lease has expired.
     pub(super) fn cached(&self, digest: &[u8]) -> Option<Arc<Script>> {
-        self.0.lock().copies.get(digest).map(|(script, _)| script.clone())
+        self.0.read().copies.get(digest).map(|(script, _)| script.clone())
     }
 
     /// Returns whether this node has a copy of a script whose lease hasn't expired.
     pub(super) fn is_leased(&self, digest: &[u8]) -> bool {
-        self.0.lock().copies.get(digest).is_some_and(|(_, since)| since.elapsed() < LEASE)
+        self.0.read().copies.get(digest).is_some_and(|(_, since)| since.elapsed() < LEASE)
     }
 
     /// Returns a script. If the ring can't be read, this node's copy is used.
@@ -80,7 +80,7 @@ impl Cache {
             return Ok(None);
         }
         let (digest, now) = (digest.to_ascii_lowercase(), Instant::now());
-        let copy = self.0.lock().copies.get(&digest).cloned();
+        let copy = self.0.read().copies.get(&digest).cloned();
         let (copy, options) = match copy {
             Some((script, since)) if now < since + LEASE => return Ok(Some(script)),
             Some((script, _)) => (Some(script), CallOptions::default().deadline(LEASE)),
@@ -94,7 +94,7 @@ impl Cache {
             (Err(_), Some(copy)) => Some((copy, Instant::now())),
             (Err(error), None) => return Err(error),
         };
-        let mut state = self.0.lock();
+        let mut state = self.0.write();
         match &found {
             Some((script, since)) => state.insert(script, *since),
             None => state.remove(&digest),
@@ -110,7 +110,7 @@ impl Cache {
         origin: Origin,
     ) -> Result<(), DbaError> {
         let is_eviction_due = {
-            let mut state = self.0.lock();
+            let mut state = self.0.write();
             state.insert(script, Instant::now());
             let bytes = script.source.len().max(BYTES_MAX / SCRIPTS_MAX);
             let left = state.bytes_until_eviction.checked_sub(bytes);
@@ -128,7 +128,7 @@ impl Cache {
     pub(crate) async fn flush(&self, kvs: &Kvs) -> Result<(), DbaError> {
         let records = list(kvs).await?;
         delete(kvs, &records).await?;
-        self.0.lock().clear();
+        self.0.write().clear();
         let layout = kvs.node().and_then(|node| node.layout());
         if !records.is_empty() && layout.is_some_and(|layout| layout.members().len() > 1) {
             sleep(LEASE).await;

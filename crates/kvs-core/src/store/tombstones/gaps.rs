@@ -4,19 +4,19 @@
 //! around its rows before it counts as finished. So a scan may trust the gaps if no write to its partition overlapped
 //! with it, and such a scan also sees a single state of the partition, however many reads it takes.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::mem::take;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
 
-use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::engine::{EngineError, EngineResult, WriteSet};
 use crate::format::stored_key::RowKind;
 use crate::memory::Pool;
+use crate::shards::Shards;
 
 /// The memory that a partition or a gap takes besides its keys, roughly.
 const OVERHEAD_BYTES: usize = 128;
@@ -37,18 +37,15 @@ pub(super) fn partition_id(partition: &[u8]) -> u64 {
 }
 
 pub(super) struct Gaps {
-    state: Mutex<State>,
-    slots: Arc<Slots>,
-    /// The last write failed, and its rows may still appear when the engine recovers. Changed under the lock.
-    is_failing: AtomicBool,
-}
-
-struct State {
-    partitions: BTreeMap<u64, Partition>,
-    bytes: usize,
+    /// The tracked partitions by id.
+    partitions: Shards<BTreeMap<u64, Partition>>,
+    /// Their memory, which is zero only if there are none. Changed under the lock of their shard.
+    bytes: AtomicUsize,
     /// Counts scans of tracked partitions.
-    tick: u64,
-    slots: Arc<Slots>,
+    ticks: AtomicU64,
+    slots: Slots,
+    /// The last write failed, and its rows may still appear when the engine recovers.
+    is_failing: AtomicBool,
 }
 
 struct Slots {
@@ -97,15 +94,15 @@ pub(super) struct Ticket {
 impl Gaps {
     /// Makes later scans of a partition look for gaps.
     pub(super) fn track(&self, id: u64) {
-        let mut state = self.state.lock();
-        if !self.is_failing.load(SeqCst) && !state.partitions.contains_key(&id) {
-            state.tick += 1;
-            let partition = Partition { since: state.tick, used: state.tick, ..Default::default() };
-            state.partitions.insert(id, partition);
+        if let Entry::Vacant(entry) = self.partitions.lock_at(id as usize).entry(id)
+            && !self.is_failing.load(SeqCst)
+        {
+            let tick = self.tick();
+            entry.insert(Partition { since: tick, used: tick, ..Default::default() });
             self.slots.of(Some(id)).tracked.fetch_add(1, SeqCst);
-            state.bytes += OVERHEAD_BYTES;
-            state.evict();
+            self.bytes.fetch_add(OVERHEAD_BYTES, SeqCst);
         }
+        self.evict();
     }
 
     /// Begins a scan, which must be [finished](Self::finish). `None` if the partition isn't tracked.
@@ -113,10 +110,9 @@ impl Gaps {
         if self.slots.of(Some(id)).tracked.load(SeqCst) == 0 {
             return None;
         }
-        let state = &mut *self.state.lock();
-        let partition = state.partitions.get_mut(&id)?;
-        state.tick += 1;
-        partition.used = state.tick;
+        let mut shard = self.partitions.lock_at(id as usize);
+        let partition = shard.get_mut(&id)?;
+        partition.used = self.tick();
         partition.scans += 1;
         let (gaps, since, puts) = (partition.gaps.clone(), partition.since, partition.puts.len());
         Some(Ticket { gaps, id, since, puts, writes: self.slots.writes(id) })
@@ -127,8 +123,7 @@ impl Gaps {
         let Ticket { gaps, id, since, puts, writes } = ticket;
         // Otherwise changing the gaps would copy them.
         drop(gaps);
-        let mut state = self.state.lock();
-        state.change(id, |partition| {
+        self.change(id, |partition| {
             if partition.since == since {
                 partition.learn(found, puts);
             }
@@ -152,22 +147,21 @@ impl Gaps {
 
         let written = write();
 
-        let (mut locked, has_failed) = (None, written.is_err());
+        let has_failed = written.is_err();
         let is_attempted = !matches!(written, Err(EngineError::WouldBlock));
         if is_attempted && (has_failed || self.is_failing.load(SeqCst)) {
-            let state = locked.insert(self.state.lock());
             self.is_failing.store(has_failed, SeqCst);
-            state.clear();
+            self.clear();
         }
         for (id, put) in rows(writes) {
             let slot = self.slots.of(id);
-            // A read-modify-write, so that the scans of a partition that is tracked after it see the written rows.
-            if id.is_none() || put.is_some() && slot.tracked.fetch_or(0, SeqCst) > 0 {
-                let state = locked.get_or_insert_with(|| self.state.lock());
-                match id.zip(put) {
-                    Some((id, key)) => state.change(id, |partition| partition.put(key)),
-                    None => state.clear(),
+            // Read-modify-writes, so that the scans of a partition that is tracked after them see the written rows.
+            match (id, put) {
+                (None, _) if self.bytes.fetch_or(0, SeqCst) > 0 => self.clear(),
+                (Some(id), Some(key)) if slot.tracked.fetch_or(0, SeqCst) > 0 => {
+                    self.change(id, |partition| partition.put(key));
                 }
+                _ => {}
             }
             slot.finished.fetch_add(1, SeqCst);
         }
@@ -190,9 +184,9 @@ fn rows(writes: &WriteSet) -> impl Iterator<Item = (Option<u64>, Option<&[u8]>)>
 impl Default for Gaps {
     fn default() -> Self {
         let by_partition = (0..SLOTS).map(|_| Slot::default()).collect();
-        let slots = Arc::new(Slots { by_partition, raw: Slot::default() });
-        let state = State { partitions: BTreeMap::new(), bytes: 0, tick: 0, slots: slots.clone() };
-        Self { state: Mutex::new(state), slots, is_failing: AtomicBool::new(false) }
+        let (partitions, bytes, ticks, is_failing) = Default::default();
+        let slots = Slots { by_partition, raw: Slot::default() };
+        Self { partitions, bytes, ticks, slots, is_failing }
     }
 }
 
@@ -211,44 +205,51 @@ impl Slots {
     }
 }
 
-impl State {
+impl Gaps {
+    fn tick(&self) -> u64 {
+        self.ticks.fetch_add(1, SeqCst) + 1
+    }
+
     /// Changes a partition if it is tracked, and enforces the limits.
-    fn change(&mut self, id: u64, change: impl FnOnce(&mut Partition)) {
-        let Some(partition) = self.partitions.get_mut(&id) else { return };
-        self.bytes -= partition.bytes;
-        change(partition);
-        if partition.puts.len() > PUTS_MAX {
-            // The running scans no longer match `since`, so they add nothing.
-            self.tick += 1;
-            (partition.since, partition.scans, partition.puts) = (self.tick, 0, Vec::new());
+    fn change(&self, id: u64, change: impl FnOnce(&mut Partition)) {
+        if let Some(partition) = self.partitions.lock_at(id as usize).get_mut(&id) {
+            self.bytes.fetch_sub(partition.bytes, SeqCst);
+            change(partition);
+            if partition.puts.len() > PUTS_MAX {
+                // The running scans no longer match `since`, so they add nothing.
+                (partition.since, partition.scans, partition.puts) = (self.tick(), 0, Vec::new());
+            }
+            if partition.gaps.len() > GAPS_MAX {
+                (partition.gaps, partition.bytes) = Default::default();
+            }
+            self.bytes.fetch_add(partition.bytes, SeqCst);
         }
-        if partition.gaps.len() > GAPS_MAX {
-            (partition.gaps, partition.bytes) = Default::default();
-        }
-        self.bytes += partition.bytes;
         self.evict();
     }
 
     /// Drops the less recently used half of the partitions while the gaps exceed their memory.
-    fn evict(&mut self) {
-        while self.bytes > Pool::DeletedRanges.bytes() {
-            let mut used: Vec<u64> = self.partitions.values().map(|it| it.used).collect();
+    fn evict(&self) {
+        while self.bytes.load(SeqCst) > Pool::DeletedRanges.bytes() {
+            let mut used = Vec::new();
+            self.partitions.lock_each().for_each(|all| used.extend(all.values().map(|it| it.used)));
             used.sort_unstable();
             let median = used.get(used.len().saturating_sub(1) / 2).copied().unwrap_or_default();
             self.retain(|partition| partition.used > median);
         }
     }
 
-    fn clear(&mut self) {
+    fn clear(&self) {
         self.retain(|_| false);
     }
 
     /// Stops tracking the partitions that `keeps` rejects.
-    fn retain(&mut self, keeps: impl Fn(&Partition) -> bool) {
-        for (id, _) in self.partitions.extract_if(.., |_, partition| !keeps(partition)) {
-            self.slots.of(Some(id)).tracked.fetch_sub(1, SeqCst);
+    fn retain(&self, keeps: impl Fn(&Partition) -> bool) {
+        for mut shard in self.partitions.lock_each() {
+            for (id, partition) in shard.extract_if(.., |_, partition| !keeps(partition)) {
+                self.slots.of(Some(id)).tracked.fetch_sub(1, SeqCst);
+                self.bytes.fetch_sub(partition.bytes + OVERHEAD_BYTES, SeqCst);
+            }
         }
-        self.bytes = self.partitions.values().map(|it| it.bytes + OVERHEAD_BYTES).sum();
     }
 }
 
@@ -342,8 +343,8 @@ mod tests {
     fn an_untracked_partition_takes_no_lock() {
         let (gaps, id) = (Gaps::default(), partition_id(b"\x02p\0\x01"));
         gaps.track(id);
-        let mut locked = gaps.state.lock();
-        locked.clear();
+        gaps.clear();
+        let _locked = Vec::from_iter(gaps.partitions.lock_each());
         put(&gaps, "c", || {});
         assert!(gaps.begin(id).is_none());
     }
@@ -357,7 +358,7 @@ mod tests {
                 gaps.track(id);
                 gaps.finish(gaps.begin(id).unwrap(), vec![gap(&long, "b")]);
             }
-            assert!(gaps.state.lock().bytes <= Pool::DeletedRanges.bytes());
+            assert!(gaps.bytes.load(SeqCst) <= Pool::DeletedRanges.bytes());
         }
         assert!(gaps.begin(1).is_none());
         assert_eq!(gaps.begin(0).unwrap().since, 1);

@@ -45,7 +45,7 @@ pub(crate) struct Buckets {
     pub(crate) ranks: Arc<RankCache>,
     /// The locks of entities.
     pub(crate) locks: Arc<Locks>,
-    pub(crate) open: BucketMap<Slot>,
+    pub(crate) open: BucketMap<Option<Slot>>,
 }
 
 /// The cell that the first task to open a bucket fills.
@@ -81,30 +81,28 @@ impl Buckets {
 
     /// Returns a bucket's log if it is open.
     pub(crate) fn get(&self, id: Bucket) -> Option<Arc<BucketLog>> {
-        self.open.of(id).get_mut(&id)?.log().cloned()
+        self.open.of(id)?.as_mut()?.log().cloned()
     }
 
     /// Returns all open logs, ordered by id.
     pub(crate) fn all(&self) -> Vec<Arc<BucketLog>> {
-        let mut all = Vec::new();
-        for mut shard in self.open.each() {
-            all.extend(shard.values_mut().filter_map(|slot| slot.log().cloned()));
-        }
-        all.sort_by_cached_key(|log: &Arc<BucketLog>| log.id);
-        all
+        self.open.each().filter_map(|mut slot| slot.as_mut()?.log().cloned()).collect()
     }
 
     /// Returns the cell for a bucket's log, creating it if necessary.
     pub(super) fn slot(&self, id: Bucket) -> Opening {
-        self.open.of(id).entry(id).or_default().opening.clone()
+        self.open
+            .of(id)
+            .map(|mut it| it.get_or_insert_default().opening.clone())
+            .unwrap_or_default()
     }
 
     /// Removes the log from the table, so that its next user reloads it.
     pub(super) fn forget(&self, bucket: &Arc<BucketLog>) {
-        let mut open = self.open.of(bucket.id);
-        let log = open.get_mut(&bucket.id).and_then(Slot::log);
+        let Some(mut slot) = self.open.of(bucket.id) else { return };
+        let log = slot.as_mut().and_then(Slot::log);
         if log.is_some_and(|log| Arc::ptr_eq(log, bucket)) {
-            open.remove(&bucket.id);
+            *slot = None;
         }
     }
 

@@ -13,19 +13,16 @@ const AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The last reported owner of each bucket, with the time of the report.
 #[derive(Default)]
-pub(crate) struct OwnerCache(BucketMap<(NodeId, Instant)>);
+pub(crate) struct OwnerCache(BucketMap<Option<(NodeId, Instant)>>);
 
 impl OwnerCache {
     /// Records a bucket's owner; `None` removes the entry.
     pub(crate) fn note(&self, bucket: Bucket, owner: Option<NodeId>) {
-        match owner {
-            Some(owner) => self.0.of(bucket).insert(bucket, (owner, Instant::now())),
-            None => self.0.of(bucket).remove(&bucket),
-        };
+        self.0.set(bucket, owner.map(|owner| (owner, Instant::now())));
     }
 
     pub(crate) fn of(&self, bucket: Bucket) -> Option<NodeId> {
-        let (owner, at) = *self.0.of(bucket).get(&bucket)?;
+        let (owner, at) = (*self.0.of(bucket)?)?;
         (at.elapsed() < AGE_MAX).then_some(owner)
     }
 }

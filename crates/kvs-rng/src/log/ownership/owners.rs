@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::Database;
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::sync::broadcast;
@@ -121,11 +121,11 @@ enum Reply {
 
 /// The handlers, by region name.
 #[derive(Default)]
-pub(crate) struct Regions(Mutex<BTreeMap<String, Arc<dyn RegionHandler>>>);
+pub(crate) struct Regions(RwLock<BTreeMap<String, Arc<dyn RegionHandler>>>);
 
 impl Regions {
     fn of(&self, region: &str) -> Option<Arc<dyn RegionHandler>> {
-        self.0.lock().get(region).cloned()
+        self.0.read().get(region).cloned()
     }
 
     /// Handles a call from another node.
@@ -221,7 +221,7 @@ impl Owners for Logs {
     }
 
     fn on_call(&self, region: &str, handler: Arc<dyn RegionHandler>) {
-        let mut regions = self.regions.0.lock();
+        let mut regions = self.regions.0.write();
         regions.insert(region.to_owned(), handler);
     }
 

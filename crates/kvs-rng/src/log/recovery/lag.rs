@@ -14,7 +14,7 @@ use crate::log::driver::Driver;
 /// The catch-up state of this node's logs.
 pub(crate) struct Lag {
     /// Whether each log is current. A log without an entry hasn't been checked since the start.
-    current: BucketMap<bool>,
+    current: BucketMap<Option<bool>>,
     /// The node has restarted, and has not been fully caught up since.
     is_returning: AtomicBool,
 }
@@ -25,12 +25,14 @@ impl Lag {
     }
 
     pub(crate) fn note(&self, bucket: Bucket, is_current: bool) {
-        self.current.of(bucket).insert(bucket, is_current);
+        self.current.set(bucket, Some(is_current));
     }
 
     /// Counts a log as current unless it is known to be behind.
     pub(super) fn assume_current(&self, bucket: Bucket) {
-        self.current.of(bucket).entry(bucket).or_insert(true);
+        if let Some(mut is_current) = self.current.of(bucket) {
+            is_current.get_or_insert(true);
+        }
     }
 
     pub(super) fn is_returning(&self) -> bool {
@@ -46,7 +48,7 @@ impl Driver {
             replicas.len() > 1 && replicas.contains(&self.id)
         };
         let mut behind: Vec<Bucket> = layout.buckets().filter(is_shared).collect();
-        behind.retain(|bucket| self.lag.current.of(*bucket).get(bucket) != Some(&true));
+        behind.retain(|bucket| self.lag.current.of(*bucket).and_then(|it| *it) != Some(true));
         if behind.is_empty() {
             self.lag.is_returning.store(false, Ordering::Relaxed);
         }
