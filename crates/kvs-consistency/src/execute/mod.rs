@@ -5,10 +5,12 @@ mod sweep;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::future::{Ready, ready};
 use std::sync::Arc;
 
+use futures_util::future::{BoxFuture, Either, FutureExt};
 use kvs_core::entity::operation::{PAGE_ITEMS_MAX, Since, page_items};
-use kvs_core::entity::{self, Begun, Scope, Started, Turn};
+use kvs_core::entity::{self, Begun, Scope, Started, Turn, header};
 use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Database, Dba, EntityStore, Result, Value};
 use tokio::task::coop::consume_budget;
@@ -59,7 +61,8 @@ pub async fn start(
     env: &Env,
 ) -> Result<Started<Answer>, Failure> {
     let digest = if options.command.is_some() { digest(command) } else { 0 };
-    let command = Command::from_bytes(command)?.for_store(store, &name);
+    let mut command = Command::from_bytes(command)?;
+    command.adapt_to(store, &name);
     command.check()?;
     command.check_level(store, &name)?;
     let turn = try_lock(store, &name, &command, options).await;
@@ -98,20 +101,23 @@ pub(crate) async fn try_lock(
 }
 
 /// Like [`run`], with the result of [`try_lock`]. A borrowed command is cloned if it needs more than the header.
-pub(crate) async fn run_with(
-    store: &dyn EntityStore,
-    name: &Arc<[u8]>,
-    command: Cow<'_, Command>,
+pub(crate) fn run_with<'a>(
+    store: &'a dyn EntityStore,
+    name: &'a Arc<[u8]>,
+    command: Cow<'a, Command>,
     turn: Option<Turn>,
-    options: &CallOptions,
-    env: &Env,
-) -> Result<Answer, Failure> {
+    options: &'a CallOptions,
+    env: &'a Env,
+) -> impl Future<Output = Result<Answer, Failure>> + 'a {
     let digest = match options.command {
-        Some(_) if !command.is_query() => digest(&Command::to_bytes(&command)?),
-        _ => 0,
+        Some(_) if !command.is_query() => Command::to_bytes(&command).map(|bytes| digest(&bytes)),
+        _ => Ok(0),
     };
-    let started = begin(store, name, command, turn, digest, options, env).await;
-    finish(started).await
+    let starting = match digest {
+        Ok(digest) => begin(store, name, command, turn, digest, options, env),
+        Err(error) => Either::Left(ready(Err(error.into()))),
+    };
+    starting.then(finish)
 }
 
 /// Waits for the commit and returns the reply.
@@ -133,14 +139,53 @@ fn needs_free_name(command: &Command) -> bool {
     command.data_type().is_some_and(|it| it.layout.is_none()) && !command.is_query()
 }
 
+/// A command that has been submitted, or the future that will do so.
+type Starting<'a> = Either<
+    Ready<Result<Started<Answer>, Failure>>,
+    BoxFuture<'a, Result<Started<Answer>, Failure>>,
+>;
+
 /// Runs a command and submits it. Without a `turn`, it first waits for the entity's lock.
 ///
-/// The larger futures are boxed to keep this one small, because thousands are in flight.
-async fn begin(
+/// A command that has the lock, and needs only a header that is in memory, is submitted before this returns.
+fn begin<'a>(
+    store: &'a dyn EntityStore,
+    name: &'a Arc<[u8]>,
+    mut command: Cow<'a, Command>,
+    turn: Option<Turn>,
+    digest: u64,
+    options: &'a CallOptions,
+    env: &'a Env,
+) -> Starting<'a> {
+    let Some(turn) = turn else {
+        return Either::Right(Box::pin(with_lock(store, name, command, digest, options, env)));
+    };
+    if let Some(older) = command.before_upgrade(|| store.cluster().supports(name, Since::Level2)) {
+        command = Cow::Owned(older);
+    }
+    let stored = || store.rows_of(&turn).try_get(name, &header::CLUSTERING)?.ok();
+    if command.is_header_only()
+        && let Some(header) = store.header_of(&turn).or_else(stored)
+        && !header.as_deref().is_some_and(|header| command.needs_rows(header))
+    {
+        let applied = match command.apply_to_header(name, header.as_deref(), env) {
+            Err(failure) if failure.is_refusal() => Ok((failure.into(), Batch::new())),
+            applied => applied,
+        };
+        return Either::Left(ready(applied.and_then(|(answer, writes)| {
+            let reply = StoredReply::new(digest, answer);
+            let (reply, submitted) = entity::submit(store, turn, reply, writes, Vec::new())?;
+            Ok((reply.answer, submitted))
+        })));
+    }
+    Either::Right(Box::pin(with_rows(store, name, command.into_owned(), turn, digest, env)))
+}
+
+/// Waits for the locks that a command needs, and then [runs](begin) it.
+async fn with_lock(
     store: &dyn EntityStore,
     name: &Arc<[u8]>,
-    mut command: Cow<'_, Command>,
-    turn: Option<Turn>,
+    command: Cow<'_, Command>,
     digest: u64,
     options: &CallOptions,
     env: &Env,
@@ -152,45 +197,23 @@ async fn begin(
         options
     });
     let options = without_id.as_deref().unwrap_or(options);
-    if let Some(older) = command.before_upgrade(|| store.cluster().supports(name, Since::Level2)) {
-        command = Cow::Owned(older);
+    if needs_store(&command) {
+        let command = command.into_owned();
+        return Box::pin(with_store(store, name.clone(), command, digest, options, env)).await;
     }
-    let turn = match turn {
-        Some(turn) => turn,
-        None if needs_store(&command) => {
-            let command = command.into_owned();
-            return Box::pin(with_store(store, name.clone(), command, digest, options, env)).await;
-        }
-        None => {
-            if needs_free_name(&command) {
-                Box::pin(sweep::free_name(store, name)).await?;
-            }
-            match store.begin(name.clone(), options).await? {
-                Begun::Turn(turn) => turn,
-                Begun::Done(stored) => {
-                    let stored = StoredReply::from_bytes(&stored)?;
-                    return Ok((stored.reply_to(name, digest, options)?, None));
-                }
-            }
+    if needs_free_name(&command) {
+        Box::pin(sweep::free_name(store, name)).await?;
+    }
+    let turn = match store.begin(name.clone(), options).await? {
+        Begun::Turn(turn) => turn,
+        Begun::Done(stored) => {
+            return Ok((StoredReply::from_bytes(&stored)?.reply_to(name, digest, options)?, None));
         }
     };
-    if command.is_header_only() {
-        let reading = entity::locked_header(store, &turn);
-        let header = reading.await?;
-        if !header.as_deref().is_some_and(|header| command.needs_rows(header)) {
-            let (answer, writes) = match command.apply_to_header(name, header.as_deref(), env) {
-                Err(failure) if failure.is_refusal() => (failure.into(), Batch::new()),
-                applied => applied?,
-            };
-            let reply = StoredReply::new(digest, answer);
-            let (reply, submitted) = entity::submit(store, turn, reply, writes, Vec::new())?;
-            return Ok((reply.answer, submitted));
-        }
-    }
-    Box::pin(with_rows(store, name, command.into_owned(), turn, digest, env)).await
+    begin(store, name, command, Some(turn), digest, options, env).await
 }
 
-/// Runs a command that needs more than the entity's header, and submits it.
+/// Runs a command on the entity's rows, and submits it.
 async fn with_rows(
     store: &dyn EntityStore,
     name: &Arc<[u8]>,

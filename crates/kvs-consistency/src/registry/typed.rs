@@ -10,6 +10,8 @@
 //!
 //! Below feature level 2 the claim is dropped, and the command runs unchecked.
 
+use std::mem;
+
 use kvs_core::entity::operation::Since;
 use kvs_core::entity::typed::{Claim, TypeCheck, ValueUse};
 use kvs_core::{DbaError, EntityStore, Result};
@@ -62,10 +64,11 @@ impl Command {
     }
 
     /// Drops the claim if `store` can't store shapes yet.
-    pub(crate) fn for_store(self, store: &dyn EntityStore, name: &[u8]) -> Self {
-        match self {
-            Self::Typed(typed) if !store.cluster().supports(name, Since::Level2) => typed.command,
-            command => command,
+    pub(crate) fn adapt_to(&mut self, store: &dyn EntityStore, name: &[u8]) {
+        if let Self::Typed(typed) = self
+            && !store.cluster().supports(name, Since::Level2)
+        {
+            *self = mem::replace(&mut typed.command, Self::TypeOf);
         }
     }
 

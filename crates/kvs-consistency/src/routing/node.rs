@@ -98,6 +98,10 @@ impl NodeEntities {
                 let applied = query.apply_to_header(name, header.as_deref(), &self.env);
                 return Ok(Some(applied.map_or_else(Answer::from, |(answer, _)| answer)));
             }
+            // Only a sole replica can serve such a read, and it would have returned the header.
+            if options.consistency == Consistency::Linearizable {
+                return Ok(None);
+            }
         }
         // Boxed to keep this future small.
         Box::pin(self.query_rows(name, query, options)).await
@@ -263,6 +267,22 @@ impl NodeEntities {
         self.region.run(name, Command::Lease(command), &options).await
     }
 
+    /// Forwards a command whose attempt on this node has failed with the outcome `first`. The region finds the current owner,
+    /// and retries while that is safe.
+    async fn retry(
+        &self,
+        name: &Arc<[u8]>,
+        command: Command,
+        first: Outcome,
+        options: CallOptions,
+        until: Instant,
+    ) -> Result<Answer> {
+        let options = options.deadline(until.saturating_duration_since(Instant::now()));
+        let is_unchanged = command.is_query() || first == Outcome::NotApplied;
+        let forwarded = self.forward(name, command, &options).await;
+        forwarded.map_err(|last| if is_unchanged { last } else { outcome_unknown(last) })
+    }
+
     /// Sends a command to the owner through the region.
     async fn forward(
         &self,
@@ -311,10 +331,11 @@ impl Entities for NodeEntities {
     async fn run(
         &self,
         name: &Arc<[u8]>,
-        command: Command,
+        mut command: Command,
         options: &CallOptions,
     ) -> Result<Answer> {
-        let command = command.for_store(&*self.store, name);
+        // The rare paths are boxed to keep this future small, because thousands are in flight.
+        command.adapt_to(&*self.store, name);
         command.check()?;
         command.check_level(&*self.store, name)?;
         match command {
@@ -332,7 +353,7 @@ impl Entities for NodeEntities {
             return Ok(answer);
         }
         let deadline = self.region.deadline(options);
-        let (mut options, until) = (options.clone().deadline(deadline), Instant::now() + deadline);
+        let (options, until) = (options.clone().deadline(deadline), Instant::now() + deadline);
         let (store, env) = (&*self.store, &self.env);
         let turn = execute::try_lock(store, name, &command, &options).await;
         if turn.is_none() && !self.region.is_here(name) {
@@ -340,25 +361,15 @@ impl Entities for NodeEntities {
             if !command.is_query() {
                 self.check_writable(&options)?;
             }
-            return self.forward(name, command, &options).await;
+            return Box::pin(self.forward(name, command, &options)).await;
         }
         // The command is kept for a retry.
-        let kept = Cow::Borrowed(&command);
-        let ran = execute::run_with(store, name, kept, turn, &options, env).await;
-        let first = match ran {
-            Err(Failure::Dba(error)) if is_safe_to_retry(&error, &command, &options) => error,
+        let running = execute::run_with(store, name, Cow::Borrowed(&command), turn, &options, env);
+        let first = match running.await {
+            Err(Failure::Dba(it)) if is_safe_to_retry(&it, &command, &options) => it.outcome(),
             ran => return Ok(ran.unwrap_or_else(Answer::from)),
         };
-        // The region finds the current owner, and retries while that is safe and the deadline allows.
-        options.deadline = Some(until.saturating_duration_since(Instant::now()));
-        let is_query = command.is_query();
-        self.forward(name, command, &options).await.map_err(|last| {
-            if is_query || first.outcome() == Outcome::NotApplied {
-                last
-            } else {
-                outcome_unknown(last)
-            }
-        })
+        Box::pin(self.retry(name, command, first, options, until)).await
     }
 
     async fn run_elsewhere(

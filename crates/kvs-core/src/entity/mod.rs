@@ -286,8 +286,7 @@ where
 }
 
 /// Reads the header of the entity that `turn` has locked.
-#[doc(hidden)]
-pub fn locked_header(
+fn locked_header(
     store: &dyn EntityStore,
     turn: &Turn,
 ) -> impl Future<Output = Result<Option<Vec<u8>>>> + Send + use<> {

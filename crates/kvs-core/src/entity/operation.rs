@@ -139,7 +139,7 @@ pub trait Operation: Serialize + DeserializeOwned + Clone + Send + Sync + 'stati
     }
 
     /// Returns whether this command reads only the entity's [`header`]. Such a command runs through
-    /// [`apply_to_header`](Self::apply_to_header), without I/O if the header is cached.
+    /// [`apply_to_header`](Self::apply_to_header) if the header is in memory, and else through [`apply`](Self::apply).
     fn is_header_only(&self) -> bool {
         false
     }

@@ -65,7 +65,7 @@
 //!   synced; entries follow the store's durability setting.
 //! - Committed entries are applied in batches, or when the bucket is idle (a checkpoint). Until then, readers find them
 //!   in the log.
-//! - A single-replica bucket writes directly to its rows, without an entry (`entities/single_replica.rs`).
+//! - A single-replica bucket writes directly to its rows, without an entry (`driver/direct_write.rs`).
 //! - A paged read can use a point-in-time snapshot of an entity (`entities/snapshot.rs`).
 //! - Messages that are queued for the same node share a request.
 //! - A bucket is opened on first use. While idle, it has no timer and sends nothing. A restarted node checks all its

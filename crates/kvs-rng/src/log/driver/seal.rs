@@ -6,9 +6,11 @@
 //! | has a pipelined command, or may be [written directly](super::direct_write) | after the thread's other ready tasks have run, or once it is large |
 //! | any other | immediately |
 
+use std::future::poll_fn;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
 
 use kvs_core::Outcome;
 use kvs_core::env::spawn;
@@ -16,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::task::yield_now;
 
 use super::Driver;
-use crate::log::bucket::{BucketLog, OpenBatch, State};
+use crate::log::bucket::{BucketLog, OpenBatch, State, Ticket};
 use crate::log::core::Event;
 use crate::log::disk::writes::Writes;
 use crate::log::entry::Position;
@@ -78,6 +80,8 @@ impl Schedule {
 
 /// What the caller of [`Driver::joined`] knows about the batch that it has to schedule.
 pub(crate) struct Unsealed {
+    /// Whether it may be written directly.
+    pub(crate) is_direct: bool,
     is_large: bool,
     /// Whether more commands are on their way, in the same pipeline or waiting for a lock.
     expects_more: bool,
@@ -111,14 +115,15 @@ impl Driver {
         if state.awaits_commit() {
             return None;
         }
-        if !is_pipelined && !self.can_write_directly(bucket, state) {
+        let is_direct = self.can_write_directly(bucket, state);
+        if !is_pipelined && !is_direct {
             self.seal(bucket, state);
             return None;
         }
         let batch = state.batch.as_mut()?;
         batch.is_scheduled = true;
         let expects_more = is_pipelined || bucket.commands.load(Ordering::Relaxed) > 1;
-        Some(Unsealed { is_large: batch.bytes >= BYTES_ENOUGH, expects_more })
+        Some(Unsealed { is_direct, is_large: batch.bytes >= BYTES_ENOUGH, expects_more })
     }
 
     /// Has the batch of a command on `entity` sealed soon.
@@ -149,6 +154,27 @@ impl Driver {
                 driver.seal_all(buckets);
             });
         }
+    }
+
+    /// Pauses once, so that more commands can join, and then seals this thread's batches unless `ticket` has its outcome.
+    ///
+    /// A direct write is complete after that, so its commands need no timer and no notification.
+    pub(crate) async fn hasten(self: &Arc<Self>, ticket: &Ticket) {
+        let mut has_paused = false;
+        poll_fn(|context| {
+            if ticket.try_outcome().is_some() {
+                return Poll::Ready(());
+            }
+            if !mem::replace(&mut has_paused, true) {
+                // Unlike `yield_now`, this resumes before the schedule's task does.
+                context.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            let buckets = self.schedules.of_this_thread().lock().take();
+            self.seal_all(buckets);
+            Poll::Ready(())
+        })
+        .await;
     }
 
     /// Seals the batches of these buckets with one disk write, and one request to each replica.

@@ -1,13 +1,16 @@
 //! Adds a finished command to its bucket's [open batch](crate::log::bucket::OpenBatch), and waits for the outcome.
 
+use std::future::{poll_fn, ready};
 use std::sync::Arc;
+use std::task::Poll;
 
+use futures_util::future::{BoxFuture, FutureExt};
 use kvs_core::entity::PendingCommits;
 use kvs_core::store::Priority;
 use kvs_core::{Batch, DbaError, Outcome, Result, Session};
 use tokio::time::{Instant, timeout_at};
 
-use super::counts::prepare_counts;
+use super::counts::{counts_for, prepare_counts};
 use super::{CommandGuard, CommandSlot, UNCOMMITTED_BYTES_MAX, deposed, view};
 use crate::layout::Level;
 use crate::log::bucket::{BucketLog, Completion, State, Ticket};
@@ -18,6 +21,9 @@ use crate::log::error;
 /// A command doesn't join a batch that it would take beyond this size.
 const BATCH_BYTES_MAX: usize = 256 << 10;
 
+/// The outcome of a submitted command.
+pub(super) type Commit = BoxFuture<'static, Result<()>>;
+
 /// A command in a batch.
 struct Joined {
     driver: Arc<Driver>,
@@ -25,6 +31,8 @@ struct Joined {
     /// The last entry that the command has seen.
     seen: u64,
     is_write: bool,
+    /// Whether the command [hastens](Driver::hasten) a direct write. A pipeline's commands share one timer anyway.
+    hastens: bool,
     until: Instant,
     session: Option<Session>,
     slot: CommandSlot,
@@ -33,46 +41,77 @@ struct Joined {
 /// Submits the non-empty `writes` of a command on the entity `name` and others in its bucket. Releases the locks as soon as the
 /// next command can see the writes.
 pub(super) async fn commit(
-    driver: Arc<Driver>,
+    driver: &Arc<Driver>,
     name: &Arc<[u8]>,
     mut guard: Box<CommandGuard>,
     writes: &mut [(Arc<[u8]>, Batch)],
 ) -> Result<()> {
+    let cost = prepare(driver, &mut guard, writes).await?;
+    join(driver, name, *guard, writes, cost)?.await
+}
+
+/// Like [`commit`], for one entity. The command joins its batch before this returns, unless it may have to wait for the disk.
+pub(super) fn commit_one(
+    driver: &Arc<Driver>,
+    name: Arc<[u8]>,
+    mut guard: Box<CommandGuard>,
+    writes: Batch,
+) -> Commit {
+    // Cancelling a wait would discard the counts, and a full disk always waits.
+    let may_wait = counts_for(&guard.bucket, &writes).is_some() || driver.space.is_full();
+    let mut writes = (!writes.is_empty()).then(|| (name.clone(), writes));
+    if !may_wait && let Some(cost) = prepare(driver, &mut guard, writes.as_slice()).now_or_never() {
+        let joined = cost.and_then(|cost| join(driver, &name, *guard, writes.as_mut_slice(), cost));
+        return joined.unwrap_or_else(failed);
+    }
+    let driver = driver.clone();
+    Box::pin(async move { commit(&driver, &name, guard, writes.as_mut_slice()).await })
+}
+
+/// Checks the disk space for `writes`, and prepares their counts. Returns their size and priority.
+async fn prepare(
+    driver: &Arc<Driver>,
+    guard: &mut CommandGuard,
+    writes: &[(Arc<[u8]>, Batch)],
+) -> Result<(usize, Priority)> {
     let size = Writes::size_bound(writes)?;
     let priority = writes.iter().map(|(_, batch)| batch.priority()).min();
     if let Some(priority) = priority {
         driver.admit(&guard.bucket, size, priority).await?;
-        guard.counts = prepare_counts(&driver, Some(&guard.bucket), writes).await;
+        guard.counts = prepare_counts(driver, Some(&guard.bucket), writes).await;
     }
-    let pending = guard.pending.take();
-    let cost = (size, priority.unwrap_or(Priority::Vital));
-    match join(driver, name, *guard, writes, cost, pending.as_ref())? {
-        Some(joined) => finish(pending, joined.is_write, joined.outcome()).await,
-        None => Ok(()),
-    }
+    Ok((size, priority.unwrap_or(Priority::Vital)))
 }
 
-/// Waits for the `outcome` of a command, unless its caller is a pipeline that does so later.
-pub(super) async fn finish(
+/// Returns what the caller has to wait for: the `outcome` of a command, or nothing if it is a pipeline that waits later.
+pub(super) fn finish(
     pending: Option<PendingCommits>,
     is_write: bool,
     outcome: impl Future<Output = Result<()>> + Send + 'static,
-) -> Result<()> {
-    let Some(pending) = pending else { return outcome.await };
+) -> Commit {
+    let Some(pending) = pending else { return Box::pin(outcome) };
     pending.defer(is_write, Box::pin(outcome));
-    Ok(())
+    done()
 }
 
-/// Adds the command to the open batch. Returns `None` for a read that needs no confirmation.
+/// This future has no size, so it needs no allocation.
+fn done() -> Commit {
+    Box::pin(poll_fn(|_| Poll::Ready(Ok(()))))
+}
+
+pub(super) fn failed(error: DbaError) -> Commit {
+    Box::pin(ready(Err(error)))
+}
+
+/// Adds the command to the open batch, unless it is a read that needs no confirmation.
 fn join(
-    driver: Arc<Driver>,
+    driver: &Arc<Driver>,
     name: &Arc<[u8]>,
     guard: CommandGuard,
     writes: &mut [(Arc<[u8]>, Batch)],
     (size, priority): (usize, Priority),
-    pending: Option<&PendingCommits>,
-) -> Result<Option<Joined>> {
-    let is_pipelined = pending.is_some();
+) -> Result<Commit> {
+    let is_pipelined = guard.pending.is_some();
     let (bucket, is_write) = (&guard.bucket, !writes.is_empty());
     let mut state = bucket.lock();
     // Below feature level 2, a replica may reject an entry for several entities.
@@ -86,29 +125,32 @@ fn join(
     let seen = state.last;
     if is_write {
         let checked = driver.check_writer(guard.restore);
-        let checked = checked.and_then(|()| check_capacity(&driver, &state, size));
+        let checked = checked.and_then(|()| check_capacity(driver, &state, size));
         checked.inspect_err(|_| guard.counts.cancel())?;
     } else if state.batch.is_none() && state.core.confirms_alone(seen) {
         driver.counters.confirmed();
         if let Some(session) = &guard.session {
             view::advance(session, bucket.id, seen);
         }
-        return Ok(None);
+        return Ok(done());
     }
     let ticket = state.join_batch(guard.epoch, writes, (size, priority));
     guard.counts.apply();
     let unsealed = driver.joined(bucket, &mut state, is_pipelined);
     drop(state);
     writes.iter().for_each(|(name, _)| driver.watches.changed(name));
-    let CommandGuard { bucket, until, session, slot, lock, other_locks, .. } = guard;
-    match pending.filter(|_| other_locks.is_empty()) {
+    let CommandGuard { bucket, until, session, pending, slot, lock, other_locks, .. } = guard;
+    match pending.as_ref().filter(|_| other_locks.is_empty()) {
         Some(pending) => pending.release(lock),
         None => drop((lock, other_locks)),
     }
-    if let Some(batch) = unsealed {
-        driver.schedule(&bucket, name, &batch);
+    if let Some(batch) = &unsealed {
+        driver.schedule(&bucket, name, batch);
     }
-    Ok(Some(Joined { driver, ticket, seen, is_write, until, session, slot }))
+    let (driver, hastens) =
+        (driver.clone(), !is_pipelined && unsealed.is_some_and(|it| it.is_direct));
+    let joined = Joined { driver, ticket, seen, is_write, hastens, until, session, slot };
+    Ok(finish(pending, is_write, async move { joined.outcome().await }))
 }
 
 /// Applies backpressure: rejects a write of `size` bytes if too much is queued before it.
@@ -128,26 +170,40 @@ pub(super) fn check_capacity(driver: &Driver, state: &State, size: usize) -> Res
 
 impl Joined {
     /// Waits for the batch's outcome, and advances the session.
-    async fn outcome(self) -> Result<()> {
-        let CommandSlot(bucket) = &self.slot;
-        let outcome = await_outcome(bucket, &self.ticket, self.until).await;
-        let seen = match (outcome, self.ticket.entry.get()) {
-            (Ok(Completion::Done(position)), _) => position.seq,
-            (Ok(Completion::Confirmed), _) => self.seen,
-            (Err(DbaError::Ring { outcome: Outcome::Unknown, .. }), Some(entry)) => {
-                let committed = Box::pin(deposed::await_commit(bucket, *entry, self.until));
-                committed.await.map_err(|outcome| self.lost(outcome))?;
-                entry.seq
-            }
-            (Err(error), _) => return Err(error),
+    async fn outcome(&self) -> Result<()> {
+        if self.hastens {
+            self.driver.hasten(&self.ticket).await;
+        }
+        let completion = match self.ticket.try_outcome() {
+            Some(Ok(completion)) => completion,
+            // Boxed to keep this future small: most commands of a pipeline never wait.
+            _ => Box::pin(self.wait()).await?,
+        };
+        let seen = match completion {
+            Completion::Done(position) => position.seq,
+            Completion::Confirmed => self.seen,
         };
         if !self.is_write {
             self.driver.counters.confirmed();
         }
         if let Some(session) = &self.session {
-            view::advance(session, bucket.id, seen);
+            view::advance(session, self.slot.0.id, seen);
         }
         Ok(())
+    }
+
+    /// Waits for the batch's outcome, which the next owner may decide.
+    async fn wait(&self) -> Result<Completion> {
+        let CommandSlot(bucket) = &self.slot;
+        let entry = match (
+            await_outcome(bucket, &self.ticket, self.until).await,
+            self.ticket.entry.get(),
+        ) {
+            (Err(DbaError::Ring { outcome: Outcome::Unknown, .. }), Some(entry)) => *entry,
+            (outcome, _) => return outcome,
+        };
+        let committed = Box::pin(deposed::await_commit(bucket, entry, self.until)).await;
+        committed.map(|()| Completion::Done(entry)).map_err(|outcome| self.lost(outcome))
     }
 
     fn lost(&self, outcome: Outcome) -> DbaError {

@@ -27,14 +27,14 @@ impl PendingCounts {
     }
 }
 
-/// Returns the bucket's counts if `writes` to the entity `name` change them.
-fn changed_by(bucket: &BucketLog, name: &[u8], writes: &Batch) -> Option<Arc<Counts>> {
+/// Returns the bucket's counts if `writes` might change them.
+pub(super) fn counts_for(bucket: &BucketLog, writes: &Batch) -> Option<Arc<Counts>> {
     // Reads and `SET` end here.
     if writes.ops().iter().all(|op| *op.clustering() == header::CLUSTERING && op.value().is_some())
     {
         return None;
     }
-    bucket.counts_to_update().filter(|counts| counts.is_changed_by(name, writes))
+    bucket.counts_to_update()
 }
 
 /// Prepares the count updates for writes to entities whose locks the caller holds. `bucket` is theirs, if they share one.
@@ -47,7 +47,8 @@ pub(super) async fn prepare_counts(
     for (name, batch) in writes {
         let own = bucket.is_none().then(|| open_bucket(driver, name)).flatten();
         if let Some(bucket) = bucket.or(own.as_ref())
-            && let Some(counts) = changed_by(bucket, name, batch)
+            && let Some(counts) = counts_for(bucket, batch)
+            && counts.is_changed_by(name, batch)
         {
             let (driver, bucket) = (driver.clone(), Some(bucket.clone()));
             let rows = TailRows { driver, bucket, frozen_ms: None };

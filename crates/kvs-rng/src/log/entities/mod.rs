@@ -35,7 +35,7 @@ use crate::log::driver::Driver;
 use crate::log::entry::Epoch;
 use crate::log::error;
 use change_log::ChangeLogNames;
-use commit::commit;
+use commit::{commit, commit_one};
 use counts::PendingCounts;
 use cross_bucket::Participant;
 use snapshot::SnapshotRows;
@@ -172,7 +172,7 @@ impl Entities {
         if Instant::now() >= guard.until {
             return Err(timed_out());
         }
-        commit(self.driver, &name, guard, &mut writes).await
+        commit(&self.driver, &name, guard, &mut writes).await
     }
 
     /// Starts a command whose locks are held, unless its id shows that it was already applied.
@@ -248,16 +248,17 @@ impl EntityStore for Entities {
         mut writes: Batch,
         result: Vec<u8>,
     ) -> BoxFuture<'static, Result<()>> {
-        let driver = self.driver.clone();
-        Box::pin(async move {
-            let (name, command, guard) = unpack(turn)?;
-            if let Some(id) = command {
-                let rows = TailRows { driver: driver.clone(), bucket: None, frozen_ms: None };
-                Box::pin(history::record(&rows, &name, id, result, &mut writes)).await?;
+        match unpack(turn) {
+            Ok((name, None, guard)) => commit_one(&self.driver, name, guard, writes),
+            Ok((name, Some(id), guard)) => {
+                let rows = self.tail();
+                Box::pin(async move {
+                    history::record(&rows, &name, id, result, &mut writes).await?;
+                    commit_one(&rows.driver, name, guard, writes).await
+                })
             }
-            let mut writes = (!writes.is_empty()).then(|| (name.clone(), writes));
-            commit(driver, &name, guard, writes.as_mut_slice()).await
-        })
+            Err(error) => commit::failed(error),
+        }
     }
 
     fn rows(&self) -> Arc<dyn Dba> {

@@ -66,6 +66,21 @@ async fn sequential_commands_are_written_immediately() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn commands_write_their_batches_without_another_task() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    let (logs, names) = (cluster.logs(0).unwrap(), names(&cluster, 3));
+    join_all(names.iter().map(|name| cluster.add(0, name))).await;
+    let (entities, before) = (logs.entities(), logs.counters().writes);
+    let mut submitted = join_all(names.iter().map(|name| {
+        let turn = entities.try_begin(&name.as_bytes().into(), &CallOptions::default()).unwrap();
+        entities.submit(turn, Batch::new().put([0x11], []), Vec::new())
+    }));
+    assert!((&mut submitted).now_or_never().is_none());
+    assert!(submitted.now_or_never().unwrap().iter().all(Result::is_ok));
+    assert_eq!(logs.counters().writes, before + 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_bucket_with_a_snapshot_uses_its_log() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let (entities, names) = (cluster.logs(0).unwrap().entities(), names(&cluster, 10));
