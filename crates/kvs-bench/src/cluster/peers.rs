@@ -36,7 +36,7 @@ pub(super) struct Peer {
 impl Peer {
     /// Starts [`REDIS`], [`VALKEY`] or [`KVROCKS`] on loopback.
     ///
-    /// Kvrocks gets the cache size, compression and number of threads that kvs has. The others sync once a second.
+    /// Kvrocks gets the compression and the number of threads that kvs has. The others sync once a second.
     pub(super) async fn start(program: &str) -> Result<Self> {
         let (directory, address) = (tempfile::tempdir()?, free_address()?);
         let mut command = Command::new(program);

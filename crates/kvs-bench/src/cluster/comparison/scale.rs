@@ -11,6 +11,9 @@ use super::table::{Figure, RATE};
 use crate::Result;
 use crate::cluster::pipeline::{Load, mix, scattered};
 
+/// The budget that gives kvs a block cache of 256 MiB, as Kvrocks has.
+const MEMORY: &str = "1328MiB";
+
 pub(super) async fn measure(column: Column, options: &Options) -> Result<Vec<Figure>> {
     let sizes: BTreeSet<u64> = options.keys.iter().copied().collect();
     let mut figures = Vec::new();
@@ -20,7 +23,11 @@ pub(super) async fn measure(column: Column, options: &Options) -> Result<Vec<Fig
             Values::Incompressible => ("incompressible", "SET {key} {random}"),
         };
         for backend in &options.backend {
-            let servers = column.start(options, &["--backend", backend.as_str()]).await?;
+            let mut flags = vec!["--backend", backend.as_str()];
+            if !options.serve_flags.iter().any(|flags| flags.contains("--memory")) {
+                flags.extend(["--memory", MEMORY]);
+            }
+            let servers = column.start(options, &flags).await?;
             let (set, get) = (servers.load(set, options), servers.load("GET {key}", options));
             let mut keys = 0;
             for &size in &sizes {

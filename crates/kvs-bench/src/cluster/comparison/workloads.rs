@@ -48,7 +48,11 @@ impl Workload {
                 new("SET {key} {value}", strings, vec![("", "SET {key} {value};", strings)])
             }
             Row::Incr => new("INCR counter", 1, vec![]),
-            Row::Hset => new("HSET hash {key} {value}", strings, vec![]),
+            Row::Hset => new(
+                "HSET hash {key} {value}",
+                strings,
+                vec![("HSET hash", "{key} {value}", strings)],
+            ),
             Row::Sadd => new("SADD set {key}", KEY_SPACE, vec![]),
             Row::Xadd => new("XADD stream * v {value}", 1, vec![]),
             Row::Lpush => new("LPUSH list {value}", 1, vec![]),
