@@ -1,10 +1,12 @@
 //! Lets the caller of a pipelined request wait for its commits separately.
 
+use std::collections::VecDeque;
 use std::fmt;
-use std::future::ready;
+use std::future::{poll_fn, ready};
 use std::mem;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
+use std::task::{self, Context, Poll};
 
 use futures_core::future::BoxFuture;
 use parking_lot::Mutex;
@@ -36,9 +38,11 @@ impl RefUnwindSafe for PendingCommits {}
 #[derive(Default)]
 struct State {
     /// Each commit, and whether it writes.
-    commits: Vec<(bool, BoxFuture<'static, Result<()>>)>,
+    commits: VecDeque<(bool, BoxFuture<'static, Result<()>>)>,
     is_behind: bool,
-    has_forwarded: bool,
+    /// Whether a command was forwarded, or a finished commit may have changed anything.
+    may_have_written: bool,
+    first_error: Option<Box<DbaError>>,
     is_refused: bool,
     /// Whether the request is being [polled with a lock](PendingCommits::with_lock), and that lock between two commands.
     keeps_lock: bool,
@@ -65,7 +69,7 @@ impl PendingCommits {
     /// Adds the commit of a command, or the confirmation of a read.
     pub fn defer(&self, is_write: bool, commit: BoxFuture<'static, Result<()>>) {
         let mut state = self.0.lock();
-        state.commits.push((is_write, commit));
+        state.commits.push_back((is_write, commit));
         state.is_behind = true;
     }
 
@@ -121,7 +125,7 @@ impl PendingCommits {
             self.0.lock().is_refused = true;
             return Err(overtakes());
         }
-        self.0.lock().has_forwarded = true;
+        self.0.lock().may_have_written = true;
         Ok(())
     }
 
@@ -131,24 +135,27 @@ impl PendingCommits {
     /// The request's results are invalid. If the outcome is [not applied](Outcome::NotApplied), none of its commands has
     /// changed anything, and it can run again.
     pub async fn wait(&self) -> Result<()> {
-        let (commits, mut may_have_written) = {
-            let mut state = self.0.lock();
-            (mem::take(&mut state.commits), state.has_forwarded)
-        };
-        let mut first_error = None;
-        for (is_write, commit) in commits {
-            let error = commit.await.err();
-            may_have_written |=
-                is_write && error.as_ref().is_none_or(|it| it.outcome() == Outcome::Unknown);
-            first_error = first_error.or(error);
+        poll_fn(|context| self.poll_wait(context)).await
+    }
+
+    /// Polls [`wait`](Self::wait).
+    #[doc(hidden)]
+    pub fn poll_wait(&self, context: &mut Context<'_>) -> Poll<Result<()>> {
+        let State { commits, may_have_written, first_error, .. } = &mut *self.0.lock();
+        while let Some((is_write, commit)) = commits.front_mut() {
+            let error = task::ready!(commit.as_mut().poll(context)).err();
+            *may_have_written |=
+                *is_write && error.as_ref().is_none_or(|it| it.outcome() == Outcome::Unknown);
+            *first_error = first_error.take().or_else(|| error.map(Box::new));
+            commits.pop_front();
         }
-        let outcome = if may_have_written { Outcome::Unknown } else { Outcome::NotApplied };
-        match first_error {
+        let outcome = if *may_have_written { Outcome::Unknown } else { Outcome::NotApplied };
+        Poll::Ready(match first_error.take().map(|error| *error) {
             None => Ok(()),
             Some(error) if error.outcome() == outcome => Err(error),
             Some(DbaError::Ring { reason, .. }) => Err(failure(reason, outcome)),
             Some(_) => Err(failure("too few replicas answered in time".to_owned(), outcome)),
-        }
+        })
     }
 }
 

@@ -14,12 +14,15 @@ use kvs::{Backend, ClusterConfig, Kvs, Options};
 use kvs_redis::InMemoryPort;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
-/// The requests, each with its maximum number of allocations. `#` stands for a number that changes.
-const LIMITS: [(&str, u64); 12] = [
+/// The requests, each with its maximum number of allocations. `#` stands for a number that changes, and ` ; ` separates the
+/// commands of a pipeline.
+const LIMITS: [(&str, u64); 14] = [
     ("PING", 5),
     ("SET key:# value", 30),
     ("GET key:#", 15),
     ("INCR counter", 28),
+    ("INCR counter ; INCR counter ; INCR counter ; INCR counter", 112),
+    ("HSET hash field value:#", 37),
     ("LPUSH list element:#", 34),
     ("RPOP list", 49),
     ("ZADD scores #.5 player:#", 60),
@@ -59,16 +62,26 @@ unsafe impl GlobalAlloc for Counting {
     }
 }
 
+fn encode(command: &str) -> String {
+    let words = Vec::from_iter(command.split(' ').map(|it| format!("${}\r\n{it}\r\n", it.len())));
+    format!("*{}\r\n{}", words.len(), words.concat())
+}
+
 /// Sends a request, and returns the number of allocations until its reply arrived.
 async fn send(stream: &mut DuplexStream, request: &str) -> u64 {
-    let words = request.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len()));
-    let words = Vec::from_iter(words);
-    let bytes = format!("*{}\r\n{}", words.len(), words.concat());
+    let bytes = String::from_iter(request.split(" ; ").map(encode));
     let mut reply = vec![0; BUFFER_BYTES];
 
     let before = ALLOCATIONS.get();
     stream.write_all(bytes.as_bytes()).await.unwrap();
-    let length = stream.read(&mut reply).await.unwrap();
+    let mut length = 0;
+    // Each reply in a pipeline is one line.
+    while reply[..length].iter().filter(|it| **it == b'\n').count() <= request.matches(';').count()
+    {
+        let read = stream.read(&mut reply[length..]).await.unwrap();
+        assert_ne!(read, 0, "{request}: the connection was closed");
+        length += read;
+    }
     let count = ALLOCATIONS.get() - before;
 
     let reply = String::from_utf8_lossy(&reply[..length]);

@@ -1,6 +1,6 @@
 //! Per-connection state.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use kvs::{Database, Session};
 use kvs_frontend::access::users::User;
@@ -100,24 +100,11 @@ impl Client {
 
     /// Returns the context for an asynchronous handler.
     pub(crate) fn call(&self) -> Call {
+        let (server, user) = (self.server.clone(), self.user.clone());
         Call {
-            server: self.server.clone(),
-            user: self.user.clone(),
-            database: self.database,
             session: self.session.clone(),
-            watching: self.watching.clone(),
             blocking: self.blocking.clone(),
-            transaction: None,
-            idempotency_key: None,
-            is_from_script: false,
-            pipelined: None,
-            pop_id: None,
-            is_repeated: false,
-            stores_empty_pop: false,
-            deferred: None,
-            blocking_request: None,
-            interruption: OnceLock::new(),
-            reply: Reply::new(self.reply.protocol),
+            ..Call::new(server, None, self.reply.protocol, self.database, user)
         }
     }
 

@@ -6,7 +6,6 @@ use kvs::entities::{Executor, PendingCommits};
 use kvs::{CallOptions, CommandId, Database, IdempotencyKey, Kvs, Session};
 use kvs_frontend::access::users::User;
 
-use super::multi::Watching;
 use super::server::Server;
 use super::spec::Command;
 use crate::state::Blocking;
@@ -22,8 +21,6 @@ pub(crate) struct Call {
     pub(crate) database: Database,
     /// The connection's session, after `READONLY`.
     pub(crate) session: Option<Session>,
-    /// The connection's watched keys.
-    pub(crate) watching: Watching,
     /// The state that a blocking command shares with its connection. `None` inside a transaction.
     pub(crate) blocking: Option<Arc<Blocking>>,
     /// The executor of the enclosing transaction, if any, in the selected database.
@@ -58,13 +55,11 @@ impl Call {
         database: Database,
         user: Arc<User>,
     ) -> Self {
-        let (watching, reply) = (Watching::default(), Reply::new(protocol));
         Self {
             server,
             user,
             database,
             session: None,
-            watching,
             blocking: None,
             transaction,
             idempotency_key: None,
@@ -76,7 +71,7 @@ impl Call {
             pop_id: None,
             is_repeated: false,
             stores_empty_pop: false,
-            reply,
+            reply: Reply::new(protocol),
         }
     }
 

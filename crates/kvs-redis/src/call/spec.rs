@@ -307,6 +307,17 @@ impl Command {
         flags.any(|flags| flags.contains(&KeyFlag::Access) && flags.contains(&KeyFlag::Delete))
     }
 
+    /// Returns whether the reply to `request` may contain stored data other than a number.
+    pub(crate) fn returns_data(&self, request: &Request) -> bool {
+        match self.name {
+            "INCR" | "INCRBY" | "DECR" | "DECRBY" | "HINCRBY" | "ZINCRBY" | "SETBIT"
+            | "LEADERBOARD.ADD" | "LEADERBOARD.SET" => false,
+            // As in Redis, their key specs don't say so.
+            "XCLAIM" | "XAUTOCLAIM" => true,
+            _ => self.key_specs.iter().any(|it| it.flags_for(request).contains(&KeyFlag::Access)),
+        }
+    }
+
     /// Returns whether the command reads or writes stored data.
     pub(crate) fn accesses_data(&self) -> bool {
         self.has(Flag::ReadOnly) || self.has(Flag::Write) || self.has(Flag::RunsScript)

@@ -4,12 +4,21 @@ use kvs_frontend::access::users::CommandInfo;
 
 use super::spec::{Command, Group};
 use super::syntax;
-use crate::wire::{Reply, Request};
+use crate::wire::{Reply, Request, is};
 
 /// The rows of all groups, sorted by name.
 pub(crate) struct Table {
     commands: Vec<Command>,
+    /// The [`prefix`] of each name, so that a search compares integers.
+    prefixes: Vec<u64>,
     catalog: Vec<CommandInfo<'static>>,
+}
+
+/// Returns the first eight bytes of `name` in uppercase, as a number that sorts like them.
+fn prefix(name: &[u8]) -> u64 {
+    (0..8).fold(0, |prefix, at| {
+        prefix << 8 | u64::from(name.get(at).map_or(0, u8::to_ascii_uppercase))
+    })
 }
 
 impl Table {
@@ -25,7 +34,8 @@ impl Table {
             catalog
                 .extend(command.subcommands().iter().map(|it| command.info(Some(it.as_bytes()))));
         }
-        Self { commands, catalog }
+        let prefixes = commands.iter().map(|command| prefix(command.name.as_bytes())).collect();
+        Self { commands, prefixes, catalog }
     }
 
     pub(crate) fn all(&self) -> &[Command] {
@@ -39,10 +49,11 @@ impl Table {
 
     /// Looks up a command, ignoring case.
     pub(crate) fn find(&self, name: &[u8]) -> Option<&Command> {
-        let index = self.commands.binary_search_by(|command| {
-            command.name.bytes().cmp(name.iter().map(u8::to_ascii_uppercase))
-        });
-        self.commands.get(index.ok()?)
+        let wanted = prefix(name);
+        let first = self.prefixes.partition_point(|prefix| *prefix < wanted);
+        let rows = self.commands.get(first..)?.iter().zip(self.prefixes.get(first..)?);
+        let mut rows = rows.map_while(|(row, prefix)| (*prefix == wanted).then_some(row));
+        rows.find(|row| is(name, row.name))
     }
 
     /// Returns the position of one of this table's rows in [`all`](Self::all).

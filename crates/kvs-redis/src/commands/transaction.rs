@@ -152,18 +152,18 @@ fn watch(client: &mut Client, request: Request) -> ReplyFuture {
     if client.transaction.is_some() {
         return reject(client, ErrorReply::new("ERR WATCH inside MULTI is not allowed"));
     }
-    let mut call = client.call();
+    let (mut call, watching) = (client.call(), client.watching.clone());
     Box::pin(async move {
-        let result = watch_keys(&mut call, request).await;
+        let result = watch_keys(&mut call, &watching, request).await;
         finish_reply(&call.server, &mut call.reply, result)
     })
 }
 
-async fn watch_keys(call: &mut Call, request: Request) -> CommandResult {
+async fn watch_keys(call: &mut Call, watching: &Watching, request: Request) -> CommandResult {
     for key in request.into_iter().skip(1) {
         let watched = call.entities().watch(key.as_slice(), &call.options()).await?;
         let key = call.database.qualify(&key);
-        let mut watching = call.watching.lock();
+        let mut watching = watching.lock();
         // Watching a key again keeps its first version.
         if watching.iter().all(|(other, _)| **other != *key) {
             watching.push((key.into(), watched));

@@ -17,7 +17,7 @@ use kvs_frontend::port::reply_buffer::Charge;
 use tokio::time::timeout;
 
 use crate::call::{Client, Command, Flag, ReplyFuture, Server};
-use crate::state::read_bytes;
+use crate::state::{Reservation, read_bytes};
 use crate::wire::{ErrorReply, RESERVED_BYTES, Request, Response, is_error};
 
 /// A smaller write counts as this size, which limits the writes in flight to 8,192.
@@ -48,7 +48,7 @@ pub(super) enum Cost {
 }
 
 impl Cost {
-    /// Returns the cost of running two commands in one call. A call ends at its first large reply, so it is charged for
+    /// Returns the cost of running two commands in one call. A call expects at most one large reply, so it is charged for
     /// that reply or else for its writes.
     pub(super) fn and(self, other: Self) -> Self {
         match (self, other) {
@@ -58,6 +58,21 @@ impl Cost {
             (Self::Guess, _) | (_, Self::Guess) => Self::Guess,
             (Self::Free, cost) | (cost, Self::Free) => cost,
         }
+    }
+
+    /// Waits for the reservation, if one is needed.
+    pub(super) async fn reserve(self, server: &Server) -> Result<Option<Reservation>, ErrorReply> {
+        let (bytes, budget) = match self {
+            Self::Free => return Ok(None),
+            Self::Write(bytes) => (bytes, &server.budgets.writes),
+            Self::Read(bytes) => (bytes, &server.budgets.reads),
+            Self::Guess => (guess_bytes(), &server.budgets.reads),
+        };
+        budget.reserve(bytes).await.map(Some).ok_or_else(|| {
+            server.stats.count_error(OVERLOADED);
+            metrics::counter!("kvs_redis_commands_shed_total").increment(1);
+            ErrorReply::new(OVERLOADED)
+        })
     }
 
     /// Runs `command` once its reservation is granted, or replies that the node is overloaded.
@@ -79,20 +94,10 @@ impl Cost {
         mut command: impl Future<Output = T> + Unpin,
         size: impl FnOnce(&T) -> usize,
     ) -> Result<T, ErrorReply> {
-        let (bytes, budget) = match self {
-            Self::Free => return Ok(command.await),
-            Self::Write(bytes) => (bytes, &server.budgets.writes),
-            Self::Read(bytes) => (bytes, &server.budgets.reads),
-            Self::Guess => (guess_bytes(), &server.budgets.reads),
-        };
-        let Some(reservation) = budget.reserve(bytes).await else {
-            server.stats.count_error(OVERLOADED);
-            metrics::counter!("kvs_redis_commands_shed_total").increment(1);
-            return Err(ErrorReply::new(OVERLOADED));
-        };
+        let reservation = self.reserve(server).await?;
         let (reply, expected_bytes) = match self {
             Self::Free | Self::Write(_) => return Ok(command.await),
-            Self::Read(_) => {
+            Self::Read(bytes) => {
                 server.memory.wait_for_replies(bytes).await;
                 (command.await, bytes)
             }

@@ -1,11 +1,12 @@
 //! The budgets for in-flight bytes, which adapt to the ring's latency.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kvs::memory::Pool;
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 /// How long a command waits for its reservation.
@@ -27,8 +28,8 @@ pub(crate) fn read_bytes() -> usize {
 /// The budgets of a node.
 #[derive(Debug)]
 pub(crate) struct Budgets {
-    pub(crate) reads: Budget,
-    pub(crate) writes: Budget,
+    pub(crate) reads: Arc<Budget>,
+    pub(crate) writes: Arc<Budget>,
 }
 
 impl Default for Budgets {
@@ -45,7 +46,11 @@ impl Default for Budgets {
 #[derive(Debug)]
 pub(crate) struct Budget {
     bytes_max: usize,
-    permits: Semaphore,
+    /// The free permits. Tokio's semaphore would lock a mutex for each release.
+    permits: AtomicUsize,
+    /// Whether a command is waiting for permits, and what wakes it.
+    has_waiter: AtomicBool,
+    released: Notify,
     /// Only the first waiter requests permits, so that its request reflects the current size of the budget.
     queue: tokio::sync::Mutex<()>,
     /// How many times the budget is currently halved. Each halving doubles the permits that a byte takes.
@@ -55,44 +60,70 @@ pub(crate) struct Budget {
 }
 
 /// A part of a [`Budget`], returned when this is dropped.
-pub(crate) struct Reservation<'a> {
-    budget: &'a Budget,
-    _permit: SemaphorePermit<'a>,
+pub(crate) struct Reservation {
+    budget: Arc<Budget>,
+    permits: usize,
     granted: Instant,
     has_waited: bool,
 }
 
+/// Keeps new commands from overtaking the first waiter.
+struct Waiter<'a>(&'a AtomicBool);
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.0.store(false, Ordering::SeqCst);
+    }
+}
+
 impl Budget {
     /// A budget between `bytes_max` and that size halved `halvings_max` times. It starts at its smallest.
-    pub(super) fn new(bytes_max: usize, halvings_max: u32) -> Self {
-        Self {
+    pub(super) fn new(bytes_max: usize, halvings_max: u32) -> Arc<Self> {
+        Arc::new(Self {
             bytes_max,
-            permits: Semaphore::new(bytes_max),
+            permits: AtomicUsize::new(bytes_max),
+            has_waiter: AtomicBool::new(false),
+            released: Notify::new(),
             queue: tokio::sync::Mutex::default(),
             halvings: AtomicU32::new(halvings_max),
             halvings_max,
             resized: Mutex::new(Instant::now()),
-        }
+        })
     }
 
     /// Reserves `bytes`, or the whole budget if that is smaller. Returns `None` after waiting for [`WAIT_MAX`].
-    pub(crate) async fn reserve(&self, bytes: usize) -> Option<Reservation<'_>> {
-        let (permit, has_waited) = match self.permits.try_acquire_many(self.permits_for(bytes)) {
-            Ok(permit) => (permit, false),
-            Err(_none_left) => {
-                let waiting = async {
-                    let _first = self.queue.lock().await;
-                    self.permits.acquire_many(self.permits_for(bytes)).await
-                };
-                (Box::pin(timeout(WAIT_MAX, waiting)).await.ok()?.ok()?, true)
-            }
+    pub(crate) async fn reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
+        let at_once = if self.has_waiter.load(Ordering::SeqCst) { None } else { self.take(bytes) };
+        let permits = match at_once {
+            Some(permits) => permits,
+            None => Box::pin(timeout(WAIT_MAX, self.wait_for(bytes))).await.ok()?,
         };
-        Some(Reservation { budget: self, _permit: permit, granted: Instant::now(), has_waited })
+        let has_waited = at_once.is_none();
+        Some(Reservation { budget: self.clone(), permits, granted: Instant::now(), has_waited })
     }
 
-    fn permits_for(&self, bytes: usize) -> u32 {
-        let permits = bytes.saturating_mul(1 << self.halvings.load(Ordering::Relaxed));
-        u32::try_from(permits.min(self.bytes_max)).unwrap_or(u32::MAX)
+    /// Takes the permits for `bytes` if they are free, and returns their number.
+    fn take(&self, bytes: usize) -> Option<usize> {
+        let permits = self.permits_for(bytes);
+        let rest = |free: usize| free.checked_sub(permits);
+        self.permits.fetch_update(Ordering::SeqCst, Ordering::SeqCst, rest).ok().map(|_| permits)
+    }
+
+    /// Like [`take`](Self::take), but waits in line.
+    async fn wait_for(&self, bytes: usize) -> usize {
+        let _first = self.queue.lock().await;
+        self.has_waiter.store(true, Ordering::SeqCst);
+        let _waiter = Waiter(&self.has_waiter);
+        loop {
+            match self.take(bytes) {
+                Some(permits) => return permits,
+                None => self.released.notified().await,
+            }
+        }
+    }
+
+    fn permits_for(&self, bytes: usize) -> usize {
+        bytes.saturating_mul(1 << self.halvings.load(Ordering::Relaxed)).min(self.bytes_max)
     }
 
     /// Changes the number of halvings, unless the last change is too recent to have shown its effect.
@@ -110,8 +141,12 @@ impl Budget {
     }
 }
 
-impl Drop for Reservation<'_> {
+impl Drop for Reservation {
     fn drop(&mut self) {
+        self.budget.permits.fetch_add(self.permits, Ordering::SeqCst);
+        if self.budget.has_waiter.load(Ordering::SeqCst) {
+            self.budget.released.notify_one();
+        }
         let took = self.granted.elapsed();
         if took > SLOW {
             self.budget.resize(1, FAST);
@@ -123,13 +158,13 @@ impl Drop for Reservation<'_> {
 
 #[cfg(test)]
 mod tests {
-    use futures_util::future::join_all;
+    use futures_util::future::{FutureExt, join_all};
     use tokio::time::sleep;
 
     use super::*;
 
     /// Runs rounds of 32 commands of one byte, which take `time` each.
-    async fn run(budget: &Budget, time: Duration) {
+    async fn run(budget: &Arc<Budget>, time: Duration) {
         for _ in 0..20 {
             let command = |_| async move {
                 let _reservation = budget.reserve(1).await;
@@ -148,5 +183,16 @@ mod tests {
         run(&budget, SLOW * 2).await;
         assert_eq!(budget.permits_for(1), 8);
         assert!(budget.reserve(1_000).await.is_some(), "a large command runs alone");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn small_commands_queue_behind_a_large_one_until_it_gives_up() {
+        let budget = Budget::new(16, 0);
+        let _running = budget.reserve(8).await.unwrap();
+        let mut large = Box::pin(budget.reserve(16));
+        assert!((&mut large).now_or_never().is_none());
+        assert!(budget.reserve(1).now_or_never().is_none());
+        assert!(large.await.is_none());
+        assert!(budget.reserve(8).now_or_never().flatten().is_some());
     }
 }

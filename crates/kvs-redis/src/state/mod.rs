@@ -23,7 +23,7 @@ mod subscription;
 mod topology;
 
 pub(crate) use blocking::{Blocking, Input, PATIENCE_MIN};
-pub(crate) use budget::{Budgets, read_bytes};
+pub(crate) use budget::{Budgets, Reservation, read_bytes};
 pub(crate) use client_info::ClientInfo;
 pub(crate) use cursors::{Cursors, TOKEN_BITS};
 pub(crate) use key_count::{Count, KeyCounter};

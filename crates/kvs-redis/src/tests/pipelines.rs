@@ -12,7 +12,7 @@ use crate::connection::pipeline::COMMANDS_MAX;
 const GET: &str = "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
 
 fn set(key: &str, value: &str) -> String {
-    format!("*3\r\n$3\r\nSET\r\n$1\r\n{key}\r\n${}\r\n{value}\r\n", value.len())
+    format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${}\r\n{value}\r\n", key.len(), value.len())
 }
 
 #[tokio::test]
@@ -144,11 +144,12 @@ async fn a_pipeline_on_one_key_takes_few_round_trips() {
     let mut clients =
         join_all(nodes.iter().map(|it| start_connected(entity_server(it.clone())))).await;
     let rounds = || nodes.iter().map(|it| it.node().unwrap().logs().counters().rounds).sum::<u64>();
-    let expected: String = (1..=100).map(|n| format!(":{n}\r\n")).collect();
-    let expected = expected + &(1..=100).map(|n| format!("$3\r\n{n:03}\r\n")).collect::<String>();
-    let pushes: String = (1..=100).map(|n| format!("LPUSH queue {n:03}\r\n")).collect();
-    let pipeline = pushes + &"RPOP queue\r\n".repeat(100);
-    for database in [0, 1] {
+    for (database, count, bytes) in [(0, 100, 3), (1, 100, 3), (1, 20, 5_000)] {
+        let each = |line: &dyn Fn(usize) -> String| String::from_iter((1..=count).map(line));
+        let pushes = each(&|n| format!("LPUSH queue {n:0bytes$}\r\n"));
+        let pipeline = pushes + &"RPOP queue\r\n".repeat(count);
+        let lengths = each(&|n| format!(":{n}\r\n"));
+        let expected = lengths + &each(&|n| format!("${bytes}\r\n{n:0bytes$}\r\n"));
         for (_listening, raw) in &mut clients {
             raw.assert_reply(format!("SELECT {database}\r\n"), "+OK\r\n").await;
             // The first pipelines find the owner, and whether it runs pipelines.
@@ -173,6 +174,32 @@ async fn a_pipeline_keeps_its_order_on_the_keys_of_an_application() {
         let requests = (0..GROUPS).map(|n| format!("INCR {{{n}}}\r\nINCR {{{n}}}\r\n"));
         let replies = format!(":{}\r\n:{}\r\n", 2 * round + 1, 2 * round + 2).repeat(GROUPS);
         raw.assert_reply(requests.collect::<String>(), replies).await;
+    }
+    join_all(nodes.iter().map(Kvs::shutdown)).await;
+}
+
+/// Together they exceed the size of one response between nodes.
+#[tokio::test(flavor = "multi_thread")]
+async fn forwarded_commands_lose_none_of_their_large_replies() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes: [Kvs; 2] = start_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let mut clients =
+        join_all(nodes.iter().map(|it| start_connected(entity_server(it.clone())))).await;
+    let (keys, value) = (Vec::from_iter((0..18).map(|n| format!("{{0}}{n}"))), "v".repeat(1 << 20));
+    let each = |name| String::from_iter(keys.iter().map(|key| format!("{name} {key}\r\n")));
+    for (_listening, raw) in &mut clients {
+        wait_for_owners(raw).await;
+        // The node learns that the owner runs pipelines, and expects small replies.
+        raw.replies_to(&each("GET")).await;
+        for key in &keys {
+            raw.assert_reply(set(key, &value), "+OK\r\n").await;
+        }
+        for name in ["GET", "GETDEL"] {
+            // After large replies, a connection would have only one command in flight.
+            raw.replies_to(&"PING\r\n".repeat(20)).await;
+            let replies = raw.replies_to(&each(name)).await;
+            assert_eq!(replies.lines().filter(|line| *line == value).count(), keys.len(), "{name}");
+        }
     }
     join_all(nodes.iter().map(Kvs::shutdown)).await;
 }

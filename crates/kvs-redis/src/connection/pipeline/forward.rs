@@ -73,6 +73,8 @@ pub(super) struct Group {
     pub(super) numbers: Vec<usize>,
     /// The database and the address of the user, which can change between two commands.
     origin: (Database, usize),
+    /// The key in database 0, if any, whose reads may have replies of any size.
+    guessed: Option<Vec<u8>>,
 }
 
 /// The calls of one pipeline.
@@ -95,10 +97,19 @@ impl Calls {
             return false;
         }
         let origin = (job.call.database, Arc::as_ptr(&job.call.user).addr());
+        let is_guess = job.cost == Cost::Guess && job.call.database.is_zero();
+        let guessed = is_guess.then(|| job.name().into_owned());
         match self.groups.iter_mut().find(|group| group.node == node) {
-            Some(group) if group.origin == origin => group.numbers.push(number),
+            // The owner would read different keys concurrently, on a single reservation.
+            Some(group) if is_guess && group.guessed.is_some() && group.guessed != guessed => {
+                return false;
+            }
+            Some(group) if group.origin == origin => {
+                group.numbers.push(number);
+                group.guessed = group.guessed.take().or(guessed);
+            }
             None if runs_pipelines(job, node) => {
-                self.groups.push(Group { node, numbers: vec![number], origin });
+                self.groups.push(Group { node, numbers: vec![number], origin, guessed });
             }
             _ => return false,
         }

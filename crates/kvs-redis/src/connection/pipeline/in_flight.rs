@@ -9,8 +9,9 @@ use kvs::Outcome;
 use kvs::entities::Held;
 use tokio::time::Instant;
 
+use super::attempt::Attempt;
 use super::forward::{Calls, Route};
-use super::job::{Attempt, Job};
+use super::job::Job;
 use super::keys::Keys;
 use crate::call::ReplyFuture;
 use crate::connection::latency::Timer;
@@ -29,6 +30,9 @@ pub(super) struct InFlight {
     pub(super) timer: Timer,
     /// Whether the command has waited for an earlier one.
     pub(super) has_waited: bool,
+    /// Whether the command was forwarded to this node, and is [unrepeatable](Job::is_unrepeatable). Its reply must fit the
+    /// response, so it starts only once the sizes of the earlier such replies are known.
+    pub(super) must_fit: bool,
     pub(super) stage: Stage,
 }
 
@@ -63,6 +67,10 @@ impl Stage {
         matches!(self, Self::Running(_) | Self::Attempting(..) | Self::Sent(..))
     }
 
+    fn tentative_bytes(&self) -> usize {
+        if let Self::Attempting(_, attempt) = self { attempt.reply_bytes() } else { 0 }
+    }
+
     /// Returns the route on which the next job can follow this unfinished command without waiting for it.
     fn route(&self) -> Option<Route> {
         match self {
@@ -94,7 +102,10 @@ impl InFlight {
     ) {
         // Each unfinished command has passed this check, so the last one stands for all of them.
         let last = conflicting(earlier, &self.keys).rfind(|stage| !stage.is_done());
+        let may_be_large =
+            |it: &Self| it.must_fit && !it.stage.is_done() && it.stage.route().is_none();
         let route = match (&self.stage, last) {
+            _ if self.must_fit && earlier.iter().rev().any(may_be_large) => None,
             (_, Some(_)) if earlier.iter().any(|it| it.stage.is_lost()) => None,
             (Stage::Queued(Work::Job(job)), _) if !job.is_retry => {
                 let is_alone = earlier.is_empty() && later.is_empty();
@@ -117,8 +128,9 @@ impl InFlight {
             let may_push = |it: &Stage| matches!(it, Stage::Queued(Work::Job(it)) if it.may_push());
             job.call.stores_empty_pop |= conflicting(later, &self.keys).any(may_push);
         }
-        let is_followed =
-            |keys: &Keys| conflicting(later, keys).any(|it| matches!(it, Stage::Queued(_)));
+        let is_followed = |keys: &Keys| {
+            self.must_fit || conflicting(later, keys).any(|it| matches!(it, Stage::Queued(_)))
+        };
         self.stage = match (mem::take(&mut self.stage), route) {
             (Stage::Queued(Work::Single(future)), _) => Stage::Running(future),
             (Stage::Queued(Work::Job(mut job)), Route::At(node)) => {
@@ -130,7 +142,7 @@ impl InFlight {
                 None if route == Route::Here
                     && (last.is_some() || job.needs_commit() && is_followed(&self.keys)) =>
                 {
-                    let attempt = job.attempt(last.is_some());
+                    let attempt = Attempt::new(&mut job, last.is_some());
                     Stage::Attempting(job, attempt)
                 }
                 None => Stage::Running(job.run()),
@@ -153,7 +165,11 @@ impl InFlight {
             },
             Stage::Attempting(_, attempt) => {
                 let is_behind = || conflicting(earlier, &self.keys).rev().any(Stage::is_active);
-                let Poll::Ready(result) = attempt.poll((cx, lock), is_behind) else { return None };
+                let others =
+                    || earlier.iter().chain(later).map(|it| it.stage.tentative_bytes()).sum();
+                let Poll::Ready(result) = attempt.poll((cx, lock), others, is_behind) else {
+                    return None;
+                };
                 let Stage::Attempting(job, _) = mem::take(&mut self.stage) else { return None };
                 result.map_err(|it| self.stage = Stage::Lost(job, it.outcome(), it.into())).ok()
             }

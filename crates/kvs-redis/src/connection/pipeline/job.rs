@@ -1,23 +1,14 @@
 //! A command that can overlap with the commits of earlier ones, or travel to its owner together with them.
 
 use std::borrow::Cow;
-use std::future::poll_fn;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll};
 
-use futures_util::future::BoxFuture;
-use kvs::entities::{Held, PendingCommits};
-use kvs::{CommandId, DbaError, Outcome};
+use kvs::{CommandId, Outcome};
 
 use crate::call::{AsyncHandler, Call, Client, Command, Handler, ReplyFuture, database};
 use crate::commands::PopRequest;
 use crate::connection::admission::Cost;
 use crate::connection::undelivered::skipped;
 use crate::wire::{Request, Response};
-
-/// A command with a larger reply is committed before the next one starts.
-const ORDERED_REPLY_BYTES_MAX: usize = 4 << 10;
 
 /// A command whose handler has not started, or may have to start again.
 pub(in crate::connection) struct Job {
@@ -30,36 +21,6 @@ pub(in crate::connection) struct Job {
     pub(super) has_peers: bool,
     /// Whether an attempt was lost. The next one waits for all earlier commands, runs individually, and is final.
     pub(super) is_retry: bool,
-}
-
-/// An attempt that lets later commands start before it is committed.
-pub(super) struct Attempt {
-    /// Fails if the commit does.
-    future: BoxFuture<'static, Result<Response, DbaError>>,
-    pending: PendingCommits,
-    is_ordered: Arc<AtomicBool>,
-}
-
-impl Attempt {
-    /// Returns whether the handler has finished, so that later commands at the same owner see its writes.
-    pub(super) fn is_ordered(&self) -> bool {
-        self.is_ordered.load(Ordering::Relaxed)
-    }
-
-    /// Polls the attempt. Commits finish in order, so one that `is_behind` another needs no waker or timer of its own.
-    pub(super) fn poll(
-        &mut self,
-        (context, lock): (&mut Context<'_>, &mut Option<Held>),
-        is_behind: impl FnOnce() -> bool,
-    ) -> Poll<Result<Response, DbaError>> {
-        if !self.is_ordered() {
-            let polled = self.pending.with_lock(lock, || self.future.as_mut().poll(context));
-            if polled.is_ready() || !self.is_ordered() {
-                return polled;
-            }
-        }
-        if is_behind() { Poll::Pending } else { self.future.as_mut().poll(context) }
-    }
 }
 
 impl Job {
@@ -123,6 +84,11 @@ impl Job {
         self.command.may_write(&self.request)
     }
 
+    /// Returns whether the reply may have stored data that a repetition wouldn't return.
+    pub(super) fn is_unrepeatable(&self) -> bool {
+        self.may_write() && self.call.pop_id.is_none() && self.command.returns_data(&self.request)
+    }
+
     /// Returns whether the command waits for a commit or a confirmation, which later commands could share.
     pub(super) fn needs_commit(&self) -> bool {
         self.has_peers || self.may_write()
@@ -142,40 +108,6 @@ impl Job {
         }
         let server = call.server.clone();
         cost.admit(&server, handler(call, request))
-    }
-
-    /// Starts an attempt. `is_behind` says whether it follows uncommitted ones.
-    pub(super) fn attempt(&mut self, is_behind: bool) -> Attempt {
-        self.identify();
-        let (pending, is_ordered) = (PendingCommits::new(is_behind), Arc::<AtomicBool>::default());
-        let handling = (self.handler)(self.call.pipelined(&pending), self.request.clone());
-        // A write keeps its reservation until the commit. A read needs it only until the size of its reply is known.
-        let is_write = matches!(self.cost, Cost::Write(_));
-        let handling =
-            if is_write { handling } else { self.cost.admit(&self.call.server, handling) };
-        let (commits, ordered) = (pending.clone(), is_ordered.clone());
-        let committing = Box::pin(async move {
-            let reply = handling.await;
-            // The memory of a large reply is accounted for only once it is final.
-            if commits.is_ordered() && reply.len() <= ORDERED_REPLY_BYTES_MAX {
-                // Return to `Attempt::poll`, which decides when to continue.
-                let pause = |_: &mut Context<'_>| match ordered.swap(true, Ordering::Relaxed) {
-                    true => Poll::Ready(()),
-                    false => Poll::Pending,
-                };
-                poll_fn(pause).await;
-            }
-            commits.wait().await.map(|()| reply)
-        });
-        if !is_write {
-            return Attempt { future: committing, pending, is_ordered };
-        }
-        let (cost, server) = (self.cost, self.call.server.clone());
-        let future = Box::pin(async move {
-            let admitted = cost.run(&server, committing, |_| 0).await;
-            admitted.unwrap_or_else(|overloaded| Ok(overloaded.into()))
-        });
-        Attempt { future, pending, is_ordered }
     }
 
     /// Prepares another attempt after one was lost with this `outcome`, and returns whether that is safe. `is_overtaken` says

@@ -8,6 +8,7 @@
 //!
 //! If the owner changes, the jobs whose attempts are lost run again in order. One that a later job has overtaken fails instead.
 
+mod attempt;
 mod forward;
 mod in_flight;
 mod job;
@@ -21,12 +22,10 @@ use std::pin::pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use kvs::Outcome;
 use kvs::entities::Held;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::latency::Timer;
-use crate::call::Forwarded;
 use crate::state::{Memory, Share, reply_or_oom};
 use crate::wire::{ErrorCode, RESERVED_BYTES, Response};
 use forward::{Calls, Group};
@@ -96,8 +95,17 @@ impl Pipeline {
     /// Adds a command. It doesn't start until [`advance`](Self::advance) is polled.
     pub(super) fn add(&mut self, keys: Keys, request_bytes: usize, timer: Timer, work: Work) {
         self.request_bytes += request_bytes;
+        let must_fit =
+            self.calls.is_none() && matches!(&work, Work::Job(it) if it.is_unrepeatable());
         let (has_waited, stage) = (false, Stage::Queued(work));
-        self.commands.push_back(InFlight { keys, request_bytes, timer, has_waited, stage });
+        self.commands.push_back(InFlight {
+            keys,
+            request_bytes,
+            timer,
+            has_waited,
+            must_fit,
+            stage,
+        });
     }
 
     /// Waits until at least one more command finishes. Returns immediately if none is running.
@@ -107,7 +115,7 @@ impl Pipeline {
 
     /// Polls all commands that can make progress. They share one waker, because there are few and they usually finish together.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let (mut has_advanced, mut lock) = (!self.is_running(), None);
+        let (mut has_advanced, mut lock) = (false, None);
         loop {
             has_advanced |= self.receive(context);
             // Whether a lost attempt has to be looked at again.
@@ -124,7 +132,11 @@ impl Pipeline {
                 }
             }
             if !self.send() && !is_unsettled {
-                return if has_advanced { Poll::Ready(()) } else { Poll::Pending };
+                return if has_advanced || !self.is_running() {
+                    Poll::Ready(())
+                } else {
+                    Poll::Pending
+                };
             }
         }
     }
@@ -202,6 +214,7 @@ impl Pipeline {
         let fits = self.share.try_grow(self.waiting_bytes + reply.len());
         let reply = reply_or_oom(reply, fits);
         self.waiting_bytes += reply.len();
+        self.is_open &= self.calls.is_some() || self.waiting_bytes <= receive::REPLIES_BYTES_ENOUGH;
         let outage = reply.error().filter(|error| {
             matches!(command.keys, Keys::Ordered)
                 && error.code() == ErrorCode::Unavailable
@@ -247,29 +260,6 @@ impl Pipeline {
         self.waiting_bytes -= reply.len();
         self.share.shrink(self.waiting_bytes);
         Some((request_bytes, duration, reply))
-    }
-
-    /// Runs the commands that another node has forwarded, until `deadline` at the latest. None starts after `last_start`, or once
-    /// the replies exceed `bytes_max`.
-    async fn run_forwarded(
-        mut self,
-        (last_start, deadline): (Instant, Instant),
-        bytes_max: usize,
-    ) -> impl Iterator<Item = Forwarded> {
-        self.calls = None;
-        let running = async {
-            while self.is_running() {
-                self.advance().await;
-                self.is_open &= self.waiting_bytes <= bytes_max && Instant::now() < last_start;
-            }
-        };
-        let _may_time_out = timeout_at(deadline, running).await;
-        self.commands.into_iter().map(|command| match command.stage {
-            Stage::Done(reply, _) => Forwarded::Done(reply),
-            Stage::Queued(Work::Job(job)) if !job.call.is_repeated => Forwarded::NotApplied,
-            Stage::Lost(_, Outcome::NotApplied, _) => Forwarded::NotApplied,
-            _ => Forwarded::Unknown,
-        })
     }
 }
 

@@ -1,19 +1,20 @@
 //! Runs the parts of pipelines that other nodes [forward](super::forward).
 
+use std::cmp::Reverse;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use kvs::CommandId;
 use kvs::cluster::sharding::{self, Call as Sent, Handled};
 use kvs::entities::Bytes;
 use kvs::env::uncancelled;
 use kvs::limits::VALUE_BYTES_MAX;
+use kvs::{CommandId, Outcome};
 use kvs_frontend::access::users::User;
 use kvs_frontend::port::RedisStrings;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
-use super::{COMMANDS_MAX, Job, Keys, Pipeline, Work};
+use super::{COMMANDS_MAX, InFlight, Job, Keys, Pipeline, Stage, Work};
 use crate::call::{Call, Forwarded, Pipelines, Requests, Server, Step};
 use crate::commands::registry;
 use crate::connection::admission::Cost;
@@ -28,7 +29,7 @@ const START_WITHIN: Duration = Duration::from_millis(500);
 /// The time that is left for the reply.
 const REPLY_TIME: Duration = Duration::from_millis(50);
 /// No command starts once the replies exceed this size.
-const REPLIES_BYTES_ENOUGH: usize = 256 << 10;
+pub(super) const REPLIES_BYTES_ENOUGH: usize = 256 << 10;
 /// The size limit of all replies, which is below the region's.
 const REPLIES_BYTES_MAX: usize = VALUE_BYTES_MAX + 2 * REPLIES_BYTES_ENOUGH;
 
@@ -78,7 +79,7 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
     let Requests { is_resp3, database, user, requests } = message;
     let protocol = if is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 };
     let user = if let Some(Step::User(user)) = user { user } else { User::full() };
-    let mut pipeline = Pipeline::new(&server.memory);
+    let mut pipeline = Pipeline { calls: None, ..Pipeline::new(&server.memory) };
     for (request, pop_id) in requests.into_iter().take(COMMANDS_MAX) {
         let request: Request = request.into_iter().map(|Bytes(argument)| argument).collect();
         let command = request.first().and_then(|name| registry::find(name));
@@ -93,15 +94,33 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
         pipeline.add(keys, 0, Timer::start(None), Work::Job(job));
     }
     let last_start = Instant::now() + START_WITHIN;
-    let results = pipeline.run_forwarded((last_start, deadline), REPLIES_BYTES_ENOUGH).await;
-    let mut bytes = 0;
-    let within_limit = |result| match result {
-        Forwarded::Done(reply) if bytes + reply.len() > REPLIES_BYTES_MAX => Forwarded::Unknown,
-        Forwarded::Done(reply) => {
-            bytes += reply.len();
-            Forwarded::Done(reply)
+    let running = async {
+        while pipeline.is_running() {
+            pipeline.advance().await;
+            pipeline.is_open &= Instant::now() < last_start;
         }
-        other => other,
     };
-    results.map(within_limit).collect()
+    let _may_time_out = timeout_at(deadline, running).await;
+    results(pipeline)
+}
+
+/// Returns the result of each command. If the replies are too large, it omits those that the sender can get again, the largest
+/// first.
+fn results(pipeline: Pipeline) -> Vec<Forwarded> {
+    let result = |InFlight { stage, must_fit, .. }| match stage {
+        Stage::Done(reply, _) => (must_fit, reply.len(), Forwarded::Done(reply)),
+        Stage::Queued(Work::Job(job)) if !job.call.is_repeated => (true, 0, Forwarded::NotApplied),
+        Stage::Lost(_, Outcome::NotApplied, _) => (true, 0, Forwarded::NotApplied),
+        _ => (true, 0, Forwarded::Unknown),
+    };
+    let (mut results, mut bytes) =
+        (Vec::from_iter(pipeline.commands.into_iter().map(result)), pipeline.waiting_bytes);
+    while bytes > REPLIES_BYTES_MAX
+        && let Some(omitted) =
+            results.iter_mut().min_by_key(|(must_fit, bytes, _)| (*must_fit, Reverse(*bytes)))
+    {
+        bytes -= omitted.1;
+        *omitted = (true, 0, Forwarded::Unknown);
+    }
+    results.into_iter().map(|(.., result)| result).collect()
 }
