@@ -326,8 +326,8 @@ pub(super) const CORE: &[Layer] = &[
         "store",
         "the contract, implemented over an engine",
         &[
-            "batch", "limits", "memory", "error", "key", "scan", "page", "heads", "env", "options",
-            "lock", "dba", "stream", "format", "data_dir", "engine",
+            "shards", "batch", "limits", "memory", "error", "key", "scan", "page", "heads", "env",
+            "options", "lock", "dba", "stream", "format", "data_dir", "engine",
         ],
     ),
     module(
