@@ -102,12 +102,15 @@ async fn a_pipeline_keeps_its_lock_between_commands() {
     pending.wait().await.unwrap();
 }
 
-/// A pipelined script may list keys.
+/// A pipelined script may list keys. Under a lease, that needs no round trip that would commit the batch.
 #[tokio::test(start_paused = true)]
 async fn a_listing_includes_the_open_batch() {
-    let cluster = Cluster::new(1, "1,1,1").await;
-    cluster.add(0, "{a}").await;
-    let (entities, (pending, options)) = (cluster.logs(0).unwrap().entities(), pipelined());
+    let cluster = Cluster::with(3, "3,2,2", 1, Duration::from_secs(2)).await;
+    let owner = cluster.replicas("{a}")[0];
+    cluster.add(owner, "{a}").await;
+    let logs = cluster.logs(owner).unwrap();
+    read_at(&logs, "{a}", &CallOptions::default()).await.unwrap();
+    let (entities, (pending, options)) = (logs.entities(), pipelined());
     let writes = Batch::new().put(header::CLUSTERING, header::encode("counter", &1).unwrap());
     write_batch(&*entities, b"{a}new", writes, &options).await.unwrap();
     let cursor = Place::part(cluster.layout.bucket_of(b"{a}").0);
