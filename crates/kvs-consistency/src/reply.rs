@@ -112,6 +112,12 @@ impl Answer {
         matches!(self.failure(), Some(Failure::Dba(DbaError::Decode { .. })))
     }
 
+    /// Returns the error of a node that has rejected the command before looking up its id, for example because it hasn't
+    /// learned of an upgrade yet.
+    pub(crate) fn rejection(&self) -> Option<DbaError> {
+        self.failure().filter(|it| it.may_be_unsupported() && !it.is_refusal()).map(DbaError::from)
+    }
+
     /// Applies `change` to the failure, if the command failed.
     pub(crate) fn map_failure(self, change: impl FnOnce(&mut Failure)) -> Self {
         let mut failure = match self.0 {

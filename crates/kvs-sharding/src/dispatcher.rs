@@ -55,6 +55,12 @@ impl<H: Handler> Dispatcher<H> {
         decode_message(message).is_ok_and(|message| self.handler.is_idempotent(&message))
     }
 
+    /// See [`Handler::rejection`].
+    #[cfg(feature = "cluster")]
+    pub(crate) fn rejection(&self, reply: &H::Reply) -> Option<String> {
+        self.handler.rejection(reply)
+    }
+
     #[cfg(feature = "cluster")]
     pub(crate) fn hand_over(&self, shard: u32) {
         self.mailboxes.hand_over(shard);

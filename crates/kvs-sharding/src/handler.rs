@@ -59,6 +59,13 @@ pub trait Handler: Send + Sync + 'static {
         self.only_reads(message)
     }
 
+    /// Returns the reason if `reply` rejects its message without knowing whether an earlier attempt was applied. After a
+    /// lost response, the sender then gets an unknown outcome instead of that reply.
+    #[doc(hidden)]
+    fn rejection(&self, _reply: &Self::Reply) -> Option<String> {
+        None
+    }
+
     /// Returns how long an idle entity's state stays in memory. It is dropped within 1.5 times that, or immediately for
     /// zero. The default is [`KEEP`].
     fn keep(&self) -> Duration {

@@ -84,6 +84,13 @@ fn a_script_with_an_unknown_outcome_is_not_repeated() {
     assert!(run.violations.is_empty(), "{}", report(&run));
 }
 
+/// The reply to a write is lost, and its retry reaches a node that hasn't learned of the upgrade.
+#[test]
+fn a_rejected_retry_leaves_the_outcome_unknown() {
+    let run = run(Scenario::new(40_200, None));
+    assert!(run.violations.is_empty(), "{}", report(&run));
+}
+
 #[test]
 fn a_ring_is_saved_under_load_and_restored() {
     let run = run(Scenario::new(134, None));

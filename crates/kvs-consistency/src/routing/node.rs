@@ -16,7 +16,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::entities::Entities;
-use super::region::EntityRegion;
+use super::region::{EntityRegion, reason_of};
 use super::throttle::ReadThrottle;
 use crate::execute;
 use crate::gc;
@@ -280,7 +280,12 @@ impl NodeEntities {
         let options = options.deadline(until.saturating_duration_since(Instant::now()));
         let is_unchanged = command.is_query() || first == Outcome::NotApplied;
         let forwarded = self.forward(name, command, &options).await;
-        forwarded.map_err(|last| if is_unchanged { last } else { outcome_unknown(last) })
+        if is_unchanged {
+            return forwarded;
+        }
+        forwarded
+            .and_then(|answer| answer.rejection().map_or(Ok(answer), Err))
+            .map_err(outcome_unknown)
     }
 
     /// Sends a command to the owner through the region.
@@ -465,11 +470,7 @@ fn is_safe_to_retry(error: &DbaError, command: &Command, options: &CallOptions) 
 
 /// Reports an unknown outcome: an earlier attempt may have been applied, whatever the last one returned.
 fn outcome_unknown(last: DbaError) -> DbaError {
-    // Drop the last error's claim that nothing was changed.
-    let last = match last {
-        DbaError::Ring { reason, .. } => reason,
-        last => last.to_string(),
-    };
+    let last = reason_of(last);
     DbaError::Ring {
         operation: "command",
         reason: format!("several attempts failed; the last error was: {last}"),

@@ -117,6 +117,10 @@ impl Handler for EntityHandler {
         Command::from_bytes(command).is_ok_and(|command| command.is_idempotent())
     }
 
+    fn rejection(&self, Raw(reply): &Raw) -> Option<String> {
+        Answer::from_bytes(reply.clone()).rejection().map(reason_of)
+    }
+
     fn keep(&self) -> std::time::Duration {
         std::time::Duration::ZERO
     }
@@ -135,6 +139,14 @@ fn failure_reply(failure: Failure) -> Result<Raw, kvs_sharding::Failure> {
 }
 
 /// All reads go to the owner, which is fresh enough for any session. Each reply advances the command's session.
+/// Returns the message of `error` without its claim that nothing was changed.
+pub(super) fn reason_of(error: DbaError) -> String {
+    match error {
+        DbaError::Ring { reason, .. } => reason,
+        error => error.to_string(),
+    }
+}
+
 #[async_trait]
 impl Entities for EntityRegion {
     fn checks_types(&self, _: &[u8]) -> bool {

@@ -93,32 +93,38 @@ impl<H: Handler> Router<H> {
         let mut is_unknown = false;
         loop {
             let owner = redirect.take().map_or_else(|| self.owners.owner(&call.entity), Owner::At);
-            let (cause, should_retry) =
-                match self.attempt(&owner, call, message.take(), bytes).await {
-                    Attempt::Reply(reply) => return Ok(reply),
-                    Attempt::Redirect { owner, cause } => {
-                        redirect = owner;
-                        let is_redirected = redirect.is_some();
-                        (
-                            cause,
-                            if is_redirected {
-                                retries.redirect().await
-                            } else {
-                                retries.pause().await
-                            },
-                        )
-                    }
-                    Attempt::Retry(cause) => {
-                        let is_safe = cause.outcome() == Outcome::NotApplied
-                            || call.command.is_some()
-                            || self.dispatcher.is_idempotent(bytes);
-                        (cause, is_safe && retries.pause().await)
-                    }
-                    Attempt::RetryBriefly(cause) => {
-                        (cause, started.elapsed() < PATIENCE && retries.pause().await)
-                    }
-                    Attempt::Failed(cause) => (cause, false),
-                };
+            let (cause, should_retry) = match self
+                .attempt(&owner, call, message.take(), bytes)
+                .await
+            {
+                Attempt::Reply(reply) if is_unknown => match self.dispatcher.rejection(&reply) {
+                    Some(reason) => (Cause::NotApplied { reason }, false),
+                    None => return Ok(reply),
+                },
+                Attempt::Reply(reply) => return Ok(reply),
+                Attempt::Redirect { owner, cause } => {
+                    redirect = owner;
+                    let is_redirected = redirect.is_some();
+                    (
+                        cause,
+                        if is_redirected {
+                            retries.redirect().await
+                        } else {
+                            retries.pause().await
+                        },
+                    )
+                }
+                Attempt::Retry(cause) => {
+                    let is_safe = cause.outcome() == Outcome::NotApplied
+                        || call.command.is_some()
+                        || self.dispatcher.is_idempotent(bytes);
+                    (cause, is_safe && retries.pause().await)
+                }
+                Attempt::RetryBriefly(cause) => {
+                    (cause, started.elapsed() < PATIENCE && retries.pause().await)
+                }
+                Attempt::Failed(cause) => (cause, false),
+            };
             is_unknown |= cause.outcome() == Outcome::Unknown;
             if !should_retry {
                 return Err(final_cause(cause, is_unknown));
