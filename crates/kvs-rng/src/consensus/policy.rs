@@ -32,6 +32,8 @@ pub(crate) struct View<'a> {
     pub(crate) caught_up: &'a dyn Fn(NodeId) -> bool,
     /// Whether a node has been silent for longer than the grace period.
     pub(crate) silent: &'a dyn Fn(NodeId) -> bool,
+    /// Whether a node has answered within an election timeout.
+    pub(crate) responsive: &'a dyn Fn(NodeId) -> bool,
 }
 
 /// One membership change towards the desired configuration.
@@ -56,7 +58,9 @@ pub(crate) fn next_step(layout: &Layout, view: &View<'_>) -> Option<Step> {
     }
     let voters = view.voters.first().cloned().unwrap_or_default();
     let chosen = choose(layout, view, &voters);
-    if chosen != voters && !chosen.is_empty() {
+    // A change can't be withdrawn, and blocks the log until a majority of the new voters accepts it.
+    let responsive = chosen.iter().filter(|id| (view.responsive)(**id)).count();
+    if chosen != voters && responsive * 2 > chosen.len() {
         return Some(Step::Vote(chosen));
     }
     // Keep a removed node until it has learned of its removal, unless it is silent or was replaced.
@@ -78,11 +82,11 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
     let mut chosen: BTreeSet<NodeId> =
         voters.iter().copied().filter(|id| members.contains(id)).collect();
     let mut fit = members;
-    fit.retain(|id| !chosen.contains(id) && (view.caught_up)(*id) && !(view.silent)(*id));
+    fit.retain(|id| !chosen.contains(id) && (view.caught_up)(*id) && (view.responsive)(*id));
 
     while chosen.len() > wanted {
         let worst = |id: &NodeId| {
-            ((view.silent)(*id), *id != view.leader, voters_in_zone(layout, &chosen, *id), *id)
+            (!(view.responsive)(*id), *id != view.leader, voters_in_zone(layout, &chosen, *id), *id)
         };
         let Some(worst) = chosen.iter().copied().max_by_key(worst) else { break };
         chosen.remove(&worst);

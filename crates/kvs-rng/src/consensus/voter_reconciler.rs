@@ -90,6 +90,10 @@ impl VoterReconciler {
             let heard = self.caller.heard(id).map_or(since, |heard| heard.max(since));
             id != self.id && heard.elapsed() > self.config.voter_grace
         };
+        let responsive = |id: NodeId| {
+            let heard = self.caller.heard(id);
+            id == self.id || heard.is_some_and(|at| at.elapsed() < self.config.election_max)
+        };
         let view = View {
             leader: self.id,
             nodes: membership.nodes().map(|(id, peer)| (id.0, peer.address)).collect(),
@@ -100,6 +104,7 @@ impl VoterReconciler {
                 .collect(),
             caught_up: &caught_up,
             silent: &silent,
+            responsive: &responsive,
         };
         next_step(&layout, &view)
     }

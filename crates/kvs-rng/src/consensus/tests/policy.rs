@@ -39,6 +39,7 @@ fn settle(
             voters: vec![sets.last().unwrap().clone()],
             caught_up: &up,
             silent: &down,
+            responsive: &up,
         };
         match next_step(layout, &view) {
             None => return sets,
@@ -77,7 +78,7 @@ proptest! {
         let layout = layout(&vec![0; usize::from(members)]);
         let voters = settle(&layout, ids([1]), &BTreeSet::new()).pop().unwrap();
         let silent = ids(silent);
-        prop_assume!(voters.iter().any(|id| !silent.contains(id)));
+        prop_assume!(voters.difference(&silent).count() * 2 > voters.len());
         let after = settle(&layout, voters.clone(), &silent).pop().unwrap();
         prop_assert_eq!(after.len(), voters.len());
         prop_assert!(voters.iter().filter(|id| !silent.contains(id)).all(|id| after.contains(id)));
@@ -105,6 +106,7 @@ fn an_unfinished_change_of_voters_is_finished_first() {
         voters: vec![ids([1]), ids([1, 2, 3])],
         caught_up: &|_| true,
         silent: &|_| false,
+        responsive: &|_| true,
     };
     assert_eq!(next_step(&layout, &view), Some(Step::Vote(ids([1, 2, 3]))));
 }
@@ -118,6 +120,7 @@ fn two_voters_are_no_better_than_one() {
         voters: vec![ids([1])],
         caught_up: &|node| node != id(3),
         silent: &|_| false,
+        responsive: &|_| true,
     };
     assert_eq!(next_step(&layout, &view), None);
 }
@@ -134,6 +137,7 @@ fn a_node_that_was_replaced_is_not_waited_for() {
         voters: vec![ids([1, 2, 3])],
         caught_up: &|node| node != id(3) && node != id(4),
         silent: &|_| false,
+        responsive: &|_| true,
     };
     assert_eq!(next_step(&layout, &view), Some(Step::Reach(id(4), address(3))));
     view.nodes.insert(id(4), address(3));
@@ -152,4 +156,20 @@ fn a_leaving_node_loses_its_vote() {
     let layout = layout(&[0, 0]).apply_in_stages(&leaving).unwrap();
     assert_eq!(layout.leaving().collect::<Vec<_>>(), [member(1).id]);
     assert_eq!(settle(&layout, ids([1]), &BTreeSet::new()).last(), Some(&ids([2])));
+}
+
+#[test]
+fn a_leaving_node_keeps_its_vote_while_the_majority_needs_it() {
+    let layout = layout(&[0; 4]).apply_in_stages(&Change::Leave(id(2))).unwrap();
+    let mut view = View {
+        leader: id(1),
+        nodes: (1..=4).map(|n| (id(n), address(n))).collect(),
+        voters: vec![ids([1, 2, 3])],
+        caught_up: &|_| true,
+        silent: &|_| false,
+        responsive: &|node| node <= id(2),
+    };
+    assert_eq!(next_step(&layout, &view), None);
+    view.responsive = &|node| node != id(3);
+    assert_eq!(next_step(&layout, &view), Some(Step::Vote(ids([1, 3, 4]))));
 }
