@@ -112,10 +112,19 @@ impl Answer {
         matches!(self.failure(), Some(Failure::Dba(DbaError::Decode { .. })))
     }
 
-    /// Returns the error of a node that has rejected the command before looking up its id, for example because it hasn't
-    /// learned of an upgrade yet.
+    /// Returns the error of a node that has rejected the command because of its own state, such as a full disk or an upgrade
+    /// that it hasn't learned of. It says nothing about earlier attempts, because the node may no longer be the owner.
     pub(crate) fn rejection(&self) -> Option<DbaError> {
-        self.failure().filter(|it| it.may_be_unsupported() && !it.is_refusal()).map(DbaError::from)
+        match self.failure()? {
+            Failure::Dba(
+                error @ (DbaError::DiskFull { .. }
+                | DbaError::MemoryFull { .. }
+                | DbaError::ReplicasFull { .. }
+                | DbaError::WritesBlocked { .. }
+                | DbaError::Restoring { .. }),
+            ) => Some(error),
+            other => (other.may_be_unsupported() && !other.is_refusal()).then(|| other.into()),
+        }
     }
 
     /// Applies `change` to the failure, if the command failed.
@@ -278,6 +287,18 @@ mod tests {
         let failed = Answer::failed(&limit);
         assert_eq!(failed.failure().map(|failure| failure.is_retryable()), Some(true));
         assert!(Answer::from_bytes(vec![VALUE, 1, 7]).failure().is_none());
+    }
+
+    #[test]
+    fn a_blocked_write_says_nothing_about_earlier_attempts() {
+        for (error, is_rejection) in [
+            (DbaError::WritesBlocked { by: "node 1".into() }, true),
+            (DbaError::ReplicasFull { nodes: vec!["node 1".into()] }, true),
+            (DbaError::Changed { name: "cup".into() }, false),
+        ] {
+            let reply = Answer::from_bytes(Answer::failed(&error.into()).into_bytes());
+            assert_eq!(reply.rejection().is_some(), is_rejection, "{reply:?}");
+        }
     }
 
     #[test]

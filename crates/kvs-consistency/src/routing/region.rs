@@ -138,15 +138,15 @@ fn failure_reply(failure: Failure) -> Result<Raw, kvs_sharding::Failure> {
     }
 }
 
-/// All reads go to the owner, which is fresh enough for any session. Each reply advances the command's session.
 /// Returns the message of `error` without its claim that nothing was changed.
 pub(super) fn reason_of(error: DbaError) -> String {
     match error {
         DbaError::Ring { reason, .. } => reason,
-        error => error.to_string(),
+        error => error.to_string().replace("; nothing was changed", ""),
     }
 }
 
+/// All reads go to the owner, which is fresh enough for any session. Each reply advances the command's session.
 #[async_trait]
 impl Entities for EntityRegion {
     fn checks_types(&self, _: &[u8]) -> bool {
