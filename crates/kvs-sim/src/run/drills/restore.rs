@@ -22,6 +22,8 @@ const INTERRUPT_MS: u64 = 1_000;
 const NOTICING_MS: u64 = 30_000;
 /// The time for nodes to notice that another one is down.
 const DETECTING_MS: u64 = 3_000;
+/// The time for committed writes to reach the stored rows, in which GC looks for entities.
+const APPLYING_MS: u64 = 3_000;
 
 /// The archive, and the cluster's contents when it was saved.
 type Saved = Arc<(OnceLock<Archive>, OnceLock<Contents>)>;
@@ -52,6 +54,7 @@ impl Driver<'_> {
     ///
     /// This relies on a backup from snapshots. After a blocking one, GC fails on the nodes that still block writes.
     fn collect_garbage(&mut self) -> Result<(), Violation> {
+        self.wait(APPLYING_MS)?;
         let compact = Probe::new(|_, kvs| async move { Ok(kvs.compact().await?) });
         self.probe(compact, "a healthy node can be compacted")
     }
