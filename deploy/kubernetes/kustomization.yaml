@@ -5,6 +5,9 @@ resources:
   - services.yaml
   - statefulset.yaml
   - disruption-budget.yaml
+# Sets KVS_ZONE on Kubernetes 1.35 or later. For a running cluster, first read "Zones" in docs/DEPLOYMENT.md.
+#patches:
+#  - path: zones.yaml
 images:
   # Replace this with the image that you built from deploy/Dockerfile.
   - name: kvs
