@@ -21,7 +21,7 @@ use std::fmt;
 
 use kvs_core::codec::Encoded;
 use kvs_core::entity::operation::Output;
-use kvs_core::{CallOptions, DbaError, Result, Value};
+use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::registry::{Failure, WireError, typed};
@@ -115,16 +115,11 @@ impl Answer {
     /// Returns the error of a node that has rejected the command because of its own state, such as a full disk or an upgrade
     /// that it hasn't learned of. It says nothing about earlier attempts, because the node may no longer be the owner.
     pub(crate) fn rejection(&self) -> Option<DbaError> {
-        match self.failure()? {
-            Failure::Dba(
-                error @ (DbaError::DiskFull { .. }
-                | DbaError::MemoryFull { .. }
-                | DbaError::ReplicasFull { .. }
-                | DbaError::WritesBlocked { .. }
-                | DbaError::Restoring { .. }),
-            ) => Some(error),
-            other => (other.may_be_unsupported() && !other.is_refusal()).then(|| other.into()),
-        }
+        let failure = self.failure().filter(|it| !it.is_refusal() && !it.is_conflict())?;
+        // On the wire, these errors lose their own variants.
+        (failure.outcome() == Outcome::NotApplied
+            && (failure.is_retryable() || failure.may_be_unsupported()))
+        .then(|| failure.into())
     }
 
     /// Applies `change` to the failure, if the command failed.
