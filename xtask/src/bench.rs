@@ -37,6 +37,8 @@ pub(crate) enum Suite {
     Boards,
     /// Server-sent events, timelines and retention, compared with Redis if it is installed.
     Live,
+    /// A hot key, replacing and merging large rankings, and thousands of closings.
+    MatchDay,
     /// Rebalancing to a third node, compared with copying the same rows into raw RocksDB.
     Move,
     /// Full-text search, compared with plain tantivy.
@@ -61,7 +63,10 @@ pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     if args.iter().any(|arg| arg == "--help" || arg == "-h") {
         return sh::hand_over_to(&mut command);
     }
-    if matches!(suite, Suite::Peers | Suite::Server | Suite::Scale | Suite::Boards) {
+    if matches!(
+        suite,
+        Suite::Peers | Suite::Server | Suite::Scale | Suite::Boards | Suite::MatchDay
+    ) {
         command.env("PATH", path_with_peers(&metadata, args)?);
     }
     if matches!(suite, Suite::Peers | Suite::Server) && selects(args, "--rows", "bullmq") {

@@ -63,7 +63,7 @@ enum Task {
     /// Run all tests. Takes the arguments of `cargo test`; `--thorough` includes the slow tests.
     ///
     /// Uses cargo-nextest if it is installed. `--expect-skips=root,browser` fails the run if tests are skipped for lack
-    /// of anything else (libraries, redis, seaweedfs), and `--expect-skips=none` if any are.
+    /// of anything else (libraries, redis, seaweedfs, nginx), and `--expect-skips=none` if any are.
     Test(PassThrough),
     /// Check the project rules that the compiler can't.
     Tidy {

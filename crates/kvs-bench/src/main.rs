@@ -12,6 +12,7 @@
 //! | `scale` | the row `scale` of `peers`: 1, 10 and 50 million keys | Kvrocks |
 //! | `boards` | the rows of `peers` with scores and ranks | Kvrocks and Valkey |
 //! | `live` | server-sent events, timelines and retention | Redis `PUBLISH`, and other commands |
+//! | `match-day` | a hot key, large rankings and closings, on three nodes | Valkey, and the same ring without the load |
 //! | `move` | rebalancing to a third node | a raw copy of the same rows |
 //! | `search` | full-text indexes | plain tantivy |
 //! | `ring-placement` | the balance of a ring, and the data moved by a change | none: the results are computed |
@@ -57,6 +58,8 @@ enum Command {
     Boards(cluster::boards::Settings),
     /// Server-sent events, timelines and retention, compared with Redis.
     Live(cluster::live::Settings),
+    /// A hot key, replacing and merging large rankings, and thousands of closings.
+    MatchDay(cluster::match_day::Settings),
     /// Rebalancing to a third node, compared with a copy into raw RocksDB.
     Move(cluster::rebalance::Settings),
     /// Full-text indexes, compared with plain tantivy.
@@ -83,6 +86,7 @@ fn main() -> ExitCode {
         Command::Scale(options) => comparison::run(&options, &[Row::Scale]),
         Command::Boards(settings) => cluster::boards::run(&settings),
         Command::Live(settings) => cluster::live::run(&settings),
+        Command::MatchDay(settings) => cluster::match_day::run(&settings),
         Command::Move(settings) => cluster::rebalance::run(&settings),
         Command::Search(settings) => search::run(&settings),
         Command::RingPlacement(settings) => placement::run(&settings),

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use kvs_consistency::{Answer, Command, Entities, Executor, ReadThrottle};
+use kvs_consistency::{Answer, CachedReads, Command, Entities, Executor, ReadThrottle};
 use kvs_core::entity::Changes;
 use kvs_core::{CallOptions, CommandId, Database, DbaError, Result};
 use redis::cmd;
@@ -25,6 +25,7 @@ pub struct RemoteEntities {
     servers: Arc<Servers>,
     subscriber: Subscriber,
     waiter_reads: ReadThrottle,
+    cached: CachedReads,
     /// Whether the cluster is known to be at feature level 2.
     is_upgraded: AtomicBool,
 }
@@ -36,6 +37,7 @@ impl RemoteEntities {
             servers,
             subscriber: Subscriber::default(),
             waiter_reads: ReadThrottle::new(WAITER_READS_MAX),
+            cached: CachedReads::default(),
             is_upgraded: AtomicBool::new(false),
         }
     }
@@ -122,6 +124,9 @@ impl Entities for RemoteEntities {
         command: Vec<u8>,
         options: &CallOptions,
     ) -> Result<Answer> {
+        if options.max_age.is_some() {
+            return self.cached.run(self, name, Command::from_bytes(&command)?, options).await;
+        }
         if Database::is_reserved(name) {
             self.check_databases().await?;
         }

@@ -10,7 +10,7 @@
 //! All go through the entity's lock and the replicated log, like any other write. The walk keeps no state that a restart
 //! or a failover could lose.
 //!
-//! The same walk lets the [`Courier`] find the entities that have entries for a feed.
+//! The same walk lets the [`Courier`] find the entities that have entries for a feed, and adds their missing [timers].
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -18,14 +18,16 @@ use std::time::Duration;
 
 use futures_util::stream::{StreamExt, iter};
 use kvs_core::entity::operation::LifecycleStep;
-use kvs_core::entity::{EntityName, Place, Scope, Survey};
-use kvs_core::env::Env;
+use kvs_core::entity::{EntityName, Place, RecentBuilds, Scope, Survey};
+use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, EntityStore};
 use tokio::task::yield_now;
 
 use crate::execute;
 use crate::outbox::Courier;
 use crate::registry::{Command, DataType, Failure};
+use crate::scheduler;
+use crate::timers;
 
 /// Roughly how long the walk searches before it pauses.
 const TIME_SLICE: Duration = Duration::from_millis(10);
@@ -33,15 +35,56 @@ const TIME_SLICE: Duration = Duration::from_millis(10);
 const IDLE_PAUSE_FACTOR: u32 = 50;
 /// The pause between two walks.
 const WALK_INTERVAL: Duration = Duration::from_secs(10);
+/// The pause between two checks for finished builds.
+const BUILDS_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of entities in one step, which blocks other tasks on the same thread.
 const STEP_ENTITIES: usize = 250;
 /// The number of entities that are collected concurrently.
 const CONCURRENCY: usize = 32;
 
-/// Collects garbage for as long as the store exists. `pause` waits between the steps.
-pub(crate) async fn run<P>(
-    store: Weak<dyn EntityStore>,
+/// Starts the garbage collector, and the timers in a task of their own so that a large deletion can't delay them.
+pub(crate) fn start<P>(
+    store: &Arc<dyn EntityStore>,
     courier: Courier,
+    env: &Env,
+    pause: fn(Duration) -> P,
+) -> [Background; 3]
+where
+    P: Future<Output = io::Result<()>> + Send + 'static,
+{
+    let (store, courier) = (Arc::downgrade(store), Arc::new(courier));
+    let timers = scheduler::run(store.clone(), courier.clone(), env.clone(), pause);
+    let replaced = sweep_replaced(store.clone(), env.clone(), pause);
+    [
+        Background::run(run(store, courier, env.clone(), pause)),
+        Background::run(replaced),
+        Background::run(timers),
+    ]
+}
+
+/// Sweeps entities soon after their builds. A ranking may be replaced many times during one walk.
+async fn sweep_replaced<P: Future<Output = io::Result<()>>>(
+    store: Weak<dyn EntityStore>,
+    env: Env,
+    pause: fn(Duration) -> P,
+) {
+    while pause(BUILDS_INTERVAL).await.is_ok()
+        && let Some(store) = store.upgrade()
+    {
+        let (store, env) = (&*store, &env);
+        let names =
+            store.transactions().builds().map(RecentBuilds::take_finished).unwrap_or_default();
+        let _no_restore = store.catalog().block_restores().await;
+        let sweep =
+            |name| async move { drop(execute::sweep(store, &name, || env.clock.now_ms()).await) };
+        iter(names).for_each_concurrent(CONCURRENCY, sweep).await;
+    }
+}
+
+/// Collects garbage for as long as the store exists. `pause` waits between the steps.
+async fn run<P>(
+    store: Weak<dyn EntityStore>,
+    courier: Arc<Courier>,
     env: Env,
     pause: impl Fn(Duration) -> P + Send + Sync,
 ) where
@@ -50,10 +93,6 @@ pub(crate) async fn run<P>(
     let (mut cursor, mut delay) = (Place::default(), WALK_INTERVAL);
     while pause(delay).await.is_ok() {
         let Some(store) = store.upgrade() else { return };
-        for (name, data_type) in courier.due(env.clock.now_ms()) {
-            let _no_restore = store.catalog().block_restores().await;
-            courier.visit(&*store, &name, data_type, &env).await.ok();
-        }
         let started = env.clock.monotonic();
         let elapsed = || env.clock.monotonic().saturating_sub(started);
         let (found_garbage, next) = loop {
@@ -128,8 +167,10 @@ pub(crate) async fn step(
         if kind.is_some() && data_type.is_none() {
             return false;
         }
-        if let Some(data_type) = data_type {
-            courier.visit(store, &name, data_type, env).await.ok();
+        if let Some(data_type) = data_type.filter(|it| it.due_ms.is_some())
+            && courier.visit(store, &name, data_type, env).await.is_ok()
+        {
+            timers::repair(store, &name).await.ok();
         }
         let cleanup = data_type.and_then(|it| (it.lifecycle)(LifecycleStep::Cleanup));
         let is_cleaned = match cleanup {
@@ -138,7 +179,7 @@ pub(crate) async fn step(
         };
         let reclaimed = execute::reclaim_replies(store, &name, env.clock.confirmed_ms()).await;
         let is_cleaned = reclaimed.unwrap_or(false) || is_cleaned;
-        execute::sweep(store, &name).await.unwrap_or(false) || is_cleaned
+        execute::sweep(store, &name, || env.clock.now_ms()).await.unwrap_or(false) || is_cleaned
     });
     let results: Vec<_> = results.buffer_unordered(CONCURRENCY).collect().await;
     (results.contains(&true), next)

@@ -61,6 +61,7 @@
 //! A write with an [`IdempotencyKey`](kvs_core::IdempotencyKey) behaves the same, but the caller chooses the key, and the
 //! reply stays for a window of time. [`Executor::transact_once`] does that for a transaction.
 
+mod bulk;
 mod changelog;
 mod command;
 mod execute;
@@ -73,16 +74,26 @@ mod outbox;
 mod protocol;
 mod registry;
 mod reply;
+mod reply_cache;
 mod routing;
+mod scheduler;
+#[cfg(test)]
+mod tests;
+mod timers;
 mod transaction;
 mod waves;
 
+pub use bulk::Replacement;
+#[doc(hidden)]
+pub use bulk::{Build, Fence, Sorted, Sorter};
 pub use execute::{apply, execute, start};
 pub use executor::{Executor, LockSet, Transaction, Waiter};
 pub use gc::collect_garbage;
 pub use handles::*;
 pub use keyspace::EntityLoader;
 pub use limits::COMMAND_BYTES_MAX;
+#[doc(hidden)]
+pub use protocol::BuildCommand;
 pub use protocol::{
     EntityRows, Follower, KeyCommand, LeaseCommand, LedgerCommand, Mark, Marks, Several, Together,
     Unchanged, Watched, WholeCommand,
@@ -90,7 +101,11 @@ pub use protocol::{
 pub use registry::typed::Typed;
 pub use registry::{Command, Failure, type_names};
 pub use reply::Answer;
+#[doc(hidden)]
+pub use reply_cache::ReplyCache;
 pub use routing::database::without_database_prefixes;
+#[doc(hidden)]
+pub use routing::{CachedReads, NearbyReplicas};
 pub use routing::{Entities, EntityHandler, EntityRegion, NodeEntities, REGION, ReadThrottle};
 pub use transaction::OpenTransaction;
 #[doc(hidden)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::entity::Scope;
-use kvs_core::entity::operation::LifecycleStep;
+use kvs_core::entity::operation::{LifecycleStep, Since};
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, CommandId, DbaError, EntityStore};
@@ -47,9 +47,9 @@ impl Sender for LocalSender<'_> {
 
 type Timers = BTreeMap<Arc<[u8]>, (u64, &'static DataType)>;
 
-/// Empties the outboxes that the garbage collector's walk finds.
+/// Empties the outboxes that are due, and those that the garbage collector's walk finds.
 ///
-/// A walk through millions of keys takes minutes, so the courier also remembers when each outbox is due next.
+/// Below feature level 3 there are no stored [timers](crate::timers), so the courier remembers the due times that it has seen.
 #[derive(Default)]
 pub(crate) struct Courier {
     /// Reaches entities on other nodes. `None` in an embedded store.
@@ -93,7 +93,9 @@ impl Courier {
             })?;
         }
         let mut timers = self.timers.lock();
-        if let Some(due_ms) = outbox.due_ms.filter(|_| timers.len() < TIMERS_MAX) {
+        if let Some(due_ms) = outbox.due_ms.filter(|_| timers.len() < TIMERS_MAX)
+            && !store.cluster().supports(name, Since::Level3)
+        {
             timers.insert(name.clone(), (due_ms, data_type));
         }
         Ok(())

@@ -76,8 +76,15 @@ pub fn check_transaction(batches: &[(Arc<[u8]>, Batch)]) -> Result<(), LimitErro
         batch.check_rows()?;
         (ops, bytes) = (ops + batch.len(), bytes + batch.bytes());
     }
-    at_most("operations in a transaction", ops, TRANSACTION_OPS_MAX)?;
+    at_most("operations in a transaction", ops, transaction_ops_max(batches.len()))?;
     at_most("bytes in a transaction", bytes, BATCH_BYTES_MAX)
+}
+
+/// Returns the maximum number of operations in a transaction on this many partitions: two for each, and at least
+/// [`TRANSACTION_OPS_MAX`].
+#[doc(hidden)]
+pub fn transaction_ops_max(partitions: usize) -> usize {
+    TRANSACTION_OPS_MAX.max(partitions.saturating_mul(2))
 }
 
 /// Checks the partition part of a key: 1 to [`PARTITION_BYTES_MAX`] bytes.

@@ -120,7 +120,8 @@ macro_rules! pools {
 }
 
 // The columns are the fields of `Sizing`. `ReadAhead` and `Replies` are overcommitted: they are nearly empty while clients
-// read their replies, and requests fail when they are full. The other shares leave a sixth for compactions and the allocator.
+// read their replies, and requests fail when they are full. So is `ScriptKeys`, which few scripts use.
+// The other shares leave 15% for compactions and the allocator.
 pools! {
     BlockCache:     20 %,  0..=UNBOUNDED, 256, "cached blocks, including index and filter blocks";
     WriteBuffers:   14 %,  0..=256,       256, "memtables, including those that are being flushed";
@@ -142,6 +143,9 @@ pools! {
     HttpResponses:   2 %,  0..=256,       256, "unsent HTTP responses";
     Events:          2 %, 16..=256,       256, "events of live streams";
     MemoryBackend:  40 %,  0..=UNBOUNDED, UNBOUNDED, "the memory backend's data, in place of blocks and memtables";
+    CachedReplies:   1 %,  0..=256,        64, "each cache of replies with a maximum age";
+    Sorting:         1 %, 10..=64,         32, "each sort of a large ranking";
+    ScriptKeys:     25 %,  0..=1024,     1024, "the keys of scripts beyond 100,000 each, while such a script runs";
 }
 
 impl Pool {
@@ -165,10 +169,11 @@ mod tests {
     #[test]
     fn the_shares_fit_in_the_budget() {
         let percent = |pool: &Pool| pool.sizing().percent;
-        let overcommitted = percent(&Pool::ReadAhead) + percent(&Pool::Replies);
+        let overcommitted =
+            percent(&Pool::ReadAhead) + percent(&Pool::Replies) + percent(&Pool::ScriptKeys);
         let all = Pool::ALL.iter().map(percent).sum::<u64>() - overcommitted;
         let engine = percent(&Pool::BlockCache) + percent(&Pool::WriteBuffers);
-        assert_eq!((all - percent(&Pool::MemoryBackend), all - engine), (83, 89));
+        assert_eq!((all - percent(&Pool::MemoryBackend), all - engine), (85, 91));
     }
 
     #[test]

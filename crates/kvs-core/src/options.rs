@@ -44,6 +44,8 @@ pub struct CallOptions {
     pub deadline: Option<Duration>,
     /// The consistency level of a read.
     pub consistency: Consistency,
+    /// The age up to which a read accepts a cached reply.
+    pub max_age: Option<Duration>,
     /// The session that the call belongs to and advances. With [`Consistency::Session`], the call sees at least what
     /// the session has seen.
     pub session: Option<Session>,
@@ -70,6 +72,20 @@ impl CallOptions {
     /// Sets the consistency level of reads.
     pub fn consistency(self, consistency: Consistency) -> Self {
         Self { consistency, ..self }
+    }
+
+    /// Lets a read of an entity return a reply that was current at most `age` before the call. A node or a client then answers
+    /// identical reads from its cache, so they may miss the caller's own writes. An embedded store ignores this,
+    /// and so do live streams and streams of more than one page.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// let options = kvs_core::CallOptions::default().max_age(Duration::from_secs(1));
+    /// assert_eq!(options.max_age, Some(Duration::from_secs(1)));
+    /// ```
+    pub fn max_age(self, age: Duration) -> Self {
+        Self { max_age: Some(age).filter(|age| !age.is_zero()), ..self }
     }
 
     /// Makes the call part of `session`, and selects [`Consistency::Session`].

@@ -20,7 +20,7 @@ use kvs_frontend::access::users::{Credentials, DEFAULT, LoginError, User, Users}
 
 use super::audit::{Alias, Requested};
 use super::connection::Evictable;
-use super::operation::Describe;
+use super::operation::{Describe, Operation};
 use super::origin;
 use super::response::ApiError;
 
@@ -121,7 +121,11 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     }
 }
 
-impl Describe for Caller {}
+impl Describe for Caller {
+    fn describe(operation: &mut Operation) {
+        operation.varies = true;
+    }
+}
 
 /// Parses the user name and password in an `Authorization` header.
 fn parse_credentials(header: &[u8]) -> Option<(String, Vec<u8>)> {

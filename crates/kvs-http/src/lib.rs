@@ -66,6 +66,7 @@ mod idempotency;
 mod jobs;
 mod json;
 mod listener;
+mod max_age;
 mod memory_budget;
 mod openapi;
 mod operation;

@@ -24,6 +24,8 @@ pub(super) struct Operation {
     pub(super) is_transfer: bool,
     /// Whether the handler evaluates [`preconditions`](super::preconditions).
     pub(super) is_conditional: bool,
+    /// Whether the response may depend on more than the URL, for example on the user.
+    pub(super) varies: bool,
     pub(super) key_handling: KeyHandling,
 }
 
@@ -99,7 +101,11 @@ impl<T> Describe for State<T> {}
 
 impl<T> Describe for ConnectInfo<T> {}
 
-impl Describe for HeaderMap {}
+impl Describe for HeaderMap {
+    fn describe(operation: &mut Operation) {
+        operation.varies = true;
+    }
+}
 
 /// All routes share one error response.
 impl<T: Describe, E> Describe for Result<T, E> {

@@ -46,6 +46,10 @@ impl Parameter {
     pub(super) const TTL: Self =
         Self::string("for", "the TTL, e.g. 30s, 12h or 7d").pattern("^[0-9]+(ms|s|m|h|d)$");
 
+    pub(super) const MAX_AGE: Self =
+        Self::string("max_age", "accepts a cached response up to this age, e.g. 500ms or 2s")
+            .pattern("^[0-9]+(ms|s|m|h|d)$");
+
     const fn new(name: &'static str, description: &'static str, kind: Kind) -> Self {
         Self { name, description, kind, is_repeatable: false, is_required: false }
     }

@@ -89,6 +89,7 @@ impl<A: Segment, B: Segment> Describe for Path<(A, B)> {
 
 /// Extracts the query parameters. [`validate`](super::validate) has already rejected those that the route does not
 /// declare.
+#[derive(Debug)]
 pub(super) struct Parameters(Vec<(String, String)>);
 
 impl<S: Sync> FromRequestParts<S> for Parameters {

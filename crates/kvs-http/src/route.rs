@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::handler::Handler;
+use axum::http::StatusCode;
 use axum::routing::{MethodRouter, delete, get, post, put};
 use kvs_frontend::access::users::Right;
 
@@ -135,7 +136,27 @@ impl Route {
     pub(super) fn keyed(self, key: PathKey) -> Self {
         let right = if self.method == "get" { Right::Read } else { Right::Write };
         let needs = if self.has_declared_needs { self.needs } else { Needs::Key(right) };
-        Self { needs, key: Some(key), ..self }
+        let route = Self { needs, key: Some(key), ..self };
+        if route.is_cacheable() { route.with_max_age() } else { route }
+    }
+
+    /// Returns whether the route reads one entity, and gives all permitted users the same response.
+    pub(super) fn is_cacheable(&self) -> bool {
+        let Operation { is_transfer, is_conditional, varies, .. } = self.operation;
+        self.method == "get"
+            && matches!(self.key, Some(PathKey::Entity | PathKey::Ranking))
+            && !(is_transfer || is_conditional || varies)
+    }
+
+    /// Declares what [`max_age`](super::max_age) adds. The parameter comes last, so that generated clients keep their signatures.
+    fn with_max_age(mut self) -> Self {
+        self.accepts.parameters =
+            [&*self.accepts.parameters, &[Parameter::MAX_AGE]].concat().into();
+        self.operation
+            .headers
+            .push(("If-None-Match", "with `max_age`: only if the response has another ETag"));
+        self.operation.respond(StatusCode::NOT_MODIFIED, &[], &[]);
+        self
     }
 
     /// Declares query parameters.

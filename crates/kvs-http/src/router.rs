@@ -15,8 +15,8 @@ use super::memory_budget::MemoryBudget;
 use super::response::ApiError;
 use super::route::Route;
 use super::{
-    audit, auth, console, memory_budget, openapi, request_metrics, rights, route_table, tokens,
-    validate,
+    audit, auth, console, max_age, memory_budget, openapi, request_metrics, rights, route_table,
+    tokens, validate,
 };
 
 /// Returns the router. Every route except the health checks requires authentication.
@@ -49,13 +49,17 @@ pub(super) fn router(app: App) -> Router {
 
 /// Returns the routes of `/v1`.
 fn api(app: &App, routes: Vec<Route>) -> Router<App> {
-    let budget = MemoryBudget::default();
+    let (budget, responses) = (MemoryBudget::default(), max_age::Responses::default());
     let document = openapi::document(&routes).to_string();
     let document = move || async { ([(CONTENT_TYPE, "application/json")], document) };
     let api = routes.into_iter().fold(Router::new(), |api, route| {
         let (guard, is_audited) = (rights::Guard::of(&route), route.is_audited());
-        let write = WriteRoute::of(&route, app);
+        let (write, is_cacheable) = (WriteRoute::of(&route, app), route.is_cacheable());
         let mut handler = route.handler;
+        if is_cacheable {
+            handler =
+                handler.layer(middleware::from_fn_with_state(responses.clone(), max_age::cache));
+        }
         if !route.operation.is_transfer {
             handler =
                 handler.layer(middleware::from_fn_with_state(budget.clone(), memory_budget::limit));

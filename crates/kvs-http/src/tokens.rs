@@ -30,7 +30,7 @@ use metrics::counter;
 
 use super::audit::Requested;
 use super::auth::Caller;
-use super::operation::Describe;
+use super::operation::{Describe, Operation};
 use super::origin::CONSOLE_HEADER;
 use super::request::Parameters;
 use super::response::ApiError;
@@ -194,7 +194,11 @@ impl<S: Sync> FromRequestParts<S> for Scope {
     }
 }
 
-impl Describe for Scope {}
+impl Describe for Scope {
+    fn describe(operation: &mut Operation) {
+        operation.varies = true;
+    }
+}
 
 impl Scope {
     /// Refuses the request unless it may read `name`.

@@ -28,6 +28,8 @@ pub struct Options {
     pub strings: RedisStrings,
     /// Whether clients may run Lua scripts. The default is `true`.
     pub scripts: bool,
+    /// The CPU time that a script may use, without that of its commands. The default is 5 seconds.
+    pub script_time_limit: Duration,
     /// Whether the ring appears as a Redis Cluster with one shard, so that cluster clients can connect. The default is
     /// `false`. Only a cluster node can enable it.
     pub cluster: bool,
@@ -46,6 +48,7 @@ impl Default for Options {
         Self {
             strings: RedisStrings::default(),
             scripts: true,
+            script_time_limit: crate::script::TIME_MAX,
             cluster: false,
             advertised_address: None,
             id_window: IdempotencyKey::WINDOW_DEFAULT,
@@ -99,6 +102,7 @@ pub async fn serve_shared(
 
     let mut server = Server::new(kvs, options.strings, Arc::new(member), users, Env::system());
     server.scripts.is_enabled = options.scripts;
+    server.scripts.time_max = options.script_time_limit;
     server.diagnostics = shared.diagnostics.clone();
     server.tls = shared.security.tls.clone();
     server.id_window = id_window(options.id_window)?;

@@ -28,7 +28,7 @@ const LIMITS: [(&str, u64); 14] = [
     ("ZADD scores #.5 player:#", 60),
     ("ZREVRANK scores player:#", 30),
     ("ZREVRANGE scores 0 9 WITHSCORES", 45),
-    ("BOARD.SUBMIT board ADD player:# 7", 200),
+    ("BOARD.SUBMIT board ADD player:# 7", 210),
     ("XADD stream * field value", 39),
     ("FEED.ADD feed entry", 40),
 ];

@@ -105,6 +105,8 @@ pub struct Report {
     pub unready: Option<String>,
     /// Whether the node considers itself the owner of each of the [`ENTITIES`].
     pub owns: [bool; ENTITIES.len()],
+    /// The number of buckets that the node owns instead of their preferred owners.
+    pub misplaced: usize,
     /// Whether every entity has been served through this node since the faults ended.
     pub serves: bool,
     /// The last read round that the node has finished.

@@ -39,6 +39,10 @@ fn many_clusters_are_correct_under_faults() {
     assert_no_violations(6..=60);
 }
 
+fn needed_level(workload: &str) -> Level {
+    if workload == "rescoring" { Level::V3 } else { Level::V2 }
+}
+
 fn assert_no_violations(seeds: RangeInclusive<u64>) {
     let (mut have_collected, mut closed_kinds) = (0, BTreeSet::new());
     let mut stored_types = BTreeSet::new();
@@ -52,7 +56,7 @@ fn assert_no_violations(seeds: RangeInclusive<u64>) {
         for (workload, writes) in run.world.workloads.acknowledged() {
             // Some workloads need an upgrade, which may come after the faults.
             assert!(
-                writes > 0 || run.scenario.level == Level::BASE,
+                writes > 0 || run.scenario.level < needed_level(workload),
                 "seed {seed}: {workload} has no acknowledged write during the faults"
             );
         }
@@ -157,6 +161,26 @@ fn a_ring_survives_a_lost_zone_a_frozen_owner_and_hang_ups() {
 }
 
 #[test]
+fn nine_nodes_lose_a_zone_and_return_to_their_shape() {
+    let scenario = Scenario {
+        nodes: 9,
+        late: 0,
+        zones: 3,
+        quorum: Quorum { n: 3, w: 2, r: 2 },
+        level: Level::LATEST,
+        clients: 0,
+        lasts_ms: 8_000,
+        short_logs: false,
+        drill: Some(Drill::LoseZone),
+        workloads: vec!["hot-reads", "rescoring"],
+        faults: [0, 3, 6].map(|node| (2_000, Fault::Kill(node))).into(),
+        ..Scenario::new(2, Some(9))
+    };
+    let run = run(scenario);
+    assert!(run.violations.is_empty(), "{}", report(&run));
+}
+
+#[test]
 fn a_lost_disk_costs_nothing_and_its_node_is_replaced() {
     let scenarios = (1..).map(|seed| basic(seed, 4));
     for scenario in scenarios.filter(|it| it.has(|fault| matches!(fault, Fault::Wipe(_)))).take(2) {
@@ -235,6 +259,7 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
         Rule::SteadyTime => Some(110),
         Rule::LogReserve => Some(29),
         Rule::AbandonedPops => Some(1659),
+        Rule::FreshSharedReads => Some(3),
         _ => None,
     }
 }
@@ -254,6 +279,11 @@ fn a_board_that_follows_a_clock_ahead_is_detected() {
 #[test]
 fn a_job_that_a_departed_client_pops_is_detected() {
     assert_fails_without(Rule::AbandonedPops, "jobs were lost");
+}
+
+#[test]
+fn a_read_that_joins_a_running_call_is_detected() {
+    assert_fails_without(Rule::FreshSharedReads, "a stale read");
 }
 
 #[test]

@@ -14,6 +14,8 @@ pub enum Need {
     Browser,
     /// The Python and Node.js client libraries.
     Libraries,
+    /// nginx.
+    Nginx,
     /// A Redis server.
     Redis,
     /// Root's permissions.

@@ -184,8 +184,8 @@ impl Kvs {
         let (env, copies) = (node.env().clone(), node.store().copies());
         let mut limits = Config::default();
         limits.held_bytes_max = Pool::Replication.bytes().max(limits.message_bytes_max);
-        let sharding = Sharding::new(owners, env.clone(), limits);
-        let entities = start_entities(entities, &sharding, &env);
+        let sharding = Sharding::new(owners.clone(), env.clone(), limits);
+        let entities = start_entities(entities, &owners, &sharding, &env);
         Self::from_node(node, sharding, entities, copies, env)
     }
 
@@ -259,12 +259,17 @@ pub async fn stopped_node(dir: impl Into<PathBuf>, storage: &Options) -> Result<
 }
 
 /// Starts this node's region of entities, and returns an executor that routes commands to their owners.
-fn start_entities(store: Arc<dyn EntityStore>, sharding: &Sharding, env: &Env) -> Executor {
+fn start_entities(
+    store: Arc<dyn EntityStore>,
+    owners: &Arc<dyn Owners>,
+    sharding: &Sharding,
+    env: &Env,
+) -> Executor {
     let started = sharding.start(REGION, EntityHandler::new(store.clone(), env.clone()));
     #[expect(
         clippy::expect_used,
         reason = "the node's first region, with the default configuration"
     )]
     let region = started.expect("the entity region is started only once");
-    Executor::remote(Arc::new(NodeEntities::new(region, store, env.clone())))
+    Executor::remote(crate::nearby::connect(NodeEntities::new(region, store, env.clone()), owners))
 }

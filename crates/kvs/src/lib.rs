@@ -76,6 +76,8 @@ mod clock;
 #[cfg(feature = "cluster")]
 pub mod cluster;
 
+pub use kvs_consistency::Replacement;
+
 pub mod entities {
     //! Typed handles over a custom transport.
     //!
@@ -101,10 +103,12 @@ pub mod entities {
         Watched, without_database_prefixes,
     };
     #[doc(hidden)]
-    pub use kvs_consistency::{KeyCommand, into_waves};
+    pub use kvs_consistency::{Build, Fence, KeyCommand, ReplyCache, Sorted, Sorter, into_waves};
     pub use kvs_core::codec::Bytes;
     pub use kvs_core::entity::idempotency::IdempotentRequest;
     pub use kvs_core::entity::operation;
+    #[doc(hidden)]
+    pub use kvs_core::entity::staging::{FENCED, FENCED_MAX, FENCED_PAUSE};
     pub use kvs_core::entity::{Changed, Changes, Held, Locks, Names, PendingCommits, Place};
 }
 
@@ -114,6 +118,8 @@ mod error;
 mod flush;
 mod kvs;
 pub mod live;
+#[cfg(feature = "cluster")]
+mod nearby;
 mod options;
 mod remove;
 #[cfg(feature = "search")]

@@ -16,7 +16,7 @@ mod libclang;
 pub(crate) mod libraries;
 pub(crate) mod redis;
 pub(crate) mod rocksdb;
-pub(crate) mod seaweedfs;
+pub(crate) mod servers;
 pub(crate) mod shell_tools;
 
 const MANUAL_INSTALL: &str = "\

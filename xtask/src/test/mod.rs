@@ -7,7 +7,8 @@ use std::process::Command;
 
 use crate::cargo::{Metadata, cargo};
 use crate::releases::{self, RELEASES};
-use crate::setup::{self, libraries, redis, seaweedfs};
+use crate::setup::servers::{NGINX, SEAWEEDFS};
+use crate::setup::{self, libraries, redis};
 use crate::sh::{self, Error, Result};
 
 mod args;
@@ -69,7 +70,8 @@ fn prepare(metadata: &Metadata, args: &Args) -> Result<Variables> {
     for (name, variable, path) in [
         ("the client libraries", libraries::DIR_VARIABLE, libraries::ready(metadata)),
         ("Redis", redis::SERVER_VARIABLE, redis::ready(metadata)),
-        ("SeaweedFS", seaweedfs::SERVER_VARIABLE, seaweedfs::ready(metadata)),
+        ("SeaweedFS", SEAWEEDFS.variable, SEAWEEDFS.ready(metadata)),
+        ("nginx", NGINX.variable, NGINX.ready(metadata)),
     ] {
         match path {
             Ok(path) => variables.push((variable, path)),

@@ -150,30 +150,34 @@ pub(super) const COMMANDS: &[Layer] = &[
         "encoding, classifying and applying a command",
         &["limits", "protocol", "registry", "reply"],
     ),
+    module("timers", "stored timers for the closings of boards", &["registry"]),
     module(
         "transaction",
         "the owner's side of transactions, and leases",
-        &["protocol", "registry", "reply", "changelog"],
+        &["timers", "protocol", "registry", "reply", "changelog"],
     ),
     module(
         "execute",
         "runs a command at the owner, under the entity's lock",
-        &["protocol", "registry", "reply", "waves", "changelog", "transaction"],
+        &["protocol", "registry", "reply", "waves", "changelog", "timers", "transaction"],
     ),
     module(
         "outbox",
         "delivers the feed entries that entities have committed to, such as the closings of boards",
         &["registry", "reply", "execute"],
     ),
+    module("scheduler", "runs the timers that are due", &["registry", "timers", "outbox"]),
     module(
         "gc",
         "garbage collection of the rows that entities leave behind",
-        &["protocol", "registry", "execute", "outbox"],
+        &["protocol", "registry", "timers", "execute", "outbox", "scheduler"],
     ),
+    module("reply_cache", "replies for readers that accept a maximum age", &[]),
     module(
         "routing",
         "sends each command to the entity's owner",
         &[
+            "reply_cache",
             "protocol",
             "registry",
             "reply",
@@ -191,6 +195,11 @@ pub(super) const COMMANDS: &[Layer] = &[
         &["protocol", "registry", "reply", "waves", "transaction", "routing"],
     ),
     module(
+        "bulk",
+        "builds large values beside the old ones, and replaces whole rankings",
+        &["protocol", "registry", "reply", "routing", "executor"],
+    ),
+    module(
         "keyspace",
         "listing, dump and restore of keys of any type",
         &["protocol", "registry", "reply", "command", "executor"],
@@ -198,7 +207,7 @@ pub(super) const COMMANDS: &[Layer] = &[
     module(
         "handles",
         "the typed handles, one per data type; deletion and expiry, with their fallbacks for feature level 1",
-        &["limits", "protocol", "registry", "command", "outbox", "routing", "executor"],
+        &["limits", "protocol", "registry", "command", "outbox", "routing", "executor", "bulk"],
     ),
 ];
 
@@ -255,7 +264,7 @@ pub(super) const REDIS: &[Layer] = &[
     module(
         "port",
         "opens a port. **API boundary:** `serve`, `Options`",
-        &["state", "call", "connection", "command_line"],
+        &["state", "script", "call", "connection", "command_line"],
     ),
 ];
 

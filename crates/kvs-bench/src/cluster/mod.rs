@@ -16,6 +16,7 @@ pub(crate) mod indexes;
 mod kvs;
 pub(crate) mod live;
 mod load;
+pub(crate) mod match_day;
 mod memory_budget;
 mod metrics;
 mod node;

@@ -21,11 +21,12 @@ pub(super) struct Program {
     pub(super) path: PathBuf,
     /// The number of worker threads. By default, a single node uses all cores and each node of a cluster a third.
     pub(super) threads: Option<usize>,
+    pub(super) variables: Vec<(&'static str, PathBuf)>,
 }
 
 impl Program {
     pub(super) fn at(path: PathBuf) -> Self {
-        Self { path, threads: None }
+        Self { path, threads: None, variables: Vec::new() }
     }
 }
 
@@ -64,6 +65,7 @@ impl Node {
         let directory = tempfile::tempdir()?;
         let Addresses { rpc, resp, http } = addresses;
         let mut command = Command::new(&program.path);
+        command.envs(program.variables.iter().cloned());
         command.arg("serve").arg("--data-dir").arg(directory.path());
         command.args(["--node-name", &rpc.to_string(), "--rpc-addr", &rpc.to_string()]);
         command.args(["--resp-addr", &resp.to_string(), "--http-addr", &http.to_string()]);

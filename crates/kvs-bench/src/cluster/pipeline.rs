@@ -31,6 +31,8 @@ pub(super) struct Load<'a> {
     /// The servers, over which the clients are spread.
     pub(super) addresses: &'a [SocketAddr],
     pub(super) database: u8,
+    /// An inline command that each client sends first.
+    pub(super) setup: Option<&'a str>,
     /// One or more commands, separated by `;`. These words are placeholders:
     ///
     /// | word | replacement |
@@ -62,6 +64,7 @@ impl<'a> Load<'a> {
         Self {
             addresses,
             database: 0,
+            setup: None,
             request,
             clients: CLIENTS,
             depth: 16,
@@ -77,7 +80,10 @@ impl<'a> Load<'a> {
     pub(super) async fn send(self, numbers: Range<u64>, key: impl Fn(u64) -> u64) -> Result<Sent> {
         let addresses = self.addresses.iter().cycle().take(self.clients);
         let opening = addresses.map(|address| Connection::open(*address, self.database));
-        let connections = try_join_all(opening).await?;
+        let mut connections = try_join_all(opening).await?;
+        if let Some(setup) = self.setup.map(|setup| format!("{setup}\r\n")) {
+            try_join_all(connections.iter_mut().map(|it| it.exchange(setup.as_bytes(), 1))).await?;
+        }
         let (pipeline, key, start) = (Pipeline::encode(self), &key, now());
         let clients = connections.into_iter().enumerate().map(|(client, mut connection)| {
             let firsts = numbers.clone().step_by(self.depth).skip(client).step_by(self.clients);

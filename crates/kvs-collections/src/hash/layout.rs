@@ -12,6 +12,7 @@
 
 use std::ops::Bound;
 
+use kvs_core::entity::staging::Staged;
 use kvs_core::entity::{Collection, CollectionState, Rows, header};
 use kvs_core::limits::{CLUSTERING_BYTES_MAX, at_most};
 use kvs_core::{Batch, DbaError, Result, Scan, prefix_end};
@@ -61,7 +62,8 @@ pub(super) async fn new_header(rows: &Rows) -> Result<Header> {
 
 /// Writes `batch` together with the header, and deletes some rows of older generations.
 pub(super) async fn commit(rows: &Rows, mut header: Header, mut batch: Batch) -> Result<()> {
-    if header.state.has_older {
+    // During a build, two generations are in use.
+    if header.state.has_older && Box::pin(Staged::all(rows)).await?.is_empty() {
         let older = (Bound::Included(vec![ROWS]), Bound::Excluded(header.prefix()));
         let (deletes, last) = rows.deletes(&Scan::range(older).limit(SWEPT_AT_ONCE)).await?;
         batch.extend(deletes);

@@ -30,6 +30,8 @@
 //! # Ok::<(), kvs_core::entity::operation::OperationError>(()) }).unwrap();
 //! ```
 
+#[doc(hidden)]
+pub mod bulk;
 mod command;
 mod label;
 mod range;

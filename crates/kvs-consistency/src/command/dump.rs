@@ -3,10 +3,10 @@
 use std::ops::Bound;
 
 use kvs_core::codec::Bytes;
-use kvs_core::entity::changelog;
 use kvs_core::entity::header::{self, LOADING};
-use kvs_core::entity::lifecycle::MARKER;
+use kvs_core::entity::lifecycle::{self, MARKER};
 use kvs_core::entity::operation::Context;
+use kvs_core::entity::{Rows, changelog, staging};
 use kvs_core::limits::{PAGE_BYTES_MAX, PAGE_ROWS_MAX};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Result, RowRef, Scan};
 
@@ -23,7 +23,9 @@ impl WholeCommand {
     pub(crate) async fn apply(self, context: Context<'_>) -> Result<Answer, Failure> {
         let Context { rows, name, env, .. } = context.clone();
         let (new, may_put) = match self {
-            Self::Read { after } => return Ok(Answer::value(read(&*rows, name, after).await?)),
+            Self::Read { after } => {
+                return Ok(Answer::value(read(&Rows::new(rows, name), after).await?));
+            }
             Self::Clear => return Ok(Answer::value(clear(&*rows, name, None).await?)),
             Self::Begin { load } => {
                 if load.is_some() && loading(&*rows, name).await? != Some(load) {
@@ -100,15 +102,16 @@ fn scan_after(name: &[u8], after: Option<Bytes>) -> Scan {
 }
 
 /// Reads a page of the entity, starting with its header. Garbage from earlier entities of this name is left out.
-async fn read(dba: &dyn Dba, name: &[u8], after: Option<Bytes>) -> Result<EntityRows> {
-    let mut found = EntityRows::default();
+async fn read(rows: &Rows, after: Option<Bytes>) -> Result<EntityRows> {
+    let (dba, name, mut found) = (rows.dba(), rows.name(), EntityRows::default());
     let is_first_page = after.is_none();
-    let (mut scan, mut is_one_page) = (scan_after(name, after.clone()), false);
+    // The scans that remain, the last one first.
+    let (mut scans, mut is_one_page) = (vec![scan_after(name, after.clone())], false);
     match dba.get(&Key::new(name, header::CLUSTERING)).await? {
         // Without a header, only the rows of a change log are live.
         None if is_first_page => {
             let change_log = (Bound::Included(vec![changelog::ROWS]), Bound::Unbounded);
-            scan = Scan::range(change_log).limit(PAGE_ROWS);
+            scans = vec![Scan::range(change_log).limit(PAGE_ROWS)];
         }
         None => {}
         Some(header) => {
@@ -116,9 +119,16 @@ async fn read(dba: &dyn Dba, name: &[u8], after: Option<Bytes>) -> Result<Entity
             is_one_page = is_dumped_in_one_page(&header::kind(&header)?);
             if let Some(layout) = DataType::layout_of(&header::kind(&header)?) {
                 let live = (layout.live_rows)(&header)?;
-                let after = after.map(|after| after.0).filter(|after| *after >= live.start);
-                let start = after.map_or(Bound::Included(live.start), Bound::Excluded);
-                scan = Scan::range((start, Bound::Excluded(live.end))).limit(PAGE_ROWS);
+                let parts = staging::visible(rows, live).await?.into_iter().rev();
+                let remaining = parts.filter_map(|part| match &after {
+                    Some(Bytes(after)) if *after >= part.end => None,
+                    Some(Bytes(after)) if *after >= part.start => Some(Scan::range((
+                        Bound::Excluded(after.clone()),
+                        Bound::Excluded(part.end),
+                    ))),
+                    _ => Some(lifecycle::scan(part)),
+                });
+                scans = remaining.map(|scan| scan.limit(PAGE_ROWS)).collect();
                 needs_marker = layout.needs_marker(&header)?;
             }
             if is_first_page {
@@ -127,16 +137,19 @@ async fn read(dba: &dyn Dba, name: &[u8], after: Option<Bytes>) -> Result<Entity
             }
         }
     }
-    let (mut next, mut bytes) = (Some(scan), 0);
-    while let Some(scan) = next {
+    let mut bytes = 0;
+    while let Some(scan) = scans.pop() {
         let page = dba.scan(name, &scan).await?;
         let row = |row: RowRef<'_>| (Bytes(row.clustering.to_vec()), Bytes(row.value.to_vec()));
         found.rows.extend(page.rows().map(row));
-        found.more = page.resume.is_some();
         bytes += page.bytes();
         // Loaded rows may exceed the limits of their type.
         let continues = is_one_page && found.rows.len() < PAGE_ROWS_MAX && bytes < PAGE_BYTES_MAX;
-        next = page.resume.filter(|_| continues).map(|token| scan.resume(token));
+        scans.extend(page.resume.map(|token| scan.resume(token)));
+        if !continues && !found.rows.is_empty() {
+            break;
+        }
     }
+    found.more = !scans.is_empty();
     Ok(found)
 }

@@ -11,7 +11,7 @@ use kvs_core::entity::{Rows, Scope};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, IdempotencyKey, Result};
 
-use crate::protocol::KeyCommand;
+use crate::protocol::{BuildCommand, KeyCommand};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 
@@ -45,7 +45,12 @@ impl Command {
 
     /// Returns whether the command is safe to retry without a command id: it is a query, or has an idempotency key.
     pub(crate) fn is_idempotent(&self) -> bool {
-        self.is_query() || matches!(self.untyped(), Self::Key(KeyCommand::Idempotent { .. }))
+        self.is_query()
+            || matches!(
+                self.untyped(),
+                Self::Key(KeyCommand::Idempotent { .. })
+                    | Self::Build(BuildCommand::Add { .. } | BuildCommand::Fence { .. })
+            )
     }
 
     /// Returns whether the command is a write that is complete in itself, unlike a step of an upload or a restore.

@@ -14,6 +14,7 @@
 //! the sender explains that error from the protocol version that it negotiated with the node. A client sends a probe
 //! instead (`routing/probe.rs`).
 
+mod build;
 mod decode;
 pub(crate) mod dump;
 mod idempotent;
@@ -25,7 +26,7 @@ mod size;
 use std::sync::Arc;
 
 use kvs_core::entity::header;
-use kvs_core::entity::operation::{Access, Context, Since};
+use kvs_core::entity::operation::{Access, Context, LifecycleStep, Since};
 use kvs_core::entity::typed::stamp;
 use kvs_core::env::Env;
 use kvs_core::limits::at_most;
@@ -33,7 +34,7 @@ use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Result}
 use postcard::ser_flavors;
 
 use crate::limits::COMMAND_BYTES_MAX;
-use crate::protocol::{KeyCommand, WholeCommand};
+use crate::protocol::{BuildCommand, KeyCommand, WholeCommand};
 use crate::registry::{Command, Failure, typed};
 use crate::reply::Answer;
 
@@ -140,7 +141,7 @@ impl Command {
                 Since::FirstRelease
             }
             Self::Whole(WholeCommand::Replace { .. }) => Since::Level2,
-            Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
+            Self::Build(_) | Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
             Self::Watch
             | Self::Together(_)
             | Self::Become { .. }
@@ -174,6 +175,7 @@ impl Command {
             }
             Self::Count { .. } => "counting keys",
             Self::Lease(_) => "a lease",
+            Self::Build(_) => "replacing a large key",
             Self::Key(KeyCommand::Expire { .. }) => "a TTL on a key of this type",
             Self::Key(KeyCommand::Overwrite { .. }) => "overwriting a key of another type",
             Self::Key(KeyCommand::Idempotent { .. } | KeyCommand::FindReply { .. }) => {
@@ -197,17 +199,30 @@ impl Command {
                 | Self::Lease(_)
                 | Self::Count { .. }
                 | Self::Flush
+                | Self::Build(BuildCommand::Fence { .. })
         )
     }
 
     /// Returns whether the command's writes, if it has any, must be recorded in the change log.
     pub(crate) fn is_logged(&self) -> bool {
         // These may change an entity of any type.
-        let has_changelog = matches!(self.untyped(), Self::Whole(_) | Self::Key(_))
-            || self.data_type().is_some_and(|data_type| data_type.has_changelog);
+        let has_changelog = matches!(
+            self.untyped(),
+            Self::Whole(_) | Self::Key(_) | Self::Build(BuildCommand::Swap { .. })
+        ) || self.data_type().is_some_and(|data_type| data_type.has_changelog);
         has_changelog
             && !self.is_query()
             && !matches!(self, Self::Key(KeyCommand::StoreReply { .. }))
+    }
+
+    /// Returns whether the command only stages rows or deletes garbage.
+    pub(crate) fn is_invisible(&self) -> bool {
+        if let Self::Build(step) = self {
+            return !step.is_visible();
+        }
+        self.data_type()
+            .and_then(|it| (it.lifecycle)(LifecycleStep::Cleanup))
+            .is_some_and(|it| it == *self)
     }
 
     /// Validates the command's size and arguments. On a cluster this applies to every command, forwarded or not.
@@ -257,6 +272,7 @@ impl Command {
             Self::Vacate { kind } => Answer::value(header::vacate(&*rows, name, &kind).await?),
             Self::Become { .. } => return Err(Failure::invalid_command("it needs a transaction")),
             Self::Ledger(command) => command.apply(rows, name).await?,
+            Self::Build(command) => command.apply(context(rows)).await?,
             Self::Key(command) => Box::pin(command.apply(context(rows))).await?,
             Self::Whole(command) => Box::pin(command.apply(context(rows))).await?,
             command => Answer::from_output(command.apply_operation(context(rows)).await?),

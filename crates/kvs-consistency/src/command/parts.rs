@@ -4,7 +4,7 @@ use kvs_core::DbaError;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::header;
 
-use crate::protocol::{KeyCommand, LeaseCommand, WholeCommand};
+use crate::protocol::{BuildCommand, KeyCommand, LeaseCommand, WholeCommand};
 use crate::registry::Command;
 
 /// The deepest nesting that a handle produces is a write with an idempotency key, inside a transaction.
@@ -117,7 +117,8 @@ impl Command {
                 | WholeCommand::Put { rows }
                 | WholeCommand::Add { rows, .. }
                 | WholeCommand::Replace { rows },
-            ) => {
+            )
+            | Self::Build(BuildCommand::Add { rows, .. }) => {
                 let headers = rows.iter().filter(|(clustering, _)| clustering.0.is_empty());
                 headers.map(|(_, value)| header::kind(&value.0)).collect()
             }

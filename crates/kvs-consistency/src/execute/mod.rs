@@ -16,8 +16,10 @@ use kvs_core::{Batch, CallOptions, Database, Dba, EntityStore, Result, Value};
 use tokio::task::coop::consume_budget;
 
 use crate::changelog;
+use crate::protocol::BuildCommand;
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply, digest};
+use crate::timers;
 use crate::transaction;
 pub(crate) use sweep::{reclaim_replies, sweep};
 
@@ -202,7 +204,7 @@ async fn with_lock(
         return Box::pin(with_store(store, name.clone(), command, digest, options, env)).await;
     }
     if needs_free_name(&command) {
-        Box::pin(sweep::free_name(store, name)).await?;
+        Box::pin(sweep::free_name(store, name, env)).await?;
     }
     let turn = match store.begin(name.clone(), options).await? {
         Begun::Turn(turn) => turn,
@@ -223,16 +225,29 @@ async fn with_rows(
     env: &Env,
 ) -> Result<Started<Answer>, Failure> {
     let (command, request) = command.split_key()?;
-    let is_logged = command.is_logged();
+    if matches!(command, Command::Build(_)) {
+        record_build(store, name);
+    }
+    let (is_logged, is_invisible) = (command.is_logged(), command.is_invisible());
     let scope = Arc::new(Scope::new(name.clone(), store.rows_of(&turn)));
     let answer = command.apply_once(request, &scope, name, env).await?;
-    let log_writes = match is_logged && changelog::may_have_followers(store, name) {
+    let mut log_writes = match is_logged && changelog::may_have_followers(store, name) {
         true => changelog::writes_for(store, &BTreeSet::from([name.clone()]), env).await?,
         false => Vec::new(),
     };
+    let writes = if is_invisible { scope.take().invisible() } else { scope.take() };
+    if let Some(due_ms) = timers::due_after(&writes) {
+        Box::pin(timers::set(store, name, due_ms, &mut log_writes)).await?;
+    }
     let reply = StoredReply::new(digest, answer);
-    let (reply, submitted) = entity::submit(store, turn, reply, scope.take(), log_writes)?;
+    let (reply, submitted) = entity::submit(store, turn, reply, writes, log_writes)?;
     Ok((reply.answer, submitted))
+}
+
+fn record_build(store: &dyn EntityStore, name: &Arc<[u8]>) {
+    if let Some(builds) = store.transactions().builds() {
+        builds.record(name);
+    }
 }
 
 /// Runs a command that [needs the store](needs_store).
@@ -248,6 +263,13 @@ async fn with_store(
         Command::Hold => Answer::value(store.snapshots().pin(name, options).await?),
         Command::Flush => Answer::value(store.cluster().flush(&name, options).await?),
         Command::Watch => Answer::value(Box::pin(transaction::watch(store, name, options)).await?),
+        Command::Build(BuildCommand::Fence { holder }) => {
+            record_build(store, &name);
+            let is_fenced = store.transactions().fence(&name, holder);
+            let watched =
+                Box::pin(transaction::watch(store, name, &CallOptions::default())).await?;
+            Answer::value(is_fenced.then_some(watched))
+        }
         Command::Together(step) => {
             return Box::pin(transaction::start(store, step, digest, options, env)).await;
         }

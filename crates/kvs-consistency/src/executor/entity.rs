@@ -2,6 +2,7 @@
 
 use std::future::ready;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use kvs_core::codec::Shapes;
@@ -12,7 +13,7 @@ use kvs_core::{CallOptions, Dba, Value};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::Waiter;
+use super::{Executor, Waiter};
 use crate::registry::{Command, Failure};
 use crate::routing::Entities;
 
@@ -60,6 +61,21 @@ impl Entity {
         &self.name
     }
 
+    /// Returns the executor that reaches this entity.
+    pub(crate) fn executor(&self) -> Executor {
+        Executor::remote(self.entities.clone())
+    }
+
+    /// Returns the same entity in `transaction`.
+    pub(crate) fn within(&self, transaction: &Executor) -> Self {
+        Self { entities: transaction.router(), ..self.without_command() }
+    }
+
+    /// Adds the claimed type of the members to the header of a new entity.
+    pub(crate) fn with_member_type(&self, header: Vec<u8>) -> Vec<u8> {
+        self.claim.as_ref().map(|claim| claim.of_members_in(&header)).unwrap_or(header)
+    }
+
     /// Returns a waiter for changes to this entity.
     pub(crate) fn waiter(&self) -> Waiter {
         Waiter::new(self.entities.clone(), vec![self.name.to_vec()])
@@ -71,6 +87,11 @@ impl Entity {
 
     pub(crate) fn with(self, options: CallOptions) -> Self {
         Self { options, ..self }
+    }
+
+    /// Returns the options without a maximum age, for a read that follows a notification or leads to a write.
+    pub(crate) fn uncached(&self) -> CallOptions {
+        self.options.clone().max_age(Duration::ZERO)
     }
 
     /// Returns a copy without the command id and the idempotency key, for idempotent commands.

@@ -53,7 +53,7 @@ impl Executor {
 ///
 /// Methods take a member as a `&Q`. `Q` is `M` unless it is changed with [`by`](Self::by).
 pub struct Leaderboard<M, Q: ?Sized = M> {
-    entity: Entity,
+    pub(super) entity: Entity,
     members: PhantomData<fn(&Q) -> M>,
 }
 
@@ -191,7 +191,7 @@ where
         M: Clone,
         Q: 'static,
     {
-        let this = self.clone();
+        let this = self.clone().with(self.entity.uncached());
         let top = move || {
             let this = this.clone();
             async move { this.top(n).await }

@@ -12,6 +12,7 @@ mod macros;
 mod members;
 mod register;
 mod registers;
+mod replace;
 mod set;
 mod sorted;
 mod stream;

@@ -51,7 +51,7 @@ impl Executor {
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```
 pub struct ZSet<M> {
-    entity: Entity,
+    pub(super) entity: Entity,
     members: PhantomData<fn() -> M>,
 }
 
@@ -118,7 +118,7 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> ZSet<M> {
     where
         M: Clone + PartialEq + Send + 'static,
     {
-        let this = self.clone();
+        let this = self.clone().with(self.entity.uncached());
         let top = move || {
             let this = this.clone();
             async move { this.page(ZRange::ALL, Order::Descending, 0, n as u64).await }

@@ -65,6 +65,27 @@ impl Executor {
         EntityLoader { entity, header: None, rows, bytes: 0, load: None, is_complete: false }
     }
 
+    /// Replaces the entity `name` with the [rows of](Self::rows_of) one of Redis' types. From feature level 3 on, readers see the old
+    /// value until the new one is complete.
+    #[doc(hidden)]
+    pub async fn replace_rows(
+        &self,
+        name: Vec<u8>,
+        mut pages: BoxStream<'_, Vec<Row>>,
+    ) -> Result<()> {
+        if has_level_3(&self.entity(&*name)).await? {
+            let mut build = self.build(name).await?;
+            return if build.copy(pages).await? { build.swap(self, None).await } else { Ok(()) };
+        }
+        let mut loader = self.load(name);
+        while let Some(page) = pages.try_next().await? {
+            for (clustering, value) in page {
+                loader.add(clustering, value).await?;
+            }
+        }
+        loader.finish().await
+    }
+
     /// Like [`load`](Self::load) for many entities, each with all its rows. Small ones are written in batches, and each
     /// replaces its predecessor atomically. Needs feature level 2.
     ///

@@ -1,6 +1,7 @@
 //! The payloads of the commands that belong to no data type, as they travel between nodes.
 
 pub(crate) mod batch;
+mod build;
 mod changelog;
 mod dump;
 mod key;
@@ -8,6 +9,7 @@ pub(crate) mod lease;
 pub(crate) mod transaction;
 
 pub use batch::Several;
+pub use build::BuildCommand;
 pub use changelog::{Follower, LedgerCommand, Mark, Marks};
 pub use dump::{EntityRows, WholeCommand};
 pub use key::KeyCommand;

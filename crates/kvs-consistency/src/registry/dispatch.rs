@@ -83,7 +83,7 @@ macro_rules! registry {
             pub(crate) fn leaves_garbage(&self) -> bool {
                 match self.untyped() {
                     $($(Self::$variant(command) => <$operation>::leaves_garbage(command),)?)*
-                    Self::Key(_) | Self::Whole(_) => !self.is_query(),
+                    Self::Key(_) | Self::Whole(_) | Self::Build(_) => !self.is_query(),
                     _ => false,
                 }
             }

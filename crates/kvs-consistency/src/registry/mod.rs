@@ -10,6 +10,7 @@ mod dispatch;
 mod failure;
 mod feed;
 mod replies;
+mod shareable;
 pub(crate) mod typed;
 mod wire_error;
 
@@ -20,7 +21,9 @@ use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{Context, LifecycleStep, Operation, Since};
 use kvs_core::entity::typed::{TypeCheck, ValueUse};
 
-use crate::protocol::{KeyCommand, LeaseCommand, LedgerCommand, Several, Together, WholeCommand};
+use crate::protocol::{
+    BuildCommand, KeyCommand, LeaseCommand, LedgerCommand, Several, Together, WholeCommand,
+};
 use dispatch::registry;
 pub use failure::Failure;
 pub(crate) use failure::may_be_unsupported;
@@ -114,7 +117,10 @@ registry! {
     /// Deletes, expires or overwrites an entity of any type. Needs feature level 2.
     Key(KeyCommand),
     /// A command on a declared board. Needs feature level 2.
-    Board: kvs_sort::board::BoardCommand {},
+    Board: kvs_sort::board::BoardCommand {
+        due_ms: Some(kvs_sort::board::due_ms),
+        has_replaceable_parts: true,
+    },
     /// A command on a Redis sorted set.
     ZSet: kvs_collections::zset::ZSetCommand { is_replaced_by_set: true },
     /// A command on a timeline's follow set or read marker.
@@ -125,6 +131,8 @@ registry! {
     List: kvs_collections::list::ListCommand { is_replaced_by_set: true },
     /// A command on a Redis set.
     Set: kvs_collections::set::SetCommand { is_replaced_by_set: true },
+    /// A step of building a large value beside the old one. Needs feature level 3.
+    Build(BuildCommand),
 }
 
 /// Returns the name of every data type, as stored in entity headers.
@@ -138,6 +146,9 @@ pub fn type_names() -> impl Iterator<Item = &'static str> {
 
 /// A row's clustering key and value.
 pub(crate) type Row = (Vec<u8>, Vec<u8>);
+
+/// Returns a time in milliseconds since 1970 UTC, or `None` for a header that has none or is of another type.
+type DueTime = fn(header: &[u8]) -> Option<u64>;
 
 /// The descriptor of a data type, used by type-independent code.
 pub(crate) struct DataType {
@@ -157,6 +168,10 @@ pub(crate) struct DataType {
     pub(crate) has_changelog: bool,
     /// Whether all of its data is in its own rows, so that it can be renamed, copied and overwritten. Default: yes.
     pub(crate) is_movable: bool,
+    /// Whether a build may stage rows within the entity's live range. Default: no.
+    pub(crate) has_replaceable_parts: bool,
+    /// For a type with an outbox: returns when the entity with this header has an entry there.
+    pub(crate) due_ms: Option<DueTime>,
     /// [`Operation::LAYOUT`].
     pub(crate) layout: Option<RowLayout>,
     /// [`Operation::lifecycle`], wrapped in a [`Command`].
@@ -197,6 +212,8 @@ impl DataType {
             is_replaced_by_set: false,
             has_changelog: false,
             is_movable: true,
+            due_ms: None,
+            has_replaceable_parts: false,
             layout: O::LAYOUT,
             lifecycle: |step| O::lifecycle(step).map(O::into_command),
             is_empty: O::is_empty_header,

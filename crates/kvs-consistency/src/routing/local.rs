@@ -28,7 +28,7 @@ pub(crate) struct Local {
     pub(crate) env: Env,
     /// The garbage collector, started once there may be garbage. It stops on drop, so that it doesn't keep the store
     /// open.
-    gc: Mutex<Option<Background>>,
+    gc: Mutex<Option<[Background; 3]>>,
 }
 
 impl Local {
@@ -39,10 +39,8 @@ impl Local {
     /// Starts the garbage collector, if there is a runtime for it.
     pub(crate) fn start_gc(&self) {
         let mut gc = self.gc.lock();
-        if gc.as_ref().is_none_or(Background::is_over) && Handle::try_current().is_ok() {
-            let task =
-                gc::run(Arc::downgrade(&self.store), Courier::default(), self.env.clone(), after);
-            *gc = Some(Background::run(task));
+        if gc.as_ref().is_none_or(|[walk, ..]| walk.is_over()) && Handle::try_current().is_ok() {
+            *gc = Some(gc::start(&self.store, Courier::default(), &self.env, after));
         }
     }
 }

@@ -3,9 +3,11 @@
 //! [`Entities::run`] runs a command in an embedded store ([`Local`]), at its owner in a cluster ([`NodeEntities`]), or
 //! over an application's own connection. A command is encoded only when it leaves the process.
 
+mod cached_reads;
 pub(crate) mod database;
 mod entities;
 mod local;
+mod nearby;
 mod node;
 mod pipelined;
 mod probe;
@@ -13,10 +15,13 @@ mod region;
 mod remote_transaction;
 mod restore;
 mod session;
+mod shared_reads;
 mod throttle;
 
+pub use cached_reads::CachedReads;
 pub use entities::Entities;
 pub(crate) use local::Local;
+pub use nearby::NearbyReplicas;
 pub use node::NodeEntities;
 pub(crate) use pipelined::Pipelined;
 pub use region::{EntityHandler, EntityRegion, REGION};

@@ -9,14 +9,18 @@ use futures_util::future::{join, join_all};
 use futures_util::stream::{BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::Since;
+use kvs_core::entity::staging::{FENCED, FENCED_MAX, FENCED_PAUSE};
 use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, Consistency, Database, DbaError, EntityStore, Outcome, Result};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::cached_reads::CachedReads;
 use super::entities::Entities;
+use super::nearby::NearbyReplicas;
 use super::region::{EntityRegion, reason_of};
+use super::shared_reads::{QUERY_BYTES_MAX, Share, SharedReads};
 use super::throttle::ReadThrottle;
 use crate::execute;
 use crate::gc;
@@ -45,11 +49,14 @@ const WAITER_READS_MAX: u16 = 32;
 /// [`Consistency`].
 pub struct NodeEntities {
     region: EntityRegion,
-    store: Arc<dyn EntityStore>,
+    pub(super) store: Arc<dyn EntityStore>,
     env: Env,
     acquiring: Semaphore,
     waiter_reads: ReadThrottle,
-    _gc: Background,
+    pub(super) nearby: Option<Box<dyn NearbyReplicas>>,
+    shared: Arc<SharedReads>,
+    cached: CachedReads,
+    _gc: [Background; 3],
 }
 
 impl NodeEntities {
@@ -60,7 +67,7 @@ impl NodeEntities {
             Ok(())
         };
         let owners: Arc<dyn Entities> = Arc::new(region.clone());
-        let gc = gc::run(Arc::downgrade(&store), Courier::new(owners), env.clone(), pause);
+        let gc = gc::start(&store, Courier::new(owners.clone()), &env, pause);
         let acquiring = Semaphore::new(ACQUIRING_MAX);
         Self {
             region,
@@ -68,8 +75,17 @@ impl NodeEntities {
             env,
             acquiring,
             waiter_reads: ReadThrottle::new(WAITER_READS_MAX),
-            _gc: Background::run(gc),
+            nearby: None,
+            shared: SharedReads::new(owners),
+            cached: CachedReads::default(),
+            _gc: gc,
         }
+    }
+
+    /// Lets queries that needn't be linearizable go to `replicas`.
+    #[doc(hidden)]
+    pub fn with_nearby(self, replicas: impl NearbyReplicas) -> Self {
+        Self { nearby: Some(Box::new(replicas)), ..self }
     }
 
     /// Fails if the cluster blocks writes. Only the owner checks the writes of a restore.
@@ -78,7 +94,7 @@ impl NodeEntities {
     }
 
     /// Serves a query from the local replica. Returns `None` if it must go to the owner.
-    async fn query(
+    pub(super) async fn query(
         &self,
         name: &[u8],
         query: &Command,
@@ -211,7 +227,7 @@ impl NodeEntities {
         if let Command::Names { place, .. } | Command::Count { place } = &mut command {
             place.part = self.store.cluster().part_of(name).unwrap_or_default();
         }
-        self.forward(name, command, options).await
+        self.forward(name, command, options, false).await
     }
 
     /// Fetches a page of names from the owner of the next non-empty bucket.
@@ -227,7 +243,7 @@ impl NodeEntities {
         };
         let place = if part == place.part { place } else { Place::part(part) };
         let command = Command::Names { prefix, place, limit };
-        let answer = self.forward(&name.into(), command, options).await?;
+        let answer = self.forward(&name.into(), command, options, false).await?;
         Ok(match answer.take::<Names>() {
             Ok(mut names) => {
                 names.next.get_or_insert(Place::part(part.saturating_add(1)));
@@ -276,10 +292,11 @@ impl NodeEntities {
         first: Outcome,
         options: CallOptions,
         until: Instant,
+        waits_for_fences: bool,
     ) -> Result<Answer> {
         let options = options.deadline(until.saturating_duration_since(Instant::now()));
         let is_unchanged = command.is_query() || first == Outcome::NotApplied;
-        let forwarded = self.forward(name, command, &options).await;
+        let forwarded = self.forward(name, command, &options, waits_for_fences).await;
         if is_unchanged {
             return forwarded;
         }
@@ -288,15 +305,28 @@ impl NodeEntities {
             .map_err(outcome_unknown)
     }
 
-    /// Sends a command to the owner through the region.
+    /// Sends a command to the owner through the region. If it `waits_for_fences`, that time doesn't count toward its deadline.
     async fn forward(
         &self,
         name: &Arc<[u8]>,
         command: Command,
         options: &CallOptions,
+        waits_for_fences: bool,
     ) -> Result<Answer> {
-        let since = command.since();
-        let answer = self.region.execute(name, command.to_bytes()?, options).await?;
+        let (since, mut first_refusal) = (command.since(), None);
+        let answer = loop {
+            match self.region.execute(name, command.to_bytes()?, options).await {
+                Err(DbaError::Ring { reason, outcome: Outcome::NotApplied, .. })
+                    if waits_for_fences
+                        && reason.contains(FENCED)
+                        && first_refusal.get_or_insert_with(Instant::now).elapsed()
+                            < FENCED_MAX =>
+                {
+                    sleep(FENCED_PAUSE).await
+                }
+                result => break result?,
+            }
+        };
         // Checked after the call, because the owner's protocol version is known only once it is connected.
         let is_unknown = since > Since::FirstRelease
             && answer.is_decode_failure()
@@ -325,6 +355,11 @@ impl Entities for NodeEntities {
         {
             return Ok(answer);
         }
+        if command.len() <= QUERY_BYTES_MAX
+            && let Some(query) = Command::from_bytes(&command).ok().filter(Command::is_shareable)
+        {
+            return self.run(name, query, options).await;
+        }
         if let Err(blocked) = self.check_writable(options)
             && !Command::from_bytes(&command)?.is_query()
         {
@@ -352,13 +387,34 @@ impl Entities for NodeEntities {
             }
             Command::Count { place } => return Box::pin(self.count(place, options)).await,
             Command::Lease(command) => return Box::pin(self.lease(name, command, options)).await,
+            _ if options.max_age.is_some() => {
+                return Box::pin(self.cached.run(self, name, command, options)).await;
+            }
             _ => {}
         }
         if let Some(answer) = self.query(name, &command, options).await? {
             return Ok(answer);
         }
-        let deadline = self.region.deadline(options);
-        let (options, until) = (options.clone().deadline(deadline), Instant::now() + deadline);
+        let (deadline, waits_for_fences) =
+            (self.region.deadline(options), options.deadline.is_none());
+        let (mut options, until) = (options.clone().deadline(deadline), Instant::now() + deadline);
+        if options.consistency != Consistency::Linearizable && command.is_shareable() {
+            let nearby = Box::pin(timeout_at(
+                until - deadline / 2,
+                self.query_nearby(name, &command, &options),
+            ));
+            if let Ok(Some(answer)) = nearby.await {
+                return Ok(answer);
+            }
+            options.deadline = Some(until.saturating_duration_since(Instant::now()));
+        }
+        let mut share = self.shared.enter(name, &command, &options);
+        if let Some(Share::Next(reply)) = &mut share {
+            if let Ok(Some(answer)) = Box::pin(timeout_at(until, reply.wait())).await {
+                return Ok(answer);
+            }
+            options.deadline = Some(until.saturating_duration_since(Instant::now()));
+        }
         let (store, env) = (&*self.store, &self.env);
         let turn = execute::try_lock(store, name, &command, &options).await;
         if turn.is_none() && !self.region.is_here(name) {
@@ -366,7 +422,7 @@ impl Entities for NodeEntities {
             if !command.is_query() {
                 self.check_writable(&options)?;
             }
-            return Box::pin(self.forward(name, command, &options)).await;
+            return Box::pin(self.forward(name, command, &options, waits_for_fences)).await;
         }
         // The command is kept for a retry.
         let running = execute::run_with(store, name, Cow::Borrowed(&command), turn, &options, env);
@@ -374,7 +430,7 @@ impl Entities for NodeEntities {
             Err(Failure::Dba(it)) if is_safe_to_retry(&it, &command, &options) => it.outcome(),
             ran => return Ok(ran.unwrap_or_else(Answer::from)),
         };
-        Box::pin(self.retry(name, command, first, options, until)).await
+        Box::pin(self.retry(name, command, first, options, until, waits_for_fences)).await
     }
 
     async fn run_elsewhere(

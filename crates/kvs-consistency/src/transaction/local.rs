@@ -128,7 +128,12 @@ pub(crate) fn failed(error: &DbaError) -> DbaError {
     }
     DbaError::Ring {
         operation: "a transaction",
-        reason: format!("one of its commands failed: {error}"),
+        reason: match error {
+            DbaError::Limit(_) => {
+                format!("one of its commands failed: {error}; run a command on a large key alone")
+            }
+            _ => format!("one of its commands failed: {error}"),
+        },
         outcome: Outcome::NotApplied,
         is_retryable: error.is_retryable(),
     }

@@ -6,8 +6,10 @@
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kvs_core::limits::{TRANSACTION_OPS_MAX, at_most};
+use kvs_core::memory::Pool;
 use kvs_core::{DbaError, Outcome, Result};
 use parking_lot::Mutex;
 use tokio::task::yield_now;
@@ -17,6 +19,11 @@ use super::{Names, OpenTransaction};
 
 /// A transaction yields after this many commands, so that a caller who polls a future only once can bound its time.
 const COMMANDS_PER_YIELD: usize = 512;
+/// The approximate memory for a locked entity, besides its name.
+const ENTITY_BYTES: usize = 384;
+
+/// The memory that all transactions have taken from [`Pool::ScriptKeys`].
+static RESERVED_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// The entities that a [transaction on demand](crate::Executor::transaction_on_demand) has locked or tried to lock, by their
 /// [stored names](kvs_core::Database::qualify). It doesn't keep the transaction open.
@@ -32,12 +39,38 @@ struct State {
     commands: usize,
     /// The first reason why the transaction can't commit.
     failure: Option<DbaError>,
+    reserved_bytes: usize,
+}
+
+impl State {
+    /// Reserves the memory for one more entity, if the transaction has very many.
+    fn reserve(&mut self, name: &[u8]) -> Result<()> {
+        if self.names.len() < TRANSACTION_OPS_MAX {
+            return Ok(());
+        }
+        let bytes = ENTITY_BYTES + name.len();
+        self.reserved_bytes += bytes;
+        let total = RESERVED_BYTES.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        Ok(at_most(
+            "the memory in bytes for the keys of large transactions, which grows with --memory,",
+            total,
+            Pool::ScriptKeys.bytes(),
+        )?)
+    }
+}
+
+impl Drop for State {
+    fn drop(&mut self) {
+        if self.reserved_bytes > 0 {
+            RESERVED_BYTES.fetch_sub(self.reserved_bytes, Ordering::Relaxed);
+        }
+    }
 }
 
 impl LockSet {
     /// Creates the set of a transaction that holds the locks of `names`.
     pub(crate) fn new(names: Names) -> Self {
-        Self(Arc::new(Mutex::new(State { names, commands: 0, failure: None })))
+        Self(Arc::new(Mutex::new(State { names, commands: 0, failure: None, reserved_bytes: 0 })))
     }
 
     /// Returns the names in order.
@@ -57,13 +90,13 @@ impl LockSet {
 
     /// Makes `open` hold the lock of `name` for a command, or else fails the transaction.
     pub(crate) async fn hold(&self, open: &dyn OpenTransaction, name: &Arc<[u8]>) -> Result<()> {
-        let (is_held, names, commands) = {
+        let (is_held, commands) = {
             let mut state = self.0.lock();
             if let Some(error) = &state.failure {
                 return Err(failed(error));
             }
             state.commands += 1;
-            (state.names.contains(name), state.names.len(), state.commands)
+            (state.names.contains(name), state.commands)
         };
         if commands.is_multiple_of(COMMANDS_PER_YIELD) {
             yield_now().await;
@@ -71,9 +104,10 @@ impl LockSet {
         if is_held {
             return Ok(());
         }
-        let locked = match at_most("entities in a transaction", names + 1, TRANSACTION_OPS_MAX) {
+        let reserved = self.0.lock().reserve(name);
+        let locked = match reserved {
             Ok(()) => open.try_lock(name).await,
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error),
         };
         let locked = locked.and_then(|is_locked| is_locked.then_some(()).ok_or_else(contended));
         let mut state = self.0.lock();

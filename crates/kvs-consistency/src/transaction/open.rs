@@ -9,15 +9,17 @@ use std::sync::Arc;
 use kvs_core::entity::operation::{Context, LifecycleStep, Since};
 use kvs_core::entity::{Begun, Marked, Rows, Scope, Submitted, Turn, header, lifecycle, whole};
 use kvs_core::env::Env;
-use kvs_core::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most};
+use kvs_core::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most, transaction_ops_max};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result};
 
 use super::growth::Growth;
 use super::{Names, refused};
 use crate::changelog;
 use crate::protocol::transaction::{Unchanged, Watched};
+use crate::protocol::{BuildCommand, KeyCommand};
 use crate::registry::{Command, DataType, Failure};
 use crate::reply::Answer;
+use crate::timers;
 
 /// An open transaction.
 pub(crate) struct Open {
@@ -34,6 +36,8 @@ pub(crate) struct Open {
     growth: Growth,
     /// Whether the store is at feature level 2.
     is_upgraded: bool,
+    /// The holder of the fences that the commit ends.
+    unfences: Option<u64>,
 }
 
 /// The result of beginning a transaction.
@@ -73,7 +77,17 @@ impl Open {
             (store.rows(), store.cluster().supports(turn.name(), Since::Level2));
         let scopes = names.into_iter().map(|name| (name, None)).collect();
         let (logged, growth) = (Names::new(), Growth::default());
-        let mut open = Self { turn, rows, scopes, logged, ops: 0, bytes: 0, growth, is_upgraded };
+        let mut open = Self {
+            turn,
+            rows,
+            scopes,
+            logged,
+            ops: 0,
+            bytes: 0,
+            growth,
+            is_upgraded,
+            unfences: None,
+        };
         for (name, watched) in unchanged {
             let scope = open.scope(name)?;
             if !store.transactions().is_unchanged(name, watched.number)
@@ -151,6 +165,18 @@ impl Open {
         let command = match command {
             // A transaction already reads one snapshot.
             Command::Hold => return Ok(Answer::value(0_u64)),
+            Command::Build(BuildCommand::Unfence { holder }) => {
+                self.unfences = Some(holder);
+                return Ok(Answer::value(()));
+            }
+            Command::Key(KeyCommand::Delete)
+                if self.is_large() && Box::pin(is_collection(&scope, name)).await? =>
+            {
+                // The garbage collector deletes the other rows.
+                self.logged.insert(name.clone());
+                self.add(&scope, Batch::new().delete(header::CLUSTERING).making_room())?;
+                return Ok(Answer::value(true));
+            }
             Command::At { query, .. } => Command::from_bytes(&query.0)?,
             command if !self.is_upgraded => command.split_claim().0,
             command => command,
@@ -181,8 +207,15 @@ impl Open {
             }
             self.growth.add(movement, &answer, marked.makes_room);
             self.count(marked)?;
+        } else if self.is_large() && scope.is_empty() {
+            self.scopes.insert(name.clone(), None);
         }
         Ok(answer)
+    }
+
+    /// Returns whether the transaction has to economize on rows and memory, as a script that empties a long queue does.
+    fn is_large(&self) -> bool {
+        self.ops.max(self.scopes.len()) > TRANSACTION_OPS_MAX / 4
     }
 
     fn add(&mut self, scope: &Scope, writes: Batch) -> Result<()> {
@@ -194,7 +227,7 @@ impl Open {
     fn count(&mut self, marked: Marked) -> Result<()> {
         self.ops = self.ops.saturating_add_signed(marked.rows);
         self.bytes = self.bytes.saturating_add_signed(marked.bytes);
-        at_most("operations in a transaction", self.ops, TRANSACTION_OPS_MAX)?;
+        at_most("operations in a transaction", self.ops, transaction_ops_max(self.scopes.len()))?;
         Ok(at_most("bytes in a transaction", self.bytes, BATCH_BYTES_MAX)?)
     }
 
@@ -247,35 +280,43 @@ impl Open {
     }
 
     /// Discards the writes. The reads are valid once the returned future, if any, succeeds.
-    pub(crate) fn discard(mut self, store: &dyn EntityStore) -> Submitted {
-        self.scopes.clear();
+    pub(crate) fn discard(self, store: &dyn EntityStore) -> Submitted {
         self.submitted(store, Vec::new(), Vec::new())
     }
 
     /// Submits the writes. The returned future, if any, gives the outcome. `result` is stored if the transaction has a
     /// command id.
     pub(crate) async fn submit(
-        self,
+        mut self,
         store: &dyn EntityStore,
         result: Vec<u8>,
         env: &Env,
     ) -> Result<Submitted> {
-        let marks = changelog::writes_for(store, &self.logged, env).await?;
-        Ok(self.submitted(store, marks, result))
+        let mut marks = changelog::writes_for(store, &self.logged, env).await?;
+        let mut writes = Vec::new();
+        for (name, scope) in std::mem::take(&mut self.scopes) {
+            if let Some(holder) = self.unfences {
+                store.transactions().unfence(&name, holder);
+            }
+            let Some(batch) = scope.map(|it| it.take()).filter(|it| !it.is_empty()) else {
+                continue;
+            };
+            if let Some(due_ms) = timers::due_after(&batch) {
+                Box::pin(timers::set(store, &name, due_ms, &mut marks)).await?;
+            }
+            writes.push((name, if self.growth.is_none() { batch.making_room() } else { batch }));
+        }
+        writes.extend(marks);
+        Ok(self.submitted(store, writes, result))
     }
 
     fn submitted(
         self,
         store: &dyn EntityStore,
-        marks: Vec<(Arc<[u8]>, Batch)>,
+        writes: Vec<(Arc<[u8]>, Batch)>,
         result: Vec<u8>,
     ) -> Submitted {
         let has_id = self.turn.command().is_some();
-        let mark = |batch: Batch| if self.growth.is_none() { batch.making_room() } else { batch };
-        let writes =
-            self.scopes.into_iter().filter_map(|(name, scope)| Some((name, mark(scope?.take()))));
-        let writes = writes.filter(|(_, batch)| !batch.is_empty());
-        let writes: Vec<_> = writes.chain(marks).collect();
         let is_needed = has_id || !writes.is_empty() || store.confirms_reads();
         is_needed.then(|| store.transactions().submit_all(self.turn, writes, result))
     }
@@ -316,6 +357,13 @@ async fn after_copy(rows: Arc<dyn Dba>, name: &[u8], env: &Env) -> Result<(), Fa
         (_, has_garbage) = reply.take::<(u64, bool)>()?;
     }
     Ok(())
+}
+
+/// Returns whether the entity exists, and its rows need no garbage marker.
+async fn is_collection(scope: &Arc<Scope>, name: &[u8]) -> Result<bool> {
+    Ok(header::type_of(&**scope, name)
+        .await?
+        .is_some_and(|kind| DataType::is_replaced_by_set(&kind)))
 }
 
 async fn exists(scope: &Scope, name: &[u8]) -> Result<bool> {

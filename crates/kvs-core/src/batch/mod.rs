@@ -54,6 +54,7 @@ pub struct Batch {
     bytes: usize,
     makes_room: bool,
     is_folded: bool,
+    is_invisible: bool,
 }
 
 impl Batch {
@@ -94,6 +95,19 @@ impl Batch {
     /// Returns how much of the disk reserve the batch may use. [`Priority`] has an example.
     pub fn priority(&self) -> Priority {
         Priority::of(self.makes_room(), self.ops.iter().filter_map(Op::value))
+    }
+
+    /// Marks that no reader sees these writes, because they only stage rows or delete garbage. They don't count as a change
+    /// of a watched entity.
+    #[doc(hidden)]
+    pub fn invisible(self) -> Self {
+        Self { is_invisible: true, ..self }
+    }
+
+    /// Returns whether the batch has writes that aren't [invisible](Self::invisible).
+    #[doc(hidden)]
+    pub fn is_change(&self) -> bool {
+        !self.is_invisible && !self.is_empty()
     }
 
     /// Marks that a put and a delete of one row were collapsed into the last one. A put may then hit an existing row, and a

@@ -15,6 +15,9 @@ pub const ROWS: u8 = 0xF0;
 /// scratch.
 pub const FOLLOWERS: [u8; 1] = [ROWS];
 
+/// The first byte of the keys of timers, which say when entities' [outboxes](super::outbox) are due.
+pub const TIMERS: u8 = ROWS + 2;
+
 /// The prefix of change log partition names.
 const NAME_PREFIX: &[u8] = b"\0ledger/";
 

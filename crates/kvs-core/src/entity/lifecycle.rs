@@ -7,7 +7,8 @@
 //! # The garbage marker
 //! Rows from [`OUTLASTING`] up belong to a [`Collection`](super::Collection), whose generation is never used twice. Feeds,
 //! sorted sets, leaderboards and tables keep their rows below that, and normally start at the same keys every time. So the
-//! row [`MARKER`] is written whenever such rows may outlive their header: by [`delete`], and by [`expire`]. While it exists,
+//! row [`MARKER`] is written whenever such rows may outlive their header: by [`delete`], by [`expire`], and by
+//! a build of a new value. While it exists,
 //!
 //! - a new entity must keep clear of the old rows (see [`has_marker`]), and
 //! - [`sweep`] also covers the rows below [`OUTLASTING`]. Without the marker it leaves them alone.
@@ -41,6 +42,7 @@ use std::ops::{Bound, Range};
 
 use super::expiry::{Expiry, ExpiryCondition};
 use super::header::{self, OUTLASTING};
+use super::staging::{self, Staged};
 use super::{Rows, changelog};
 use crate::batch::{Batch, Op};
 use crate::error::{DbaError, Result};
@@ -58,7 +60,7 @@ const END: u8 = changelog::ROWS;
 /// The number of rows that are deleted together with the header, so that a small entity leaves no garbage.
 const DELETE_ROWS_MAX: usize = 128;
 /// The number of rows that one [`sweep`] deletes.
-const SWEEP_ROWS_MAX: usize = 1_000;
+pub(super) const SWEEP_ROWS_MAX: usize = 1_000;
 
 /// A range of clustering keys.
 pub type KeyRange = Range<Vec<u8>>;
@@ -90,6 +92,17 @@ impl RowLayout {
     /// ```
     pub fn is_header_only(&self, header: &[u8]) -> bool {
         (self.live_rows)(header).is_ok_and(|live| live.start == [END])
+    }
+
+    /// Returns the same header with its shapes and TTL, in another generation if the type has generations.
+    #[doc(hidden)]
+    pub fn regenerate(&self, header: Vec<u8>, random: u64) -> Result<Vec<u8>> {
+        let Some(with_generation) = self.with_generation.filter(|_| !self.is_header_only(&header))
+        else {
+            return Ok(header);
+        };
+        let typed = typed::with_shapes(&with_generation(&header, random)?, typed::shapes(&header));
+        Ok(header::with_expiry(typed, header::expires_at_ms(&header)))
     }
 
     /// Returns whether the entity with this header has a TTL, and rows that need the garbage marker once it expires.
@@ -176,13 +189,11 @@ pub async fn copy(source: &Rows, header: &[u8], layout: RowLayout, target: &Rows
     let mut header = header.to_vec();
     let mut to = from.clone();
     // Garbage under the marker may also be in a later generation, which the copy reaches when it is cleared.
-    if let Some(with_generation) = layout.with_generation
+    if layout.with_generation.is_some()
         && !from.is_empty()
         && (has_marker(target).await? || !target.scan(&scan(to.clone()).limit(1)).await?.is_empty())
     {
-        let plain = with_generation(&header, target.random())?;
-        let typed = typed::with_shapes(&plain, typed::shapes(&header));
-        header = header::with_expiry(typed, header::expires_at_ms(&header));
+        header = layout.regenerate(header, target.random())?;
         to = (layout.live_rows)(&header)?;
     }
 
@@ -200,8 +211,8 @@ pub async fn copy(source: &Rows, header: &[u8], layout: RowLayout, target: &Rows
         write(batch)?.await?;
         next = last;
     }
-    let mut next = Some(scan(from.clone()));
-    while let Some(scan) = next {
+    let (mut parts, mut next) = (staging::visible(source, from.clone()).await?.into_iter(), None);
+    while let Some(scan) = next.or_else(|| parts.next().map(scan)) {
         let page = source.scan(&scan).await?;
         let mut batch = Batch::new();
         batch.extend(page.rows().map(|row| {
@@ -240,15 +251,20 @@ pub async fn sweep(
         },
     };
 
-    let mut batch = Batch::new();
+    let (mut batch, mut builds) = (Batch::new(), Vec::new());
+    if is_marked {
+        builds = Staged::all(rows).await?;
+    }
     for range in [from.clone()..live.start, from.max(live.end)..vec![END]] {
-        if batch.is_empty() && !range.is_empty() {
-            (batch, _) = rows.deletes(&scan(range).limit(SWEEP_ROWS_MAX)).await?;
+        for part in staging::without(range, &builds) {
+            if batch.is_empty() {
+                (batch, _) = rows.deletes(&scan(part).limit(SWEEP_ROWS_MAX)).await?;
+            }
         }
     }
     let next = batch.ops().last().map(|op| op.clustering().to_vec());
     let has_ttl = header.as_deref().and_then(header::expires_at_ms).is_some();
-    if next.is_none() && is_first_step && is_marked && !has_ttl {
+    if next.is_none() && is_first_step && is_marked && !has_ttl && builds.is_empty() {
         batch = batch.delete(MARKER);
     }
     if !batch.is_empty() {
@@ -277,6 +293,8 @@ fn no_rows() -> KeyRange {
     vec![END]..vec![END]
 }
 
-fn scan(range: KeyRange) -> Scan {
+/// Returns a scan of `range`.
+#[doc(hidden)]
+pub fn scan(range: KeyRange) -> Scan {
     Scan::range((Bound::Included(range.start), Bound::Excluded(range.end)))
 }

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use futures_core::future::BoxFuture;
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
+use super::RecentBuilds;
 use super::cached_rows::CachedRows;
 use super::changelog::SubscriberCache;
 use super::{
@@ -36,6 +37,7 @@ pub struct LocalEntities {
     rows: Arc<CachedRows>,
     locks: Arc<Locks>,
     watches: Arc<Watches>,
+    builds: Arc<RecentBuilds>,
     clock: Arc<dyn Clock>,
     loads: Arc<RwLock<()>>,
     subscribers: Arc<Subscribers>,
@@ -55,8 +57,8 @@ impl LocalEntities {
     pub fn new(rows: Arc<dyn Dba>) -> Self {
         let (clock, locks) = (Arc::<SystemClock>::default(), Arc::<Locks>::default());
         let rows = CachedRows::new(rows, locks.clone(), clock.clone());
-        let (watches, loads, subscribers) = Default::default();
-        Self { rows: Arc::new(rows), locks, watches, clock, loads, subscribers }
+        let (watches, builds, loads, subscribers) = Default::default();
+        Self { rows: Arc::new(rows), locks, watches, builds, clock, loads, subscribers }
     }
 
     /// Replaces the clock.
@@ -125,14 +127,16 @@ impl EntityStore for LocalEntities {
             && !writes.is_empty()
             && let Some(written) = self.rows.try_write_locked(&turn.name, &writes)
         {
-            self.watches.changed(&turn.name);
+            if writes.is_change() {
+                self.watches.changed(&turn.name);
+            }
             return Box::pin(ready(written));
         }
         let (rows, watches) = (self.rows.clone(), self.watches.clone());
         // Hold the lock until the rows are written, even if the caller is cancelled, so that the next command sees
         // them.
         Box::pin(uncancelled(async move {
-            let is_changed = !writes.is_empty();
+            let is_changed = writes.is_change();
             if let Some(id) = turn.command() {
                 history::record(&*rows, turn.name(), id, result, &mut writes).await?;
             }
@@ -196,7 +200,11 @@ impl capability::Transactions for LocalEntities {
         let (rows, watches) = (self.rows.clone(), self.watches.clone());
         Box::pin(uncancelled(async move {
             writes.retain(|(_, batch)| !batch.is_empty());
-            let changed: Vec<_> = writes.iter().map(|(name, _)| name.clone()).collect();
+            let changed: Vec<_> = writes
+                .iter()
+                .filter(|(_, batch)| batch.is_change())
+                .map(|(name, _)| name.clone())
+                .collect();
             if let Some(id) = turn.command() {
                 history::record_among(&*rows, &turn.name, id, result, &mut writes).await?;
             }
@@ -212,6 +220,10 @@ impl capability::Transactions for LocalEntities {
 
     fn watch(&self, name: &Arc<[u8]>) -> Option<u64> {
         Some(self.watches.watch(name))
+    }
+
+    fn builds(&self) -> Option<&RecentBuilds> {
+        Some(&self.builds)
     }
 
     fn is_unchanged(&self, name: &[u8], number: u64) -> bool {

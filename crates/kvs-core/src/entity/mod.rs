@@ -37,6 +37,7 @@
 //! | empty | the [`header`]: the entity's type and that type's state |
 //! | `0x00` … | command results by id, and replies by [idempotency key](idempotency) |
 //! | `0x01` | the [garbage marker](lifecycle#the-garbage-marker) |
+//! | `0x01` … | the records of values that are being built |
 //! | `0x10` and up | the type's own rows |
 //! | `0x80` and up | rows that [may outlast](header::OUTLASTING) the entity |
 //! | `0xF0` and up | reserved for [change logs](changelog) |
@@ -58,9 +59,12 @@ mod names;
 pub mod operation;
 pub mod outbox;
 mod ranks;
+mod recent_builds;
 mod released;
 mod rows;
 mod scope;
+#[doc(hidden)]
+pub mod staging;
 mod store;
 mod turn;
 pub mod typed;
@@ -92,6 +96,10 @@ pub use hooks::{changes, lock, ranks};
 pub use local::{Loading, LocalEntities};
 pub use names::{EntityName, Gone, KeyCount, Names, Place, Survey};
 pub use ranks::{CountedRows, Counts, CountsUpdate, RankCache, Ranking, Scanned, with_counts};
+#[doc(hidden)]
+pub use ranks::{RankedRows, SortedRanking};
+#[doc(hidden)]
+pub use recent_builds::RecentBuilds;
 pub use released::CapabilityRef;
 pub use rows::{Rows, within};
 pub use scope::{Scope, lay_over};

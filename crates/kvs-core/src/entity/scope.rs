@@ -55,6 +55,12 @@ impl Scope {
         Self { written: Mutex::new(WriteBuffer::over(written)), ..Self::new(name, rows) }
     }
 
+    /// Returns whether the scope has no writes.
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
+        self.written.lock().is_empty()
+    }
+
     /// Adds the writes [taken](Self::take) from a nested scope.
     pub fn add(&self, writes: Batch) {
         let mut ranked_writes = self.ranked_writes();

@@ -50,6 +50,12 @@ impl Claim {
         Self(Some(shapes.encoded().clone()))
     }
 
+    /// Returns the header of a new entity whose members have this type.
+    #[doc(hidden)]
+    pub fn of_members_in(&self, header: &[u8]) -> Vec<u8> {
+        typed::with_shapes(header, Some(self.0.as_deref().unwrap_or_else(|| Shapes::text(true))))
+    }
+
     /// Returns the encoded claim.
     pub fn as_bytes(&self) -> &[u8] {
         self.0.as_deref().unwrap_or_default()

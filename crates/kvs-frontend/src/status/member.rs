@@ -158,7 +158,7 @@ fn ring(
         moving: moving(status),
         saved_by: status.saver.as_ref().filter(|it| !it.is_restore()).map(|it| it.name.clone()),
         restore: status.saver.as_ref().filter(|it| it.is_restore()).map(ToString::to_string),
-        warning: status.warning.map(str::to_owned),
+        warning: status.warning.map(str::to_owned).or_else(|| status.zone_warning.clone()),
         buckets: Some(status.buckets),
         groups: Some(status.has_groups),
         members: status

@@ -109,6 +109,9 @@ pub(crate) fn routes() -> Vec<Route> {
                 Parameter::string("decimal", "point or comma; inferred by default").one_of(&["point", "comma"]),
                 Parameter::string("null", "text that marks a missing value"),
                 Parameter::string("records", "where a JSON object has its records, e.g. data.players"),
+                Parameter::flag("replace", "replaces all entries of a leaderboard, a zset or a board's period in one step"),
+                Parameter::flag("force", "with `replace`: discards what others write during the import, instead of failing"),
+                Parameter::string("period", "with `replace`: the open period of a board; by default its first"),
             ])
             .example_url("/v1/import/scorers?as=leaderboard&member=player&score=goals")
             .example_body("player,goals\nann,3\nbob,5\n")
@@ -207,6 +210,9 @@ async fn import(
         time: parameters.take("time"),
         append: parameters.flag("append")?,
         mode: parameters.parse("mode")?,
+        replace: parameters.flag("replace")?,
+        force: parameters.flag("force")?,
+        period: parameters.parse("period")?,
         allow_future: parameters.flag("allow_future")?,
         read: read_options(&mut parameters).map_err(ApiError::bad_request)?,
         rights: Some(Arc::new(UserRights(user, kvs.selected_database()))),

@@ -226,7 +226,7 @@ const METRICS: &[(&str, Kind, &str)] = &[
     (
         "kvs_entity_handoffs_total",
         Counter,
-        "Databases that this node handed over to their preferred owners.",
+        "Buckets that this node handed over to their preferred owners.",
     ),
     (
         "kvs_entity_logs_retained_bytes",

@@ -39,3 +39,22 @@ async fn the_response_counts_skipped_records_and_future_times_need_consent() {
     let url = format!("{url}&allow_future");
     expect(&at, ("post", &url, "", file), 200, r#""records":2,"skipped":1,"#).await;
 }
+
+#[tokio::test]
+async fn a_file_replaces_a_whole_ranking() {
+    let at = serve(app(&Kvs::memory()), None);
+    for kind in ["leaderboard", "zset"] {
+        let import = async |query: &str, rows: &str, status, part| {
+            let (url, body) =
+                (format!("/v1/import/{kind}?as={kind}&{query}"), format!("member,score\n{rows}"));
+            expect(&at, ("post", &url, "", &body), status, part).await;
+        };
+        import("mode=set", "ann,1\nbob,2\n", 200, "").await;
+        import("replace", "cy,3\n", 200, r#""records":1"#).await;
+        import("replace", "di,3\ndi,4\n", 400, "repeat a member").await;
+        import("replace&mode=add", "di,3\n", 400, "exclude each other").await;
+        let (_, _, file) =
+            ask(&at, "get", &format!("/v1/export/{kind}?format=csv&bare"), "", "").await;
+        assert!(file.lines().count() == 2 && file.contains("cy,3"), "{file}");
+    }
+}

@@ -9,6 +9,7 @@ mod events;
 mod export;
 mod feed_entries;
 mod idempotency;
+mod max_age;
 mod openapi;
 mod refusals;
 mod schema;

@@ -18,7 +18,7 @@ use super::result::{BatchResult, counted};
 use super::script_host;
 use crate::call::{Batch, Call, Flag, Handler, Server, Step, check_replies};
 use crate::commands::registry;
-use crate::script::Placement;
+use crate::script::{FIRST_ATTEMPT, Placement};
 use crate::state::pubsub::Deferred;
 use crate::wire::{ErrorReply, Protocol, Reply, Response};
 
@@ -26,6 +26,8 @@ use crate::wire::{ErrorReply, Protocol, Reply, Response};
 pub(super) const NO_KEY: &[u8] = b"/exec";
 /// How long a batch may keep restarting because of undeclared keys.
 const RESTARTS_MAX: Duration = Duration::from_secs(3);
+/// The part of a long deadline that is left for the commit.
+pub(super) const COMMIT_TIME: Duration = Duration::from_secs(10);
 /// The delays between the attempts of a transaction.
 const BACKOFF: Backoff = Backoff::from_millis(1, 100);
 
@@ -52,7 +54,7 @@ impl Batch {
     /// Executes the batch locally although another node owns its keys. Such a transaction can conflict, and is retried
     /// for up to `retry_for`.
     pub(super) async fn execute_on_remote_keys(
-        self,
+        &self,
         server: &Arc<Server>,
         options: &CallOptions,
         retry_for: Duration,
@@ -201,9 +203,16 @@ impl Batch {
             // The commit below confirms that the earlier attempt was committed.
             Ok(Some(first_reply)) => reply.append_response(Response::decode(first_reply)),
             Ok(None) => {
-                let ran =
-                    run_steps(steps, server, &transaction, &locks, &deferred, reply, placement)
-                        .await;
+                let ran = run_steps(
+                    steps,
+                    server,
+                    &transaction,
+                    &locks,
+                    &deferred,
+                    reply,
+                    (placement, script_time(options)),
+                )
+                .await;
                 // The commit of a failed transaction reports the cause.
                 if !locks.has_failed() {
                     ran?;
@@ -246,6 +255,11 @@ impl Step {
     }
 }
 
+/// Returns how long scripts may run, so that the commit still meets the deadline.
+fn script_time(options: &CallOptions) -> Duration {
+    options.deadline.unwrap_or_default().saturating_sub(COMMIT_TIME).max(FIRST_ATTEMPT)
+}
+
 /// Returns the result of a batch that has written `reply`, and counts its error.
 fn conclude(server: &Server, mut reply: Reply, committed: Committed) -> BatchResult {
     let error = match (committed, reply.check()) {
@@ -282,7 +296,7 @@ async fn run_steps(
     locks: &LockSet,
     deferred: &Deferred,
     reply: &mut Reply,
-    placement: &mut Placement,
+    (placement, time): (&mut Placement, Duration),
 ) -> Result<(), ErrorReply> {
     let unsupported = || {
         ErrorReply::new(
@@ -314,7 +328,8 @@ async fn run_steps(
                 let result = match command.map(|command| command.handler) {
                     Some(Handler::Async(handler)) => handler(call, request).await,
                     Some(Handler::Script) => {
-                        Box::pin(script_host::run(call, request, locks, started, placement)).await?
+                        Box::pin(script_host::run(call, request, locks, (started, time), placement))
+                            .await?
                     }
                     _ => return Err(unsupported()),
                 };

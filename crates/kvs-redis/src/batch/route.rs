@@ -6,19 +6,20 @@
 //! A node embedded in an application owns keys but has no Redis server. A transaction on its keys runs on the node that
 //! the client is connected to, with one round trip per command.
 
+use std::borrow::Cow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use kvs::cluster::sharding::{self, Call as Sent, Cause, Handled, SendError};
-use kvs::entities::{Bytes, Command, Entities as _};
+use kvs::entities::{Bytes, Command, Entities as _, FENCED_MAX, FENCED_PAUSE};
 use kvs::env::uncancelled;
 use kvs::{CallOptions, Consistency, DbaError, Outcome, Raw};
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use super::execute::NO_KEY;
+use super::execute::{COMMIT_TIME, NO_KEY};
 use super::result::{BatchResult, UNKNOWN_TO_OWNER, counted, decode, into_response};
 use crate::call::{Batch, Call, Owners, ReplyFuture, Server, Step};
 use crate::wire::{ErrorReply, Request, Response};
@@ -48,7 +49,29 @@ pub(crate) fn run_for_handler<'a>(
 }
 
 /// Executes a batch atomically, locally or on the owner of its keys.
+///
+/// Only scripts that turn out to be long get a long deadline, so that an outage still fails all others within seconds.
 async fn run(mut batch: Batch, server: &Arc<Server>, options: &CallOptions) -> BatchResult {
+    let (may_wait, mut options, mut first_refusal) =
+        (options.deadline.is_none(), Cow::Borrowed(options), None);
+    loop {
+        match attempt(&mut batch, server, &options).await {
+            Err(error) if error.is_script_timeout() && options.deadline.is_none() => {
+                options.to_mut().deadline = Some(server.scripts.long_attempt() + COMMIT_TIME);
+            }
+            Err(error)
+                if error.is_fenced()
+                    && may_wait
+                    && first_refusal.get_or_insert_with(Instant::now).elapsed() < FENCED_MAX =>
+            {
+                sleep(FENCED_PAUSE).await
+            }
+            result => return result,
+        }
+    }
+}
+
+async fn attempt(batch: &mut Batch, server: &Arc<Server>, options: &CallOptions) -> BatchResult {
     // Scripts get an empty key in place of one that they won't use.
     if batch.keys.iter().any(|key| key.0.is_empty()) && batch.has_script() {
         batch.keys.retain(|key| !key.0.is_empty());
@@ -85,7 +108,7 @@ async fn run(mut batch: Batch, server: &Arc<Server>, options: &CallOptions) -> B
 async fn forward(
     owners: &Owners,
     first: &[u8],
-    batch: Batch,
+    batch: &Batch,
     server: &Arc<Server>,
     options: &CallOptions,
 ) -> BatchResult {
@@ -98,7 +121,13 @@ async fn forward(
     if owner.is_some_and(has_no_server) {
         return batch.execute_on_remote_keys(server, options, retry_for).await;
     }
-    let error = match owners.region.send(first, batch.clone()).await.map(|Raw(it)| decode(it)) {
+    let within = CallOptions::default().deadline(retry_for);
+    let error = match owners
+        .region
+        .send_with(first, batch.clone(), &within)
+        .await
+        .map(|Raw(it)| decode(it))
+    {
         Ok(None) => return batch.execute_on_remote_keys(server, options, retry_for).await,
         Ok(Some(Err(error))) => return Err(error),
         Ok(Some(Ok(replies))) => match advance_session(first, server, options).await {

@@ -23,8 +23,8 @@ use crate::wire::{ErrorReply, Protocol, Request, Response};
 /// The commands that read the whole key space. They run outside the transaction.
 const LISTINGS: [&str; 4] = ["DBSIZE", "KEYS", "RANDOMKEY", "SCAN"];
 
-/// Runs `EVAL` or one of its forms in the transaction of `call`, and returns its reply. The time limit counts from
-/// `started`.
+/// Runs `EVAL` or one of its forms in the transaction of `call`, and returns its reply. `time` is when the
+/// transaction started, and how long it may take.
 ///
 /// # Errors
 /// Fails if the script was stopped or [interrupted](Placement::Interrupted). The transaction must then be discarded.
@@ -32,7 +32,7 @@ pub(super) async fn run(
     call: Call,
     request: Request,
     locks: &LockSet,
-    started: Instant,
+    time: (Instant, Duration),
     placement: &mut Placement,
 ) -> Result<Response, ErrorReply> {
     let server = call.server.clone();
@@ -46,7 +46,7 @@ pub(super) async fn run(
                 runtime: Handle::current(),
                 is_read_only: invocation.is_read_only,
             };
-            server.scripts.run(invocation, Box::new(host), started, placement).await?
+            server.scripts.run(invocation, Box::new(host), time, placement).await?
         }
         Err(error) => Err(error),
     };

@@ -1,6 +1,7 @@
 //! Per-connection state.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kvs::{Database, Session};
 use kvs_frontend::access::users::User;
@@ -8,6 +9,7 @@ use kvs_frontend::access::users::User;
 use super::context::Call;
 use super::multi::{Queue, Watching};
 use super::server::Server;
+use super::spec::ReplyFuture;
 use crate::state::pubsub::{Mailbox, Subscriber};
 use crate::state::{Blocking, ClientInfo, Monitor};
 use crate::wire::{ErrorReply, Limits, Protocol, Reply};
@@ -40,6 +42,8 @@ pub(crate) struct Client {
     pub(crate) selected_invalid_db: bool,
     /// The session that keeps local reads monotonic after `READONLY`. `None` means that reads are linearizable.
     pub(crate) session: Option<Session>,
+    /// The age up to which reads accept cached replies, after `CLIENT MAXAGE`.
+    pub(crate) max_age: Option<Duration>,
     /// Created by the connection's first blocking command, pop or slow command.
     pub(crate) blocking: Option<Arc<Blocking>>,
     /// Created by the connection's first subscription.
@@ -65,6 +69,7 @@ impl Client {
             database: Database::ZERO,
             selected_invalid_db: false,
             session: None,
+            max_age: None,
             blocking: None,
             subscriber: None,
             monitor: None,
@@ -93,6 +98,7 @@ impl Client {
         self.watching = Watching::default();
         self.select(self.user.home());
         self.session = None;
+        self.max_age = None;
         self.blocking = None;
         self.subscriber = None;
         self.monitor = None;
@@ -118,6 +124,18 @@ impl Client {
     pub(crate) fn is_in_subscriber_mode(&self) -> bool {
         self.subscriber.as_ref().is_some_and(|subscriber| !subscriber.is_empty())
             && self.reply.protocol == Protocol::Resp2
+    }
+
+    /// Delays the `reply` that confirms a subscription until all nodes send its messages here.
+    pub(crate) fn after_announcement(&self, reply: ReplyFuture) -> ReplyFuture {
+        if self.subscriber.as_ref().is_none_or(|it| it.mailbox().is_some()) {
+            return reply;
+        }
+        let server = self.server.clone();
+        Box::pin(async move {
+            server.pubsub.announce_subscriptions().await;
+            reply.await
+        })
     }
 
     /// Returns the mailbox if messages may be sent now.

@@ -1,6 +1,7 @@
 //! The context of an asynchronous handler.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use kvs::entities::{Executor, PendingCommits};
 use kvs::{CallOptions, CommandId, Database, IdempotencyKey, Kvs, Session};
@@ -43,6 +44,8 @@ pub(crate) struct Call {
     pub(crate) is_repeated: bool,
     /// Whether that pop must store its reply even if it finds nothing.
     pub(crate) stores_empty_pop: bool,
+    /// The time limit of a command in a forwarded pipeline.
+    pub(crate) deadline: Option<Duration>,
     pub(crate) reply: Reply,
 }
 
@@ -71,6 +74,7 @@ impl Call {
             pop_id: None,
             is_repeated: false,
             stores_empty_pop: false,
+            deadline: None,
             reply: Reply::new(protocol),
         }
     }
@@ -84,6 +88,7 @@ impl Call {
             pipelined: Some((pending.clone(), executor)),
             pop_id: self.pop_id,
             stores_empty_pop: self.stores_empty_pop,
+            deadline: self.deadline,
             ..Self::new(server, None, self.reply.protocol, self.database, user)
         }
     }
@@ -105,6 +110,7 @@ impl Call {
     /// Returns the options for entity operations.
     pub(crate) fn options(&self) -> CallOptions {
         let mut options = CallOptions::default();
+        options.deadline = self.deadline;
         options.idempotency_key.clone_from(&self.idempotency_key);
         options.pending = self.pipelined.as_ref().map(|(pending, _)| pending.clone());
         match &self.session {

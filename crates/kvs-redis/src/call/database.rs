@@ -89,5 +89,5 @@ pub(crate) fn check_key(database: Database, key: &[u8]) -> CommandResult {
 /// Returns whether `command` does the same in a transaction on its keys as outside one.
 pub(crate) fn fits_transaction(command: &Command) -> bool {
     command.accesses_data()
-        && ![Flag::Blocking, Flag::NoMulti, Flag::CrossDatabase].iter().any(|it| command.has(*it))
+        && ![Flag::Blocking, Flag::NoMulti, Flag::OwnTransactions].iter().any(|it| command.has(*it))
 }

@@ -7,7 +7,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kvs::entities::{Executor, Locks};
+use kvs::entities::operation::Since;
+use kvs::entities::{Executor, Locks, ReplyCache};
 use kvs::env::{Env, open_files_max};
 use kvs::{CallOptions, Database, Kvs};
 use kvs_frontend::access::tls::Tls;
@@ -17,7 +18,7 @@ use kvs_frontend::port::RedisStrings;
 use kvs_frontend::status::Node;
 use kvs_frontend::status::diagnostics::Diagnostics;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use super::batch::{Batch, Owners};
 use super::client::Client;
@@ -34,6 +35,8 @@ use crate::wire::{ErrorReply, Response};
 
 /// Maximum number of connections. The limit is lowered to half of the process' open file limit if that is smaller.
 const CLIENTS_MAX: usize = 10_000;
+/// Maximum number of commands that build a large result at once. Each has its own memory for sorting.
+const LARGE_COMMANDS_MAX: usize = 2;
 
 /// Executes a batch atomically, and returns the array of its replies, or an error that has already been counted.
 pub(crate) type RunBatch =
@@ -65,11 +68,14 @@ pub(crate) struct Server {
     pub(crate) blocked_clients: AtomicU64,
     pub(crate) keys: KeyCounter,
     pub(crate) cursors: Cursors,
+    pub(crate) cached_replies: ReplyCache<Response>,
     pub(crate) chunk_hints: Arc<Hints>,
     /// The memory budget for buffered requests and replies.
     pub(crate) memory: Memory,
     /// The admission control budgets.
     pub(crate) budgets: Budgets,
+    /// A permit for each running command whose result is too large for a transaction.
+    pub(crate) large_commands: Semaphore,
     /// Maximum number of unauthenticated connections. Beyond it, the oldest one is closed.
     pub(crate) unauthenticated_max: usize,
     /// Maximum number of connections. Further ones get an error and are closed.
@@ -127,9 +133,11 @@ impl Server {
             last_client_id: AtomicU64::new(0),
             keys: KeyCounter::default(),
             cursors: Cursors::new(&env),
+            cached_replies: ReplyCache::default(),
             chunk_hints: Arc::default(),
             memory: Memory::default(),
             budgets: Budgets::default(),
+            large_commands: Semaphore::new(LARGE_COMMANDS_MAX),
             unauthenticated_max: clients_max / 2,
             clients_max,
             owners: OnceLock::new(),
@@ -177,6 +185,17 @@ impl Server {
     /// Returns whether the store has the features of level 2, as an embedded one does.
     pub(crate) fn is_upgraded(&self) -> bool {
         self.kvs.node().is_none_or(|node| node.entities().is_upgraded())
+    }
+
+    /// Like [`is_upgraded`](Self::is_upgraded), for level 3.
+    pub(crate) fn has_level_3(&self) -> bool {
+        self.kvs.node().is_none_or(|node| node.entities().cluster().supports(b"", Since::Level3))
+    }
+
+    /// Returns this node's zone, if it has one.
+    pub(crate) fn zone(&self) -> Option<String> {
+        let node = self.kvs.node()?;
+        Some(node.layout()?.member(node.id())?.zone.clone()).filter(|zone| !zone.is_empty())
     }
 
     /// Returns whether the ring has other members.

@@ -115,8 +115,8 @@ pub(crate) enum Flag {
     Audited,
     /// Also reads keys that the request doesn't name, so a pipeline orders it with all other commands.
     ReadsOtherKeys,
-    /// May use a key of another database, and begins the transactions that it needs for that.
-    CrossDatabase,
+    /// Begins the transactions that it needs, because it may use another database or build a large result.
+    OwnTransactions,
 }
 
 impl Flag {
@@ -143,7 +143,7 @@ impl Flag {
             | Self::RunsScript
             | Self::Audited
             | Self::ReadsOtherKeys
-            | Self::CrossDatabase => return None,
+            | Self::OwnTransactions => return None,
         })
     }
 }

@@ -145,7 +145,7 @@ fn check_part(
     if part.raw_header_types()?.iter().any(|kind| REFERRING_TYPES.contains(&kind.as_str())) {
         user.check_admin()?;
     }
-    let uses_files = matches!(part, Command::Directory(_) | Command::Whole(_));
+    let uses_files = matches!(part, Command::Directory(_) | Command::Whole(_) | Command::Build(_));
     Ok(check_name(user, stored, right, uses_files, indexes)?)
 }
 

@@ -18,12 +18,15 @@ use super::util::args::{Options, args_and_options, integer};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::{Call, Command, Group, KeySpec, database, key, run_atomic};
+use crate::commands::util::large::{self, Built, run_any_size};
 use crate::wire::{CommandResult, ErrorReply, Reply, Request, float, is};
 
 /// The maximum number of keys and fields that `BY` and `GET` read for one command.
 const LOOKUPS_MAX: usize = 200_000;
 /// The size of a value in addition to its bytes, for the limit on all values.
 const OVERHEAD_BYTES: usize = 8;
+/// The number of elements in one step of storing a large result.
+const STEP_ELEMENTS: usize = 1_000;
 
 /// The options of `SORT`.
 #[derive(Default)]
@@ -172,6 +175,12 @@ impl<'a> Lookup<'a> {
         let mut parts = pattern.splitn(2, |byte| *byte == b'*');
         let value = match (parts.next(), parts.next()) {
             (Some(b"#"), None) => Some(element.to_vec()),
+            // Only a transaction keeps the pattern's keys from changing.
+            (Some(_), Some(_)) if self.call.transaction.is_none() => {
+                return Err(ErrorReply::new(
+                    "ERR the result exceeds the limits of SORT with `*` in BY or GET; nothing was changed; use LIMIT",
+                ));
+            }
             (Some(prefix), Some(rest)) => {
                 let arrow = rest.windows(3).position(|window| window.starts_with(b"->"));
                 let (suffix, field) = rest.split_at(arrow.unwrap_or(rest.len()));
@@ -215,6 +224,30 @@ async fn read(
 
 /// `SORT key [BY pattern] [LIMIT offset count] [GET pattern …] [ASC|DESC] [ALPHA] [STORE destination]`, and `SORT_RO`
 async fn sort(call: &mut Call, request: Request) -> CommandResult {
+    if let Some((destination, elements)) = sort_and_reply(call, request).await? {
+        list(call, destination).overwrite(elements).await?;
+    }
+    Ok(())
+}
+
+async fn sort_large(call: &mut Call, request: Request) -> Built {
+    let Some((destination, elements)) = sort_and_reply(call, request).await? else {
+        return Ok(None);
+    };
+    large::check_destination(call, &destination).await?;
+    let build = call.entities().build(&*destination).await?;
+    let new = build.executor().list::<Vec<u8>>(destination);
+    for step in elements.chunks(STEP_ELEMENTS) {
+        new.push_all(kvs::End::Back, step.to_vec()).await?;
+    }
+    Ok(Some(build.into()))
+}
+
+/// Writes the reply, and returns the destination and the elements to store, if any.
+async fn sort_and_reply(
+    call: &mut Call,
+    request: Request,
+) -> Result<Option<(Vec<u8>, Vec<Vec<u8>>)>, ErrorReply> {
     let ([name, key], options) = args_and_options(request, "sort")?;
     let mut sort = Sort::parse(options, is(&name, "SORT"))?;
     let elements = sort.select(call, key).await?;
@@ -234,13 +267,11 @@ async fn sort(call: &mut Call, request: Request) -> CommandResult {
             add(Some(element));
         }
     }
-    if let Some(destination) = sort.destination {
-        list(call, destination).overwrite(stored).await?;
-        call.reply.count(count as u64);
-    } else {
-        call.reply = reply;
+    match sort.destination {
+        Some(_) => call.reply.count(count as u64),
+        None => call.reply = reply,
     }
-    Ok(())
+    Ok(sort.destination.map(|destination| (destination, stored)))
 }
 
 /// Returns the index of the last `STORE`'s destination, skipping the values of other options.
@@ -268,8 +299,8 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("SORT", -2, "key [BY pattern] [LIMIT offset count] [GET pattern…] [ASC|DESC] [ALPHA] [STORE destination]",
             "Sorts a list, set or sorted set, and returns or stores the result.",
-            &[Write, DenyOom, Ordered, ReadsOtherKeys],
-            &[key(1, &[RO, Access]), PATTERNS, KeySpec::custom(destination, &[OW, Update])], run_atomic!(sort))
+            &[Write, DenyOom, Ordered, OwnTransactions, ReadsOtherKeys],
+            &[key(1, &[RO, Access]), PATTERNS, KeySpec::custom(destination, &[OW, Update])], run_any_size!(sort, sort_large))
             .categories(CATEGORIES),
         Command::new("SORT_RO", -2, "key [BY pattern] [LIMIT offset count] [GET pattern…] [ASC|DESC] [ALPHA]",
             "Returns the sorted elements of a list, set or sorted set.",

@@ -14,6 +14,7 @@ mod in_memory;
 mod inbox;
 mod latency;
 pub(crate) mod listener;
+mod max_age;
 mod meter;
 mod outage;
 pub(crate) mod pipeline;

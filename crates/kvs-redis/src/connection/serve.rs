@@ -25,6 +25,7 @@ use super::admission::Admission;
 use super::dispatch::{Dispatched, Dispatcher};
 use super::inbox::{AHEAD_BYTES_MAX, Inbox};
 use super::latency::Timer;
+use super::max_age;
 use super::pipeline::{Job, Keys, Pipeline, Work};
 use super::undelivered::{RunningPops, Undelivered, unless_left};
 use crate::call::{Client, Command, database};
@@ -190,12 +191,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let pops = command.and_then(|it| BlockedPops::before(&self.client, it, &request));
         // A command that waits for blocked pops must not start before the push that wakes them is committed.
         let job = command.filter(|it| pops.is_none() && Job::fits(&self.client, it, &request));
-        let keys = match self.client.session {
-            None if database::of(&self.client, command).is_zero() => Keys::of(command, &request),
-            None if job.is_some() => Keys::Ordered,
-            None => Keys::of(command, &request).in_order(),
-            // In a session, each command must see what the previous ones saw.
-            Some(_) => Keys::All,
+        let max_age = max_age::accepted(&self.client, command);
+        let keys = match Keys::of(command, &request) {
+            keys if database::of(&self.client, command).is_zero() => keys,
+            _ if job.is_some() => Keys::Ordered,
+            // A local read finishes at once, so a session needn't wait for an empty pipeline.
+            Keys::One(_)
+                if self.client.session.is_some()
+                    && command.is_some_and(database::fits_transaction) =>
+            {
+                Keys::Ordered
+            }
+            keys => keys.in_order(),
         };
         if let Some(blocking) = self.client.blocking.as_ref().filter(|_| self.may_block) {
             blocking.report(Input::Request);
@@ -226,11 +233,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let is_pop = self.pops.begin(&mut self.client, command, &request);
         let cost = self.admission.begin(&self.client, command, &request, bytes);
         let work = match (self.dispatcher.begin(&mut self.client, command, request), job) {
-            (Dispatched::Ready(handler), Some(command)) => {
+            (Dispatched::Ready(handler), Some(command)) if max_age.is_none() => {
                 Work::Job(Job::new(command, handler, cost, self.admission.has_peers))
             }
             (dispatched, _) => {
-                let future = dispatched.start();
+                let future = match (dispatched, max_age) {
+                    (Dispatched::Ready(handler), Some(age)) => max_age::read(handler, age),
+                    (dispatched, _) => self.client.after_announcement(dispatched.start()),
+                };
                 let future = if is_pop { unless_left(&self.client, future) } else { future };
                 let future = cost.admit(&self.client.server, future);
                 Work::Single(match pops {

@@ -110,7 +110,7 @@ pub(super) fn run<T>(work: impl FnOnce(&Vm) -> T) -> Option<T> {
 /// Runs a command for the script on this thread, and returns its reply. An inline script can't wait, and is interrupted instead.
 pub(crate) fn run_command(runtime: &Handle, command: BoxFuture<'static, Response>) -> Response {
     let Some(stop) = RUNNING.with_borrow(Clone::clone) else {
-        return lockstep::block_on(runtime, command);
+        return super::cpu_time::excluded(|| lockstep::block_on(runtime, command));
     };
     // The task's budget would make a command wait for no reason.
     unconstrained(command).now_or_never().unwrap_or_else(|| {

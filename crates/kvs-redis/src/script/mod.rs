@@ -13,6 +13,7 @@
 
 mod cache;
 mod convert;
+mod cpu_time;
 mod host;
 mod inline;
 mod libraries;
@@ -44,8 +45,12 @@ pub(crate) use host::Host;
 pub use inline::configure_runtime;
 pub(crate) use inline::{Placement, run_command};
 
-/// How long the scripts of one transaction may run. Commands wait 3 seconds for a lock, so they outlast a script.
-const TIME_MAX: Duration = Duration::from_secs(2);
+/// The default limit of a script's [`cpu_time`].
+pub(crate) const TIME_MAX: Duration = Duration::from_secs(5);
+/// How long the scripts of one transaction may take at first, which fits into the deadline of any command.
+pub(crate) const FIRST_ATTEMPT: Duration = Duration::from_secs(2);
+/// If that is too short, they run again for this many times the limit of their CPU time.
+const LONG_ATTEMPT_FACTOR: u32 = 12;
 /// `SCRIPT KILL` spares scripts that have run for less than this.
 const KILLABLE_AFTER: Duration = Duration::from_millis(100);
 /// A task yields after an inline script that took longer than this, so that a pipeline of them doesn't starve other tasks.
@@ -83,6 +88,11 @@ impl Scripts {
         })
     }
 
+    /// Returns how long the scripts of one transaction may take with their commands.
+    pub(crate) fn long_attempt(&self) -> Duration {
+        self.time_max.max(TIME_MAX).min(Duration::from_secs(3_600)) * LONG_ATTEMPT_FACTOR
+    }
+
     /// Runs all scripts in [`lockstep`] with their tasks.
     pub(crate) fn run_in_lockstep(&mut self) {
         self.pool.is_lockstep = true;
@@ -103,7 +113,7 @@ impl Scripts {
     async fn compile(&self, source: &[u8]) -> Result<Arc<Script>, ErrorReply> {
         let script = Arc::new(Script::parse(source)?);
         let compile = move |vm: &Vm| vm.compile(&script).map(|_| script);
-        self.supervise(Instant::now(), compile).await?
+        self.supervise((Instant::now(), self.long_attempt()), compile).await?
     }
 
     /// Fetches or stores the `script` of the command `name` before its keys are locked. [`Invocation::parse`] reports any problem.
@@ -126,7 +136,7 @@ impl Scripts {
         }
     }
 
-    /// Runs a script, whose time limit counts from `started`. The inner result is its reply or its own error.
+    /// Runs a script until `time` after `started` at most. The inner result is its reply or its own error.
     ///
     /// # Errors
     /// Fails if the script was stopped, or was interrupted, which changes `placement`. Its transaction must then be discarded.
@@ -134,7 +144,7 @@ impl Scripts {
         &self,
         invocation: Invocation,
         host: Box<dyn Host>,
-        started: Instant,
+        (started, time): (Instant, Duration),
         placement: &mut Placement,
     ) -> Result<Result<Response, ErrorReply>, ErrorReply> {
         let context = Context::new(host);
@@ -151,16 +161,17 @@ impl Scripts {
             return Ok(reply);
         }
         // Boxed to keep this future small.
-        Box::pin(self.supervise(started, move |vm| vm.run(&invocation, context))).await
+        Box::pin(self.supervise((started, time), move |vm| vm.run(&invocation, context))).await
     }
 
-    /// Runs `work` on a script thread. Returns at the time limit, counted from `started`, even if the thread is stuck.
+    /// Runs `work` on a script thread. Returns `time` after `started`, even if the thread is stuck.
     async fn supervise<T: Send + 'static>(
         &self,
-        started: Instant,
+        (started, time): (Instant, Duration),
         work: impl FnOnce(&Vm) -> T + Send + 'static,
     ) -> Result<T, ErrorReply> {
-        let stop = Stop::default();
+        let (stop, limit) = (Stop::default(), self.time_max);
+        let work = move |vm: &Vm| cpu_time::limited(limit, || work(vm));
         let _stop_when_dropped = stop.guard();
         let killed = pin!(async {
             sleep(KILLABLE_AFTER).await;
@@ -168,11 +179,11 @@ impl Scripts {
         });
         let reason = tokio::select! {
             biased;
-            done = timeout_at(started + self.time_max, self.pool.run(stop.clone(), work)) => {
+            done = timeout_at(started + time, self.pool.run(stop.clone(), work)) => {
                 match (done, stop.reason()) {
                     (Ok(_), Some(reason)) => reason.to_owned(),
                     (Ok(done), None) => return done,
-                    (Err(_elapsed), _) => format!("the script ran for more than {:?}", self.time_max),
+                    (Err(_elapsed), _) => format!("the script ran for more than {time:.0?}"),
                 }
             }
             _ = killed => "Script killed by user with SCRIPT KILL".to_owned(),

@@ -45,6 +45,11 @@ impl Stop {
         if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             self.set("the script ran for too long");
         }
+        if let Some(limit) = super::cpu_time::exceeded() {
+            self.set(format!(
+                "the script used more than {limit:?} of CPU time (--script-time-limit)"
+            ));
+        }
         self.reason().map_or(Ok(()), |_| Err(stopped()))
     }
 

@@ -19,8 +19,10 @@ mod files;
 mod ft;
 #[cfg(feature = "search")]
 mod ft_grammar;
+mod hot_keys;
 mod idempotency;
 mod keyspace;
+mod large_keys;
 mod lifecycle;
 mod limits;
 mod lists_and_sets;

@@ -147,7 +147,7 @@ async fn an_endless_script_is_stopped_and_frees_its_thread() {
     ];
     // More scripts than there are threads.
     for script in scripts.iter().cycle().take(24) {
-        assert_stopped(&mut raw, script, "the script ran for more than").await;
+        assert_stopped(&mut raw, script, "the script used more than 20ms of CPU time").await;
     }
     let recovered = async { while raw.replies_to(&eval("return 1", &[])).await != ":1\r\n" {} };
     timeout(SOON, recovered).await.unwrap();

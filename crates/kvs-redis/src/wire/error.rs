@@ -5,6 +5,7 @@
 use std::fmt::Display;
 
 use kvs::collections::string::FloatError;
+use kvs::entities::FENCED;
 use kvs::entities::without_database_prefixes;
 use kvs::{Database, DbaError, LeaderboardError, Outcome, RegisterError, TableError};
 use kvs_frontend::access::users::Denied;
@@ -65,6 +66,24 @@ pub(crate) struct ErrorReply {
 }
 
 impl ErrorReply {
+    /// Returns whether a size limit has refused the command. All releases use this wording.
+    pub(crate) fn is_limit(&self) -> bool {
+        self.text.starts_with("ERR")
+            && [", the limit is ", "exceeds the size of a transaction"]
+                .iter()
+                .any(|it| self.text.contains(it))
+    }
+
+    /// Returns whether a script was stopped because of its deadline, and not for its CPU time.
+    pub(crate) fn is_script_timeout(&self) -> bool {
+        self.text.starts_with("ERR the script ran for more than")
+    }
+
+    /// Returns whether nothing was changed because a large command is using one of the keys.
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.code == ErrorCode::Unavailable && self.text.contains(FENCED)
+    }
+
     pub(crate) fn new(text: impl Into<String>) -> Self {
         let text = text.into();
         Self { code: ErrorCode::of(text.as_bytes()), text, cause_start: 0, detail: Detail::None }

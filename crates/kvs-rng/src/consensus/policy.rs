@@ -2,8 +2,8 @@
 //!
 //! There is one voter for up to two members, three for three or four, and five for five or more. An even number would
 //! tolerate no more failures than the odd number below it. All other members are learners. Voters are spread over
-//! zones. A live voter keeps its vote unless there are too many voters, and a long-silent voter is replaced by a live
-//! member.
+//! zones. A live voter keeps its vote unless the ring or its zone has too many voters, and a long-silent voter is
+//! replaced by a live member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -34,6 +34,8 @@ pub(crate) struct View<'a> {
     pub(crate) silent: &'a dyn Fn(NodeId) -> bool,
     /// Whether a node has answered within an election timeout.
     pub(crate) responsive: &'a dyn Fn(NodeId) -> bool,
+    /// Whether a node has been responsive for the whole grace period.
+    pub(crate) stable: &'a dyn Fn(NodeId) -> bool,
 }
 
 /// One membership change towards the desired configuration.
@@ -106,7 +108,27 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
         fit.remove(&best);
         chosen.insert(best);
     }
+    if chosen == *voters
+        && let Some((voter, learner)) = swap_between_zones(layout, view, voters, fit)
+    {
+        chosen.remove(&voter);
+        chosen.insert(learner);
+    }
     chosen
+}
+
+/// Returns a voter of the fullest zone, and one of `learners` whose zone has at least two voters fewer.
+fn swap_between_zones(
+    layout: &Layout,
+    view: &View<'_>,
+    voters: &BTreeSet<NodeId>,
+    learners: BTreeSet<NodeId>,
+) -> Option<(NodeId, NodeId)> {
+    let in_zone = |id: &NodeId| voters_in_zone(layout, voters, *id);
+    let voter = voters.iter().copied().filter(|id| *id != view.leader).max_by_key(in_zone)?;
+    let learner = learners.into_iter().filter(|id| (view.stable)(*id)).min_by_key(in_zone)?;
+    let is_healthy = voters.iter().all(|id| (view.responsive)(*id));
+    (is_healthy && in_zone(&learner) + 2 <= in_zone(&voter)).then_some((voter, learner))
 }
 
 /// Counts the nodes of `chosen` in the zone of `node`.

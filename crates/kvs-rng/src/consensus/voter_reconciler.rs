@@ -4,6 +4,7 @@
 //! and takes one [`Step`] at a time. Each step is a Raft membership change that is safe on its own, so a new leader can
 //! resume an interrupted sequence.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use openraft::{ChangeMembers, RaftMetrics, ServerState};
@@ -35,7 +36,7 @@ impl VoterReconciler {
         let mut metrics = self.raft.metrics();
         let mut layouts = self.published.watch();
         let mut pause = self.config.heartbeat;
-        let mut leading_since = None;
+        let (mut leading_since, mut up_since) = (None, BTreeMap::new());
         loop {
             if metrics.has_changed().is_err() {
                 return;
@@ -43,13 +44,14 @@ impl VoterReconciler {
             let leads = metrics.borrow_and_update().state == ServerState::Leader;
             if !leads {
                 leading_since = None;
+                up_since.clear();
                 if metrics.changed().await.is_err() {
                     return;
                 }
                 continue;
             }
             let since = *leading_since.get_or_insert_with(Instant::now);
-            let step = self.step(&metrics.borrow().clone(), since);
+            let step = self.step(&metrics.borrow().clone(), since, &mut up_since);
             let Some(step) = step else {
                 pause = self.config.heartbeat;
                 tokio::select! {
@@ -75,7 +77,13 @@ impl VoterReconciler {
         }
     }
 
-    fn step(&self, metrics: &RaftMetrics<RaftId, Peer>, since: Instant) -> Option<Step> {
+    /// Returns the leader's next step, and records which members are responsive. `since` is the start of its leadership.
+    fn step(
+        &self,
+        metrics: &RaftMetrics<RaftId, Peer>,
+        since: Instant,
+        up_since: &mut BTreeMap<NodeId, Instant>,
+    ) -> Option<Step> {
         let layout = self.published.layout()?;
         let membership = metrics.membership_config.membership();
         // A removed leader is about to step down, so leave the rest to its successor.
@@ -94,6 +102,10 @@ impl VoterReconciler {
             let heard = self.caller.heard(id);
             id == self.id || heard.is_some_and(|at| at.elapsed() < self.config.election_max)
         };
+        let up = layout.members().keys().copied().filter(|id| responsive(*id));
+        *up_since = up.map(|id| (id, up_since.remove(&id).unwrap_or_else(Instant::now))).collect();
+        let stable =
+            |id| up_since.get(&id).is_some_and(|at| at.elapsed() >= self.config.voter_grace);
         let view = View {
             leader: self.id,
             nodes: membership.nodes().map(|(id, peer)| (id.0, peer.address)).collect(),
@@ -105,6 +117,7 @@ impl VoterReconciler {
             caught_up: &caught_up,
             silent: &silent,
             responsive: &responsive,
+            stable: &stable,
         };
         next_step(&layout, &view)
     }

@@ -44,6 +44,7 @@ mod rebalance_steps;
 mod required_replies;
 mod restore;
 mod tokens;
+mod zones;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

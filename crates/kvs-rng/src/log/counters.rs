@@ -24,7 +24,7 @@ pub struct LogCounters {
     pub received_bytes: u64,
     /// Bytes of log entries that this node read from disk and sent to lagging replicas.
     pub replayed_bytes: u64,
-    /// Databases that this node handed over to their preferred owners.
+    /// Buckets that this node handed over to their preferred owners.
     pub handoffs: u64,
 }
 

@@ -55,7 +55,9 @@ pub(super) async fn run(
             let others = layout.members().values().filter(|member| member.id != node);
             membership.add_seeds(others.map(|member| member.address).collect());
             tracing::info!(%node, version = layout.version(), members = layout.members().len(), level = %layout.level(), "applied a new layout");
-            if let Some(warning) = layout.warning() {
+            if let Some(warning) =
+                layout.warning().map(str::to_owned).or_else(|| layout.zone_warning())
+            {
                 tracing::warn!(%node, "{warning}");
             }
         }

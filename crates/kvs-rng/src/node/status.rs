@@ -44,6 +44,8 @@ pub struct Status {
     pub unavailable_buckets: Vec<Bucket>,
     /// What to do if too few voters are up to change the layout.
     pub voter_warning: Option<String>,
+    /// Names the zones whose loss would leave a bucket without a quorum, if the ring has several zones.
+    pub zone_warning: Option<String>,
     /// The leader of the layout's Raft group, if known.
     pub leader: Option<NodeId>,
     /// The recovery state of this node's replica.
@@ -130,6 +132,7 @@ impl Node {
             level: layout.level(),
             quorum: layout.quorum(),
             warning: layout.warning(),
+            zone_warning: layout.zone_warning(),
             buckets: layout.hashing().buckets(),
             has_groups: layout.hashing().has_groups(),
             state: match coordinator.state() {

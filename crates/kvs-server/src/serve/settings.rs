@@ -228,6 +228,10 @@ pub(super) struct Settings {
     #[arg(value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[arg(action = ArgAction::Set, default_value = "true")]
     pub(super) scripts: bool,
+    /// CPU time that a script may use, without that of its commands [default: 5s]
+    #[arg(long, env = "KVS_SCRIPT_TIME_LIMIT", hide_env_values = true, value_name = "TIME")]
+    #[arg(default_value = "5s")]
+    pub(super) script_time_limit: Period,
     /// How long an idempotency key (ID on the Redis port, Idempotency-Key over HTTP) is remembered at least, up to 30d
     /// [default: 1h]
     #[arg(long, env = "KVS_ID_WINDOW", hide_env_values = true, value_name = "TIME")]
@@ -392,6 +396,7 @@ impl Settings {
         let redis = RedisOptions {
             strings: self.redis_strings,
             scripts: self.scripts,
+            script_time_limit: self.script_time_limit.0,
             cluster: self.redis_cluster,
             advertised_address: self.advertise_resp_addr.clone(),
             id_window: self.id_window.0,

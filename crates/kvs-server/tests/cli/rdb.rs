@@ -119,7 +119,7 @@ fn other_files_are_identified() {
     store.kvs("import .").failed(1, "appendonlydir");
     store.run(["import", "name", &store.write("dump.rdb", &valid)]).failed(2, "is an RDB file");
     store.kvs("import dump.rdb --as hash").failed(2, "<PATH>");
-    store.kvs("import name rows.csv --replace").failed(2, "--replace");
+    store.kvs("import name rows.csv --force").failed(2, "--replace");
     assert!(!store.data().exists());
 }
 

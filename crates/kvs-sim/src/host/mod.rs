@@ -141,6 +141,7 @@ impl Process<'_> {
         let unready = unready.map(|unready| unready.to_string());
         let owners = node.owners();
         let owns = ENTITIES.map(|(name, _)| owners.owner(name.as_bytes()) == Owner::Here);
-        world.report(self.index, Report { layout, status, unready, owns, serves, read });
+        let misplaced = node.logs().misplaced_buckets();
+        world.report(self.index, Report { layout, status, unready, owns, misplaced, serves, read });
     }
 }

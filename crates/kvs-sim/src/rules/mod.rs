@@ -60,6 +60,8 @@ pub enum Rule {
     LogReserve,
     /// A delayed pop is skipped or undone if its Redis client has timed out and hung up.
     AbandonedPops,
+    /// Identical reads share only a call that starts after they have all arrived.
+    FreshSharedReads,
 }
 
 impl Rule {

@@ -66,6 +66,9 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             Scenario { clients: 6, short_logs: true, faults, ..calm }
         }
         Rule::CommandIds | Rule::NamedOwners => calm,
+        Rule::FreshSharedReads => {
+            Scenario { workloads: vec!["hot-reads"], lasts_ms: 10_000, ..calm }
+        }
         // The next ordinary seed that selects a big bucket.
         Rule::SlowTransfers => {
             let mut ordinary = (0..).map(|later| Scenario::new(seed.wrapping_add(later), None));

@@ -9,9 +9,13 @@
 //! | `transfers` | transactions are atomic and isolated, also after a lease expires |
 //! | `list-queue`, `stream-queue` | blocked consumers in databases 1 to 15 get every job once |
 //! | `waiters` | a waiter or a feed's watcher misses no commit |
+//! | `hot-reads` | shared reads are linearizable, and cached replies are within their maximum age |
+//! | `rescoring` | each page of a replaced ranking belongs to one version, and no acknowledged version is lost |
 //! | `redis-pipelines`, `redis-transfers`, `redis-queues` | pipelines, transactions, scripts and blocking pops keep their guarantees through real Redis servers |
 
+mod hot_reads;
 mod queues;
+mod rescoring;
 mod transfers;
 mod types;
 mod waiters;
@@ -53,6 +57,8 @@ const ALL: &[Row] = &[
     ("list-queue", new::<QueueWorkload<ListQueue>>),
     ("stream-queue", new::<QueueWorkload<GroupQueue>>),
     ("waiters", new::<waiters::Waiters>),
+    ("hot-reads", new::<hot_reads::HotReads>),
+    ("rescoring", new::<rescoring::Rescoring>),
     ("redis-pipelines", new::<redis::Pipelines>),
     ("redis-transfers", new::<redis::Transfers>),
     ("redis-queues", new::<redis::Queues>),

@@ -2,12 +2,13 @@
 
 use kvs_core::codec::{Bytes, Json};
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
+use kvs_core::entity::{Collection, header};
 use kvs_core::env::Env;
 use kvs_core::{Batch, CommandId, Database, Result, Value};
 use serde::{Deserialize, Serialize};
 
 use super::Period;
-use super::state::{Board, Summary};
+use super::state::{Board, State, Summary};
 
 /// The feed entry for a closed period. It is stored as a JSON string, so that any client can read it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +35,28 @@ pub fn closings_feed(board: &[u8]) -> Vec<u8> {
     [board, b"/closings"].concat()
 }
 
+/// Returns when the board with this header has its next closing to deliver, which is 0 if it has one already.
+#[doc(hidden)]
+pub fn due_ms(header: &[u8]) -> Option<u64> {
+    if !header::is_kind(header, super::TYPE) {
+        return None;
+    }
+    header::state::<Collection<State>>(header).ok()?.state.due_ms()
+}
+
+impl State {
+    fn due_ms(&self) -> Option<u64> {
+        if self.outgoing.is_some() || self.series.iter().any(|it| it.unpublished < it.open.index) {
+            return Some(0);
+        }
+        self.next_end_ms()
+    }
+
+    fn next_end_ms(&self) -> Option<u64> {
+        self.series.iter().filter_map(|series| series.open.ends_ms).min()
+    }
+}
+
 impl Board<'_> {
     /// Records `receipt`, and returns the next closing to deliver.
     pub(super) async fn outbox(&mut self, receipt: Option<Receipt>, env: &Env) -> Result<Outbox> {
@@ -57,8 +80,7 @@ impl Board<'_> {
         if next != stored {
             self.commit(Batch::new()).await?;
         }
-        let due_ms = self.series().iter().filter_map(|series| series.open.ends_ms).min();
-        Ok(Outbox { next, is_new, due_ms })
+        Ok(Outbox { next, is_new, due_ms: self.header.state.next_end_ms() })
     }
 
     /// Returns the earliest unpublished closing, and marks it as published in the header.

@@ -15,6 +15,7 @@ use kvs_core::{DbaError, Value};
 use serde::{Deserialize, Serialize};
 
 use super::read::Reader;
+use super::replace::NewEntries;
 use super::standings::Standings;
 use super::state::{Board, State};
 use super::write::SubmitOptions;
@@ -198,6 +199,12 @@ pub enum BoardCommand {
         /// Whether the entries of future periods may be deleted. If not, the command is refused if there are any.
         discard: bool,
     },
+    /// Returns where to stage the entries that will replace those of an open period. Needs feature level 3.
+    #[doc(hidden)]
+    NewEntries { period: Option<Period> },
+    /// Swaps in the `len` staged entries, and returns `()`. Needs feature level 3.
+    #[doc(hidden)]
+    SwapEntries { new: Box<NewEntries>, len: u64 },
 }
 
 impl BoardCommand {
@@ -229,6 +236,8 @@ impl BoardCommand {
             Self::Clear { period } => written(board.clear(period).await)?,
             Self::CloseSeason { period } => written(board.close_season(period).await)?,
             Self::Rewind { discard } => written(board.rewind(discard).await)?,
+            Self::NewEntries { period } => Output::new(board.new_entries(period)?),
+            Self::SwapEntries { new, len } => Output::new(board.swap_entries(&new, len).await?),
             Self::ConfirmOpen { periods }
                 if periods.iter().any(|period| board.open_period(Some(*period)).is_err()) =>
             {
@@ -285,7 +294,9 @@ impl Operation for BoardCommand {
 
     fn since(&self) -> Since {
         match self {
-            Self::Rewind { .. } => Since::Level3,
+            Self::NewEntries { .. } | Self::SwapEntries { .. } | Self::Rewind { .. } => {
+                Since::Level3
+            }
             _ => Since::Level2,
         }
     }
@@ -300,6 +311,8 @@ impl Operation for BoardCommand {
             | Self::Submit { .. }
             | Self::Restore { .. }
             | Self::Remove { .. }
+            | Self::NewEntries { .. }
+            | Self::SwapEntries { .. }
             | Self::Read { .. } => ValueUse::Members,
             _ => ValueUse::Nothing,
         })

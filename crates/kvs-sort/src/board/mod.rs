@@ -40,6 +40,7 @@ mod error;
 mod period;
 pub(crate) mod plain;
 mod read;
+mod replace;
 mod reply;
 mod restore;
 mod rewind;
@@ -49,10 +50,12 @@ mod standings;
 mod state;
 mod write;
 
-pub use closing::{Closing, closings_feed};
+pub use closing::{Closing, closings_feed, due_ms};
 pub use command::{BoardCommand, Query, Submission};
 pub use error::{BoardError, BoardRefusal};
 pub use period::Period;
+#[doc(hidden)]
+pub use replace::NewEntries;
 pub use reply::{BoardInfo, Entry, Page, PeriodInfo, Submitted};
 pub use rules::{Column, ColumnType, Cycle, Direction, Mode, RankStyle, Rules, Ties};
 pub use score::{Number, Score};

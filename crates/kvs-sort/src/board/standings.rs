@@ -10,9 +10,9 @@ use super::state::{Board, Summary};
 use super::{MEMBER_BYTES_MAX, PeriodInfo, RankStyle, Rules};
 
 /// The byte after the period in a member row's key.
-const MEMBERS: u8 = 0x00;
+pub(super) const MEMBERS: u8 = 0x00;
 /// The byte after the period in the keys of the ranking.
-const RANKING: u8 = 0x01;
+pub(super) const RANKING: u8 = 0x01;
 
 /// A member's stored entry.
 #[derive(Clone)]

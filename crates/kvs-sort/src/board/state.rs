@@ -55,7 +55,7 @@ pub(super) struct Series {
 pub(super) struct Summary {
     pub(super) cycle: Cycle,
     pub(super) index: u32,
-    /// How often the period was cleared. The number is part of its row keys.
+    /// A part of the period's row keys, which changes when its entries are cleared or replaced.
     pub(super) clears: u32,
     pub(super) len: u64,
     pub(super) starts_ms: u64,

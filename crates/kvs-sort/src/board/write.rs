@@ -1,11 +1,12 @@
 //! Submitting and removing entries.
 
-use std::ops::Bound;
-
 use kvs_core::codec::ordered::OrderedBytes;
+use kvs_core::entity::lifecycle;
+use kvs_core::entity::lifecycle::prefix_range;
 use kvs_core::entity::operation::OperationError;
+use kvs_core::entity::staging::{self, Staged};
 use kvs_core::limits::at_most;
-use kvs_core::{Batch, DbaError, Result, Scan};
+use kvs_core::{Batch, DbaError, Result};
 
 use super::standings::{Record, Standings};
 use super::state::{Board, Summary};
@@ -94,20 +95,23 @@ impl Board<'_> {
 
     /// Deletes a page of the rows of cleared entries, or of periods that are no longer retained.
     pub(super) async fn cleanup(&self) -> Result<Cleaned> {
+        let builds = Staged::all(self.rows).await?;
         for series in self.series() {
             let open = &series.open;
             let first_needed = self.first_needed(series)?;
-            for (start, end) in [
-                (
-                    self.period_key(open.cycle, series.first),
-                    self.period_key(open.cycle, first_needed),
-                ),
-                (self.entries_key(&Summary { clears: 0, ..*open }), self.entries_key(open)),
-            ] {
-                if start >= end {
-                    continue;
-                }
-                let garbage = Scan::range((Bound::Included(start), Bound::Excluded(end)));
+            let expired = self.period_key(open.cycle, series.first)
+                ..self.period_key(open.cycle, first_needed);
+            // A replacement may have moved the entries in either direction.
+            let (period, live) = (
+                prefix_range(self.period_key(open.cycle, open.index)),
+                prefix_range(self.entries_key(open)),
+            );
+            let first = self.entries_key(&Summary { clears: 0, ..*open });
+            for range in [expired, first..live.start, live.end..period.end]
+                .map(|it| staging::without(it, &builds))
+                .concat()
+            {
+                let garbage = lifecycle::scan(range);
                 let (batch, _) = self.rows.deletes(&garbage.limit(CLEANUP_ROWS_MAX)).await?;
                 if !batch.is_empty() {
                     let removed = batch.len() as u64;

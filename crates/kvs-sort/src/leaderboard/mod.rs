@@ -1,5 +1,6 @@
 //! The leaderboard.
 
+pub mod bulk;
 mod command;
 mod error;
 mod queries;

@@ -11,7 +11,7 @@ use crate::generation::Generation;
 use crate::skip_list::{Shape, SkipList};
 
 /// The byte after the generation in a member row's key.
-const MEMBERS: u8 = 0x00;
+pub(super) const MEMBERS: u8 = 0x00;
 /// The byte after the generation in a skip list node's key.
 const NODES: u8 = 0x01;
 /// The size of that byte. Index rows have `0x02` there.

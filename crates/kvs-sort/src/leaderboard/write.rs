@@ -84,7 +84,7 @@ where
         let mut wanted = BTreeMap::new();
         for (member, score) in scores {
             let member = checked(ordered::to_key(member)?)?;
-            let score = self.finite(&member, *score)?;
+            let score = finite(self.rows.name(), &member, *score)?;
             wanted.insert(member, score);
         }
         let _guard = self.rows.lock().await?;
@@ -179,7 +179,7 @@ where
         let _guard = self.rows.lock().await?;
         let stored = self.state().await?;
         let before = self.score_in(stored.as_ref(), &member).await?;
-        let after = self.finite(&member, change(before)?)?;
+        let after = finite(self.rows.name(), &member, change(before)?)?;
         let change = Change { before, after };
         if before != Some(after) {
             let mut pending = self.begin_write(stored).await?;
@@ -187,21 +187,6 @@ where
             pending.write().await?;
         }
         Ok(change)
-    }
-
-    /// Checks that a score is finite, and normalizes it.
-    fn finite(&self, member: &[u8], score: f64) -> Result<f64, LeaderboardError> {
-        if score.is_finite() {
-            // Adding 0 turns -0 into 0.
-            return Ok(score + 0.0);
-        }
-        // Don't show a string's terminator in the message.
-        let shown = member.strip_suffix(&[0x00, 0x01]).unwrap_or(member);
-        Err(LeaderboardError::NotFinite {
-            name: self.rows.name().escape_ascii().to_string(),
-            member: shown.escape_ascii().to_string(),
-            score,
-        })
     }
 
     /// Starts a write to the leaderboard with this stored state, or to a new one.
@@ -282,4 +267,19 @@ where
         }
         self.board.write(&self.state, batch).await
     }
+}
+
+/// Checks that a score is finite, and normalizes it.
+pub(super) fn finite(name: &[u8], member: &[u8], score: f64) -> Result<f64, LeaderboardError> {
+    if score.is_finite() {
+        // Adding 0 turns -0 into 0.
+        return Ok(score + 0.0);
+    }
+    // Don't show a string's terminator in the message.
+    let shown = member.strip_suffix(&[0x00, 0x01]).unwrap_or(member);
+    Err(LeaderboardError::NotFinite {
+        name: name.escape_ascii().to_string(),
+        member: shown.escape_ascii().to_string(),
+        score,
+    })
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs::board::Mode;
+use kvs::board::{Mode, Period};
 use kvs::env::blocking;
 use kvs::{Kvs, Outcome};
 use kvs_frontend::error::{Failure, Result, one_line};
@@ -42,6 +42,12 @@ pub struct ImportOptions {
     pub append: bool,
     /// How a score combines with the member's earlier one. By default, it replaces it.
     pub mode: Option<Mode>,
+    /// Whether the file replaces all entries of a ranking in one step.
+    pub replace: bool,
+    /// Whether that discards what others have written during the import, instead of failing.
+    pub force: bool,
+    /// The open period of a board to replace. The default is the board's first.
+    pub period: Option<Period>,
     /// Whether times in the future are accepted.
     pub allow_future: bool,
     /// How to read the numbers and dates of a file that is not an export.
@@ -187,14 +193,22 @@ impl Job {
         Horizon::new(&self.kvs, self.options.allow_future)
     }
 
-    /// Validates and writes all rows, and returns what became of them.
-    pub(super) async fn run<I: Importer>(&mut self, mut importer: I) -> Result<Counts> {
-        let (input, options, checker) =
-            (self.input.clone(), self.options.read.clone(), importer.clone());
+    /// Parses the whole file. Returns the number of rows, the repeated keys, and the rows from the start.
+    pub(super) async fn validate(
+        &mut self,
+        importer: impl Importer,
+    ) -> Result<(u64, Repeats, Records)> {
+        let (input, options) = (self.input.clone(), self.options.read.clone());
         let Validated { input, total, repeats, rows } =
-            blocking(move || validate(input, options, checker)).await?;
+            blocking(move || validate(input, options, importer)).await?;
         self.input = input;
         self.progress.report(Update::Total(total));
+        Ok((total, repeats, rows))
+    }
+
+    /// Validates and writes all rows, and returns what became of them.
+    pub(super) async fn run<I: Importer>(&mut self, mut importer: I) -> Result<Counts> {
+        let (total, repeats, rows) = self.validate(importer.clone()).await?;
         importer.begin().await?;
         let mut written = Written::default();
         match write_all(&mut importer, rows, &mut written, &self.progress).await {
@@ -304,7 +318,7 @@ fn validate<I: Importer>(
     Ok(Validated { input, total, repeats, rows })
 }
 
-fn parse<I: Importer>(
+pub(super) fn parse<I: Importer>(
     importer: &mut I,
     row: Result<(Position, Row), String>,
 ) -> Result<(Position, I::Item), String> {
@@ -362,7 +376,10 @@ async fn write_all<I: Importer>(
     }
 }
 
-fn next_batch(rows: &mut Records, rows_max: usize) -> Vec<Result<(Position, Row), String>> {
+pub(super) fn next_batch(
+    rows: &mut Records,
+    rows_max: usize,
+) -> Vec<Result<(Position, Row), String>> {
     let (mut batch, mut bytes) = (Vec::new(), 0);
     while batch.len() < rows_max
         && bytes < BATCH_BYTES

@@ -25,6 +25,7 @@
 // - `writer` and `reader`: CSV and JSON Lines. `description`: the type and declaration in a file.
 // - `columns` and `cell`: rows as CSV.
 // - `import`: validates a file, then writes it in batches. `input`: an export or any other file, as rows.
+// - `replace`: replaces a whole ranking with a file.
 // - `future`: refuses times that haven't come yet.
 // - `key_rights`: what a restricted user may do with the other keys that an entity refers to.
 
@@ -36,6 +37,7 @@ mod import;
 mod input;
 mod key_rights;
 mod reader;
+mod replace;
 mod row;
 #[cfg(test)]
 mod tests;

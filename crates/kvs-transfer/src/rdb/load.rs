@@ -10,6 +10,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::pin::{Pin, pin};
 use std::slice;
 
+use futures_util::future::{Either, select};
 use futures_util::{FutureExt, TryStreamExt};
 use kvs::entities::Executor;
 use kvs::env::spawn;
@@ -146,14 +147,12 @@ impl Loader<'_> {
         let expiry = if part.is_last { expiry(&part.key) } else { Expiry::Never };
         write(built, name.as_bytes(), part.elements, expiry).await?;
         if part.is_last {
-            let (mut pages, mut copy) = (built.rows_of(name), target.load(part.key.name));
-            while let Some(page) = pages.try_next().await? {
-                check(&mut self.stop)?;
-                for (clustering, value) in page {
-                    copy.add(clustering, value).await?;
-                }
+            let copying = pin!(target.replace_rows(part.key.name, built.rows_of(name)));
+            // Cancelling is safe here, because the copy only reads the temporary store.
+            match select(copying, &mut self.stop).await {
+                Either::Left((copied, _)) => copied?,
+                Either::Right((stopped, _)) => return Err(stopped),
             }
-            copy.finish().await?;
             self.written += 1;
         }
         Ok(())

@@ -6,13 +6,14 @@
 
 use kvs::entities::Executor;
 use kvs::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX};
+use kvs::memory::Pool;
 use kvs::{DbaError, Expiry};
 
 use super::error::{RdbError, Result, ensure};
 use super::format::{CHECKSUM, Dialect, opcodes, types};
 use super::input::Input;
 use super::loss::Loss;
-use super::record::{Key, Part, Parts, Record};
+use super::record::{Element, Key, Part, Parts, Record};
 use super::value::{Decoder, Templates, skip_key_metadata};
 use super::write::write;
 
@@ -40,6 +41,20 @@ pub struct Payload(pub(super) Vec<Part>);
 #[doc(hidden)]
 impl Payload {
     pub fn decode(payload: &[u8], now_ms: u64) -> std::result::Result<Self, PayloadError> {
+        Self::decode_up_to(payload, now_ms, (TRANSACTION_OPS_MAX, BATCH_BYTES_MAX))
+    }
+
+    /// Like [`decode`](Self::decode), for a value that is written in several transactions.
+    pub fn decode_large(payload: &[u8], now_ms: u64) -> std::result::Result<Self, PayloadError> {
+        let bytes = Pool::Replies.bytes();
+        Self::decode_up_to(payload, now_ms, (bytes / size_of::<Element>(), bytes))
+    }
+
+    fn decode_up_to(
+        payload: &[u8],
+        now_ms: u64,
+        (elements_max, bytes_max): (usize, usize),
+    ) -> std::result::Result<Self, PayloadError> {
         let (value, dialect) = split_footer(payload).ok_or(PayloadError::Footer)?;
         let (mut parts, mut elements, mut bytes) = (Vec::new(), 0, 0);
         let mut sink = |record| {
@@ -47,7 +62,7 @@ impl Payload {
                 (elements, bytes) = (elements + part.elements.len(), bytes + part.bytes);
                 parts.push(part);
             }
-            let fits = elements <= TRANSACTION_OPS_MAX && bytes <= BATCH_BYTES_MAX;
+            let fits = elements <= elements_max && bytes <= bytes_max;
             if fits { Ok(()) } else { Err(RdbError::Stopped) }
         };
         let code = match decode(value, dialect, now_ms, Parts::new(Key::default(), &mut sink)) {
@@ -65,7 +80,8 @@ impl Payload {
         if elements == 0 && !may_be_empty { Err(PayloadError::Format) } else { Ok(Self(parts)) }
     }
 
-    /// Stores the value under `name`, which must be free. This takes several commands, so `entities` must be a transaction.
+    /// Stores the value under `name`, which must be free. This takes several commands, so `entities` must be a transaction
+    /// or a build.
     pub async fn write(
         self,
         entities: &Executor,

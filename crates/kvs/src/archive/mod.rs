@@ -40,6 +40,7 @@ mod restore_writer;
 mod selection;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod snapshot;
+mod staged_rows;
 mod summary;
 #[cfg(test)]
 mod tests;

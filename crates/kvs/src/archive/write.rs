@@ -15,6 +15,7 @@ use zip::{CompressionMethod, ZipWriter};
 use super::counts::Counter;
 use super::manifest::{self, Group, Manifest, Part};
 use super::output::OutputFile;
+use super::staged_rows::StagedRows;
 use super::{ArchiveError, part};
 use crate::error::Result;
 
@@ -33,6 +34,7 @@ pub(super) struct ArchiveWriter {
     part_rows: u64,
     groups: BTreeMap<Option<u32>, (Counter, Vec<Part>)>,
     parts: usize,
+    staged: StagedRows,
     rows: u64,
     began_ms: u64,
 }
@@ -54,6 +56,7 @@ impl ArchiveWriter {
                 part_rows: 0,
                 groups: BTreeMap::new(),
                 parts: 0,
+                staged: StagedRows::default(),
                 rows: 0,
                 began_ms: Env::system().clock.now_ms(),
             }))
@@ -75,6 +78,9 @@ impl ArchiveWriter {
                 self.bucket = bucket;
             }
             for row in &rows {
+                if self.staged.includes(row).map_err(io::Error::other)? {
+                    continue;
+                }
                 part::push(&mut self.part, row).map_err(io::Error::other)?;
                 let (counter, _) = self.groups.entry(bucket).or_default();
                 counter.add(row).map_err(io::Error::other)?;

@@ -44,3 +44,14 @@ async fn on_rocksdb() {
 async fn on_fjall() {
     a_trimmed_feed_shrinks_after_a_restart(Backend::Fjall).await;
 }
+
+#[tokio::test]
+async fn a_backup_leaves_out_an_unfinished_build() {
+    let (kvs, directory) = (Kvs::memory(), tempfile::tempdir().unwrap());
+    kvs.zset::<String>("scores").add_all([("old", 1.0)]).await.unwrap();
+    let build = kvs.entities().build("scores").await.unwrap();
+    let save = async |name| kvs.save(directory.path().join(name), |_| {}).await.unwrap();
+    let before = save("before.zip").await;
+    build.executor().zset::<String>("scores").add_all([("new", 2.0)]).await.unwrap();
+    assert_eq!(save("after.zip").await, before);
+}

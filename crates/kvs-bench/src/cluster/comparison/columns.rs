@@ -96,7 +96,7 @@ impl Column {
             Self::TwoThreads => 2,
             _ => process::cores(),
         };
-        let program = Program { path: self.kvs(options)?, threads: Some(threads) };
+        let program = Program { threads: Some(threads), ..Program::at(self.kvs(options)?) };
         let mut flags = flags.to_vec();
         flags.extend(options.serve_flags.iter().flat_map(|flags| flags.split_whitespace()));
         let nodes = Processes::start_program(&program, self.nodes(), &flags).await?;

@@ -76,8 +76,8 @@ impl Executor {
 /// ```
 pub struct Board<M = String, S = Vec<Number>> {
     executor: Executor,
-    entity: Entity,
-    period: Option<Period>,
+    pub(super) entity: Entity,
+    pub(super) period: Option<Period>,
     ranks: RankStyle,
     types: PhantomData<fn() -> (M, S)>,
 }
@@ -241,7 +241,7 @@ where
         reply.ok_or_else(|| self.error(Failure::invalid_command("the query got no reply")))
     }
 
-    fn error(&self, failure: Failure) -> BoardError {
+    pub(super) fn error(&self, failure: Failure) -> BoardError {
         if let Failure::Refused(refusal) = &failure
             && let Some(reason) = refusal.decode()
         {

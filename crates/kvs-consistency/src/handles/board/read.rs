@@ -50,7 +50,7 @@ where
         M: Clone + PartialEq,
         S: Clone + PartialEq,
     {
-        let this = self.clone();
+        let this = self.clone().with(self.entity.uncached());
         let top = move || {
             let this = this.clone();
             async move { this.top(n).await }

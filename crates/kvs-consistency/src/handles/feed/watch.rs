@@ -37,8 +37,7 @@ pub(super) fn watch<T: Value>(entity: Entity, after: Eid) -> BoxStream<'static, 
 
 /// Makes all reads linearizable. A stale read could miss the commit that woke a stream, or predate a deletion of the feed.
 pub(super) fn linearizable(entity: Entity) -> Entity {
-    let mut options = entity.options().clone();
-    options.consistency = Consistency::Linearizable;
+    let options = entity.uncached().consistency(Consistency::Linearizable);
     entity.with(options)
 }
 

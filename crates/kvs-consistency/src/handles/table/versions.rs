@@ -63,7 +63,7 @@ where
     /// [`Record`](TableError::Record) if an old record can't be read, or its new form can't be stored. Earlier records
     /// stay upgraded.
     pub async fn upgrade(&self) -> Result<u64, TableError> {
-        let this = Self::new(self.entity.without_command());
+        let this = Self::new(self.entity.clone().with(self.entity.uncached()).without_command());
         let (mut upgraded, mut after) = (0, None);
         loop {
             let began = Instant::now();

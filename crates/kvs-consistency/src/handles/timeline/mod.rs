@@ -86,8 +86,7 @@ impl<T: Value> Timeline<T> {
     /// The stream continues across failovers and lost connections, and ends only with a permanent error. Its reads are
     /// linearizable regardless of the options.
     pub fn watch_following(&self) -> BoxStream<'static, Vec<Vec<u8>>> {
-        let options = self.entity.options().clone().consistency(Consistency::Linearizable);
-        let this = self.clone().with(options);
+        let this = self.clone().with(self.entity.uncached().consistency(Consistency::Linearizable));
         stream::lazy_pages((None, self.entity.waiter()), move |(known, mut waiter)| {
             let this = this.clone();
             Box::pin(async move {
@@ -121,7 +120,7 @@ impl<T: Value> Timeline<T> {
 
     /// Moves the read marker forward to the newest entry, and returns whether it moved.
     pub async fn mark_all(&self) -> Result<bool> {
-        match self.merge().await?.newest().await? {
+        match self.clone().with(self.entity.uncached()).merge().await?.newest().await? {
             Some(newest) => self.mark(&newest).await,
             None => Ok(false),
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::entity::changelog::SubscriberCache;
+use crate::error::Result;
 
 /// Names the [change log](crate::entity::changelog) of each part of the store. Without it, no change is recorded.
 #[async_trait]
@@ -19,6 +20,16 @@ pub trait ChangeLogs: Send + Sync {
     /// write reads the subscribers.
     fn subscriber_cache(&self, _name: &[u8]) -> Option<SubscriberCache<'_>> {
         None
+    }
+
+    /// Returns the change logs whose timers this store runs. Each may have a version, which changes after its rows do.
+    fn local_logs(&self) -> Vec<(Arc<[u8]>, Option<u64>)> {
+        self.logs().into_iter().map(|log| (log, None)).collect()
+    }
+
+    /// Prepares the store's rows for reading the timers of `log`. Returns `false` if it is known to have none.
+    async fn open_timers(&self, _log: &[u8]) -> Result<bool> {
+        Ok(true)
     }
 
     /// Waits until every entity lock that is currently held has been released.

@@ -8,6 +8,7 @@ use futures_core::future::BoxFuture;
 
 use crate::batch::Batch;
 use crate::dba::Dba;
+use crate::entity::RecentBuilds;
 use crate::entity::turn::{Begun, Turn};
 use crate::error::Result;
 use crate::options::CallOptions;
@@ -42,4 +43,21 @@ pub trait Transactions: Send + Sync {
     /// Returns whether the entity `name` is known to be unchanged since [`watch`](Self::watch) returned `token`. The
     /// caller must hold the entity's lock.
     fn is_unchanged(&self, name: &[u8], token: u64) -> bool;
+
+    /// Holds back all changes to the entity `name` for a few seconds, on behalf of `holder`. Returns `false` if another holder
+    /// does. This only spares the holder conflicts, so the default does nothing.
+    #[doc(hidden)]
+    fn fence(&self, _name: &Arc<[u8]>, _holder: u64) -> bool {
+        true
+    }
+
+    /// Releases a [`fence`](Self::fence).
+    #[doc(hidden)]
+    fn unfence(&self, _name: &[u8], _holder: u64) {}
+
+    /// Returns the recent builds, if the store tracks them.
+    #[doc(hidden)]
+    fn builds(&self) -> Option<&RecentBuilds> {
+        None
+    }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 
 use super::cache::{CachedIndex, SharedIndex};
 use super::counts::Counts;
@@ -46,6 +47,13 @@ impl<'a> Loaded<'a> {
         let cached = || counts.cache.get(counts.group, part.name, part.prefix);
         if let Some(index) = cached().filter(|index| is_enough(&index.lock(), needs)) {
             return Ok(Some(Self { rows, part, counts, index }));
+        }
+        if let Some(replayed) = counts.replayed(part.name) {
+            let index = match cached() {
+                None => Box::pin(load_unlocked(rows, part, &counts, replayed)).await?,
+                cached => cached,
+            };
+            return Ok(index.map(|index| Self { rows, part, counts, index }));
         }
         let _guard = match part.in_turn {
             true => None,
@@ -215,6 +223,26 @@ async fn load(
         counts.cache.weigh(counts.group, part.name, &index);
     }
     Ok(index)
+}
+
+/// Loads and caches the counts of all blocks on a replica, or returns `None` if a write was `replayed` concurrently.
+async fn load_unlocked(
+    rows: &dyn Dba,
+    part: Part<'_>,
+    counts: &Counts,
+    replayed: &Mutex<u64>,
+) -> Result<Option<SharedIndex>> {
+    let before = *replayed.lock();
+    let index = new_index(part, stored::blocks(rows, part).await?);
+    while *replayed.lock() == before && index.lock().until().is_some() {
+        count_next_page(rows, part, &index).await?;
+    }
+    let replayed = replayed.lock();
+    if *replayed != before {
+        return Ok(None);
+    }
+    counts.cache.insert(counts.group, part.name, part.prefix, &index);
+    Ok(Some(index))
 }
 
 /// Reads the current keys of a block.

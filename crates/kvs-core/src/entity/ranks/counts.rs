@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::By;
 use super::cache::{RankCache, SharedIndex};
 use super::stored::changes_in;
 use crate::batch::Batch;
@@ -33,7 +37,11 @@ use crate::options::CallOptions;
 pub struct Counts {
     pub(super) cache: Arc<RankCache>,
     pub(super) group: u64,
+    /// On a replica, whose writes take no lock: their numbers, by a hash of the entity's name.
+    replayed: Vec<Mutex<u64>>,
 }
+
+const REPLAY_COUNTERS: usize = 64;
 
 /// Index keys, each with whether it is a put.
 type KeyChanges = Vec<(Vec<u8>, bool)>;
@@ -41,7 +49,34 @@ type KeyChanges = Vec<(Vec<u8>, bool)>;
 impl Counts {
     /// Creates an empty set of indexes that shares the budget of `cache`.
     pub fn new(cache: Arc<RankCache>) -> Arc<Self> {
-        Arc::new(Self { group: cache.new_group(), cache })
+        Arc::new(Self { group: cache.new_group(), cache, replayed: Vec::new() })
+    }
+
+    /// Like [`new`](Self::new), for a replica that passes each write through [`replay`](Self::replay).
+    #[doc(hidden)]
+    pub fn of_replica(cache: Arc<RankCache>) -> Arc<Self> {
+        let replayed = (0..REPLAY_COUNTERS).map(|_| Mutex::new(0)).collect();
+        Arc::new(Self { group: cache.new_group(), cache, replayed })
+    }
+
+    /// Returns the counter that a replicated write to `name` increments, on a replica.
+    pub(super) fn replayed(&self, name: &[u8]) -> Option<&Mutex<u64>> {
+        self.replayed.get(xxh3_64(name) as usize % REPLAY_COUNTERS)
+    }
+
+    /// Starts the update for a replicated write to the entity `name`, if that has an index. The caller must block reads of the
+    /// rows until they show the write.
+    #[doc(hidden)]
+    pub fn replay(self: &Arc<Self>, name: &[u8]) -> Option<CountsUpdate> {
+        *self.replayed(name)?.lock() += 1;
+        let indexes = self.cache.find(self.group, name, |_| true);
+        let changes: Vec<_> = indexes.into_iter().map(|index| (index, Vec::new())).collect();
+        (!changes.is_empty()).then(|| CountsUpdate {
+            counts: self.clone(),
+            name: name.into(),
+            changes,
+            is_done: false,
+        })
     }
 
     /// Invalidates all indexes after an external write.
@@ -122,22 +157,35 @@ async fn changed_keys(
     let (mut changes, options) = (Vec::new(), CallOptions::default());
     for op in writes.ops() {
         let Some(key) = op.clustering().strip_prefix(&*prefix) else { continue };
-        let is_put = op.value().is_some();
         let before = get_row(rows, name, op.clustering(), &options).await?;
-        match by {
-            Some(by) => {
-                for (value, is_put) in [(before.as_deref(), false), (op.value(), true)] {
-                    if let Some(value) = value {
-                        changes.push((by(key, value)?, is_put));
-                    }
-                }
-            }
-            // A key that was put and then deleted may never have existed.
-            None if before.is_some() != is_put => changes.push((key.to_vec(), is_put)),
-            None => {}
-        }
+        add_change(&mut changes, by, key, before.as_deref(), op.value())?;
     }
     Ok(changes)
+}
+
+/// Adds the index keys that change if the row `key` goes from the value `before` to `after`.
+fn add_change(
+    changes: &mut KeyChanges,
+    by: Option<By>,
+    key: &[u8],
+    before: Option<&[u8]>,
+    after: Option<&[u8]>,
+) -> Result<()> {
+    match by {
+        Some(by) => {
+            for (value, is_put) in [(before, false), (after, true)] {
+                if let Some(value) = value {
+                    changes.push((by(key, value)?, is_put));
+                }
+            }
+        }
+        // A key that was put and then deleted may never have existed.
+        None if before.is_some() != after.is_some() => {
+            changes.push((key.to_vec(), after.is_some()))
+        }
+        None => {}
+    }
+    Ok(())
 }
 
 /// The pending index update for a write; see [`Counts`]. Dropping it, as after a failed write, invalidates the entity's
@@ -151,6 +199,29 @@ pub struct CountsUpdate {
 }
 
 impl CountsUpdate {
+    /// Adds a row of a [replicated write](Counts::replay). `before` returns its previous value, or `None` if that is unknown.
+    #[doc(hidden)]
+    pub fn add(
+        &mut self,
+        clustering: &[u8],
+        value: Option<&[u8]>,
+        before: impl Fn() -> Option<Option<Vec<u8>>>,
+    ) {
+        let is_deleted = *clustering == header::CLUSTERING && value.is_none();
+        let is_known = self.changes.iter_mut().all(|(index, changes)| {
+            let index = index.lock();
+            let Some(key) = clustering.strip_prefix(index.prefix()) else { return true };
+            let before = index.contains(key).map(|exists| exists.then(Vec::new)).or_else(&before);
+            before.is_some_and(|it| {
+                add_change(changes, index.by(), key, it.as_deref(), value).is_ok()
+            })
+        });
+        if is_deleted || !is_known {
+            self.changes.clear();
+            self.counts.forget_one(&self.name);
+        }
+    }
+
     /// Applies the update once the write is visible, and before the entity's lock is released.
     pub fn apply(mut self) {
         self.is_done = self.changes.iter().all(|(shared, keys)| {

@@ -274,6 +274,13 @@ impl Index {
         }
     }
 
+    /// Returns whether the row `key` exists, if its block has full row keys.
+    pub(super) fn contains(&self, key: &[u8]) -> Option<bool> {
+        let Content::Known(keys) = self.content(self.block_of(key))? else { return None };
+        (self.by.is_none() && self.has(Needs::Key(key)))
+            .then(|| keys.get(keys.before(key)) == Some(key))
+    }
+
     /// Returns the block of `key`, so that it can be read.
     pub(super) fn block_around(&self, key: &[u8]) -> Unread {
         self.unread(self.block_of(key))

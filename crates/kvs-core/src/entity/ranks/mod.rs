@@ -21,6 +21,7 @@ mod keys;
 mod ranking;
 mod scanned;
 mod scope;
+mod sorted;
 mod stored;
 mod sums;
 #[cfg(test)]
@@ -35,4 +36,5 @@ pub use counts::{Counts, CountsUpdate};
 pub use ranking::Ranking;
 pub use scanned::Scanned;
 pub(super) use scope::RankedWrites;
+pub use sorted::{RankedRows, SortedRanking};
 pub use stored::with_counts;

@@ -13,7 +13,7 @@ use crate::error::Result;
 use crate::scan::{Order, Range, half_open, is_empty};
 
 /// The byte between a ranking's prefix and an entry's key.
-const ENTRIES: u8 = 0x02;
+pub(super) const ENTRIES: u8 = 0x02;
 
 /// An ordered set of keys with ranks, stored in an entity's rows. Keys sort by their bytes and must not be empty. Ranks
 /// start at 0.

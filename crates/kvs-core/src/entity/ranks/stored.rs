@@ -186,6 +186,21 @@ pub(super) async fn add_counts(
     Ok(())
 }
 
+/// Returns the size above which a block among `len` keys is split.
+pub(super) fn block_keys_max(len: u64) -> u64 {
+    KEYS_MAX.max(len / BLOCKS)
+}
+
+/// Returns the checkpoint with the key `counts` and its empty journal, unless the ranking is too small to need them.
+pub(super) fn rows_of(counts: Vec<u8>, blocks: Vec<Block>) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+    if blocks.iter().map(|block| block.count).sum::<u64>() <= UNCOUNTED_MAX {
+        return Ok(Vec::new());
+    }
+    let checkpoint = blocks.to_bytes()?;
+    let journal = Journal { checkpoint: xxh3_64(&checkpoint), len: 0, changes: &[] };
+    Ok(vec![(Journal::key(&counts), journal.encode_with(&[], &[])?), (counts, checkpoint)])
+}
+
 /// Builds the checkpoint that results from `ops`, which are not applied to the rows yet and leave `len` of them.
 async fn checkpoint(rows: &dyn Dba, part: Part<'_>, ops: &[Op], len: u64) -> Result<Vec<u8>> {
     let mut stored = blocks(rows, part).await?;
@@ -193,7 +208,7 @@ async fn checkpoint(rows: &dyn Dba, part: Part<'_>, ops: &[Op], len: u64) -> Res
         let more: i64 = changes_in(ops, part.prefix).map(|(_, is_put)| step(is_put)).sum();
         stored.push(Block { count: len.saturating_add_signed(-more), ..Block::default() });
     }
-    let most = KEYS_MAX.max(len / BLOCKS);
+    let most = block_keys_max(len);
     let mut blocks = Vec::<Block>::with_capacity(stored.len());
     let mut budget = SCANNED_MAX;
     for block in stored {

@@ -1,16 +1,19 @@
 //! `CLIENT`: the settings of a connection.
 
+use std::time::Duration;
+
 use super::filter;
 use crate::call::Flag::*;
 use crate::call::{Client, Command, Group, Handler, Needs, ReplyMode};
+use crate::commands::util::args::at_least;
 use crate::wire::{CommandResult, ErrorReply, is, shown};
 
 /// Maximum length of a client or library name.
 const NAME_BYTES_MAX: usize = 256;
 
 const SUBCOMMANDS: &[&str] = &[
-    "GETNAME", "ID", "INFO", "KILL", "NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO", "SETNAME",
-    "UNBLOCK",
+    "GETNAME", "ID", "INFO", "KILL", "MAXAGE", "NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO",
+    "SETNAME", "UNBLOCK",
 ];
 
 /// `CLIENT subcommand [argument …]`
@@ -38,6 +41,15 @@ fn client(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
         }
         [_, sub, id, reason @ ..] if is(sub, "UNBLOCK") && reason.len() <= 1 => {
             filter::unblock(client, id, reason.first())?;
+        }
+        [_, sub, ms] if is(sub, "MAXAGE") => {
+            let ms = at_least(
+                0,
+                ms,
+                "ERR the maximum age must be a number of milliseconds, or 0 for none",
+            )?;
+            client.max_age = (ms > 0).then(|| Duration::from_millis(ms));
+            client.reply.simple("OK");
         }
         [_, sub, mode] if is(sub, "REPLY") => set_reply_mode(client, mode)?,
         // Nothing is evicted, and access times aren't recorded.
@@ -99,6 +111,7 @@ const NEEDS: Needs = Needs::Subcommands(&[
     ("ID", Needs::Login),
     ("INFO", Needs::Login),
     ("LIST", Needs::Login),
+    ("MAXAGE", Needs::Login),
     ("NO-EVICT", Needs::Login),
     ("NO-TOUCH", Needs::Login),
     ("REPLY", Needs::Login),
@@ -110,7 +123,7 @@ const NEEDS: Needs = Needs::Subcommands(&[
 pub(crate) const COMMANDS: Group = Group {
     name: "connection",
     commands: &[
-        Command::new("CLIENT", -2, "GETNAME|ID|INFO|KILL filter…|LIST [TYPE type] [ID id…]|NO-EVICT mode|NO-TOUCH mode|REPLY mode|SETINFO attribute value|SETNAME name|UNBLOCK id [reason]",
+        Command::new("CLIENT", -2, "GETNAME|ID|INFO|KILL filter…|LIST [TYPE type] [ID id…]|MAXAGE milliseconds|NO-EVICT mode|NO-TOUCH mode|REPLY mode|SETINFO attribute value|SETNAME name|UNBLOCK id [reason]",
             "Configures this connection, or lists, unblocks or closes the node's connections.",
             &[NoScript, Loading, Stale], &[], Handler::Sync(client)).needs(NEEDS),
     ],

@@ -175,8 +175,8 @@ fn hello(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
 /// Writes the reply to `HELLO`.
 fn write_hello(client: &mut Client) {
     let id = i64::try_from(client.info.id).unwrap_or(i64::MAX);
-    let reply = &mut client.reply;
-    reply.map(8);
+    let (zone, reply) = (client.server.zone(), &mut client.reply);
+    reply.map(8 + usize::from(zone.is_some()));
     for (name, value) in [
         ("server", "redis"),
         ("version", REDIS_VERSION),
@@ -193,6 +193,10 @@ fn write_hello(client: &mut Client) {
     reply.integer(id);
     reply.bulk("modules");
     reply.array(0);
+    if let Some(zone) = zone {
+        reply.bulk("availability_zone");
+        reply.bulk(zone);
+    }
 }
 
 #[rustfmt::skip]

@@ -6,16 +6,23 @@
 
 use futures_util::TryStreamExt;
 use kvs::entities::Executor;
-use kvs::limits::check_partition;
+use kvs::limits::{at_most, check_partition};
 use kvs::{Database, DbaError, Files, Outcome};
 use kvs_frontend::access::check_key;
 use kvs_frontend::access::users::Right;
+use kvs_transfer::rdb::RedisType;
 
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::{Call, Command, Group, database, key, run};
 use crate::commands::util::args::{args, args_and_options};
+use crate::commands::util::large::{self, Swap};
 use crate::wire::{CommandResult, ErrorReply, Request};
+
+/// A key that exceeds either limit goes to another bucket in a build. Its load would take several steps, and a remote transaction
+/// repeats all earlier steps with each.
+const ROWS_MAX: usize = 5_000;
+const BYTES_MAX: usize = 4 << 20;
 
 /// `COPY source destination [DB index] [REPLACE]`
 async fn copy(call: &mut Call, request: Request) -> CommandResult {
@@ -30,12 +37,18 @@ async fn copy(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    if target == call.database && call.transaction.is_none() {
-        let reply = call.run_in_transaction(request, None).await;
-        call.reply.append_response(reply);
-        return Ok(());
+    let transfer = Transfer { replaces, ..Transfer::new(call, &from, target, &to)? };
+    if target != call.database || call.transaction.is_some() {
+        return transfer.run(call).await;
     }
-    Transfer { replaces, ..Transfer::new(call, &from, target, &to)? }.run(call).await
+    match large::unless_too_large(call, &request).await {
+        Some(reply) => call.reply.append_response(reply),
+        None => {
+            let is_done = Box::pin(transfer.large(call)).await?;
+            call.reply.integer(is_done.into());
+        }
+    }
+    Ok(())
 }
 
 /// `MOVE key index`
@@ -71,19 +84,62 @@ impl Transfer {
         let is_done = if call.transaction.is_some() {
             self.within(&entities).await?
         } else {
-            match entities.transaction([self.from.clone(), self.to.clone()], &call.options()).await
-            {
-                Err(DbaError::Apart { .. }) => self.across_buckets(call, &entities).await?,
-                begun => {
-                    let transaction = begun?;
-                    let is_done = self.within(&transaction).await?;
-                    transaction.commit().await?;
-                    is_done
-                }
+            match self.small(call, &entities).await {
+                Err(error) if error.is_limit() => Box::pin(self.large(call)).await?,
+                done => done?,
             }
         };
         call.reply.integer(is_done.into());
         Ok(())
+    }
+
+    async fn small(&self, call: &Call, entities: &Executor) -> Result<bool, ErrorReply> {
+        let transaction =
+            match entities.transaction([self.from.clone(), self.to.clone()], &call.options()).await
+            {
+                Err(DbaError::Apart { .. }) => return self.across_buckets(call, entities).await,
+                begun => begun?,
+            };
+        let is_done = self.within(&transaction).await?;
+        transaction.commit().await?;
+        Ok(is_done)
+    }
+
+    /// Transfers a key that is too [large] for a transaction.
+    async fn large(&self, call: &Call) -> Result<bool, ErrorReply> {
+        let (entities, Self { from, to, .. }) = (call.entities().all_databases(), self);
+        let (_slot, fence) =
+            large::begin(&call.server, &entities, vec![from.clone(), to.clone()]).await?;
+        let (mut build, options) = (None, call.options());
+        if self.replaces || entities.type_of(&**to).await?.is_none() {
+            build = fence.during(large::copy(&entities, from, to)).await?;
+        }
+        let is_done = build.is_some();
+        let moved_from = (is_done && self.is_moved).then(|| from.clone());
+        if !matches!(
+            fence.transaction(|_| true, &options).await.map(drop),
+            Err(DbaError::Apart { .. })
+        ) {
+            let swap = build.map(|build| Swap { moved_from, ..build.into() });
+            return large::commit(&fence, swap, &options).await.map(|()| is_done);
+        }
+        fence.renew().await?;
+        let target = fence.transaction(|name| name == to, &options).await?;
+        if let Some(build) = build {
+            build.swap(&target, None).await?;
+        }
+        target.commit().await?;
+        let release_source = async {
+            let source = fence.transaction(|name| name == from, &options).await?;
+            if let Some(from) = &moved_from {
+                source.remove(&**from, &options).await?;
+            }
+            source.commit().await
+        };
+        match release_source.await {
+            Err(error) if moved_from.is_some() => Err(only_copied(error)),
+            _ => Ok(is_done),
+        }
     }
 
     /// Transfers the key in a transaction that can use both names.
@@ -112,8 +168,22 @@ impl Transfer {
         }
         target.remove(to, &options).await?;
         let (mut pages, mut copy, mut exists) = (source.rows_of(from), target.load(to), false);
+        let (mut rows, mut bytes) = (0, 0);
+        // A build can't put a feed in the place of every other type.
+        let can_build =
+            call.server.has_level_3() && replaced.is_none_or(|it| RedisType::of(&it).is_some());
         while let Some(page) = pages.try_next().await? {
             exists = true;
+            rows += page.len();
+            bytes += page
+                .iter()
+                .map(|(clustering, value)| clustering.len() + value.len())
+                .sum::<usize>();
+            if can_build && rows > 1 {
+                at_most("rows in a transaction across buckets", rows, ROWS_MAX)
+                    .and(at_most("bytes in a transaction across buckets", bytes, BYTES_MAX))
+                    .map_err(DbaError::from)?;
+            }
             for (clustering, value) in page {
                 copy.add(clustering, value).await?;
             }
@@ -130,17 +200,20 @@ impl Transfer {
         }
         source.remove(from, &options).await?;
         target.commit().await?;
-        source.commit().await.map_err(|error| {
-            let (prefix, verb) = match error.outcome() {
-                Outcome::NotApplied => ("PARTIAL", "is"),
-                Outcome::Unknown => ("UNKNOWN", "may be"),
-            };
-            ErrorReply::new(format!(
-                "{prefix} the key was copied, and {verb} still in this database too: {error}"
-            ))
-        })?;
+        source.commit().await.map_err(only_copied)?;
         Ok(true)
     }
+}
+
+/// Converts the error of a move that could not delete its source.
+fn only_copied(error: DbaError) -> ErrorReply {
+    let (prefix, verb) = match error.outcome() {
+        Outcome::NotApplied => ("PARTIAL", "is"),
+        Outcome::Unknown => ("UNKNOWN", "may be"),
+    };
+    ErrorReply::new(format!(
+        "{prefix} the key was copied, and {verb} still in this database too: {error}"
+    ))
 }
 
 #[rustfmt::skip]
@@ -148,8 +221,8 @@ pub(crate) const COMMANDS: Group = Group {
     name: "generic",
     commands: &[
         Command::new("COPY", -3, "source destination [DB index] [REPLACE]", "Copies a key.",
-            &[Write, DenyOom, Ordered, CrossDatabase], &[key(1, &[RO, Access]), key(2, &[OW, Update])], run!(copy)),
+            &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[RO, Access]), key(2, &[OW, Update])], run!(copy)),
         Command::new("MOVE", 3, "key index", "Moves a key to another database, unless it exists there.",
-            &[Write, Fast, Ordered, CrossDatabase], &[key(1, &[RW, Access, Update])], run!(move_key)),
+            &[Write, Fast, Ordered, OwnTransactions], &[key(1, &[RW, Access, Update])], run!(move_key)),
     ],
 };

@@ -15,6 +15,7 @@ use crate::call::{Call, Command, Group, key, run_atomic};
 use crate::commands::string::rendered;
 use crate::commands::util::args::{Options, args, args_and_options, integer};
 use crate::commands::util::collect::streamed;
+use crate::commands::util::large::{self, Built, Swap, run_any_size};
 use crate::wire::{CommandResult, ErrorReply, Request};
 
 /// A payload of up to this size is decoded inline. It decompresses to less than 400 KiB.
@@ -115,6 +116,27 @@ impl RestoreOptions {
 ///
 /// The transaction commits even after an error reply, so everything that can be refused comes before the first write.
 async fn restore(call: &mut Call, request: Request) -> CommandResult {
+    let (key, payload, expiry) = check_restore(call, request, Payload::decode).await?;
+    call.entities().remove(&*key, &call.options()).await?;
+    payload.write(call.entities(), &key, expiry).await?;
+    call.reply.simple("OK");
+    Ok(())
+}
+
+async fn restore_large(call: &mut Call, request: Request) -> Built {
+    let (key, payload, expiry) = check_restore(call, request, Payload::decode_large).await?;
+    let build = call.entities().build(&*key).await?;
+    payload.write(&build.executor(), &key, Expiry::Never).await?;
+    call.reply.simple("OK");
+    Ok(Some(Swap { expiry: Some(expiry), ..build.into() }))
+}
+
+/// Returns the key, the value and the expiry of a `RESTORE` that may proceed.
+async fn check_restore(
+    call: &Call,
+    request: Request,
+    decode: fn(&[u8], u64) -> Result<Payload, PayloadError>,
+) -> Result<(Vec<u8>, Payload, Expiry), ErrorReply> {
     let ([_, key, ttl, payload], options) = args_and_options(request, "restore")?;
     let RestoreOptions { replaces, is_absolute } = RestoreOptions::parse(options)?;
     let entities = call.entities();
@@ -129,7 +151,7 @@ async fn restore(call: &mut Call, request: Request) -> CommandResult {
         _ => parse_time(Unit::Milliseconds, &ttl, "restore")?,
     };
     let (now_ms, is_small) = (call.server.kvs.now_ms(), payload.len() <= INLINE_BYTES_MAX);
-    let decode = move || Payload::decode(&payload, now_ms);
+    let decode = move || decode(&payload, now_ms);
     let payload = if is_small { decode() } else { env::blocking(decode).await }?;
     if !entities.is_upgraded(&*key).await? {
         return Err(DbaError::Unsupported {
@@ -138,16 +160,8 @@ async fn restore(call: &mut Call, request: Request) -> CommandResult {
         }
         .into());
     }
-    if let Some(found) = found {
-        if RedisType::of(&found).is_none() {
-            let name = key.escape_ascii().to_string();
-            return Err(DbaError::WrongType { name, found, expected: "one of Redis' types" }.into());
-        }
-        entities.remove(&*key, &call.options()).await?;
-    }
-    payload.write(entities, &key, expiry).await?;
-    call.reply.simple("OK");
-    Ok(())
+    large::check_destination(call, &key).await?;
+    Ok((key, payload, expiry))
 }
 
 impl From<PayloadError> for ErrorReply {
@@ -173,7 +187,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run_atomic!(dump)),
         Command::new("RESTORE", -4, "key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
             "Creates a key from the reply of DUMP.",
-            &[Write, DenyOom, Ordered], &[key(1, &[OW, Update])], run_atomic!(restore))
+            &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update])], run_any_size!(restore, restore_large))
             .categories(Categories::KEYSPACE.with(Categories::DANGEROUS)),
     ],
 };

@@ -1,12 +1,11 @@
 //! `RENAME` and `RENAMENX`.
-//!
-//! Each runs in a transaction, which makes it atomic.
 
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run_atomic};
+use crate::call::{Call, Command, Group, key};
 use crate::commands::util::args::args;
-use crate::wire::{CommandResult, ErrorReply, Request};
+use crate::commands::util::large::{self, Built, Swap, run_any_size};
+use crate::wire::{CommandResult, ErrorReply, Request, is};
 
 async fn exists(call: &Call, key: &[u8]) -> Result<bool, ErrorReply> {
     Ok(call.entities().type_of(key).await?.is_some())
@@ -34,8 +33,28 @@ async fn renamenx(call: &mut Call, request: Request) -> CommandResult {
 async fn move_key(call: &Call, from: &[u8], to: Vec<u8>) -> CommandResult {
     match call.entities().put_in_place(from, to, true).await? {
         true => Ok(()),
-        false => Err(ErrorReply::new("ERR no such key")),
+        false => Err(no_such_key()),
     }
+}
+
+async fn rename_large(call: &mut Call, request: Request) -> Built {
+    let [name, from, to] = args(request, "rename")?;
+    let needs_free_name = is(&name, "RENAMENX");
+    if needs_free_name && exists(call, &to).await? {
+        call.reply.integer(0);
+        return Ok(None);
+    }
+    let build = large::copy(call.entities(), &from, &to).await?.ok_or_else(no_such_key)?;
+    if needs_free_name {
+        call.reply.integer(1)
+    } else {
+        call.reply.simple("OK")
+    }
+    Ok(Some(Swap { moved_from: (from != to).then_some(from), ..build.into() }))
+}
+
+fn no_such_key() -> ErrorReply {
+    ErrorReply::new("ERR no such key")
 }
 
 #[rustfmt::skip]
@@ -43,8 +62,8 @@ pub(crate) const COMMANDS: Group = Group {
     name: "generic",
     commands: &[
         Command::new("RENAME", 3, "key newkey", "Renames a key, replacing the destination.",
-            &[Write, Ordered], &[key(1, &[RW, Access, Delete]), key(2, &[OW, Update])], run_atomic!(rename)),
+            &[Write, Ordered, OwnTransactions], &[key(1, &[RW, Access, Delete]), key(2, &[OW, Update])], run_any_size!(rename, rename_large)),
         Command::new("RENAMENX", 3, "key newkey", "Renames a key unless the destination exists.",
-            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete]), key(2, &[OW, Insert])], run_atomic!(renamenx)),
+            &[Write, Fast, Ordered, OwnTransactions], &[key(1, &[RW, Access, Delete]), key(2, &[OW, Insert])], run_any_size!(renamenx, rename_large)),
     ],
 };

@@ -83,6 +83,7 @@ fn general(client: &Client) -> Lines {
         "redis_version": REDIS_VERSION,
         "kvs_version": env!("CARGO_PKG_VERSION"),
         "redis_mode": server.mode(),
+        "availability_zone": server.zone().unwrap_or_default().replace(char::is_control, " "),
         "os": std::env::consts::OS,
         "arch_bits": usize::BITS,
         "process_id": std::process::id(),

@@ -6,6 +6,7 @@ use crate::call::KeyFlag::*;
 use crate::call::{Call, Command, Group, key, run_atomic};
 use crate::commands::util::algebra::{Aggregate, Combination, Operator, Source};
 use crate::commands::util::args::{args_and_options, args_and_values, at_least};
+use crate::commands::util::large::{self, Built, run_any_size};
 use crate::wire::{CommandResult, ErrorReply, Request};
 
 /// Returns the combination of `keys` that the command `name` stands for.
@@ -39,6 +40,20 @@ async fn combine_and_store(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+async fn combine_large(call: &mut Call, request: Request) -> Built {
+    let ([name, destination], keys) = args_and_values(request, "sunionstore")?;
+    large::check_destination(call, &destination).await?;
+    let mut pages = combination(call, &name, keys).await?.pages().await?;
+    let (build, mut count) = (call.entities().build(&*destination).await?, 0);
+    let new = build.executor().set::<Vec<u8>>(destination);
+    while let Some(page) = pages.next().await? {
+        let members: Members = page.into_iter().map(|(member, _)| member).collect();
+        count += new.add_all(members).await?;
+    }
+    call.reply.count(count);
+    Ok(Some(build.into()))
+}
+
 /// `SINTERCARD numkeys key [key …] [LIMIT limit]`
 async fn sintercard(call: &mut Call, request: Request) -> CommandResult {
     let ([name, count], mut arguments) = args_and_options(request, "sintercard")?;
@@ -64,20 +79,20 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("SDIFF", -2, "key…", "Returns the members of the first set that no other has.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access]).range(-1, 1)], run_atomic!(combine)),
         Command::new("SDIFFSTORE", -3, "destination key…", "Stores the difference of sets.",
-            &[Write, DenyOom, Ordered], &[key(1, &[OW, Update]), key(2, &[RO, Access]).range(-1, 1)],
-            run_atomic!(combine_and_store)),
+            &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).range(-1, 1)],
+            run_any_size!(combine_and_store, combine_large)),
         Command::new("SINTER", -2, "key…", "Returns the intersection of sets.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access]).range(-1, 1)], run_atomic!(combine)),
         Command::new("SINTERCARD", -3, "numkeys key… [LIMIT limit]", "Counts the intersection of sets.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(sintercard)),
         // Redis 7.0 describes this destination as `RW`, unlike the others.
         Command::new("SINTERSTORE", -3, "destination key…", "Stores the intersection of sets.",
-            &[Write, DenyOom, Ordered], &[key(1, &[RW, Update]), key(2, &[RO, Access]).range(-1, 1)],
-            run_atomic!(combine_and_store)),
+            &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[RW, Update]), key(2, &[RO, Access]).range(-1, 1)],
+            run_any_size!(combine_and_store, combine_large)),
         Command::new("SUNION", -2, "key…", "Returns the union of sets.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access]).range(-1, 1)], run_atomic!(combine)),
         Command::new("SUNIONSTORE", -3, "destination key…", "Stores the union of sets.",
-            &[Write, DenyOom, Ordered], &[key(1, &[OW, Update]), key(2, &[RO, Access]).range(-1, 1)],
-            run_atomic!(combine_and_store)),
+            &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).range(-1, 1)],
+            run_any_size!(combine_and_store, combine_large)),
     ],
 };

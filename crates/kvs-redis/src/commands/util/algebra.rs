@@ -4,8 +4,10 @@
 //! difference only its first. They look those members up in the other sources, whose size doesn't matter.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use kvs::collections::zset::ZRange;
+use kvs::entities::{Sorted, Sorter};
 use kvs::limits::{VALUE_BYTES_MAX, at_most};
 use kvs::{DbaError, Order, Set, ZSet};
 
@@ -67,10 +69,15 @@ fn zero_if_nan(score: f64) -> f64 {
 struct Work {
     members: usize,
     bytes: usize,
+    /// Whether the command holds no locks, and has no limit.
+    is_large: bool,
 }
 
 impl Work {
     fn add(&mut self, members: &Members) -> Result<(), DbaError> {
+        if self.is_large {
+            return Ok(());
+        }
         self.members += members.len();
         self.bytes += members.iter().map(|(member, _)| member.len()).sum::<usize>();
         at_most("number of members that the command reads", self.members, READS_MAX)?;
@@ -94,6 +101,7 @@ pub(crate) struct Source {
     pub(crate) weight: f64,
     /// The cursor or the rank of the next page, unless all members have been read.
     next: Option<u64>,
+
     /// The size of the next page.
     limit: u64,
 }
@@ -105,6 +113,11 @@ impl Source {
 
     pub(crate) async fn of_zset(zset: ZSet<Vec<u8>>) -> Result<Self, DbaError> {
         Ok(Self::new(zset.len().await?, Handle::ZSet(zset)))
+    }
+
+    /// Returns the members of a sorted set that have these `ranks`.
+    pub(crate) fn of_ranks(zset: ZSet<Vec<u8>>, ranks: Range<u64>) -> Self {
+        Self { next: ranks.clone().next(), ..Self::new(ranks.end, Handle::ZSet(zset)) }
     }
 
     fn new(len: u64, handle: Handle) -> Self {
@@ -121,7 +134,10 @@ impl Source {
                 members.into_iter().map(|member| (member, 1.0)).collect()
             }
             Handle::ZSet(zset) => loop {
-                match zset.page(ZRange::ALL, Order::Ascending, from, self.limit).await {
+                match zset
+                    .page(ZRange::ALL, Order::Ascending, from, self.limit.min(self.len - from))
+                    .await
+                {
                     // The members are too long for a page of this size.
                     Err(DbaError::Limit(_)) if self.limit > 1 => self.limit /= 4,
                     page => {
@@ -216,6 +232,21 @@ impl Combination {
         Ok(totals)
     }
 
+    /// Returns the result in pages, whatever its size.
+    pub(crate) async fn pages(mut self) -> Result<Pages, DbaError> {
+        let (mut work, mut merged) = (Work { is_large: true, ..Work::default() }, None);
+        if self.operator == Operator::Union && self.sources.len() > 1 {
+            let mut by_member = Sorter::default();
+            while let Some(page) = self.next_page(&mut work).await? {
+                for (member, score) in page {
+                    by_member.add(member, score.to_be_bytes().into()).await?;
+                }
+            }
+            merged = Some(by_member.finish().await?);
+        }
+        Ok(Pages { combination: self, work, merged })
+    }
+
     /// Counts the members of an intersection, up to `limit` unless that is 0.
     pub(crate) async fn count(mut self, limit: u64) -> Result<u64, DbaError> {
         let limit = if limit == 0 { u64::MAX } else { limit };
@@ -226,5 +257,30 @@ impl Combination {
             count += page.len() as u64;
         }
         Ok(count.min(limit))
+    }
+}
+
+/// The members of a large result, each once.
+pub(crate) struct Pages {
+    combination: Combination,
+    work: Work,
+    /// The members of a union, each with its scores in the order of the sources.
+    merged: Option<Sorted>,
+}
+
+impl Pages {
+    pub(crate) async fn next(&mut self) -> Result<Option<Members>, DbaError> {
+        let Some(merged) = &mut self.merged else {
+            return self.combination.next_page(&mut self.work).await;
+        };
+        let aggregate = self.combination.aggregate;
+        let total = |(member, scores): (_, Vec<u8>)| {
+            let scores = scores.as_chunks().0.iter().copied().map(f64::from_be_bytes);
+            (
+                member,
+                scores.reduce(|total, score| aggregate.apply(total, score)).unwrap_or_default(),
+            )
+        };
+        Ok(merged.next_page().await?.map(|page| page.into_iter().map(total).collect()))
     }
 }

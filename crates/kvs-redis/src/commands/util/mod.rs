@@ -3,6 +3,7 @@
 pub(super) mod algebra;
 pub(super) mod args;
 pub(super) mod collect;
+pub(crate) mod large;
 pub(super) mod multi_key;
 pub(super) mod pop;
 pub(super) mod precedence;

@@ -11,6 +11,7 @@ use crate::call::{Call, Command, Group, key, run_atomic};
 use crate::commands::set::set;
 use crate::commands::util::algebra::{Aggregate, Combination, Operator, Source};
 use crate::commands::util::args::{Options, args_and_options, at_least, integer};
+use crate::commands::util::large::{self, Built, run_any_size};
 use crate::wire::{CommandResult, ErrorReply, Request, float};
 
 /// What a command does with its result.
@@ -115,6 +116,32 @@ pub(super) async fn store(
     Ok(())
 }
 
+async fn combine_large(call: &mut Call, request: Request) -> Built {
+    let ([name, destination], arguments) = args_and_options(request, "zunionstore")?;
+    let parsed = Arguments::parse(call, &name, Target::Store, arguments).await?;
+    store_large(call, destination, parsed.combination).await
+}
+
+/// Like [`store`], for a result of any size.
+pub(super) async fn store_large(
+    call: &mut Call,
+    destination: Vec<u8>,
+    result: Combination,
+) -> Built {
+    large::check_destination(call, &destination).await?;
+    let mut pages = result.pages().await?;
+    let mut new = zset(call, destination).replacement().await?;
+    while let Some(page) = pages.next().await? {
+        for member in page {
+            new.add(member).await?;
+        }
+    }
+    drop(pages);
+    let (build, count) = new.into_build().await?;
+    call.reply.count(count);
+    Ok(Some(build.into()))
+}
+
 /// `ZINTERCARD numkeys key [key …] [LIMIT limit]`
 async fn zintercard(call: &mut Call, request: Request) -> CommandResult {
     let ([name], arguments) = args_and_options(request, "zintercard")?;
@@ -131,8 +158,8 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("ZDIFF", -3, "numkeys key… [WITHSCORES]", "Returns the members of the first set that no other has.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(combine)),
         Command::new("ZDIFFSTORE", -4, "destination numkeys key…", "Stores the difference of sorted sets.",
-            &[Write, DenyOom, Ordered], &[key(1, &[OW, Update]), key(2, &[RO, Access]).counted()],
-            run_atomic!(combine_and_store)),
+            &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).counted()],
+            run_any_size!(combine_and_store, combine_large)),
         Command::new("ZINTER", -3, "numkeys key… [WEIGHTS weight…] [AGGREGATE function] [WITHSCORES]",
             "Returns the intersection of sorted sets.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(combine)),
@@ -140,14 +167,14 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(zintercard)),
         Command::new("ZINTERSTORE", -4, "destination numkeys key… [WEIGHTS weight…] [AGGREGATE function]",
             "Stores the intersection of sorted sets.",
-            &[Write, DenyOom, Ordered], &[key(1, &[OW, Update]), key(2, &[RO, Access]).counted()],
-            run_atomic!(combine_and_store)),
+            &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).counted()],
+            run_any_size!(combine_and_store, combine_large)),
         Command::new("ZUNION", -3, "numkeys key… [WEIGHTS weight…] [AGGREGATE function] [WITHSCORES]",
             "Returns the union of sorted sets.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(combine)),
         Command::new("ZUNIONSTORE", -4, "destination numkeys key… [WEIGHTS weight…] [AGGREGATE function]",
             "Stores the union of sorted sets.",
-            &[Write, DenyOom, Ordered], &[key(1, &[OW, Update]), key(2, &[RO, Access]).counted()],
-            run_atomic!(combine_and_store)),
+            &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).counted()],
+            run_any_size!(combine_and_store, combine_large)),
     ],
 };

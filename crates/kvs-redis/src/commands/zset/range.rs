@@ -9,8 +9,10 @@ use kvs::{DbaError, Order};
 use super::{GROUP, Members, integer, write_members, zset};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run, run_atomic};
+use crate::call::{Call, Command, Group, key, run};
+use crate::commands::util::algebra::{Aggregate, Combination, Operator, Source};
 use crate::commands::util::args::{Options, args, args_and_options};
+use crate::commands::util::large::{Built, run_any_size};
 use crate::wire::{CommandResult, ErrorReply, Request, float, is};
 
 /// What the two bounds of a range refer to.
@@ -142,6 +144,24 @@ async fn zrangestore(call: &mut Call, request: Request) -> CommandResult {
     super::combine::store(call, destination, members).await
 }
 
+async fn zrangestore_large(call: &mut Call, request: Request) -> Built {
+    let ([name, destination, source], arguments) = args_and_options(request, "zrangestore")?;
+    let (Query { range, order, offset, limit, .. }, source) =
+        (Query::parse(&name, arguments)?, zset(call, source));
+    let count = source.count(range.clone()).await?.saturating_sub(offset).min(limit);
+    let first = match source.page(range, order, offset, 1).await?.pop() {
+        Some((member, _)) => source.rank(member, Order::Ascending).await?.unwrap_or_default(),
+        None => 0,
+    };
+    let start = if order == Order::Ascending { first } else { (first + 1).saturating_sub(count) };
+    let result = Combination::new(
+        Operator::Union,
+        vec![Source::of_ranks(source, start..start + count)],
+        Aggregate::Sum,
+    );
+    super::combine::store_large(call, destination, result).await
+}
+
 /// Parses a request of the form `name key min max`.
 fn key_and_range(request: Request) -> Result<(Vec<u8>, ZRange), ErrorReply> {
     let [name, key, min, max] = args(request, "zcount")?;
@@ -183,7 +203,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(zrange)),
         Command::new("ZRANGESTORE", -5, "destination source start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count]",
             "Stores the members of a range in another key.",
-            &[Write, DenyOom, Ordered], &[key(1, &[OW, Update]), key(2, &[RO, Access])], run_atomic!(zrangestore)),
+            &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access])], run_any_size!(zrangestore, zrangestore_large)),
         Command::new("ZREMRANGEBYLEX", 4, "key min max", "Removes the members in a lexicographic range.",
             &[Write, Ordered], &[key(1, &[RW, Delete])], run!(zremrange)),
         Command::new("ZREMRANGEBYRANK", 4, "key start stop", "Removes the members in a range of ranks.",

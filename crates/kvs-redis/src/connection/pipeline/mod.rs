@@ -214,10 +214,13 @@ impl Pipeline {
         let fits = self.share.try_grow(self.waiting_bytes + reply.len());
         let reply = reply_or_oom(reply, fits);
         self.waiting_bytes += reply.len();
-        self.is_open &= self.calls.is_some() || self.waiting_bytes <= receive::REPLIES_BYTES_ENOUGH;
+        self.is_open &= self.calls.is_some()
+            || self.waiting_bytes <= receive::REPLIES_BYTES_ENOUGH
+                && !receive::needs_more_time(&reply);
         let outage = reply.error().filter(|error| {
             matches!(command.keys, Keys::Ordered)
                 && error.code() == ErrorCode::Unavailable
+                && !error.is_fenced()
                 && duration >= SLOW_FAILURE
         });
         let outage = outage.cloned();

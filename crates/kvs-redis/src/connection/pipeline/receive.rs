@@ -20,7 +20,7 @@ use crate::commands::registry;
 use crate::connection::admission::Cost;
 use crate::connection::dispatch::async_handler;
 use crate::connection::latency::Timer;
-use crate::wire::{Protocol, Request};
+use crate::wire::{Protocol, Request, Response};
 
 /// The name of the sharding region.
 const REGION: &str = "redis/pipelines";
@@ -80,6 +80,7 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
     let protocol = if is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 };
     let user = if let Some(Step::User(user)) = user { user } else { User::full() };
     let mut pipeline = Pipeline { calls: None, ..Pipeline::new(&server.memory) };
+    let time = (deadline - Instant::now()).saturating_sub(START_WITHIN).max(START_WITHIN);
     for (request, pop_id) in requests.into_iter().take(COMMANDS_MAX) {
         let request: Request = request.into_iter().map(|Bytes(argument)| argument).collect();
         let command = request.first().and_then(|name| registry::find(name));
@@ -89,6 +90,7 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
             if database.is_zero() { Keys::of(Some(command), &request) } else { Keys::Ordered };
         let mut call = Call::new(server.clone(), None, protocol, database, user.clone());
         call.pop_id = pop_id.map(CommandId::from_bytes);
+        call.deadline = Some(time);
         // The sender has admitted the commands, and times them.
         let job = Job::new(command, (handler, call, request), Cost::Free, true);
         pipeline.add(keys, 0, Timer::start(None), Work::Job(job));
@@ -104,10 +106,16 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
     results(pipeline)
 }
 
+/// Returns whether the sender has to run a command individually, which gives it more time.
+pub(super) fn needs_more_time(reply: &Response) -> bool {
+    reply.error().is_some_and(|error| error.is_script_timeout() || error.is_fenced())
+}
+
 /// Returns the result of each command. If the replies are too large, it omits those that the sender can get again, the largest
 /// first.
 fn results(pipeline: Pipeline) -> Vec<Forwarded> {
     let result = |InFlight { stage, must_fit, .. }| match stage {
+        Stage::Done(reply, _) if needs_more_time(&reply) => (true, 0, Forwarded::NotApplied),
         Stage::Done(reply, _) => (must_fit, reply.len(), Forwarded::Done(reply)),
         Stage::Queued(Work::Job(job)) if !job.call.is_repeated => (true, 0, Forwarded::NotApplied),
         Stage::Lost(_, Outcome::NotApplied, _) => (true, 0, Forwarded::NotApplied),

@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kvs::entities::Bytes;
@@ -12,8 +12,9 @@ use kvs_frontend::access::glob;
 use parking_lot::{RwLock, RwLockWriteGuard};
 use tokio::time::Instant;
 
+use super::filter::{self, Filter};
 use super::mailbox::{Delivery, Mailbox, Shared};
-use super::wire::{Message, Request, Response};
+use super::wire::{Message, Request, Response, encode};
 use super::{Kind, Name, PerKind};
 
 /// Maximum number of distinct patterns.
@@ -40,11 +41,19 @@ pub(super) struct Subscriptions {
     names: PerKind<HashMap<Name, HashMap<u64, Arc<Mailbox>>>>,
     /// The clients that have a subscription, by id, with the time since when they have had one.
     clients: HashMap<u64, (Arc<Mailbox>, Instant)>,
+    /// How often a name has got its first subscriber.
+    additions: u64,
+    /// The encoded filter of the current names.
+    filter: OnceLock<Arc<[u8]>>,
 }
 
 impl Subscriptions {
     pub(super) fn add(&mut self, kind: Kind, name: Name, mailbox: &Arc<Mailbox>) {
         let id = mailbox.client.id;
+        if !self.names[kind].contains_key(&name) {
+            self.additions += 1;
+            self.filter.take();
+        }
         self.names[kind].entry(name).or_default().insert(id, mailbox.clone());
         self.clients.entry(id).or_insert_with(|| (mailbox.clone(), Instant::now()));
     }
@@ -55,6 +64,7 @@ impl Subscriptions {
             subscribers.remove(&client);
             if subscribers.is_empty() {
                 names.remove(name);
+                self.filter.take();
             }
         }
         // Each message iterates over the whole capacity of the patterns.
@@ -167,6 +177,24 @@ impl Broker {
                 mailbox.disconnect("missed");
             }
         }
+    }
+
+    /// Returns how often a name has got its first subscriber.
+    pub(super) fn additions(&self) -> u64 {
+        self.state.read().additions
+    }
+
+    /// Returns the encoded [`Filter`] of the current subscriptions.
+    pub(super) fn encoded_filter(&self) -> Arc<[u8]> {
+        let Subscriptions { names, filter, .. } = &*self.state.read();
+        let build = || {
+            if Kind::ALL.iter().map(|kind| names[*kind].len()).sum::<usize>() > filter::NAMES_MAX {
+                return Filter::new([(Kind::Pattern, &b"*"[..])].into_iter());
+            }
+            let of_kind = |kind| names[kind].keys().map(move |name| (kind, &**name));
+            Filter::new(Kind::ALL.into_iter().flat_map(of_kind))
+        };
+        filter.get_or_init(|| encode(&build()).into()).clone()
     }
 
     /// Returns the number of names of this kind that have subscribers.

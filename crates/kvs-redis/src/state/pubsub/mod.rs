@@ -1,17 +1,20 @@
 //! Publish/subscribe across the nodes of a cluster.
 //!
 //! A subscription exists only on the node that its client is connected to. The publisher's node sends each message to
-//! all members and adds up their receivers, so a confirmed subscription can't race with a later message. Nothing is
+//! the members that may have a subscriber for it, and adds up their receivers. Nothing is
 //! stored: delivery is at most once, in each publisher's order. A subscriber that may have missed a message is
 //! disconnected.
 //!
 //! - [`subscriber`] has the subscriptions of one connection, and [`mailbox`] the messages that wait for it.
 //! - [`broker`] has the subscriptions of one node, and delivers to them.
 //! - [`link`] carries requests to another node, in the format of [`wire`].
+//! - [`interest`] knows which nodes need a message, from the [`filter`] of each.
 //! - [`deferred`] holds the messages of a transaction until it commits.
 
 mod broker;
 mod deferred;
+mod filter;
+mod interest;
 mod link;
 mod mailbox;
 mod subscriber;
@@ -24,13 +27,14 @@ use std::time::Duration;
 
 use kvs::Kvs;
 use kvs::cluster::NodeId;
-use kvs::env::Env;
+use kvs::env::{Background, Env};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::wire::ErrorReply;
 use broker::Broker;
+use interest::Interests;
 use link::{Inbound, Link, REGION, Receipt};
 
 pub(crate) use deferred::Deferred;
@@ -109,13 +113,16 @@ pub(crate) struct PubSub {
     kvs: Kvs,
     env: Env,
     pub(crate) broker: Arc<Broker>,
-    /// A link to each other member, as of the latest request.
-    links: Mutex<BTreeMap<NodeId, Link>>,
+    interests: Arc<Interests>,
+    /// A link to each other member as of the latest request, and the task that renews its filter.
+    links: Mutex<BTreeMap<NodeId, (Link, Background)>>,
 }
 
 impl PubSub {
     pub(crate) fn new(kvs: Kvs, env: Env) -> Self {
-        Self { kvs, env, broker: Arc::default(), links: Mutex::default() }
+        let broker = Arc::<Broker>::default();
+        let interests = Arc::new(Interests::new(broker.clone()));
+        Self { kvs, env, broker, interests, links: Mutex::default() }
     }
 
     /// Disconnects all subscribers, because messages don't reach this node.
@@ -127,10 +134,27 @@ impl PubSub {
     pub(crate) fn serve_peers(&self) {
         if let Some(node) = self.kvs.node() {
             node.owners().on_call(REGION, Arc::new(Inbound::new(self.broker.clone())));
+            node.owners().on_call(interest::REGION, self.interests.clone());
+            let Some(layout) = node.layout() else { return };
+            for peer in layout.members().keys().filter(|peer| **peer != node.id()) {
+                self.interests.grant(*peer);
+            }
         }
     }
 
-    /// Runs `request` on this node and queues it for all others. Every node runs requests in the order of these calls.
+    #[cfg(test)]
+    pub(crate) fn is_sent_to(&self, node: NodeId, channel: &[u8]) -> bool {
+        self.interests.includes(node, channel)
+    }
+
+    /// Returns once all nodes send the messages for this node's subscriptions.
+    pub(crate) async fn announce_subscriptions(&self) {
+        if let Some(node) = self.kvs.node() {
+            self.interests.announce(&*node.owners()).await;
+        }
+    }
+
+    /// Runs `request` on this node and queues it for the others. Every node runs requests in the order of these calls.
     pub(crate) fn broadcast(&self, request: Request) -> Broadcast {
         if let Request::Publish(_) = request {
             metrics::counter!("kvs_redis_messages_published_total").increment(1);
@@ -148,10 +172,17 @@ impl PubSub {
         let Some(layout) = node.layout() else { return Vec::new() };
         let (members, request) = (layout.members(), Arc::new(request));
         let mut links = self.links.lock();
-        links.retain(|peer, _| members.contains_key(peer));
+        for (peer, _) in links.extract_if(.., |peer, _| !members.contains_key(peer)) {
+            self.interests.forget(peer);
+        }
         let receipts = members.keys().filter(|peer| **peer != node.id()).filter_map(|peer| {
-            let start = || Link::start(node.owners(), *peer, self.env.random.next_u64());
-            links.entry(*peer).or_insert_with(start).send(&request)
+            let (link, _) = links.entry(*peer).or_insert_with(|| {
+                let following =
+                    Background::run(self.interests.clone().follow(node.owners(), *peer));
+                (Link::start(node.owners(), *peer, self.env.random.next_u64()), following)
+            });
+            let is_needed = request.channel().is_none_or(|it| self.interests.includes(*peer, it));
+            is_needed.then(|| link.send(&request))?
         });
         receipts.collect()
     }

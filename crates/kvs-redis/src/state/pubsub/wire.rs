@@ -44,6 +44,16 @@ pub(crate) enum Request {
 }
 
 impl Request {
+    /// Returns the channel of a request that concerns only its subscribers.
+    pub(super) fn channel(&self) -> Option<&[u8]> {
+        match self {
+            Self::Publish(Message { channel, .. }) | Self::Receivers { channel, .. } => {
+                Some(&channel.0)
+            }
+            Self::Subscribers { .. } | Self::Names { .. } => None,
+        }
+    }
+
     /// Returns the approximate memory size.
     pub(super) fn bytes(&self) -> usize {
         let size = |name: &Bytes| OVERHEAD_BYTES + name.0.len();

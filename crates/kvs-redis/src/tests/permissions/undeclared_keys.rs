@@ -52,6 +52,9 @@ async fn a_timeline_shows_only_readable_feeds() {
     assert_eq!(app.run("TIMELINE.FOLLOW app:mine app:feed secret").await, NO_KEY);
     assert_eq!(app.run("EXISTS app:mine; TIMELINE.UNREAD app:home").await, ":0\r\n:1\r\n");
     assert_eq!(app.run("TIMELINE.FOLLOWING app:home").await, "*1\r\n$8\r\napp:feed\r\n");
+    let cached = "CLIENT MAXAGE 3600000; TIMELINE.FOLLOWING app:home; CLIENT MAXAGE 0";
+    assert!(fixture.admin().await.run(cached).await.contains("secret"));
+    assert!(!app.run(cached).await.contains("secret"));
     let page = app.run("TIMELINE.PAGE app:home").await;
     assert!(
         page.contains("open") && !page.contains("hidden") && !page.contains("secret"),

@@ -40,6 +40,7 @@ fn settle(
             caught_up: &up,
             silent: &down,
             responsive: &up,
+            stable: &up,
         };
         match next_step(layout, &view) {
             None => return sets,
@@ -106,6 +107,7 @@ fn an_unfinished_change_of_voters_is_finished_first() {
         voters: vec![ids([1]), ids([1, 2, 3])],
         caught_up: &|_| true,
         silent: &|_| false,
+        stable: &|_| true,
         responsive: &|_| true,
     };
     assert_eq!(next_step(&layout, &view), Some(Step::Vote(ids([1, 2, 3]))));
@@ -120,6 +122,7 @@ fn two_voters_are_no_better_than_one() {
         voters: vec![ids([1])],
         caught_up: &|node| node != id(3),
         silent: &|_| false,
+        stable: &|_| true,
         responsive: &|_| true,
     };
     assert_eq!(next_step(&layout, &view), None);
@@ -137,6 +140,7 @@ fn a_node_that_was_replaced_is_not_waited_for() {
         voters: vec![ids([1, 2, 3])],
         caught_up: &|node| node != id(3) && node != id(4),
         silent: &|_| false,
+        stable: &|_| true,
         responsive: &|_| true,
     };
     assert_eq!(next_step(&layout, &view), Some(Step::Reach(id(4), address(3))));
@@ -167,9 +171,42 @@ fn a_leaving_node_keeps_its_vote_while_the_majority_needs_it() {
         voters: vec![ids([1, 2, 3])],
         caught_up: &|_| true,
         silent: &|_| false,
+        stable: &|_| true,
         responsive: &|node| node <= id(2),
     };
     assert_eq!(next_step(&layout, &view), None);
     view.responsive = &|node| node != id(3);
     assert_eq!(next_step(&layout, &view), Some(Step::Vote(ids([1, 3, 4]))));
+}
+
+#[test]
+fn a_zone_gives_up_its_majority_to_a_stable_learner() {
+    let layout = layout(&[0, 0, 0, 1, 1, 1, 2, 2, 2]);
+    let mut view = View {
+        leader: id(3),
+        nodes: (1..=9).map(|n| (id(n), address(n))).collect(),
+        voters: vec![ids(1..=5)],
+        caught_up: &|_| true,
+        silent: &|_| false,
+        responsive: &|_| true,
+        stable: &|node| node < id(7),
+    };
+    assert_eq!(next_step(&layout, &view), None);
+    view.stable = &|_| true;
+    assert_eq!(next_step(&layout, &view), Some(Step::Vote(ids([1, 3, 4, 5, 7]))));
+    view.responsive = &|node| node != id(4);
+    assert_eq!(next_step(&layout, &view), None);
+    assert_eq!(settle(&layout, ids(1..=5), &BTreeSet::new()).len(), 2);
+}
+
+#[test]
+fn a_zone_that_a_quorum_needs_is_named() {
+    let warning = |zones: &[u8]| {
+        let quorum = Change::SetQuorum("3,2,2".parse().unwrap());
+        layout(zones).apply(&quorum).unwrap().zone_warning()
+    };
+    assert_eq!((warning(&[0, 0, 0]), warning(&[0, 0, 1, 2])), (None, None));
+    assert!(warning(&[0, 0, 0, 1, 2]).unwrap().contains("changes of the layout"));
+    let warning = warning(&[0, 1, 1]).unwrap();
+    assert!(warning.contains("\"zone 1\"") && !warning.contains("zone 0"), "{warning}");
 }

@@ -2,6 +2,7 @@
 
 mod checkpoint;
 mod counts;
+mod mirror;
 mod open_batch;
 mod overlay;
 mod retained;
@@ -31,6 +32,7 @@ use crate::watch_cell::WatchCell;
 use counts::OwnerCounts;
 
 pub(crate) use checkpoint::Checkpoint;
+pub(crate) use mirror::Mirror;
 pub(crate) use open_batch::OpenBatch;
 pub(crate) use overlay::Overlay;
 pub(crate) use retained::{Retained, Segments};
@@ -54,6 +56,8 @@ pub(crate) struct BucketLog {
     counts: OwnerCounts,
     /// The number of commands that are waiting for a lock or an outcome.
     pub(crate) commands: AtomicUsize,
+    /// Each open transaction holds a clone.
+    pub(crate) transactions: Arc<()>,
     /// The last ownership probe: the node that was asked, the time, and its reply.
     pub(crate) last_probe: tokio::sync::Mutex<Option<(NodeId, Instant, bool)>>,
 }
@@ -98,6 +102,8 @@ pub(crate) struct State {
     /// The uncommitted entries and their writes.
     pub(crate) pending: VecDeque<(u64, Option<Writes>)>,
     pub(crate) overlay: Overlay,
+    /// Exists while this replica serves local reads.
+    pub(crate) mirror: Option<Box<Mirror>>,
     /// The commands that follow the last entry. **Invariant:** this node is the serving owner in the batch's epoch.
     pub(crate) batch: Option<OpenBatch>,
     /// Whether the bucket was last recorded as being in doubt.
@@ -167,6 +173,7 @@ impl BucketLog {
             last,
             pending,
             overlay: Overlay::default(),
+            mirror: None,
             batch: None,
             is_in_doubt: head.doubt.is_some(),
             checkpoint: Checkpoint::default(),
@@ -201,6 +208,7 @@ impl BucketLog {
             is_majority: AtomicBool::new(false),
             counts: OwnerCounts::default(),
             commands: AtomicUsize::new(0),
+            transactions: Arc::default(),
             last_probe: tokio::sync::Mutex::default(),
         }
     }
@@ -211,6 +219,10 @@ impl BucketLog {
 
     pub(crate) fn now(&self) -> Progress {
         self.progress.get()
+    }
+
+    pub(crate) fn has_transactions(&self) -> bool {
+        Arc::strong_count(&self.transactions) > 1
     }
 
     pub(crate) fn is_dead(&self) -> bool {

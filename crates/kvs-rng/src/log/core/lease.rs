@@ -38,6 +38,8 @@ pub(super) struct Lease {
     asked: Duration,
     /// When each replica's lease expires, by this node's clock.
     until: BTreeMap<NodeId, Duration>,
+    /// Whether the owner lets its leases expire, before a handoff.
+    is_paused: bool,
 }
 
 impl<P: Payload> Core<P> {
@@ -46,6 +48,13 @@ impl<P: Payload> Core<P> {
     pub fn bound_until(mut self, time: Duration) -> Self {
         self.granted = Granted { epoch: Epoch::none(), until: time };
         self
+    }
+
+    /// Stops or resumes the renewal of an owner's leases. Without one, it confirms each read with a majority.
+    pub(crate) fn pause_leases(&mut self, is_paused: bool) {
+        if let Role::Owner(owner) = &mut self.role {
+            owner.lease.is_paused = is_paused;
+        }
     }
 
     /// Advances the clock.
@@ -125,7 +134,9 @@ impl<P: Payload> Core<P> {
             return;
         }
         let Role::Owner(owner) = &mut self.role else { return };
-        if owner.lease.number > 0 && self.now < owner.lease.asked + lease / 4 {
+        if owner.lease.is_paused
+            || owner.lease.number > 0 && self.now < owner.lease.asked + lease / 4
+        {
             return;
         }
         owner.lease.number += 1;

@@ -169,6 +169,11 @@ impl Snapshots {
         running.keys().any(|(of, _)| *of == bucket)
     }
 
+    /// Returns whether a snapshot of the bucket was read within `time`. Readers don't report that they have finished.
+    pub(crate) fn was_read_within(&self, bucket: Bucket, time: Duration) -> bool {
+        self.running.lock().iter().any(|((of, _), it)| *of == bucket && it.used.elapsed() < time)
+    }
+
     fn wants(&self, bucket: Bucket, inner: &[u8]) -> bool {
         self.running.lock().iter().any(|((of, _), it)| *of == bucket && it.wants(inner))
     }

@@ -57,6 +57,7 @@ impl Driver {
                     tracing::error!(node = %self.id, bucket = %bucket.id, %error, "could not decode a log entry");
                 }
                 bucket.set_role(Role::Serving { epoch, ready: state.head.commit });
+                self.ownership.misplaced.add(bucket.id);
                 tracing::debug!(node = %self.id, bucket = %bucket.id, %epoch, "became the owner");
             }
             Action::Deposed { by } => {
@@ -124,6 +125,7 @@ impl Driver {
             state.last = install.position.seq;
             cache.forget_all();
             state.pending.clear();
+            state.mirror = None;
             state.retained.release(install.position.seq);
             state.checkpoint = Checkpoint::default();
             state.usage.trim(&self.buckets.usage, u64::MAX);

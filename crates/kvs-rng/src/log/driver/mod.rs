@@ -16,7 +16,7 @@ mod trim;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use kvs_core::entity::{RowCache, Watches};
+use kvs_core::entity::{RecentBuilds, RowCache, Watches};
 use kvs_core::env::{Env, spawn};
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
@@ -66,6 +66,7 @@ pub(crate) struct Driver {
     pub(crate) outbox: Outbox,
     pub(crate) notifier: Notifier,
     pub(crate) watches: Watches,
+    pub(crate) builds: RecentBuilds,
     schedules: Schedules,
     batching: Batching,
     retention: Retention,
@@ -114,6 +115,7 @@ impl Driver {
         Ok(Self {
             id,
             // Start at a random number, so that watch versions from different owners don't collide.
+            builds: RecentBuilds::default(),
             watches: Watches::starting_at(env.random.next_u64()),
             env,
             // A node without a layout is new, and has missed nothing.

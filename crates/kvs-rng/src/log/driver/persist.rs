@@ -15,7 +15,7 @@ use crate::log::FAILS;
 use crate::log::bucket::{BucketLog, Checkpoint, Role, State};
 use crate::log::core::Event;
 use crate::log::disk::format::Head;
-use crate::log::disk::{Changes, Work, WrittenBucket};
+use crate::log::disk::{Changes, Work, WrittenBucket, rows};
 
 /// The timeout for telling a replica that this node can't write.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -120,6 +120,7 @@ impl Driver {
             {
                 tracing::error!(node = %self.id, bucket = %bucket.id, %error, "could not decode a log entry");
             }
+            state.mirror.take_if(|it| it.overlay.drop_to(head.commit, |_, _, _| {}).is_err());
             if head.generation != bucket.now().generation {
                 self.buckets.cache.forget_all();
                 self.purge();
@@ -146,6 +147,9 @@ impl Driver {
             let entries = state.pending.iter().take_while(|(seq, _)| *seq <= upto);
             self.notifier.committed_entries(bucket.id, entries.filter_map(|(_, it)| it.as_ref()));
         }
+        state.update_mirror(upto, &|name, clustering| {
+            rows::try_get(&self.rows, bucket.id, bucket.now().generation, name, clustering)?.ok()
+        });
         state.commit(upto);
         if matches!(bucket.now().role, Role::Serving { .. }) {
             self.counters.finished_round();

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
+use kvs_core::Result;
 use kvs_core::entity::capability::ChangeLogs;
 use kvs_core::entity::changelog::SubscriberCache;
 use kvs_core::entity::ledger;
@@ -30,6 +31,19 @@ impl ChangeLogs for Entities {
         let epoch = self.driver.buckets.get(id).and_then(|bucket| bucket.now().serving());
         let term = epoch.and_then(|epoch| NonZeroU64::new(epoch.counter));
         Some(SubscriberCache::new(self.change_logs.subscriber_slot(id, hashing)?, term))
+    }
+
+    fn local_logs(&self) -> Vec<(Arc<[u8]>, Option<u64>)> {
+        let Some(layout) = self.driver.layouts.current() else { return Vec::new() };
+        let logs = layout.buckets().zip(self.change_logs.all(layout.hashing()));
+        let version =
+            |id| self.driver.buckets.get(id).map_or(0, |it| it.lock().last + it.now().applied);
+        let local = logs.filter(|(id, _)| self.driver.is_responsible(*id, &layout));
+        local.map(|(id, log)| (log.clone(), Some(version(id)))).collect()
+    }
+
+    async fn open_timers(&self, log: &[u8]) -> Result<bool> {
+        self.driver.open_timers(log).await
     }
 
     async fn wait_for_locks(&self) {

@@ -77,6 +77,7 @@ async fn prepare(
     let size = Writes::size_bound(writes)?;
     let priority = writes.iter().map(|(_, batch)| batch.priority()).min();
     if let Some(priority) = priority {
+        driver.participation.fences.check(writes)?;
         driver.admit(&guard.bucket, size, priority).await?;
         guard.counts = prepare_counts(driver, Some(&guard.bucket), writes).await;
     }
@@ -134,11 +135,14 @@ fn join(
         }
         return Ok(done());
     }
+    writes
+        .iter()
+        .filter(|(_, it)| it.is_change())
+        .for_each(|(name, _)| driver.watches.changed(name));
     let ticket = state.join_batch(guard.epoch, writes, (size, priority));
     guard.counts.apply();
     let unsealed = driver.joined(bucket, &mut state, is_pipelined);
     drop(state);
-    writes.iter().for_each(|(name, _)| driver.watches.changed(name));
     let CommandGuard { bucket, until, session, pending, slot, lock, other_locks, .. } = guard;
     match pending.as_ref().filter(|_| other_locks.is_empty()) {
         Some(pending) => pending.release(lock),

@@ -139,6 +139,7 @@ impl Entities {
                 payload.tag();
             }
         }
+        self.driver.participation.fences.check(writes)?;
         let counts = prepare_counts(&self.driver, None, writes).await;
         let outcomes = self.submit_atomically(&parts, payloads, counts)?;
         writes.iter().for_each(|(name, _)| self.driver.watches.changed(name));

@@ -1,9 +1,9 @@
-//! Scans this node's buckets for garbage.
+//! Scans this node's buckets for garbage and timers.
 
 use std::sync::Arc;
 
-use kvs_core::entity::{Place, Survey};
-use kvs_core::{Order, Result};
+use kvs_core::entity::{Place, Survey, changelog};
+use kvs_core::{Order, Result, Scan};
 use tokio::time::Instant;
 
 use super::COMMAND_TIMEOUT;
@@ -40,9 +40,25 @@ impl Driver {
         Ok(Survey::default())
     }
 
+    /// Returns whether the change log `log` may have timers. If so, this node becomes the bucket's owner or fails.
+    pub(super) async fn open_timers(self: &Arc<Self>, log: &[u8]) -> Result<bool> {
+        let Some(id) = self.layouts.current().map(|it| it.bucket_of(log)) else { return Ok(false) };
+        if !self.serves(id) {
+            let Some(head) = format::head(&self.rows, id).await? else { return Ok(false) };
+            let first = Scan::prefix([changelog::TIMERS]).limit(1);
+            let timers =
+                rows::scan(&self.rows, &*self.env.clock, id, head.generation, log, &first).await?;
+            if timers.is_empty() && !self.has_orphaned_entries(id, &head).await? {
+                return Ok(false);
+            }
+        }
+        self.own(&mut self.bucket(id).await?, log, Instant::now() + COMMAND_TIMEOUT).await?;
+        Ok(true)
+    }
+
     /// Returns whether this node owns the bucket, or is its first live replica. After a restart or a failover, a bucket
     /// has no owner until it is used.
-    fn is_responsible(&self, id: Bucket, layout: &Layout) -> bool {
+    pub(super) fn is_responsible(&self, id: Bucket, layout: &Layout) -> bool {
         let first_up = layout.replicas(id).iter().find(|node| self.seems_up(**node));
         first_up == Some(&self.id) || self.serves(id)
     }

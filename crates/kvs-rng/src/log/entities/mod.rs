@@ -7,6 +7,7 @@ mod cross_bucket;
 mod deposed;
 mod flush;
 mod gc_scan;
+mod mirror;
 mod names;
 mod snapshot;
 mod tail;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
+use kvs_core::entity::RecentBuilds;
 use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Begun, Changes, Held, PendingCommits, Turn, View, capability, history};
 use kvs_core::limits::{check_partition, check_transaction};
@@ -78,6 +80,8 @@ struct CommandGuard {
     other_locks: Vec<Held>,
     /// The other buckets of a cross-bucket transaction.
     participants: Vec<Participant>,
+    /// Keeps the bucket from being handed over during a transaction.
+    _transaction: Option<Arc<()>>,
 }
 
 impl CommandGuard {
@@ -103,6 +107,7 @@ impl CommandGuard {
             lock,
             other_locks: Vec::new(),
             participants: Vec::new(),
+            _transaction: None,
         }
     }
 }
@@ -351,6 +356,7 @@ impl capability::Transactions for Entities {
         let guard = CommandGuard {
             other_locks,
             participants,
+            _transaction: Some(bucket.transactions.clone()),
             ..CommandGuard::new((bucket, epoch), slot, lock, until, options)
         };
         self.start_command(name, guard, options).await
@@ -385,6 +391,18 @@ impl capability::Transactions for Entities {
 
     fn watch(&self, name: &Arc<[u8]>) -> Option<u64> {
         Some(self.driver.watches.watch(name) ^ self.owner_tag(name)?)
+    }
+
+    fn fence(&self, name: &Arc<[u8]>, holder: u64) -> bool {
+        self.driver.participation.fences.set(name, holder)
+    }
+
+    fn unfence(&self, name: &[u8], holder: u64) {
+        self.driver.participation.fences.remove(name, holder);
+    }
+
+    fn builds(&self) -> Option<&RecentBuilds> {
+        Some(&self.driver.builds)
     }
 
     fn is_unchanged(&self, name: &[u8], number: u64) -> bool {

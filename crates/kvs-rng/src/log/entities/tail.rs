@@ -105,7 +105,7 @@ fn in_memory(
 }
 
 /// Returns `row`, unless it is the header of an entity that has expired at `now_ms`.
-fn unless_expired(
+pub(super) fn unless_expired(
     clustering: &[u8],
     row: Option<Vec<u8>>,
     now_ms: impl FnOnce() -> u64,

@@ -1,6 +1,6 @@
 //! Local reads on a replica: an entity's rows at one log position, without a network round trip.
 //!
-//! The rows keep changing while a query reads them. So the query starts by overlaying the stored rows with the
+//! The rows keep changing while a query reads them. So the query overlays the stored rows with a mirror of the
 //! committed entries that may be unapplied. That is harmless if they are applied already, because a write replaces
 //! whole rows. The result is valid if no write to the entity was committed during the query.
 //!
@@ -13,11 +13,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::entity::{Scope, View, header};
+use kvs_core::entity::{View, header};
 use kvs_core::session::Reached;
-use kvs_core::{CallOptions, Consistency, Dba, Key, Result, Session};
+use kvs_core::{CallOptions, Consistency, Key, Result, Session};
 use tokio::time::{Instant, timeout_at};
 
+use super::mirror::MirrorRows;
 use super::tail::{CommittedRows, TailRows, stored};
 use crate::hash::Bucket;
 use crate::layout::Layout;
@@ -74,23 +75,15 @@ pub(crate) async fn begin(
     let until = Instant::now() + options.deadline.map_or(WAIT, |deadline| deadline.min(WAIT));
     loop {
         let (_, seen) = bucket.progress.seen();
-        if let Some((seq, mut over)) = committed(&bucket, name, at_least)? {
-            if let Some(header) = over.get_mut(&header::CLUSTERING[..]) {
-                *header = header::unless_expired(header.take(), || driver.env.clock.now_ms());
-            }
-            let rows: Arc<dyn Dba> = Arc::new(CommittedRows { driver: driver.clone() });
-            let rows = match over.is_empty() {
-                true => rows,
-                false => Arc::new(Scope::over(name, rows, over)),
-            };
+        if let Some((seq, rows)) = mirror(driver, &bucket, at_least)? {
             let (name, session): (Arc<[u8]>, _) = (name.into(), options.session.clone());
-            return Ok(Some(View::new(rows, move || {
+            return Ok(Some(View::new(rows.clone(), move || {
                 let is_unchanged = {
                     let state = bucket.lock();
                     // A single replica applies writes before it marks them as committed.
                     let is_alone = state.core.is_alone();
                     let upto = if is_alone { u64::MAX } else { state.core.log().commit };
-                    is_untouched(&bucket, &state, &name, seq, upto)
+                    rows.is_valid(&state) && is_untouched(&bucket, &state, &name, seq, upto)
                 };
                 if let Some(session) = session.filter(|_| is_unchanged) {
                     advance(&session, bucket.id, seq);
@@ -158,7 +151,7 @@ pub(crate) async fn header(
     let header = match driver.buckets.cache.get(name) {
         Some(header) => header,
         None => {
-            let Some((seq, mut over)) = committed(&bucket, name, 0)? else { return Ok(None) };
+            let Some((seq, mut over)) = committed(&bucket, name)? else { return Ok(None) };
             let header = match over.remove(&header::CLUSTERING[..]) {
                 Some(header) => header,
                 None => stored(driver, &bucket, &Key::new(name, header::CLUSTERING)).await?,
@@ -196,17 +189,37 @@ fn seen(
     header::unless_expired(header, || driver.env.clock.now_ms())
 }
 
-/// Returns the commit index, and the committed writes to `name` that may be unapplied. Returns `None` if the replica
-/// can't serve `at_least`.
-fn committed(bucket: &BucketLog, name: &[u8], at_least: u64) -> Result<Option<(u64, Written)>> {
-    let state = bucket.lock();
-    let log = state.core.log();
-    let applied = bucket.now().applied;
+/// Returns whether the stored rows and the committed entries add up to the state at the commit index.
+fn is_readable(bucket: &BucketLog, state: &State) -> bool {
+    let (log, applied) = (state.core.log(), bucket.now().applied);
     // A floor beyond the applied index means that a snapshot is being installed.
-    if bucket.is_dead() || log.doubt.is_some() || log.commit < at_least || log.floor.seq > applied {
+    !bucket.is_dead()
+        && log.doubt.is_none()
+        && log.floor.seq <= applied
+        && !between(&state.core, applied, log.commit).any(Writes::is_flush)
+}
+
+/// Returns the commit index and the committed rows, or `None` if the replica can't serve `at_least`.
+fn mirror(
+    driver: &Arc<Driver>,
+    bucket: &Arc<BucketLog>,
+    at_least: u64,
+) -> Result<Option<(u64, Arc<MirrorRows>)>> {
+    let mut state = bucket.lock();
+    let seq = state.core.log().commit;
+    if seq < at_least || !is_readable(bucket, &state) {
         return Ok(None);
     }
-    if between(&state.core, applied, log.commit).any(Writes::is_flush) {
+    let counts = state.mirror_to_read(bucket.now().applied, &driver.buckets.ranks)?.counts.clone();
+    let (stored, bucket) = (CommittedRows { driver: driver.clone() }, bucket.clone());
+    Ok(Some((seq, Arc::new(MirrorRows { stored, bucket, counts }))))
+}
+
+/// Returns the commit index, and the committed writes to `name` that may be unapplied.
+fn committed(bucket: &BucketLog, name: &[u8]) -> Result<Option<(u64, Written)>> {
+    let state = bucket.lock();
+    let (log, applied) = (state.core.log(), bucket.now().applied);
+    if !is_readable(bucket, &state) {
         return Ok(None);
     }
     let mut over = Written::new();

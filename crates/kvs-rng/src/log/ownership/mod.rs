@@ -2,6 +2,7 @@
 
 mod cache;
 mod lost_buckets;
+mod misplaced;
 mod owners;
 mod pre_vote;
 mod spread;
@@ -10,6 +11,7 @@ mod unavailable;
 
 use cache::OwnerCache;
 use lost_buckets::LostBuckets;
+use misplaced::MisplacedBuckets;
 use unavailable::UnavailableBuckets;
 
 pub(crate) use owners::Regions;
@@ -20,5 +22,6 @@ pub use owners::{BODY_MAX, Owner, OwnerCallError, Owners, REGION_NAME_MAX, Regio
 pub(crate) struct Ownership {
     pub(crate) cache: OwnerCache,
     pub(crate) lost: LostBuckets,
+    pub(crate) misplaced: MisplacedBuckets,
     unserved: UnavailableBuckets,
 }

@@ -14,6 +14,7 @@ use tokio::sync::broadcast;
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
+use crate::layout::Level;
 use crate::log::disk::format;
 use crate::log::{CALL, Logs};
 use crate::peers::PeerError;
@@ -49,6 +50,12 @@ pub trait Owners: Send + Sync + 'static {
     /// the candidate. Use it for forwarded commands, so that two nodes can't redirect to each other forever.
     async fn ask(&self, name: &[u8]) -> Owner {
         self.owner(name)
+    }
+
+    /// Returns a healthy replica of `name` in this node's zone, unless this node is a replica itself.
+    #[doc(hidden)]
+    fn nearby_replica(&self, _name: &[u8]) -> Option<NodeId> {
+        None
     }
 
     /// Records the owner of `name` that a redirect reported; `None` if it is unknown.
@@ -174,6 +181,17 @@ impl Owners for Logs {
         }
         self.driver.ownership.cache.note(bucket.id, Some(self.driver.id));
         self.owner(name)
+    }
+
+    fn nearby_replica(&self, name: &[u8]) -> Option<NodeId> {
+        let (layout, peers) = (self.driver.layouts.current()?, &self.driver.peers);
+        let (replicas, zone) =
+            (layout.replicas(layout.bucket_of(name)), layout.zone_of(self.driver.id));
+        if zone.is_empty() || replicas.contains(&self.driver.id) || layout.level() < Level::V3 {
+            return None;
+        }
+        let mut nearby = replicas.iter().copied().filter(|node| layout.zone_of(*node) == zone);
+        nearby.find(|node| peers.is_responsive(*node) && !peers.is_slow(*node))
     }
 
     fn learn(&self, name: &[u8], owner: Option<NodeId>) {

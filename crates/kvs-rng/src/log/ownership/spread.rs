@@ -1,8 +1,8 @@
-//! Spreads the owners of databases 1 to 15 over the nodes.
+//! Returns buckets to their preferred owners.
 //!
-//! One bucket holds a whole database, so its owner does much more work than that of any other bucket. Each such bucket
-//! has a *preferred owner*, which every node derives from the layout. It is the first choice for a database without an
-//! owner. Any other owner hands the bucket over once all replicas have been healthy for a while.
+//! Every node derives a bucket's *preferred owner* from the layout. Usually that is the bucket's primary, because the layout
+//! balances primaries by weight. The bucket of one of the databases 1 to 15 is much more work than any other, so those are
+//! spread separately. Any other owner hands the bucket over once all replicas have been healthy for a while.
 //!
 //! A handoff is an ordinary take-over, before which the owner lets its commands finish so that none ends as unknown. A node
 //! that shuts down gives up all its buckets in that way.
@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use futures_util::stream::{StreamExt, iter};
 use kvs_core::Database;
 use kvs_core::env::Background;
 use tokio::time::{Instant, sleep};
@@ -36,6 +37,12 @@ const BACKOFF_MAX: Duration = Duration::from_secs(600);
 /// The time that running commands get to submit their writes, and the number of such steps before giving up.
 const DRAIN_STEP: Duration = Duration::from_millis(25);
 const DRAIN_STEPS: usize = 20;
+/// A stream counts as finished after this long without a page.
+const STREAM_PAUSE_MAX: Duration = Duration::from_secs(10);
+/// How long streams and builds can postpone a handoff.
+const POSTPONED_MAX: Duration = Duration::from_secs(600);
+/// The number of concurrent handoffs.
+const CONCURRENCY: usize = 8;
 /// How often the successor is asked to take over, and the pause in between.
 const ATTEMPTS: usize = 3;
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(250);
@@ -63,9 +70,11 @@ pub(super) fn preferred_owners(
     })
 }
 
-/// When this node may hand over one database.
+/// When this node may hand over one bucket.
 #[derive(Default)]
 struct Schedule {
+    /// Since when only streams and builds have been in the way.
+    wanted_since: Option<Instant>,
     /// Since when a handoff has been possible without interruption.
     possible_since: Option<Instant>,
     /// The time of the last handoff, and the pause after it.
@@ -73,26 +82,37 @@ struct Schedule {
 }
 
 impl Schedule {
-    /// Returns whether to hand over now, and if so records it.
-    fn is_due(&mut self, is_possible: bool) -> bool {
+    fn is_postponed(&mut self, is_wanted: bool, is_in_use: bool) -> bool {
+        self.wanted_since = is_wanted.then(|| self.wanted_since.unwrap_or_else(Instant::now));
+        is_in_use && self.wanted_since.is_some_and(|since| since.elapsed() < POSTPONED_MAX)
+    }
+
+    /// Returns whether a handoff has been possible for the time `wait`, and if so records it.
+    fn is_due(&mut self, is_possible: bool, wait: Duration) -> bool {
         let now = Instant::now();
+        let is_possible = is_possible && self.last.is_none_or(|(at, pause)| now - at >= pause);
         self.possible_since = is_possible.then(|| self.possible_since.unwrap_or(now));
-        let is_stable = self.possible_since.is_some_and(|since| now - since >= STABLE_FOR);
-        if !is_stable || self.last.is_some_and(|(at, pause)| now - at < pause) {
+        if self.possible_since.is_none_or(|since| now - since < wait) {
             return false;
         }
         let recent = self.last.filter(|(at, _)| now - *at < BACKOFF_MAX * 2);
         let pause = recent.map_or(BACKOFF_MIN, |(_, pause)| (pause * 2).min(BACKOFF_MAX));
-        *self = Self { possible_since: None, last: Some((now, pause)) };
+        *self = Self { last: Some((now, pause)), ..Self::default() };
         true
     }
 }
 
 impl Logs {
-    /// Hands databases over to their preferred owners, until the handle is dropped.
+    /// Hands buckets over to their preferred owners, until the handle is dropped.
     pub(crate) fn spread_owners(&self) -> Background {
         let driver = self.driver.clone();
         Background::run(async move { driver.spread_owners().await })
+    }
+
+    /// Returns the number of buckets that this node may still have to hand over. For the simulation.
+    #[doc(hidden)]
+    pub fn misplaced_buckets(&self) -> usize {
+        self.driver.ownership.misplaced.len()
     }
 
     /// Gives up each bucket that has another live replica, before a clean stop.
@@ -104,7 +124,10 @@ impl Logs {
             // The other nodes choose the same replica once they learn that this node has left.
             let mut replicas = layout.replicas(bucket.id).iter().copied();
             let to = replicas.find(|node| *node != driver.id && driver.seems_up(*node))?;
-            Some(async move { driver.drain(&bucket, to).await })
+            // Open transactions would fail with the node anyway.
+            Some(
+                async move { driver.drain(&bucket, to).await || driver.step_down_for(&bucket, to) },
+            )
         });
         join_all(Vec::from_iter(draining)).await;
     }
@@ -112,31 +135,66 @@ impl Logs {
 
 impl Driver {
     async fn spread_owners(self: Arc<Self>) {
-        // With leases, a take-over has to wait for them to expire, and the database would be unavailable until then.
-        if !self.buckets.limits.lease.is_zero() {
-            return;
-        }
-        let mut schedules: BTreeMap<Database, Schedule> = BTreeMap::new();
+        // A take-over waits for the owner's leases to expire, so the owner stops renewing them that much earlier.
+        let wait = STABLE_FOR.max(self.buckets.limits.lease + PERIOD);
+        let mut schedules: BTreeMap<Bucket, Schedule> = BTreeMap::new();
         loop {
             sleep(PERIOD).await;
             let Some(layout) = self.layouts.current() else { continue };
             let is_settled = layout.level() >= Level::V2 && layout.progress().is_none();
-            let preferred: Vec<_> = preferred_owners(&layout).collect();
-            for (database, id, to) in preferred {
+            let databases: Vec<_> = preferred_owners(&layout).collect();
+            let mut due = Vec::new();
+            for id in self.ownership.misplaced.take(&layout, databases.iter().map(|(_, id, _)| *id))
+            {
                 let Some(bucket) = self.buckets.get(id) else { continue };
-                let is_possible = is_settled
-                    && self.can_hand_over(&bucket, to)
-                    && self.has_keys(&bucket, database).await;
-                if schedules.entry(database).or_default().is_due(is_possible) {
-                    self.hand_over(&bucket, to).await;
+                let to = self.successor(&bucket, &layout, &databases).await;
+                if to.is_some() {
+                    self.ownership.misplaced.add(id);
                 }
+                let to = to.filter(|to| is_settled && self.can_hand_over(&bucket, *to));
+                let schedule = schedules.entry(id).or_default();
+                let is_postponed = schedule.is_postponed(to.is_some(), self.is_in_use(id));
+                let is_due = schedule.is_due(to.is_some() && !is_postponed, wait);
+                bucket.lock().core.pause_leases(is_due || schedule.possible_since.is_some());
+                due.extend(to.filter(|_| is_due).map(|to| self.hand_over(bucket, to)));
             }
+            if !due.is_empty() {
+                tracing::info!(node = %self.id, buckets = due.len(), "handing buckets over to their preferred owners");
+            }
+            iter(due).buffer_unordered(CONCURRENCY).count().await;
         }
     }
 
-    /// Returns whether this node owns the bucket instead of `to`, and all its replicas are healthy.
+    /// Returns the preferred owner of a bucket that this node owns instead.
+    async fn successor(
+        &self,
+        bucket: &BucketLog,
+        layout: &Layout,
+        databases: &[(Database, Bucket, NodeId)],
+    ) -> Option<NodeId> {
+        if !matches!(bucket.now().role, Role::Serving { .. }) {
+            return None;
+        }
+        for &(database, id, to) in databases {
+            // A database stays with its preferred owner while it is empty, as a job queue often is.
+            if id == bucket.id && (to == self.id || self.has_keys(bucket, database).await) {
+                return (to != self.id).then_some(to);
+            }
+        }
+        layout.replicas(bucket.id).first().copied().filter(|primary| *primary != self.id)
+    }
+
+    /// Returns whether a handoff would fail a streamed read or a build.
+    fn is_in_use(&self, id: Bucket) -> bool {
+        let is_here =
+            |name: &[u8]| self.layouts.current().is_some_and(|it| it.bucket_of(name) == id);
+        self.writer.snapshots.was_read_within(id, STREAM_PAUSE_MAX)
+            || self.builds.is_running(is_here)
+    }
+
+    /// Returns whether this node serves the bucket, and its replicas are healthy.
     fn can_hand_over(&self, bucket: &BucketLog, to: NodeId) -> bool {
-        if to == self.id || bucket.now().serving().is_none() || self.check_writes().is_err() {
+        if bucket.now().serving().is_none() || self.check_writes().is_err() {
             return false;
         }
         let is_healthy = |node: NodeId| node == self.id || self.peers.is_responsive(node);
@@ -160,7 +218,7 @@ impl Driver {
         let mut has_stepped_down = false;
         for _ in 0..DRAIN_STEPS {
             sleep(DRAIN_STEP).await;
-            has_stepped_down = self.step_down_for(bucket, to);
+            has_stepped_down = !bucket.has_transactions() && self.step_down_for(bucket, to);
             if has_stepped_down {
                 break;
             }
@@ -169,12 +227,12 @@ impl Driver {
         has_stepped_down
     }
 
-    async fn hand_over(self: &Arc<Self>, bucket: &Arc<BucketLog>, to: NodeId) {
-        if !self.drain(bucket, to).await {
+    async fn hand_over(self: &Arc<Self>, bucket: Arc<BucketLog>, to: NodeId) {
+        if !self.can_hand_over(&bucket, to) || !self.drain(&bucket, to).await {
             return;
         }
         self.counters.handed_over();
-        tracing::info!(node = %self.id, bucket = %bucket.id, %to, "handing a database over to its preferred owner");
+        tracing::debug!(node = %self.id, bucket = %bucket.id, %to, "handed a bucket over");
         for _ in 0..ATTEMPTS {
             self.request_activation(to, &[bucket.id]).await;
             if bucket.lock().holder != Some(to) {

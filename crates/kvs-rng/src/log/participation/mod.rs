@@ -6,6 +6,7 @@
 mod clock_gate;
 mod disk_failure;
 mod disk_space;
+mod fences;
 mod freeze;
 mod leases;
 mod read_only;
@@ -18,8 +19,9 @@ use crate::bucket_store::WriteFreeze;
 use crate::log::{Logs, error};
 use clock_gate::ClockGate;
 
-pub(crate) use disk_failure::DiskFailure;
+use disk_failure::DiskFailure;
 pub(crate) use disk_space::DiskSpace;
+pub(crate) use fences::Fences;
 pub(crate) use leases::Leases;
 
 const SHUTTING_DOWN: &str = "it is shutting down";
@@ -35,6 +37,7 @@ pub(crate) struct Participation {
     pub(crate) failing: DiskFailure,
     /// Blocks all buckets while it is active.
     pub(crate) freeze: WriteFreeze,
+    pub(crate) fences: Fences,
 }
 
 impl Participation {
@@ -48,6 +51,7 @@ impl Participation {
             clock: ClockGate::default(),
             failing: DiskFailure::default(),
             freeze: WriteFreeze::default(),
+            fences: Fences::default(),
         }
     }
 

@@ -122,7 +122,7 @@ async fn an_owner_that_was_deposed_with_uncommitted_scores_ranks_correctly_again
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_replica_ranks_and_only_the_owner_keeps_counts() {
+async fn every_replica_ranks_with_counts() {
     for (nodes, quorum) in [(1, "1,1,1"), (3, "3,2,2")] {
         let cluster = Cluster::new(nodes, quorum).await;
         let owner = cluster.replicas(NAME)[0];
@@ -137,9 +137,9 @@ async fn every_replica_ranks_and_only_the_owner_keeps_counts() {
             let view = cluster.view(n, NAME, &Session::new()).await;
             let rows = Rows::new(view.rows(), NAME.as_bytes());
             assert_eq!(compare_with_scan(&rows, 101).await.unwrap(), 2_997);
-            assert_eq!(entity::ranks(rows.dba()).is_some(), n == owner);
+            assert!(entity::ranks(rows.dba()).is_some());
             assert!(view.end());
-            assert_eq!(rank_bytes(&cluster, n) > 0, n == owner);
+            assert!(rank_bytes(&cluster, n) > 0);
         }
     }
 }

@@ -81,3 +81,49 @@ async fn a_database_stays_with_a_slow_owner() {
     assert!(client.driver.peers.is_slow(id));
     assert_eq!(client.owners().ask(&name(1)).await, Owner::At(id));
 }
+
+/// Moves the bucket of the entity `a` away from its primary. Returns the primary and the new owner.
+async fn displace(cluster: &Arc<Cluster>) -> (usize, usize) {
+    let [primary, second, _] = cluster.replicas("a")[..] else { panic!("not three replicas") };
+    cluster.add(primary, "a").await;
+    cluster.logs(primary).unwrap().resign().await;
+    cluster.add(second, "a").await;
+    assert_eq!(cluster.logs(second).unwrap().owners().owner(b"a"), Owner::Here);
+    (primary, second)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leased_bucket_returns_without_waiting_for_the_lease() {
+    let cluster = Cluster::with(3, "3,2,2", 1, Duration::from_secs(5)).await;
+    let (primary, second) = displace(&cluster).await;
+    let [primary, second] = [primary, second].map(|n| cluster.logs(n).unwrap());
+    let (_spreading, until) = (second.spread_owners(), Instant::now() + Duration::from_secs(30));
+    let soon = CallOptions::default().deadline(Duration::from_millis(500));
+    while read_at(&second, "a", &soon).await.is_ok() {
+        assert!(Instant::now() < until, "the bucket stays where it is");
+        sleep(Duration::from_millis(50)).await;
+    }
+    assert_eq!(read_at(&primary, "a", &soon).await.unwrap(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handoff_waits_for_transactions_snapshots_and_builds() {
+    let cluster = Cluster::new(3, "3,2,2").await;
+    let (_, second) = displace(&cluster).await;
+    let (logs, options) = (cluster.logs(second).unwrap(), CallOptions::default());
+    let (entities, name) = (logs.entities(), Arc::<[u8]>::from(&b"a"[..]));
+    let _spreading = logs.spread_owners();
+    let open = entities.transactions().begin_all([name.clone()].into(), &options).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    drop(open);
+    for second in 0..60 {
+        match second {
+            0..20 => drop(entities.snapshots().pin(name.clone(), &options).await.unwrap()),
+            _ => entities.transactions().builds().unwrap().record(&name),
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(logs.counters().handoffs, 0);
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(logs.counters().handoffs, 1);
+}

@@ -80,6 +80,12 @@ pub(crate) struct ImportArgs {
     /// How a score combines with the member's earlier one, in the file or stored: set, add or best [default: set]
     #[arg(long)]
     pub(crate) mode: Option<Mode>,
+    /// With --replace: the open period of a board to replace [default: the board's first]
+    #[arg(long, requires_all = ["replace", "path"])]
+    pub(crate) period: Option<Period>,
+    /// With --replace: discard what others write to the ranking during the import, instead of failing
+    #[arg(long, requires_all = ["replace", "path"])]
+    pub(crate) force: bool,
     /// Accept times in the future, although a feed, a stream or a board can't go back from them
     #[arg(long)]
     pub(crate) allow_future: bool,
@@ -99,8 +105,9 @@ pub(crate) struct RdbArgs {
     /// RDB file: import only this database of the file, into the one that --db names [default: all, each with its own number]
     #[arg(long, value_name = "N", conflicts_with = "path")]
     pub(crate) source_db: Option<u64>,
-    /// RDB file: replace keys that exist already [default: import nothing if any key exists]
-    #[arg(long, conflicts_with = "path")]
+    /// Replace all entries of a leaderboard, a zset or a board's period in one step. RDB file: replace keys that exist already
+    /// [default: import nothing if any key exists]
+    #[arg(long)]
     pub(crate) replace: bool,
     /// RDB file: leave existing keys as they are, e.g. to resume an interrupted import
     #[arg(long, conflicts_with_all = ["path", "replace"])]

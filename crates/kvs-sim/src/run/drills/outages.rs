@@ -4,15 +4,21 @@ use std::collections::BTreeSet;
 
 use kvs::Kvs;
 use kvs_core::Key;
+use kvs_rng::node::Status;
 
 use super::needed;
 use crate::check::Violation;
 use crate::probes::{Probe, Probed};
 use crate::run::Driver;
 use crate::scenario::Fault;
+use crate::world::World;
 
 /// The time for nodes to notice an outage.
 const REROUTING_MS: u64 = 5_000;
+/// The timeout for owners and voters to return. A bucket that has left a slow owner, or has a snapshot, stays for a minute.
+const RETURNING_MS: u64 = 90_000;
+/// The timeout for a restarted node to announce its name.
+const RENAMING_MS: u64 = 30_000;
 
 impl Driver<'_> {
     /// Cuts one link in one direction or both, if there is a third node to relay through.
@@ -52,6 +58,11 @@ impl Driver<'_> {
             return Ok(());
         };
 
+        self.until_in_shape()?;
+        let keeps_majority = self.world.reports().values().all(|report| {
+            let voters = report.status.members.iter().filter(|member| member.votes).count();
+            2 * voters_in(&report.status, &scenario.zone_of(first)) < voters
+        });
         let is_cut = self.draw.chance(50);
         for node in lost {
             if is_cut {
@@ -68,9 +79,40 @@ impl Driver<'_> {
             Probe::on_keys(write_and_read).at(client),
             "all keys are served without a zone",
         )?;
+        if keeps_majority {
+            let version = |world: &World| world.newest_layout().map(|layout| layout.version());
+            let before = version(&self.world);
+            [Fault::Rename, Fault::Kill, Fault::Start]
+                .into_iter()
+                .for_each(|fault| self.apply(fault(client)));
+            self.until("the layout did not change without a zone", RENAMING_MS, |world| {
+                version(world) > before
+            })?;
+        }
         self.heal();
-        self.until_healthy()
+        self.until_healthy()?;
+        self.until_in_shape()
     }
+
+    /// Waits until all buckets are at their preferred owners, and the voters are spread over the zones.
+    fn until_in_shape(&mut self) -> Result<(), Violation> {
+        self.until("the ring did not return to its shape", RETURNING_MS, |world| {
+            world
+                .reports()
+                .values()
+                .all(|report| report.misplaced == 0 && are_voters_spread(&report.status))
+        })
+    }
+}
+
+fn voters_in(status: &Status, zone: &str) -> usize {
+    status.members.iter().filter(|it| it.votes && it.zone == zone).count()
+}
+
+/// Returns whether no zone with a learner has two voters fewer than another.
+fn are_voters_spread(status: &Status) -> bool {
+    let most = status.members.iter().map(|member| voters_in(status, &member.zone)).max();
+    status.members.iter().all(|it| it.votes || Some(voters_in(status, &it.zone) + 1) >= most)
 }
 
 /// Writes and reads a register and a record.

@@ -49,7 +49,7 @@ impl DataType for Boards {
     }
 
     fn options(&self) -> &'static [&'static str] {
-        &["member", "score", "mode"]
+        &["member", "score", "mode", "replace", "period"]
     }
 
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {
@@ -86,6 +86,10 @@ impl DataType for Boards {
         let entities = values.entities(job);
         let board: Board<OrderedBytes> = entities.existing_board(&*job.name);
         let Declaration { rules, periods } = job.declaration()?;
+        if job.options.replace && periods.len() > 1 {
+            return Err(job.input.refused("the option `replace` takes the export of one period"));
+        }
+        let rules = rules.filter(|_| !job.options.replace);
         let (is_restore, mode) = (rules.is_some(), job.options.mode.unwrap_or(Mode::Set));
         if is_restore && mode != Mode::Set {
             return Err(Failure::Usage(format!(
@@ -115,7 +119,9 @@ impl DataType for Boards {
         let [member] = job.input.columns([Role::MEMBER], &job.options)?;
         let data = job.input.optional("data");
         let (rank, open, dropped) = (0, Vec::new(), Vec::new());
-        job.run(Entries {
+        let period = job.options.period.or(periods.first().map(|it| it.id));
+        let selected = period.map_or_else(|| board.clone(), |period| board.period(period));
+        let entries = Entries {
             board,
             values,
             rules,
@@ -130,8 +136,11 @@ impl DataType for Boards {
             dropped,
             added: 0,
             is_over_limit: false,
-        })
-        .await
+        };
+        if job.options.replace {
+            return job.replace(entries, selected.replacement(), |entry| entry.submission).await;
+        }
+        job.run(entries).await
     }
 }
 
@@ -271,9 +280,7 @@ impl Importer for Entries {
         let note = |period| {
             format!("the entries of {period} were left out: the board no longer keeps that period")
         };
-        let limit = self.rules.limit.filter(|_| self.is_over_limit).map(|limit| {
-            format!("the board keeps only its best {limit} members, so the others were left out")
-        });
+        let limit = self.rules.limit.filter(|_| self.is_over_limit).map(super::over_limit);
         Ok(self.dropped.iter().map(note).chain(limit).collect())
     }
 

@@ -20,7 +20,7 @@ impl DataType for Leaderboards {
     }
 
     fn options(&self) -> &'static [&'static str] {
-        &["member", "score", "mode"]
+        &["member", "score", "mode", "replace"]
     }
 
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {

@@ -55,7 +55,7 @@ pub(super) trait DataType: Sync {
     /// Returns the type's name, as `kvs ls` prints it.
     fn name(&self) -> &'static str;
 
-    /// Returns the import options that apply to this type, among `append`, `mode` and those that name columns.
+    /// Returns the import options that apply to this type, apart from those for reading a file.
     fn options(&self) -> &'static [&'static str];
 
     /// Returns whether the type has its own loader for files that are not exports.
@@ -150,7 +150,12 @@ pub(super) async fn for_import(
         return Err(input.refused(format!("{name:?} has the type {existing}, not {kind}")));
     }
     let given = options.columns().into_iter().filter(|(_, columns)| !columns.is_empty());
-    for option in given.map(|(option, _)| option).chain(options.mode.map(|_| "mode")) {
+    let others = [
+        options.mode.map(|_| "mode"),
+        options.replace.then_some("replace"),
+        options.period.map(|_| "period"),
+    ];
+    for option in given.map(|(option, _)| option).chain(others.into_iter().flatten()) {
         if !data_type.options().contains(&option) {
             return Err(Failure::Usage(format!(
                 "the option `{option}` does not apply to the type {kind}"
@@ -162,7 +167,22 @@ pub(super) async fn for_import(
             "the option `append` applies only to a feed or a list".to_owned(),
         ));
     }
+    if options.replace && options.mode.is_some() {
+        return Err(Failure::Usage(
+            "the options `replace` and `mode` exclude each other".to_owned(),
+        ));
+    }
+    if !options.replace && (options.force || options.period.is_some()) {
+        return Err(Failure::Usage(
+            "the options `force` and `period` need the option `replace`".to_owned(),
+        ));
+    }
     Ok(data_type)
+}
+
+/// Returns the note for a file with more members than a board's size limit.
+pub(super) fn over_limit(limit: u64) -> String {
+    format!("the board keeps only its best {limit} members, so the others were left out")
 }
 
 fn named(kind: &str) -> Result<&'static dyn DataType> {

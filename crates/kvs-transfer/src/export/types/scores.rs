@@ -38,7 +38,21 @@ pub(super) async fn import(job: &mut Job, kind: Kind) -> Result<Counts> {
     let [member, score] = job.input.columns([Role::MEMBER, Role::SCORE], &job.options)?;
     let (entities, name) = (job.kvs.entities().clone(), job.name.clone());
     let mode = job.options.mode.unwrap_or(Mode::Set);
-    job.run(Scores { kind, entities, name, mode, member, score }).await
+    let scores = Scores { kind, entities, name, mode, member, score };
+    match &scores.kind {
+        _ if !job.options.replace => job.run(scores).await,
+        Kind::ZSet => {
+            let zset = scores.entities.zset::<Vec<u8>>(&*scores.name);
+            job.replace(scores, zset.replacement(), |item| item).await
+        }
+        Kind::Leaderboard(values) => {
+            let board = values.typed(&scores.entities).leaderboard::<OrderedBytes>(&*scores.name);
+            job.replace(scores, board.replacement(), |(member, score)| {
+                (OrderedBytes(member), score)
+            })
+            .await
+        }
+    }
 }
 
 #[derive(Clone)]

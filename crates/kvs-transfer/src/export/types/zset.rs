@@ -19,7 +19,7 @@ impl DataType for ZSets {
     }
 
     fn options(&self) -> &'static [&'static str] {
-        &["member", "score", "mode"]
+        &["member", "score", "mode", "replace"]
     }
 
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {

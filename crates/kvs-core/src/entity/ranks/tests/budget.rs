@@ -137,7 +137,7 @@ async fn many_boards_rank_correctly_within_the_smallest_budget() {
     // Ten boards fit if they are compressed, and thirty don't.
     for (count, is_evicted) in [(10, false), (30, true)] {
         let boards = Boards::filled(count, budget).await;
-        let Counts { cache, group } = &*boards.counts;
+        let Counts { cache, group, .. } = &*boards.counts;
         for first in 0..2 {
             for board in 0..count {
                 boards.check(board, first).await;

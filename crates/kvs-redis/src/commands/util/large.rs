@@ -1,0 +1,129 @@
+//! Commands whose results may be too large for one transaction, such as `RENAME` and `ZUNIONSTORE`.
+//!
+//! Such a command first runs in a transaction. If that exceeds a limit, it runs again on the client's node, with its keys
+//! [fenced](Fence). Its handler then [builds](Build) the result in steps, and a small transaction swaps it in.
+
+use kvs::entities::{Build, Executor, Fence};
+use kvs::{CallOptions, DbaError, Expiry};
+use kvs_transfer::rdb::RedisType;
+use tokio::sync::SemaphorePermit;
+
+use crate::call::{Call, Server};
+use crate::wire::{CommandResult, ErrorReply, Request, Response};
+
+/// Makes a [`Handler`](crate::call::Handler) from two functions. `small` runs in a transaction. `large` builds the same result
+/// outside one, writes its reply, and returns the [`Swap`].
+macro_rules! run_any_size {
+    ($small:path, $large:path) => {
+        $crate::call::Handler::Async(|mut call, request| {
+            use $crate::commands::util::large;
+            Box::pin(async move {
+                let result = if call.transaction.is_some()
+                    || call.server.commands.keys(&request).next().is_none()
+                {
+                    $small(&mut call, request).await.map_err(large::with_advice)
+                } else if let Some(reply) = large::unless_too_large(&call, &request).await {
+                    return reply;
+                } else {
+                    Box::pin(async {
+                        let (server, entities) = (call.server.clone(), call.entities().clone());
+                        let keys = server.commands.keys(&request).cloned().collect();
+                        let (_slot, fence) = large::begin(&server, &entities, keys).await?;
+                        let options = call.options();
+                        // The local replica may lack the last writes before the fence.
+                        call.session = None;
+                        let swap = fence.during($large(&mut call, request)).await?;
+                        large::commit(&fence, swap, &options).await
+                    })
+                    .await
+                };
+                $crate::call::finish_reply(&call.server, &mut call.reply, result)
+            })
+        })
+    };
+}
+
+pub(crate) use run_any_size;
+
+/// The last step of a large command.
+pub(crate) struct Swap {
+    pub(crate) build: Build,
+    /// `None` keeps the TTL of a copy's source.
+    pub(crate) expiry: Option<Expiry>,
+    /// The key to delete in the same log entry.
+    pub(crate) moved_from: Option<Vec<u8>>,
+}
+
+impl From<Build> for Swap {
+    fn from(build: Build) -> Self {
+        Self { build, expiry: None, moved_from: None }
+    }
+}
+
+/// Adds to a limit error how to avoid it.
+pub(crate) fn with_advice(error: ErrorReply) -> ErrorReply {
+    if !error.is_limit() {
+        return error;
+    }
+    ErrorReply::new(format!(
+        "{}; for a large key, run the command alone, outside MULTI and scripts",
+        error.text()
+    ))
+}
+
+/// Runs `request` in a transaction, and returns its reply unless it has to be built in steps.
+pub(crate) async fn unless_too_large(call: &Call, request: &Request) -> Option<Response> {
+    let reply = call.run_in_transaction(request.clone(), None).await;
+    (!reply.error().is_some_and(ErrorReply::is_limit)).then_some(reply)
+}
+
+/// Waits for one of the node's slots for large commands, and fences `keys`.
+pub(crate) async fn begin<'a>(
+    server: &'a Server,
+    entities: &Executor,
+    keys: Vec<Vec<u8>>,
+) -> Result<(Option<SemaphorePermit<'a>>, Fence), DbaError> {
+    let slot = server.large_commands.acquire().await.ok();
+    Ok((slot, entities.fence(keys.into_iter().collect(), server.env.random.next_u64()).await?))
+}
+
+/// Swaps in the result, if there is one, and releases the fences.
+pub(crate) async fn commit(
+    fence: &Fence,
+    swap: Option<Swap>,
+    options: &CallOptions,
+) -> CommandResult {
+    let transaction = fence.transaction(|_| true, options).await?;
+    if let Some(Swap { build, expiry, moved_from }) = swap {
+        build.swap(&transaction, expiry).await?;
+        if let Some(source) = moved_from {
+            transaction.remove(source, &Default::default()).await?;
+        }
+    }
+    Ok(transaction.commit().await?)
+}
+
+/// Fails unless `destination` is free or has one of Redis' types.
+pub(crate) async fn check_destination(call: &Call, destination: &[u8]) -> Result<(), DbaError> {
+    match call.entities().type_of(destination).await?.filter(|it| RedisType::of(it).is_none()) {
+        Some(found) => Err(DbaError::WrongType {
+            name: destination.escape_ascii().to_string(),
+            found,
+            expected: "one of Redis' types",
+        }),
+        None => Ok(()),
+    }
+}
+
+/// Builds a copy of `from` under the name `to`. Returns `None` if `from` doesn't exist.
+pub(crate) async fn copy(
+    entities: &Executor,
+    from: &[u8],
+    to: &[u8],
+) -> Result<Option<Build>, DbaError> {
+    let mut build = entities.build(to).await?;
+    Ok(build.copy(entities.rows_of(from)).await?.then_some(build))
+}
+
+/// What the second function of [`run_any_size`] returns.
+pub(crate) type Built = Result<Option<Swap>, ErrorReply>;

@@ -1,0 +1,51 @@
+//! Answers reads from the node's cache after `CLIENT MAXAGE`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::call::{AsyncHandler, Call, Client, Command, Flag, ReplyFuture, database};
+use crate::wire::{Protocol, Request, Response};
+
+/// Returns the age that the client accepts for `command`, if its reply depends only on the request and on its keys.
+pub(super) fn accepted(client: &Client, command: Option<&Command>) -> Option<Duration> {
+    let (max_age, command) = (client.max_age?, command?);
+    let is_cacheable = command.has(Flag::ReadOnly)
+        && command.has_keys()
+        && database::fits_transaction(command)
+        && !database::needs_database_0(command)
+        && !command.has(Flag::ReadsOtherKeys)
+// Their replies omit the feeds that the user may not read.
+&& !command.name.starts_with("TIMELINE.")
+        && !matches!(
+            command.name,
+            "HRANDFIELD" | "SRANDMEMBER" | "ZRANDMEMBER" | "HSCAN" | "SSCAN" | "ZSCAN"
+        );
+    // A read after `WATCH` decides what a transaction writes. A `WATCH` that is still running shares the list.
+    let is_watching = Arc::strong_count(&client.watching) > 1 || !client.watching.lock().is_empty();
+    (is_cacheable && !is_watching).then_some(max_age)
+}
+
+/// Returns the cached reply to a request that the user may send, or runs its handler.
+pub(super) fn read(
+    (handler, mut call, request): (AsyncHandler, Call, Request),
+    max_age: Duration,
+) -> ReplyFuture {
+    let mut key = Vec::with_capacity(128);
+    key.extend([call.database.number(), u8::from(call.reply.protocol == Protocol::Resp3)]);
+    for argument in &request {
+        key.extend(argument.len().to_le_bytes());
+        key.extend(argument);
+    }
+    // A local replica may be older than any age.
+    call.session = None;
+    let server = call.server.clone();
+    let fetch = move || async move {
+        let reply: Response = handler(call, request).await;
+        let bytes = reply.len();
+        if reply.errors().is_empty() { Ok((reply, bytes)) } else { Err(reply) }
+    };
+    Box::pin(async move {
+        let cached = server.cached_replies.get(&key, max_age, fetch).await;
+        cached.map_or_else(|error| error, |(reply, _)| reply)
+    })
+}

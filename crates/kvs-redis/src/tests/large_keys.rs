@@ -1,0 +1,97 @@
+//! Commands on keys that don't fit into one transaction.
+
+use kvs::cluster::Quorum;
+
+use super::nodes::{start_two_nodes, wait_for_owners};
+use super::*;
+
+const MEMBERS: u32 = 51_000;
+
+async fn assert_replies(raw: &mut Raw, cases: &[(&str, &str)]) {
+    for (requests, expected) in cases {
+        let replies = raw.replies_to(&(requests.replace(';', "\r\n") + "\r\n")).await;
+        assert!(replies.replace("\r\n", " ").contains(expected), "{requests}: {replies:.300}");
+    }
+}
+
+/// Returns a store whose sorted set `day` has the members 0, 1, … with those scores.
+async fn store() -> Kvs {
+    let kvs = Kvs::memory();
+    let mut day = kvs.zset::<String>("day").replacement().await.unwrap();
+    for n in 0..MEMBERS {
+        day.add((n.to_string(), n.into())).await.unwrap();
+    }
+    day.finish().await.unwrap();
+    kvs
+}
+
+#[tokio::test]
+async fn large_sorted_sets_are_combined() {
+    let (_listening, mut raw) = start_connected(entity_server(store().await)).await;
+    assert_replies(
+        &mut raw,
+        &[
+            (
+                "SADD bonus 7 new;SET week old EX 999;ZUNIONSTORE week 2 day bonus WEIGHTS 2 1",
+                ":51001",
+            ),
+            ("ZSCORE week 7;ZREVRANK week 50999;TTL week", "$2 15 :0 :-1"),
+            ("ZRANGESTORE day day +inf 10 BYSCORE REV LIMIT 5 50000", ":50000"),
+            ("ZRANGE day 0 0;ZRANGE day -1 -1", "995 *1 $5 50994"),
+            ("SORT day DESC GET # GET # GET # STORE list;LINDEX list 3", ":150000 $5 50993"),
+            ("MULTI;ZUNIONSTORE other 1 day;EXEC", "run the command alone"),
+        ],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_large_value_is_restored() {
+    let listening = start(entity_server(store().await)).await;
+    let mut redis = resp2(listening.address()).await;
+    let payload: Vec<u8> = query(&mut redis, "DUMP day").await;
+    command_of("RESTORE copy 999000").arg(payload).exec_async(&mut redis).await.unwrap();
+    assert_eq!(query::<u32>(&mut redis, "ZRANK copy 50999").await, MEMBERS - 1);
+    assert!(query::<i64>(&mut redis, "TTL copy").await > 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_keys_are_renamed_copied_and_moved_on_a_ring() {
+    let directory = tempfile::tempdir().unwrap();
+    let [one, other] = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let _other = start(entity_server(other)).await;
+    let (_listening, mut raw) = start_connected(entity_server(one.clone())).await;
+    wait_for_owners(&mut raw).await;
+    let kvs = one.database(kvs::Database::new(1).unwrap());
+    for n in 0..70 {
+        let member = vec![n; 256 << 10];
+        kvs.set::<Vec<u8>>("set").add_all([member.clone()]).await.unwrap();
+        kvs.feed("feed").add(&kvs::entities::Bytes(member)).await.unwrap();
+    }
+    assert_replies(
+        &mut raw,
+        &[
+            ("SELECT 1;EXPIRE set 9999;SET new old;RENAMENX set new;RENAME set new", ":0 +OK"),
+            ("EXISTS set;SCARD new;PERSIST new", ":0 :70 :1"),
+            ("SADD more x;SUNIONSTORE more more new;SADD more y", ":1 :71 :1"),
+            ("COPY feed copy;FEED.LEN copy;FEED.LEN feed", ":1 :70 :70"),
+            ("RENAME feed copy", "delete the destination first"),
+            ("MOVE new 2;EXISTS new;SELECT 2;SCARD new", ":1 :0 +OK :70"),
+            ("MOVE new 3;SELECT 3;MOVE new 1;SELECT 1;SCARD new", ":1 +OK :1 +OK :70"),
+        ],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_script_deletes_more_keys_than_a_transaction_has_rows() {
+    let mut server = server(None);
+    server.scripts.time_max = SOON;
+    let listening = start(server).await;
+    let mut redis = resp2(listening.address()).await;
+    for call in ["'SET', i, ''", "'DEL', i"] {
+        let script = format!("for i = 0, 100000 do redis.call({call}) end");
+        redis::cmd("EVAL").arg(script).arg(1).arg(0).exec_async(&mut redis).await.unwrap();
+        assert_eq!(query::<bool>(&mut redis, "EXISTS 100000").await, call.contains("SET"));
+    }
+}

@@ -1,0 +1,63 @@
+//! Replaces all entries of a ranking with those of a file, in one step.
+
+use kvs::env::blocking;
+use kvs::{CallOptions, DbaError, Replacement};
+use kvs_frontend::error::{Failure, Result};
+
+use super::import::{Importer, Job, next_batch, parse};
+use crate::counts::{Counts, OnRepeat};
+use crate::progress::Update;
+
+/// The number of rows that are read at once.
+const BATCH_ROWS: usize = 4_000;
+
+impl Job {
+    /// Validates the file, starts a replacement with `begin`, and adds the `entry` of each item.
+    pub(super) async fn replace<I: Importer, T, E, F>(
+        &mut self,
+        mut importer: I,
+        begin: impl Future<Output = Result<Replacement<T, E>, F>>,
+        entry: fn(I::Item) -> T,
+    ) -> Result<Counts>
+    where
+        Failure: From<E> + From<F>,
+    {
+        let (entities, name, options) =
+            (self.kvs.entities().clone(), self.name.clone(), CallOptions::default());
+        let before = entities.watch(&*name, &options).await?;
+        let (total, repeats, mut rows) = self.validate(importer.clone()).await?;
+        if let Some(note) =
+            repeats.note(total, "records repeat a member, which a replacement doesn't allow")
+        {
+            return Err(self.input.refused(note));
+        }
+        // Reading the file takes about a quarter of the time.
+        let (progress, mut read) = (self.progress.clone(), 0);
+        let report = move |written| progress.report(Update::Position((total + 3 * written) / 4));
+
+        if !self.options.force && entities.watch(&*name, &options).await? != before {
+            return Err(DbaError::Changed { name }.into());
+        }
+        let new = begin.await?.on_progress(report);
+        let mut new = if self.options.force { new.force() } else { new };
+        loop {
+            let batch;
+            (batch, rows) = blocking(move || (next_batch(&mut rows, BATCH_ROWS), rows)).await;
+            if batch.is_empty() {
+                break;
+            }
+            read += batch.len() as u64;
+            for row in batch {
+                let (_, item) =
+                    parse(&mut importer, row).map_err(|problem| self.input.refused(problem))?;
+                new.add(entry(item)).await?;
+            }
+            self.progress.report(Update::Position(read / 4));
+        }
+        let kept = new.finish().await?;
+        if kept < total {
+            self.input.notes.push(super::types::over_limit(kept));
+        }
+        Ok(Counts::new(total, total, OnRepeat::Replace))
+    }
+}
