@@ -15,10 +15,10 @@ async fn assert_replies(raw: &mut Raw, cases: &[(&str, &str)]) {
 }
 
 /// Returns a store whose sorted set `day` has the members 0, 1, … with those scores.
-async fn store() -> Kvs {
+async fn store(members: u32) -> Kvs {
     let kvs = Kvs::memory();
     let mut day = kvs.zset::<String>("day").replacement().await.unwrap();
-    for n in 0..MEMBERS {
+    for n in 0..members {
         day.add((n.to_string(), n.into())).await.unwrap();
     }
     day.finish().await.unwrap();
@@ -27,7 +27,7 @@ async fn store() -> Kvs {
 
 #[tokio::test]
 async fn large_sorted_sets_are_combined() {
-    let (_listening, mut raw) = start_connected(entity_server(store().await)).await;
+    let (_listening, mut raw) = start_connected(entity_server(store(MEMBERS).await)).await;
     assert_replies(
         &mut raw,
         &[
@@ -47,7 +47,7 @@ async fn large_sorted_sets_are_combined() {
 
 #[tokio::test]
 async fn a_large_value_is_restored() {
-    let listening = start(entity_server(store().await)).await;
+    let listening = start(entity_server(store(MEMBERS).await)).await;
     let mut redis = resp2(listening.address()).await;
     let payload: Vec<u8> = query(&mut redis, "DUMP day").await;
     command_of("RESTORE copy 999000").arg(payload).exec_async(&mut redis).await.unwrap();
@@ -94,4 +94,11 @@ async fn a_script_deletes_more_keys_than_a_transaction_has_rows() {
         redis::cmd("EVAL").arg(script).arg(1).arg(0).exec_async(&mut redis).await.unwrap();
         assert_eq!(query::<bool>(&mut redis, "EXISTS 100000").await, call.contains("SET"));
     }
+}
+
+#[tokio::test]
+async fn a_transaction_refuses_a_large_result_before_reading_it() {
+    let (_listening, mut raw) = start_connected(entity_server(store(100_001).await)).await;
+    let cases = ["MULTI;ZUNIONSTORE week 1 day;EXEC", "MULTI;ZDIFFSTORE week 2 day none;EXEC"];
+    assert_replies(&mut raw, &cases.map(|requests| (requests, "number of members to store"))).await;
 }

@@ -18,14 +18,14 @@ async fn combination(call: &Call, name: &[u8], keys: Members) -> Result<Combinat
     Ok(Combination::new(Operator::of_command(name), sources, Aggregate::Sum))
 }
 
-async fn members(call: &Call, name: &[u8], keys: Members) -> Result<Members, ErrorReply> {
-    Ok(combination(call, name, keys).await?.scores().await?.into_keys().collect())
+async fn members(combination: Combination) -> Result<Members, ErrorReply> {
+    Ok(combination.scores().await?.into_keys().collect())
 }
 
 /// `SUNION`, `SINTER` or `SDIFF key [key …]`
 async fn combine(call: &mut Call, request: Request) -> CommandResult {
     let ([name], keys) = args_and_values(request, "sunion")?;
-    let members = members(call, &name, keys).await?;
+    let members = members(combination(call, &name, keys).await?).await?;
     write_set(&mut call.reply, members);
     Ok(())
 }
@@ -33,7 +33,7 @@ async fn combine(call: &mut Call, request: Request) -> CommandResult {
 /// `SUNIONSTORE`, `SINTERSTORE` or `SDIFFSTORE destination key [key …]`
 async fn combine_and_store(call: &mut Call, request: Request) -> CommandResult {
     let ([name, destination], keys) = args_and_values(request, "sunionstore")?;
-    let members = members(call, &name, keys).await?;
+    let members = members(combination(call, &name, keys).await?.storable()?).await?;
     let count = members.len() as u64;
     set(call, destination).overwrite(members).await?;
     call.reply.count(count);

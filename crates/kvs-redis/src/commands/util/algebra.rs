@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use kvs::collections::zset::ZRange;
 use kvs::entities::{Sorted, Sorter};
-use kvs::limits::{VALUE_BYTES_MAX, at_most};
+use kvs::limits::{TRANSACTION_OPS_MAX, VALUE_BYTES_MAX, at_most};
 use kvs::{DbaError, Order, Set, ZSet};
 
 /// The number of members in a page of a source.
@@ -213,6 +213,22 @@ impl Combination {
             });
         }
         Ok(Some(page))
+    }
+
+    /// Fails if the result certainly doesn't fit in a transaction. Reading it first would hold the locks for seconds.
+    pub(crate) fn storable(self) -> Result<Self, DbaError> {
+        let lengths = self.sources.iter().map(|source| source.len);
+        let at_least = match self.operator {
+            Operator::Union => lengths.max(),
+            Operator::Difference => lengths.reduce(u64::saturating_sub),
+            Operator::Intersection => None,
+        };
+        at_most(
+            "number of members to store",
+            at_least.unwrap_or_default() as usize,
+            TRANSACTION_OPS_MAX,
+        )?;
+        Ok(self)
     }
 
     /// Returns the members of the result with their scores.

@@ -100,7 +100,7 @@ async fn combine(call: &mut Call, request: Request) -> CommandResult {
 async fn combine_and_store(call: &mut Call, request: Request) -> CommandResult {
     let ([name, destination], arguments) = args_and_options(request, "zunionstore")?;
     let parsed = Arguments::parse(call, &name, Target::Store, arguments).await?;
-    let members = members(parsed.combination).await?;
+    let members = members(parsed.combination.storable()?).await?;
     store(call, destination, members).await
 }
 
