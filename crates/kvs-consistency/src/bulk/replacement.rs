@@ -111,7 +111,7 @@ impl<T, E> Replacement<T, E> {
     /// Adds an entry.
     ///
     /// # Errors
-    /// Fails for a member or score that the type refuses, and if the replacement has ended.
+    /// Fails for a member or score that the type refuses, and if the replacement was aborted.
     pub async fn add(&mut self, entry: T) -> Result<(), E> {
         let added = match self.data_type.rows(entry).await {
             Ok(rows) => self.rows.add(rows).await.map_err(Failure::from),

@@ -5,7 +5,7 @@ use kvs_core::entity::expiry::Expiry;
 use kvs_core::entity::lifecycle::KeyRange;
 use serde::{Deserialize, Serialize};
 
-/// A step of a build. One that names an `id` fails if that build has ended.
+/// A step of a build. One that names an `id` fails if that build is no longer running.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 #[doc(hidden)]
