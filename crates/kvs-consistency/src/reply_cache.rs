@@ -26,14 +26,14 @@ pub struct ReplyCache<V> {
     generation_bytes: usize,
 }
 
-/// Replies, with the start of their fetches.
-type Entries<V> = HashMap<Vec<u8>, (Instant, V)>;
+/// Replies, with the start of their fetches and their sizes.
+type Entries<V> = HashMap<Vec<u8>, (Instant, V, usize)>;
 
 /// Once the new entries reach their limit, they replace the old ones.
 struct Shard<V> {
     new: Entries<V>,
     old: Entries<V>,
-    /// The size of all entries that were added to `new`.
+    /// The size of the entries in `new`.
     bytes: usize,
     /// The running fetches. Each sends a value if it has cached its reply.
     fetches: HashMap<Vec<u8>, watch::Sender<()>>,
@@ -52,11 +52,18 @@ impl<V> Default for ReplyCache<V> {
 }
 
 /// The one fetch of a key that other readers wait for.
-struct Refresh<'a, V>(&'a ReplyCache<V>, &'a [u8]);
+struct Refresh<'a, V> {
+    cache: &'a ReplyCache<V>,
+    key: &'a [u8],
+    is_cached: bool,
+}
 
 impl<V> Drop for Refresh<'_, V> {
     fn drop(&mut self) {
-        self.0.shard(self.1).fetches.remove(self.1);
+        let fetch = self.cache.shard(self.key).fetches.remove(self.key);
+        if let Some(fetch) = fetch.filter(|_| self.is_cached) {
+            fetch.send_replace(());
+        }
     }
 }
 
@@ -74,6 +81,8 @@ impl<V> ReplyCache<V> {
 impl<V: Clone> ReplyCache<V> {
     /// Returns the reply for `key` and its age. If the cached one is older than `max_age`, runs `fetch`, which returns a current
     /// reply and its size. An error is not cached.
+    ///
+    /// With a `max_age` of zero, the reply's fetch has started after this call. So concurrent readers share a linearizable reply.
     pub async fn get<E, F>(
         &self,
         key: &[u8],
@@ -84,17 +93,17 @@ impl<V: Clone> ReplyCache<V> {
         F: Future<Output = Result<(V, usize), E>>,
     {
         let arrived = Instant::now();
-        let _refresh = loop {
+        let mut refresh = loop {
             let mut fetched = {
                 let mut shard = self.shard(key);
-                if let Some((started, reply)) = shard.new.get(key).or_else(|| shard.old.get(key))
-                    && arrived - *started < max_age
+                if let Some((started, reply, _)) = shard.new.get(key).or_else(|| shard.old.get(key))
+                    && (*started > arrived || arrived - *started < max_age)
                 {
                     return Ok((reply.clone(), arrived - *started));
                 }
                 let Some(running) = shard.fetches.get(key) else {
                     shard.fetches.insert(key.to_vec(), watch::Sender::new(()));
-                    break Some(Refresh(self, key));
+                    break Some(Refresh { cache: self, key, is_cached: false });
                 };
                 running.subscribe()
             };
@@ -104,24 +113,28 @@ impl<V: Clone> ReplyCache<V> {
         };
         let started = Instant::now();
         let (reply, bytes) = fetch().await?;
-        self.insert(key, (started, &reply), key.len() + bytes + OVERHEAD_BYTES);
+        let is_awaited = || self.shard(key).fetches.get(key).is_some_and(|it| !it.is_closed());
+        let bytes = key.len() + bytes + OVERHEAD_BYTES;
+        if bytes <= self.generation_bytes && (!max_age.is_zero() || is_awaited()) {
+            self.insert(key, (started, &reply), bytes);
+            if let Some(refresh) = &mut refresh {
+                refresh.is_cached = true;
+            }
+        }
         Ok((reply, started.elapsed()))
     }
 
     fn insert(&self, key: &[u8], (started, reply): (Instant, &V), bytes: usize) {
         let mut shard = self.shard(key);
-        if bytes > self.generation_bytes || shard.new.get(key).is_some_and(|(at, _)| *at > started)
-        {
+        if shard.new.get(key).is_some_and(|(at, ..)| *at > started) {
             return;
         }
+        shard.bytes -= shard.new.remove(key).map_or(0, |(.., replaced)| replaced);
         shard.bytes += bytes;
         if shard.bytes > self.generation_bytes {
             (shard.old, shard.bytes) = (mem::take(&mut shard.new), bytes);
         }
-        shard.new.insert(key.to_vec(), (started, reply.clone()));
-        if let Some(running) = shard.fetches.get(key) {
-            running.send_replace(());
-        }
+        shard.new.insert(key.to_vec(), (started, reply.clone(), bytes));
     }
 }
 
@@ -153,6 +166,21 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn without_an_age_readers_share_the_next_fetch() {
+        let (cache, fetches) = (ReplyCache::default(), Cell::new(0));
+        let fetch = async || {
+            let number = fetches.replace(fetches.get() + 1);
+            sleep(SECOND / 4).await;
+            Ok::<_, ()>((number, 4))
+        };
+        let read = async |after_ms| {
+            sleep(Duration::from_millis(after_ms)).await;
+            cache.get(b"top", Duration::ZERO, fetch).await.unwrap().0
+        };
+        assert_eq!(join_all([0, 0, 10, 240, 260, 270, 900].map(read)).await, [0, 1, 1, 1, 2, 2, 3]);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn readers_do_not_queue_behind_failures() {
         let (cache, started) = (ReplyCache::<()>::default(), Instant::now());
         let fail = async || {
@@ -161,6 +189,18 @@ mod tests {
         };
         let replies = join_all((0..100).map(|_| cache.get(b"top", SECOND, fail))).await;
         assert_eq!((replies, started.elapsed()), (vec![Err("down"); 100], SECOND / 2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn refreshing_one_entry_evicts_no_other() {
+        let cache = ReplyCache::with_capacity(100_000);
+        let fetch = |reply| async move || Ok::<_, ()>((reply, 10_000));
+        cache.get(b"calm", SECOND, fetch("first")).await.unwrap();
+        for _ in 0..50 {
+            cache.get(b"hot", SECOND, fetch("hot")).await.unwrap();
+            sleep(SECOND).await;
+        }
+        assert_eq!(cache.get(b"calm", 60 * SECOND, fetch("second")).await.unwrap().0, "first");
     }
 
     #[tokio::test(start_paused = true)]

@@ -160,14 +160,19 @@ impl Admission {
         written.map_or(Cost::Free, |bytes| Cost::Write(bytes.max(WRITE_BYTES_MIN)))
     }
 
+    /// Returns the size of recent replies to a read.
+    pub(super) fn bytes_per_key(&self, command: &Command) -> Option<usize> {
+        self.per_key.iter().find(|(name, _)| *name == command.name).map(|(_, bytes)| *bytes)
+    }
+
     fn begin_read(&mut self, command: &'static Command, request: &Request) -> Cost {
         let keys = command.keys(request).count().max(1);
         self.pending.push_back(Some((command.name, keys)));
-        match self.per_key.iter().find(|(name, _)| *name == command.name) {
+        match self.bytes_per_key(command) {
             None if keys == 1 => Cost::Guess,
             None => Cost::Read(2 * guess_bytes()),
-            Some((_, bytes)) if bytes.saturating_mul(keys) <= RESERVED_BYTES => Cost::Free,
-            Some((_, bytes)) => Cost::Read(bytes.saturating_mul(keys).min(REPLY_BYTES_MAX)),
+            Some(bytes) if bytes.saturating_mul(keys) <= RESERVED_BYTES => Cost::Free,
+            Some(bytes) => Cost::Read(bytes.saturating_mul(keys).min(REPLY_BYTES_MAX)),
         }
     }
 

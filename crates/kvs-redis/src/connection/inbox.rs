@@ -120,6 +120,11 @@ impl<S: AsyncRead> Inbox<S> {
         self.parse(limits)
     }
 
+    /// Returns whether no further request has arrived.
+    pub(super) fn is_empty(&self) -> bool {
+        self.unparsed.is_empty() && self.ahead.is_empty()
+    }
+
     /// Returns whether a request is partly received.
     pub(super) fn has_partial_request(&self) -> bool {
         self.parser.is_midway()

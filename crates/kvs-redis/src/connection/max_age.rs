@@ -1,21 +1,30 @@
-//! Answers reads from the node's cache after `CLIENT MAXAGE`.
+//! Answers reads from the node's cache after `CLIENT MAXAGE`, and lets identical concurrent reads share a large reply.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::call::{AsyncHandler, Call, Client, Command, Flag, ReplyFuture, database};
-use crate::wire::{Protocol, Request, Response};
+use crate::wire::{Protocol, RESERVED_BYTES, Request, Response};
 
-/// Returns the age that the client accepts for `command`, if its reply depends only on the request and on its keys.
-pub(super) fn accepted(client: &Client, command: Option<&Command>) -> Option<Duration> {
-    let (max_age, command) = (client.max_age?, command?);
+/// The sizes of the replies that are shared. A smaller one costs less to encode again.
+pub(super) const SHARED_BYTES: Range<usize> = 1 << 10..RESERVED_BYTES;
+
+/// Returns the age that the client accepts for `command`, if its reply depends only on the request and on its keys. That age is
+/// zero for a read that only `shares` its reply.
+pub(super) fn accepted(
+    client: &Client,
+    command: Option<&Command>,
+    shares: bool,
+) -> Option<Duration> {
+    let (max_age, command) = (client.max_age.or(shares.then_some(Duration::ZERO))?, command?);
     let is_cacheable = command.has(Flag::ReadOnly)
         && command.has_keys()
         && database::fits_transaction(command)
         && !database::needs_database_0(command)
         && !command.has(Flag::ReadsOtherKeys)
-// Their replies omit the feeds that the user may not read.
-&& !command.name.starts_with("TIMELINE.")
+        // Their replies omit the feeds that the user may not read.
+        && !command.name.starts_with("TIMELINE.")
         && !matches!(
             command.name,
             "HRANDFIELD" | "SRANDMEMBER" | "ZRANDMEMBER" | "HSCAN" | "SSCAN" | "ZSCAN"

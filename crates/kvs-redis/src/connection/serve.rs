@@ -191,7 +191,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let pops = command.and_then(|it| BlockedPops::before(&self.client, it, &request));
         // A command that waits for blocked pops must not start before the push that wakes them is committed.
         let job = command.filter(|it| pops.is_none() && Job::fits(&self.client, it, &request));
-        let max_age = max_age::accepted(&self.client, command);
+        // The jobs of a pipeline share their call to the owner instead.
+        let shares = job
+            .filter(|_| self.pipeline.is_empty() && self.inbox.is_empty())
+            .and_then(|it| self.admission.bytes_per_key(it))
+            .is_some_and(|bytes| max_age::SHARED_BYTES.contains(&bytes));
+        let max_age = max_age::accepted(&self.client, command, shares);
         let keys = match Keys::of(command, &request) {
             keys if database::of(&self.client, command).is_zero() => keys,
             _ if job.is_some() => Keys::Ordered,

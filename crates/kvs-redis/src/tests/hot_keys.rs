@@ -1,8 +1,8 @@
-//! `CLIENT MAXAGE`, and messages that only some nodes need.
+//! Cached, shared and local reads, and messages that only some nodes need.
 
 use kvs::cluster::Quorum;
 
-use super::nodes::start_two_nodes;
+use super::nodes::{GROUPS, start_in_zones, start_two_nodes, wait_for_owners};
 use super::*;
 
 #[tokio::test]
@@ -47,5 +47,51 @@ async fn a_node_gets_a_channel_from_the_moment_that_it_confirms_a_subscription()
         assert!(server.pubsub.is_sent_to(id, channel.as_bytes()));
         eventually(async || !server.pubsub.is_sent_to(id, b"other")).await;
         publisher.assert_reply(&publish, ":1\r\n").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shared_reply_shows_each_readers_last_write() {
+    let directory = tempfile::tempdir().unwrap();
+    let [one, _other] = start_two_nodes(directory.path(), Quorum { n: 2, w: 2, r: 1 }).await;
+    let (listening, mut raw) = start_connected(entity_server(one)).await;
+    wait_for_owners(&mut raw).await;
+    raw.assert_reply(format!("SET {{0}} {}\r\n", "x".repeat(2_000)), "+OK\r\n").await;
+    let client = async |_| {
+        let mut redis = resp2(listening.address()).await;
+        for _ in 0..30 {
+            let length: usize = query(&mut redis, "APPEND {0} x").await;
+            assert!(query::<String>(&mut redis, "GET {0}").await.len() >= length);
+        }
+    };
+    futures_util::future::join_all((0..16).map(client)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_local_read_needs_only_the_clients_zone() {
+    let (directory, quorum) = (tempfile::tempdir().unwrap(), Quorum { n: 3, w: 2, r: 2 });
+    let [a, b, here, _neighbor] =
+        start_in_zones(directory.path(), quorum, ["a", "b", "c", "c"]).await;
+    let (_listening, mut raw) = start_connected(entity_server(here.clone())).await;
+    wait_for_owners(&mut raw).await;
+    let eventual = kvs::CallOptions::default().consistency(kvs::Consistency::Eventual);
+    let is_found = async |n| {
+        here.set::<String>(format!("{{{n}}}"))
+            .with(eventual.clone())
+            .len()
+            .await
+            .is_ok_and(|len| len == 1)
+    };
+    for n in 0..GROUPS {
+        raw.assert_reply(format!("SADD {{{n}}} x\r\n"), ":1\r\n").await;
+    }
+    for n in 0..GROUPS {
+        eventually(async || is_found(n).await).await;
+    }
+    for node in [a, b] {
+        node.shutdown().await;
+    }
+    for n in 0..GROUPS {
+        eventually(async || is_found(n).await).await;
     }
 }

@@ -14,9 +14,18 @@ pub(super) async fn start_two_nodes(directory: &Path, quorum: Quorum) -> [Kvs; 2
 
 /// Starts `N` nodes, and waits until they are connected and the rebalance has finished.
 pub(super) async fn start_nodes<const N: usize>(directory: &Path, quorum: Quorum) -> [Kvs; N] {
+    start_in_zones(directory, quorum, [""; N]).await
+}
+
+pub(super) async fn start_in_zones<const N: usize>(
+    directory: &Path,
+    quorum: Quorum,
+    zones: [&str; N],
+) -> [Kvs; N] {
     let mut nodes = Vec::<Kvs>::new();
-    for n in 0..N {
+    for (n, zone) in zones.into_iter().enumerate() {
         let mut config = node_config(&directory.join(n.to_string()));
+        config.node.zone = zone.into();
         config.node.allow_weak_quorum = quorum.check(false).is_err();
         match nodes.first() {
             None => config.node.quorum = Some(quorum),

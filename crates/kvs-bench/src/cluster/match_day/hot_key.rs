@@ -12,6 +12,7 @@ use crate::report::Report;
 
 const MEMBERS: u64 = 100_000;
 const READERS: usize = 1_000;
+const ZREVRANGE: &str = "ZREVRANGE scores 0 99 WITHSCORES";
 
 pub(super) async fn measure(report: &mut Report) -> Result {
     let nodes = Processes::start(3, &[]).await?;
@@ -42,19 +43,18 @@ pub(super) async fn measure(report: &mut Report) -> Result {
 
     let valkey = Peer::start(VALKEY).await?;
     let at_valkey = [valkey.address];
-    Load::new(&at_valkey, "ZADD cup {number} {key}").send(0..MEMBERS, |n| n).await?;
-    let top = Load::new(&at_valkey, "ZREVRANGE cup 0 99 WITHSCORES");
+    for addresses in [&at_valkey, nodes.addresses()] {
+        Load::new(addresses, "ZADD scores {number} {key}").send(0..MEMBERS, |n| n).await?;
+    }
+    let top = Load::new(&at_valkey, ZREVRANGE);
     let theirs = cost(top, 200_000, || valkey.cpu_seconds()).await?;
-    let cached =
-        Load { setup: Some("CLIENT MAXAGE 1000"), ..Load::new(nodes.addresses(), TOP_100) };
-    let ours = cost(cached, 200_000, || nodes.cpu_seconds()).await?;
-    report.add(
-        "CPU per top 100 with a maximum age",
-        "µs",
-        Some(("Valkey".to_owned(), theirs)),
-        ours,
-        None,
-    );
+    for (of, request) in [("a board with data", TOP_100), ("a sorted set", ZREVRANGE)] {
+        let cached =
+            Load { setup: Some("CLIENT MAXAGE 1000"), ..Load::new(nodes.addresses(), request) };
+        let ours = cost(cached, 200_000, || nodes.cpu_seconds()).await?;
+        let what = format!("CPU per top 100 of {of}, with a maximum age");
+        report.add(&what, "µs", Some(("Valkey".to_owned(), theirs)), ours, None);
+    }
 
     let ranks = |addresses| Load {
         setup: Some("READONLY"),
