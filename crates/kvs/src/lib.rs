@@ -108,7 +108,7 @@ pub mod entities {
     pub use kvs_core::entity::idempotency::IdempotentRequest;
     pub use kvs_core::entity::operation;
     #[doc(hidden)]
-    pub use kvs_core::entity::staging::{FENCED, FENCED_MAX, FENCED_PAUSE};
+    pub use kvs_core::entity::staging::{FENCED, FenceWait};
     pub use kvs_core::entity::{Changed, Changes, Held, Locks, Names, PendingCommits, Place};
 }
 

@@ -9,7 +9,7 @@ use futures_util::future::{join, join_all};
 use futures_util::stream::{BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::Since;
-use kvs_core::entity::staging::{FENCED, FENCED_MAX, FENCED_PAUSE};
+use kvs_core::entity::staging::{FENCED, FenceWait};
 use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, Consistency, Database, DbaError, EntityStore, Outcome, Result};
@@ -313,17 +313,11 @@ impl NodeEntities {
         options: &CallOptions,
         waits_for_fences: bool,
     ) -> Result<Answer> {
-        let (since, mut first_refusal) = (command.since(), None);
+        let (since, mut fence) = (command.since(), FenceWait::default());
         let answer = loop {
             match self.region.execute(name, command.to_bytes()?, options).await {
                 Err(DbaError::Ring { reason, outcome: Outcome::NotApplied, .. })
-                    if waits_for_fences
-                        && reason.contains(FENCED)
-                        && first_refusal.get_or_insert_with(Instant::now).elapsed()
-                            < FENCED_MAX =>
-                {
-                    sleep(FENCED_PAUSE).await
-                }
+                    if waits_for_fences && reason.contains(FENCED) && fence.pause().await => {}
                 result => break result?,
             }
         };

@@ -17,6 +17,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
 
 use super::Rows;
 use super::lifecycle::{KeyRange, MARKER, SWEEP_ROWS_MAX, has_marker, scan};
@@ -29,9 +30,23 @@ pub const IDLE_MS_MAX: u64 = 120_000;
 /// Why a write is refused while a command builds its result from the entity.
 pub const FENCED: &str = "a command is copying or replacing this large key";
 /// How long such a write is retried, unless its caller has set a deadline.
-pub const FENCED_MAX: Duration = Duration::from_secs(300);
+const FENCED_MAX: Duration = Duration::from_secs(300);
 /// The pause before those retries.
-pub const FENCED_PAUSE: Duration = Duration::from_millis(50);
+const FENCED_PAUSE: Duration = Duration::from_millis(50);
+
+/// Paces the retries of a write that is refused as [`FENCED`].
+#[derive(Debug, Default)]
+pub struct FenceWait {
+    first_refusal: Option<Instant>,
+}
+
+impl FenceWait {
+    /// Pauses after a refusal, and returns whether to try again.
+    pub async fn pause(&mut self) -> bool {
+        sleep(FENCED_PAUSE).await;
+        self.first_refusal.get_or_insert_with(Instant::now).elapsed() < FENCED_MAX
+    }
+}
 
 /// The record of a build.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -13,11 +13,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use kvs::cluster::sharding::{self, Call as Sent, Cause, Handled, SendError};
-use kvs::entities::{Bytes, Command, Entities as _, FENCED_MAX, FENCED_PAUSE};
+use kvs::entities::{Bytes, Command, Entities as _, FenceWait};
 use kvs::env::uncancelled;
 use kvs::{CallOptions, Consistency, DbaError, Outcome, Raw};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::execute::{COMMIT_TIME, NO_KEY};
 use super::result::{BatchResult, UNKNOWN_TO_OWNER, counted, decode, into_response};
@@ -52,20 +52,14 @@ pub(crate) fn run_for_handler<'a>(
 ///
 /// Only scripts that turn out to be long get a long deadline, so that an outage still fails all others within seconds.
 async fn run(mut batch: Batch, server: &Arc<Server>, options: &CallOptions) -> BatchResult {
-    let (may_wait, mut options, mut first_refusal) =
-        (options.deadline.is_none(), Cow::Borrowed(options), None);
+    let (may_wait, mut options, mut fence) =
+        (options.deadline.is_none(), Cow::Borrowed(options), FenceWait::default());
     loop {
         match attempt(&mut batch, server, &options).await {
             Err(error) if error.is_script_timeout() && options.deadline.is_none() => {
                 options.to_mut().deadline = Some(server.scripts.long_attempt() + COMMIT_TIME);
             }
-            Err(error)
-                if error.is_fenced()
-                    && may_wait
-                    && first_refusal.get_or_insert_with(Instant::now).elapsed() < FENCED_MAX =>
-            {
-                sleep(FENCED_PAUSE).await
-            }
+            Err(error) if error.is_fenced() && may_wait && fence.pause().await => {}
             result => return result,
         }
     }

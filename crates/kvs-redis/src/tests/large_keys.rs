@@ -99,6 +99,33 @@ async fn a_script_deletes_more_keys_than_a_transaction_has_rows() {
 #[tokio::test]
 async fn a_transaction_refuses_a_large_result_before_reading_it() {
     let (_listening, mut raw) = start_connected(entity_server(store(100_001).await)).await;
-    let cases = ["MULTI;ZUNIONSTORE week 1 day;EXEC", "MULTI;ZDIFFSTORE week 2 day none;EXEC"];
+    let cases = [
+        "MULTI;ZUNIONSTORE week 1 day;EXEC",
+        "MULTI;ZDIFFSTORE week 2 day none;EXEC",
+        "MULTI;ZINTERSTORE week 1 day;EXEC",
+    ];
     assert_replies(&mut raw, &cases.map(|requests| (requests, "number of members to store"))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pipelines_keep_their_order_behind_an_abandoned_fence() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let mut ports = Vec::new();
+    for node in &nodes {
+        ports.push(start_connected(entity_server(node.clone())).await);
+    }
+    for (holder, (_, raw)) in (1..).zip(&mut ports) {
+        wait_for_owners(raw).await;
+        let _never_renewed =
+            nodes[0].entities().fence([b"{0}".to_vec()].into(), holder).await.unwrap();
+        assert_replies(
+            raw,
+            &[(
+                "INCR {0};GET {0};INCRBY {0} 5;MULTI;INCR {0};EXEC",
+                ":1 $1 1 :6 +OK +QUEUED *1 :7",
+            )],
+        )
+        .await;
+    }
 }

@@ -48,6 +48,8 @@ pub(crate) enum Detail {
     Refused(Reason),
     /// A script has failed, because one of its calls was refused.
     RefusedInScript(Reason),
+    /// A key or its owner has changed while the command was using it. Only errors from this node have this detail.
+    Conflict,
     /// The request's idempotency key belongs to a different request.
     KeyReused,
 }
@@ -205,8 +207,11 @@ impl From<DbaError> for ErrorReply {
             )),
             _ => {
                 let reply = Self::with_outcome(&error, error.outcome(), error.is_retryable());
-                let is_reused = matches!(error, DbaError::CommandReused { .. });
-                reply.with_detail(if is_reused { Detail::KeyReused } else { Detail::None })
+                reply.with_detail(match error {
+                    DbaError::CommandReused { .. } => Detail::KeyReused,
+                    DbaError::Changed { .. } => Detail::Conflict,
+                    _ => Detail::None,
+                })
             }
         }
     }

@@ -61,3 +61,16 @@ fn submits_count_once_and_ranks_match_a_sort_when_the_owner_is_killed() {
         cluster.start_node(victim);
     }
 }
+
+#[test]
+fn a_file_replaces_the_entries_of_a_board() {
+    let (cluster, directory) = (Cluster::start(3, &[]), tempfile::tempdir().unwrap());
+    let file = directory.path().join("scores.csv");
+    std::fs::write(&file, "member,coins,faults\nann,3,1\nbob,5,0\n").unwrap();
+    stdout_of(cluster.output(&["board", "declare", "race", "--columns", "coins:i64,faults:i64"]));
+    add(cluster.resp_addrs()[0], 0, "eve", [9, 9]);
+    stdout_of(cluster.output(&["import", "race", file.to_str().unwrap(), "--replace"]));
+    let top = stdout_of(cluster.output(&["board", "top", "race", "--json"]));
+    let member = |line| serde_json::from_str::<Value>(line).unwrap()["member"].take();
+    assert_eq!(Vec::from_iter(top.lines().map(member)), ["bob", "ann"]);
+}

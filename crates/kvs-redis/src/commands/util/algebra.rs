@@ -20,6 +20,9 @@ const READ_BYTES_MAX: usize = 256 << 20;
 /// The memory that a member of the result needs in addition to its bytes.
 const OVERHEAD_BYTES: usize = 64;
 
+const READS: &str = "number of members that the command reads";
+const STORED: &str = "number of members to store";
+
 /// Members with their scores.
 type Members = Vec<(Vec<u8>, f64)>;
 
@@ -80,7 +83,7 @@ impl Work {
         }
         self.members += members.len();
         self.bytes += members.iter().map(|(member, _)| member.len()).sum::<usize>();
-        at_most("number of members that the command reads", self.members, READS_MAX)?;
+        at_most(READS, self.members, READS_MAX)?;
         Ok(at_most(
             "size in bytes of the members that the command reads",
             self.bytes,
@@ -176,6 +179,8 @@ pub(crate) struct Combination {
     operator: Operator,
     sources: Vec<Source>,
     aggregate: Aggregate,
+    /// The maximum number of members in the result.
+    len_max: usize,
 }
 
 impl Combination {
@@ -184,7 +189,7 @@ impl Combination {
             // Redis also adds the scores in this order, which decides the rounding.
             sources.sort_by_key(|source| source.len);
         }
-        Self { operator, sources, aggregate }
+        Self { operator, sources, aggregate, len_max: usize::MAX }
     }
 
     /// Returns the next members of the result, or `None` at the end. In a union, a member recurs for each source that has it.
@@ -215,20 +220,19 @@ impl Combination {
         Ok(Some(page))
     }
 
-    /// Fails if the result certainly doesn't fit in a transaction. Reading it first would hold the locks for seconds.
+    /// Fails as soon as the result can't be stored in a transaction. Reading on would hold the locks for seconds.
     pub(crate) fn storable(self) -> Result<Self, DbaError> {
-        let lengths = self.sources.iter().map(|source| source.len);
-        let at_least = match self.operator {
-            Operator::Union => lengths.max(),
-            Operator::Difference => lengths.reduce(u64::saturating_sub),
-            Operator::Intersection => None,
+        let lengths = || self.sources.iter().map(|source| source.len as usize);
+        // The first source is read, and looked up in the second.
+        let first_reads = lengths().next().unwrap_or_default() * self.sources.len().min(2);
+        let (at_least, reads) = match self.operator {
+            Operator::Union => (lengths().max(), lengths().sum()),
+            Operator::Difference => (lengths().reduce(usize::saturating_sub), first_reads),
+            Operator::Intersection => (None, first_reads),
         };
-        at_most(
-            "number of members to store",
-            at_least.unwrap_or_default() as usize,
-            TRANSACTION_OPS_MAX,
-        )?;
-        Ok(self)
+        at_most(STORED, at_least.unwrap_or_default(), TRANSACTION_OPS_MAX)?;
+        at_most(READS, reads, READS_MAX)?;
+        Ok(Self { len_max: TRANSACTION_OPS_MAX, ..self })
     }
 
     /// Returns the members of the result with their scores.
@@ -244,6 +248,7 @@ impl Combination {
                     totals.insert(member, score);
                 }
             }
+            at_most(STORED, totals.len(), self.len_max)?;
         }
         Ok(totals)
     }

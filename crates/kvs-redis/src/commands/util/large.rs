@@ -3,13 +3,17 @@
 //! Such a command first runs in a transaction. If that exceeds a limit, it runs again on the client's node, with its keys
 //! [fenced](Fence). Its handler then [builds](Build) the result in steps, and a small transaction swaps it in.
 
+use futures_util::future::BoxFuture;
 use kvs::entities::{Build, Executor, Fence};
 use kvs::{CallOptions, DbaError, Expiry};
 use kvs_transfer::rdb::RedisType;
 use tokio::sync::SemaphorePermit;
 
 use crate::call::{Call, Server};
-use crate::wire::{CommandResult, ErrorReply, Request, Response};
+use crate::wire::{CommandResult, Detail, ErrorReply, Request, Response};
+
+/// How often a large command may start.
+const ATTEMPTS: usize = 3;
 
 /// Makes a [`Handler`](crate::call::Handler) from two functions. `small` runs in a transaction. `large` builds the same result
 /// outside one, writes its reply, and returns the [`Swap`].
@@ -25,17 +29,8 @@ macro_rules! run_any_size {
                 } else if let Some(reply) = large::unless_too_large(&call, &request).await {
                     return reply;
                 } else {
-                    Box::pin(async {
-                        let (server, entities) = (call.server.clone(), call.entities().clone());
-                        let keys = server.commands.keys(&request).cloned().collect();
-                        let (_slot, fence) = large::begin(&server, &entities, keys).await?;
-                        let options = call.options();
-                        // The local replica may lack the last writes before the fence.
-                        call.session = None;
-                        let swap = fence.during($large(&mut call, request)).await?;
-                        large::commit(&fence, swap, &options).await
-                    })
-                    .await
+                    let build: large::Builder = |call, request| Box::pin($large(call, request));
+                    Box::pin(large::run(&mut call, request, build)).await
                 };
                 $crate::call::finish_reply(&call.server, &mut call.reply, result)
             })
@@ -75,6 +70,30 @@ pub(crate) fn with_advice(error: ErrorReply) -> ErrorReply {
 pub(crate) async fn unless_too_large(call: &Call, request: &Request) -> Option<Response> {
     let reply = call.run_in_transaction(request.clone(), None).await;
     (!reply.error().is_some_and(ErrorReply::is_limit)).then_some(reply)
+}
+
+/// Builds the result of `request` and swaps it in. Starts again if a fence was lost, as it is when the owner changes.
+pub(crate) async fn run(call: &mut Call, request: Request, build: Builder) -> CommandResult {
+    let (server, entities, options) =
+        (call.server.clone(), call.entities().clone(), call.options());
+    // The local replica may lack the last writes before the fence.
+    call.session = None;
+    let mut attempts = 1;
+    loop {
+        let attempt = async {
+            let keys = server.commands.keys(&request).cloned().collect();
+            let (_slot, fence) = begin(&server, &entities, keys).await?;
+            let swap = fence.during(build(call, request.clone())).await?;
+            commit(&fence, swap, &options).await
+        };
+        match attempt.await {
+            Err(error) if error.detail() == Detail::Conflict && attempts < ATTEMPTS => {
+                attempts += 1
+            }
+            result => return result,
+        }
+        drop(call.reply.take());
+    }
 }
 
 /// Waits for one of the node's slots for large commands, and fences `keys`.
@@ -125,5 +144,35 @@ pub(crate) async fn copy(
     Ok(build.copy(entities.rows_of(from)).await?.then_some(build))
 }
 
-/// What the second function of [`run_any_size`] returns.
+/// The second function of [`run_any_size`].
+pub(crate) type Builder = fn(&mut Call, Request) -> BoxFuture<'_, Built>;
+
+/// What a [`Builder`] returns.
 pub(crate) type Built = Result<Option<Swap>, ErrorReply>;
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kvs_frontend::access::users::User;
+
+    use super::*;
+    use crate::wire::Protocol;
+
+    #[tokio::test]
+    async fn a_command_starts_again_after_a_conflict() {
+        let server = Arc::new(crate::tests::server(None));
+        let mut call =
+            Call::new(server, None, Protocol::Resp2, kvs::Database::default(), User::full());
+        let build: Builder = |call, _| {
+            Box::pin(async move {
+                let is_first =
+                    call.entities().set::<String>("attempts").add_all(["first"]).await? == 1;
+                call.reply.count(is_first.into());
+                if is_first { Err(DbaError::Changed { name: "a".into() }.into()) } else { Ok(None) }
+            })
+        };
+        run(&mut call, ["RENAME", "a", "b"].map(Vec::from).into(), build).await.unwrap();
+        assert_eq!(call.reply.take(), b":0\r\n");
+    }
+}
