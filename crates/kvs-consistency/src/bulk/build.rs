@@ -10,10 +10,10 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Expiry;
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::{KeyRange, RowLayout};
-
 use kvs_core::env::spawn;
 use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value};
 use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::executor::{Entity, Executor};
@@ -37,6 +37,8 @@ pub struct Build {
     rows: Vec<(Bytes, Bytes)>,
     bytes: usize,
     renewed: Instant,
+    /// The step that is being written while the caller prepares the next one.
+    in_flight: Option<JoinHandle<Result<()>>>,
     /// Whether a step has failed or was cancelled, so that rows are missing.
     is_broken: bool,
     /// Whether the swap was attempted. If that fails, the timeout frees the rows.
@@ -68,6 +70,7 @@ impl Build {
             rows: Vec::new(),
             bytes: 0,
             renewed: Instant::now(),
+            in_flight: None,
             is_broken: false,
             is_swapped: false,
         })
@@ -110,22 +113,40 @@ impl Build {
     async fn put(&mut self, clustering: Vec<u8>, value: Vec<u8>) -> Result<()> {
         let bytes = clustering.len() + value.len();
         if self.rows.len() >= STEP_ROWS || self.bytes + bytes > STEP_BYTES {
-            self.flush().await?;
+            self.next_step(Handle::try_current().is_ok()).await?;
         }
         self.bytes += bytes;
         self.rows.push((Bytes(clustering), Bytes(value)));
         Ok(())
     }
 
+    /// Writes all rows that were added.
     pub(crate) async fn flush(&mut self) -> Result<()> {
+        self.next_step(false).await
+    }
+
+    /// Waits for the previous step, and writes the buffered rows.
+    async fn next_step(&mut self, in_background: bool) -> Result<()> {
+        let broken =
+            || DbaError::encode("the new value", "an earlier step has failed; start again");
         if mem::replace(&mut self.is_broken, true) {
-            return Err(DbaError::encode(
-                "the new value",
-                "an earlier step has failed; start again",
-            ));
+            return Err(broken());
         }
-        let rows = mem::take(&mut self.rows);
-        self.run::<()>(BuildCommand::Add { id: self.id, rows }).await.map_err(not_applied)?;
+        if let Some(previous) = self.in_flight.take() {
+            previous.await.map_err(|_cancelled| broken())??;
+        }
+        let (entity, add) = (
+            self.entity.clone(),
+            BuildCommand::Add { id: self.id, rows: mem::take(&mut self.rows) },
+        );
+        let step = async move {
+            entity.run(Command::Build(add)).await.map_err(|it| not_applied(it.into()))
+        };
+        if in_background {
+            self.in_flight = Some(spawn(step));
+        } else {
+            Box::pin(step).await?;
+        }
         (self.bytes, self.renewed, self.is_broken) = (0, Instant::now(), false);
         Ok(())
     }

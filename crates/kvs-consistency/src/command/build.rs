@@ -145,15 +145,18 @@ impl Step<'_> {
     /// Writes rows within the build's range, and puts a new header into its record.
     async fn write(&self, mut build: Staged, ops: impl Iterator<Item = Op>) -> Result<()> {
         self.check_unused(&build).await?;
-        let mut batch = Batch::new();
+        let mut rows = Vec::with_capacity(ops.size_hint().0);
         for op in ops {
             match op.clustering() {
                 [] => build.header = op.value().map(|header| Bytes(header.to_vec())),
-                key if *build.rows.start <= *key && *key < *build.rows.end => batch.push(op),
+                key if *build.rows.start <= *key && *key < *build.rows.end => rows.push(op),
                 _ => return Err(DbaError::decode("command", "a row is outside the build's range")),
             }
         }
-        self.rows.write(build.put(batch)?).await
+        // The record comes first, because a sorted batch is cheaper.
+        let mut batch = build.put(Batch::new())?;
+        batch.extend(rows);
+        self.rows.write(batch).await
     }
 
     /// Runs a command that sees the build's header instead of the entity's. The first one that writes rows chooses their range.

@@ -138,9 +138,9 @@ pub async fn reclaim(rows: &Rows, now_ms: u64) -> Result<bool> {
             && keys.len() > 1
             && let Some(next) = keys.pop()
         {
-            let batch = keys.into_iter().fold(Batch::new(), Batch::delete);
-            let rest = Staged::garbage(build.id, next..build.rows.end);
-            return rows.write(rest.put(batch)?.making_room()).await.map(|()| true);
+            let rest = Staged::garbage(build.id, next..build.rows.end).put(Batch::new())?;
+            let batch = keys.into_iter().fold(rest, Batch::delete);
+            return rows.write(batch.making_room()).await.map(|()| true);
         }
     }
     keys.push(Staged::key(build.id));

@@ -16,7 +16,7 @@ const FEW: usize = 32;
 
 /// The writes of a command that has not been submitted.
 pub(super) enum WriteBuffer {
-    /// One small batch, as most commands write. It is passed on unchanged.
+    /// One small or strictly sorted batch, which is passed on unchanged.
     Once(Batch),
     /// Any other writes, with whether they all free space and whether a row was both put and deleted.
     Rows { rows: Rows, makes_room: bool, is_folded: bool },
@@ -45,7 +45,9 @@ impl WriteBuffer {
     pub(super) fn get(&self, clustering: &[u8]) -> Option<Option<&[u8]>> {
         match self {
             Self::Once(batch) => {
-                let written = batch.ops().iter().rfind(|op| op.clustering() == clustering);
+                let written = candidates(batch, clustering, |key| key == clustering)
+                    .iter()
+                    .rfind(|op| op.clustering() == clustering);
                 written.map(Op::value)
             }
             Self::Rows { rows, .. } => rows.get(clustering).map(Option::as_deref),
@@ -63,7 +65,8 @@ impl WriteBuffer {
         if batch.is_empty() {
             return;
         }
-        if self.is_empty() && batch.len() <= FEW {
+        let is_sorted = || batch.ops().is_sorted_by(|a, b| a.clustering() < b.clustering());
+        if self.is_empty() && (batch.len() <= FEW || is_sorted()) {
             *self = Self::Once(batch);
             return;
         }
@@ -78,7 +81,8 @@ impl WriteBuffer {
         let suffix = |key: &[u8]| key.strip_prefix(prefix).map(<[u8]>::to_vec);
         match self {
             Self::Once(batch) => {
-                batch.ops().iter().filter_map(|op| suffix(op.clustering())).collect()
+                let ops = candidates(batch, prefix, |key| key.starts_with(prefix));
+                ops.iter().filter_map(|op| suffix(op.clustering())).collect()
             }
             Self::Rows { rows, .. } => {
                 let from = rows.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
@@ -121,6 +125,16 @@ impl WriteBuffer {
     }
 }
 
+/// Narrows a large, sorted `batch` to the run of matching keys that begins at `first`. A small one may be in any order.
+fn candidates<'a>(batch: &'a Batch, first: &[u8], matches: impl Fn(&[u8]) -> bool) -> &'a [Op] {
+    let ops = batch.ops();
+    if ops.len() <= FEW {
+        return ops;
+    }
+    let (_, ops) = ops.split_at(ops.partition_point(|op| op.clustering() < first));
+    ops.split_at(ops.partition_point(|op| matches(op.clustering()))).0
+}
+
 /// Adds `batch` to `rows`, and returns whether that makes them [folded](Batch::folded). Writing a row again in the same way, as
 /// each command does with its header, doesn't: the last write then inserts or removes the row exactly if the first one did.
 fn fold(rows: &mut Rows, batch: Batch, mut replaced: impl FnMut(&[u8], Option<Row>)) -> bool {
@@ -151,6 +165,19 @@ fn row(op: Op) -> (Vec<u8>, Row) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_batch_is_searched_in_any_order() {
+        for step in [1, 7] {
+            let key = |n: u16| [n * step % 100 / 10, n * step % 10].map(|digit| digit as u8);
+            let mut buffer = WriteBuffer::default();
+            buffer.write((0..100).map(key).fold(Batch::new(), |batch, key| batch.put(key, key)));
+            assert_eq!(matches!(buffer, WriteBuffer::Once(_)), step == 1);
+            assert!((0..100).map(key).all(|key| buffer.get(&key) == Some(Some(&key))));
+            assert_eq!([buffer.get(&[4]), buffer.get(&[10])], [None, None]);
+            assert_eq!(buffer.under(&[4]), (0..10).map(|n| vec![n]).collect());
+        }
+    }
 
     #[test]
     fn only_a_row_that_is_both_put_and_deleted_folds_a_batch() {

@@ -11,6 +11,9 @@ use super::{State, Ticket};
 use crate::log::disk::writes::Written;
 use crate::log::entry::Epoch;
 
+/// From this size, building a tree in one pass is cheaper than inserting each row.
+const BULK_ROWS: usize = 64;
+
 /// A batch that further commands can join. Each of them has succeeded, and sees the writes of the earlier ones.
 ///
 /// A row that many commands write, such as a header, is stored and replicated once.
@@ -50,11 +53,16 @@ impl State {
         }
         for (name, writes) in writes {
             let rows = batch.rows.entry(name.clone()).or_default();
-            for op in std::mem::take(writes) {
-                let (clustering, value) = match op {
-                    Op::Put { clustering, value } => (clustering, Some(value)),
-                    Op::Delete { clustering } => (clustering, None),
-                };
+            let is_bulk = rows.is_empty() && writes.len() >= BULK_ROWS;
+            let writes = std::mem::take(writes).into_iter().map(|op| match op {
+                Op::Put { clustering, value } => (clustering, Some(value)),
+                Op::Delete { clustering } => (clustering, None),
+            });
+            if is_bulk {
+                *rows = writes.collect();
+                continue;
+            }
+            for (clustering, value) in writes {
                 let key_bytes = clustering.len();
                 if let Some(replaced) = rows.insert(clustering, value) {
                     batch.bytes -= key_bytes + replaced.map_or(0, |it| it.len());

@@ -48,12 +48,11 @@ impl Overlay {
             for part in writes.parts() {
                 let entity = part.entity()?;
                 let Some(rows) = self.entities.get_mut(entity) else { continue };
-                part.for_each(|clustering, _| {
-                    if rows.get(clustering).is_some_and(|(last, _)| *last == oldest)
-                        && let Some((_, value)) = rows.remove(clustering)
-                    {
-                        applied(entity, clustering, value.as_deref());
+                part.for_each(|clustering, _| match rows.remove_entry(clustering) {
+                    Some((_, (last, value))) if last == oldest => {
+                        applied(entity, clustering, value.as_deref())
                     }
+                    overwritten => rows.extend(overwritten),
                 })?;
                 if rows.is_empty() {
                     self.entities.remove(entity);
