@@ -3,7 +3,7 @@
 //! An LSM tree compacts only when new writes require it. It moves a table that overlaps no other without rewriting it,
 //! and does nothing while it is idle. Expired rows and deleted rows can therefore stay on disk indefinitely.
 //!
-//! Tables count their tombstones, but say nothing about expiry. So a few rows in the key range of each new table are sampled
+//! Tables count their tombstones, but say nothing about expiry. So a few rows in the key range of a new table are sampled
 //! once, and their expiry times are compared with the [horizon](super::ExpiryHorizon) in each pass. A table is compacted
 //! together with the older tables beneath it when a third of their bytes is garbage. A compaction thus writes at most two
 //! bytes for each byte that it frees. If the estimate turns out wrong, further attempts back off.
@@ -229,6 +229,8 @@ impl KindState {
         for table in tables.iter().take_while(|_| proceed()) {
             let samples = match known.remove(&table.id) {
                 Some(samples) => samples,
+                // Each seek would step over the tombstones, and find almost nothing that can expire.
+                None if table.tombstones > table.rows - table.rows / 100 => Vec::new(),
                 None => sample(engine, &table.keys)?,
             };
             self.samples.insert(table.id, samples);

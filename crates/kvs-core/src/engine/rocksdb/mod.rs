@@ -56,6 +56,9 @@ const FIRST_COMPACTION_BUFFERS: u64 = 8;
 /// The largest write buffer. The reserve of a large file system has space to flush it beside a compaction.
 const WRITE_BUFFER_BYTES_MAX: usize = 2 * LARGE_BUFFER_BYTES as usize;
 
+/// The smallest target size of a table. Smaller tables would need too many open files.
+const TABLE_BYTES_MIN: u64 = 32 << 20;
+
 /// One flush and one compaction can always run concurrently. The store's reserve covers them.
 const JOBS_MIN: u64 = 2;
 const JOBS_MAX: u64 = 8;
@@ -105,6 +108,11 @@ impl Tuning {
         // list, because `HashSkipList` by bucket costs more than it saves.
         options.set_write_buffer_size(self.write_buffer_bytes / 2);
         options.set_db_write_buffer_size(self.write_buffer_bytes);
+        // Each compaction of level 0 rewrites the whole next level. With RocksDB's default of 256 MiB for that level,
+        // compactions take half of the CPU time of a load in key order.
+        let table_bytes = (self.write_buffer_bytes as u64 / 2).max(TABLE_BYTES_MIN);
+        options.set_target_file_size_base(table_bytes);
+        options.set_max_bytes_for_level_base(table_bytes);
         // Most lookups miss the memtable, so a bloom filter pays off. The filters of all column families, even empty
         // ones, count towards the size above.
         options.set_memtable_prefix_bloom_ratio(0.02);
