@@ -40,7 +40,7 @@ fn many_clusters_are_correct_under_faults() {
 }
 
 fn needed_level(workload: &str) -> Level {
-    if workload == "rescoring" { Level::V3 } else { Level::V2 }
+    if matches!(workload, "rescoring" | "copies") { Level::V3 } else { Level::V2 }
 }
 
 fn assert_no_violations(seeds: RangeInclusive<u64>) {
@@ -84,14 +84,16 @@ fn service_resumes_after_an_old_directory_and_a_long_absence() {
 /// An owner freezes while two pipelined scripts are on their way to it.
 #[test]
 fn a_script_with_an_unknown_outcome_is_not_repeated() {
-    let run = run(Scenario::new(398, None));
+    let workloads = vec!["hash", "set", "list-queue", "redis-transfers"];
+    let run = run(Scenario { workloads, ..Scenario::new(398, None) });
     assert!(run.violations.is_empty(), "{}", report(&run));
 }
 
 /// The reply to a write is lost, and its retry reaches a node that hasn't learned of the upgrade.
 #[test]
 fn a_rejected_retry_leaves_the_outcome_unknown() {
-    let run = run(Scenario::new(40_200, None));
+    let workloads = vec!["zset", "stream", "redis-transfers", "redis-queues"];
+    let run = run(Scenario { workloads, ..Scenario::new(40_200, None) });
     assert!(run.violations.is_empty(), "{}", report(&run));
 }
 

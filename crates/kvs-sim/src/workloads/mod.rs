@@ -11,8 +11,10 @@
 //! | `waiters` | a waiter or a feed's watcher misses no commit |
 //! | `hot-reads` | shared reads are linearizable, and cached replies are within their maximum age |
 //! | `rescoring` | each page of a replaced ranking belongs to one version, and no acknowledged version is lost |
+//! | `copies` | a swap loses no concurrent write, even after its fence expires |
 //! | `redis-pipelines`, `redis-transfers`, `redis-queues` | pipelines, transactions, scripts and blocking pops keep their guarantees through real Redis servers |
 
+mod copies;
 mod hot_reads;
 mod queues;
 mod rescoring;
@@ -59,6 +61,7 @@ const ALL: &[Row] = &[
     ("waiters", new::<waiters::Waiters>),
     ("hot-reads", new::<hot_reads::HotReads>),
     ("rescoring", new::<rescoring::Rescoring>),
+    ("copies", new::<copies::Copies>),
     ("redis-pipelines", new::<redis::Pipelines>),
     ("redis-transfers", new::<redis::Transfers>),
     ("redis-queues", new::<redis::Queues>),
