@@ -9,6 +9,7 @@ const CHECK: &str = "batches are atomic";
 /// batch whose coordinator lost its disk, because read repair may have copied only some rows before.
 pub(super) fn check(operations: &[Operation], order: &Order) -> Vec<Violation> {
     let last: Vec<_> = operations.iter().filter(|read| read.round.is_some()).collect();
+    let last_round = last.iter().filter_map(|read| read.round).max();
     let mut violations = Vec::new();
     for batch in operations {
         let Action::Write(writes) = &batch.action else { continue };
@@ -31,7 +32,12 @@ pub(super) fn check(operations: &[Operation], order: &Order) -> Vec<Violation> {
             if batch.outcome != Outcome::Done && versions.iter().any(|it| it.is_orphaned) {
                 continue;
             }
-            let half = last.iter().filter(|read| read.start >= shown.start).find(|read| {
+            // An unacknowledged batch may still be on one replica, and only the last round reads all of them.
+            let must_show = |read: &&&Operation| {
+                read.start >= shown.start
+                    && (batch.outcome == Outcome::Done || read.round == last_round)
+            };
+            let half = last.iter().filter(must_show).find(|read| {
                 let Outcome::Found(found) = &read.outcome else { return false };
                 let Some(found) = found.get(key) else { return false };
                 found != id && (versions.is_empty() || !order.allows(key, *found, &versions, read))

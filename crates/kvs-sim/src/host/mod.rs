@@ -13,7 +13,7 @@ use futures_util::future::{join5, select};
 use kvs_core::env::Env;
 use kvs_core::{Durability, Store};
 use kvs_rng::log::Owner;
-use kvs_rng::node::Node;
+use kvs_rng::node::{Node, NodeError};
 use tokio::time::{sleep, timeout};
 
 use crate::entities::{self, ENTITIES};
@@ -40,7 +40,11 @@ pub(crate) async fn run(world: World, index: usize) -> turmoil::Result {
         let refused = machine.disk.refused();
         match start(&world, index, &machine).await {
             Err(_) if machine.disk.refused() > refused => sleep(RESTART).await,
-            ended => return ended,
+            Err(error) => return Err(error),
+            Ok(()) => {
+                machine.has_left.store(true, Ordering::SeqCst);
+                world.forget(index);
+            }
         }
     }
     Ok(())
@@ -64,7 +68,11 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     let durability = if world.scenario.durable { Durability::Always } else { Durability::Interval };
     let store = Store::new(machine.disk.clone(), durability, env.clone());
     let config = config::config(world, index, start, machine, env.clone())?;
-    let node = Node::start(&store, config).await?;
+    let node = match Node::start(&store, config).await {
+        // The node has finished leaving while it was down.
+        Err(NodeError::Removed { .. }) if machine.leaves.load(Ordering::SeqCst) => return Ok(()),
+        started => started?,
+    };
     time::resume(world, index, machine, &node);
     if world.scenario.without == Some(Rule::SlowTransfers) {
         node.logs().ignore_transfers();
@@ -82,8 +90,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     ));
     // The operators never finish.
     select(pin!(process.serve()), operators).await;
-    machine.has_left.store(true, Ordering::SeqCst);
-    world.forget(index);
+
     Ok(())
 }
 
