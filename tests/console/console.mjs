@@ -82,8 +82,8 @@ await page.getByRole("heading", { name: "laps/1: a board" }).waitFor();
 await fetch(`${laps}/members/bob`, { method: "POST", body: '{"mode":"set","score":[9007199254740992,1]}' });
 await page.getByRole("row", { name: /^1 bob 9007199254740992/ }).waitFor(); // live
 await page.getByLabel("Member", { exact: true }).fill("ann");
-await page.getByLabel("coins").fill("9007199254740993");
-await page.getByLabel("seconds").fill("81.5");
+await page.getByLabel("coins").first().fill("9007199254740993");
+await page.getByLabel("seconds").first().fill("81.5");
 await page.getByLabel("Data", { exact: true }).fill("<b>Ann</b>");
 await page.getByRole("button", { name: "Submit" }).click();
 await page.getByRole("row", { name: /^1 ann 9007199254740993 81.5 <b>Ann<\/b>/ }).waitFor();
@@ -94,9 +94,70 @@ await page.getByRole("row", { name: /^1 2 bob/ }).waitFor();
 await page.getByLabel("Only these members").fill("");
 await page.getByRole("button", { name: "Close season 1" }).click();
 await page.getByText("No entries.").waitFor();
-await page.getByLabel("Period").selectOption("season:1");
+await page.locator("select[name=period]").selectOption("season:1");
 await page.getByRole("row", { name: /^2 bob 9007199254740992/ }).waitFor();
 await fits();
+
+// A league shows cohorts and pages of results.
+const press = (name) => page.getByRole("button", { name, exact: true }).click();
+const fill = async (within, values) => {
+  for (const [label, value] of Object.entries(values)) await within.getByLabel(label, { exact: true }).fill(value);
+};
+/** Opens a section of a board's page, and fills in its fields. */
+const expand = async (name, values) => {
+  const section = page.getByRole("group", { name });
+  await section.getByText(name, { exact: true }).click();
+  await fill(section, values);
+  return section;
+};
+await find("game/xp");
+await fill(page, {
+  Columns: "xp", Periods: "season, year", Start: "aug,1", "Feed of closings": "<i>prizes</i>", "Cohort size": "30", Tiers: "3", Promote: "1", Relegate: "2",
+});
+await press("Declare");
+await page.getByText("start at aug,00:00. Keeps 10 closed periods. Closings go to <i>prizes</i>. Cohorts of 30 in 3 tiers").waitFor();
+const ann = "<b>ann</b>";
+const entries = Array.from({ length: 31 }, (_, at) => ({ member: at ? `m${10 + at}` : ann, score: 100 - at }));
+await fetch(`${address}v1/boards/game%2Fxp/unranked`, { method: "POST", body: JSON.stringify({ mode: "set", entries }) });
+const cohorts = await expand("Cohorts and results", { "Cohort of member": ann });
+await press("Show cohort");
+await cohorts.getByText(`${ann} has rank 1 in tier 1.`).waitFor();
+await press("Close season 1");
+await cohorts.getByText(`${ann} is in tier 2, and has no seat in season:2.`).waitFor();
+await cohorts.getByText("Last result: rank 1 in tier 1.").waitFor();
+await press("Show results");
+await press("Next cohorts");
+await cohorts.getByRole("row", { name: "1 m40 70 up 31" }).waitFor();
+await press("First cohorts");
+
+// Correct a closed period, change data and limits, and erase members.
+await page.locator("select[name=period]").selectOption("season:1");
+const correction = await expand("Correct a score", { "Member to correct": "nobody", xp: "5" });
+await correction.getByLabel("Periods to correct").selectOption("season:1");
+await press("Correct");
+await correction.getByRole("alert").getByText("has no entry in season:1").waitFor();
+await fill(correction, { "Member to correct": ann });
+await press("Correct");
+await page.getByText(/^31 members.* Revision 1\.$/).waitFor();
+await expand("Change a member's data", { "Member to change": ann, "New data": "<b>Ann</b>" });
+await press("Set data");
+await cohorts.getByRole("row", { name: `30 ${ann} 5 up 31 <b>Ann</b>` }).waitFor();
+await expand("Alter the limits", { "Closed periods to keep": "3" });
+await press("Alter");
+await page.getByText("Keeps 3 closed periods.").waitFor();
+await expand("Erase a member from this board", { "Member to erase": "m11" });
+await press("Erase");
+await page.getByText(/^30 members.* Revision 2\.$/).waitFor();
+await fetch(`${address}v1/leaderboards/game%2F<i>cup/${encodeURIComponent(ann)}`, { method: "POST", body: '{"delta":1}' });
+const erasure = await expand("Erase a member from many boards", { "Member to find": ann });
+assert.deepEqual(await erasure.getByRole("button").allInnerTexts(), ["List boards"]);
+await press("List boards");
+await erasure.getByRole("row", { name: "game/<i>cup all" }).waitFor();
+assert.equal(await selected.locator("b, i").count(), 0);
+await fits();
+await press("Erase from all");
+await erasure.getByText(`Erased ${ann} from 2 boards.`).waitFor();
+await page.getByText(/^29 members.* Revision 3\.$/).waitFor();
 
 // Edit a Redis list and a set.
 for (const [kind, method, url, label, add] of [

@@ -37,6 +37,7 @@ async function logIn(username, password, width) {
 await command(`MSET ${Array.from({ length: 105 }, (_, at) => `{s}:${1000 + at} x`).join(" ")}`);
 for (const line of [
   "HSET app:cart item scarf", "SET app:greeting <b>hello</b> EX 7200", "RING.PUT app:record one", String.raw`RPUSH "app:\xff\\" first`,
+  "BOARD.DECLARE app:xp COLUMNS xp COHORT 2", "BOARD.SET app:xp ann 9",
   "ACL SETUSER reader on >reader-password ~app:* +@read", "ACL SETUSER jobs on >jobs-password ~* +@read +@write db=3 home=3",
 ]) await command(line);
 await command("SET pending 1", 3);
@@ -68,6 +69,8 @@ await command("SET pending 1", 3);
   await run("GET app:greeting", '"<b>hello</b>"');
   await run("SUBSCRIBE news", "use a Redis client");
   page.once("dialog", (dialog) => dialog.dismiss());
+  await run("board.eraseall app: ann", "Cancelled");
+  page.once("dialog", (dialog) => dialog.dismiss());
   await run('"flushall"', "Cancelled");
   await run("ACL SETUSER reader >second-password", "OK");
   const remembered = await page.evaluate(() => JSON.stringify({ ...sessionStorage }) + document.body.innerText);
@@ -97,6 +100,11 @@ await command("SET pending 1", 3);
   await selected.getByRole("cell", { name: "scarf" }).waitFor();
   assert.deepEqual(await buttons(), ["Find", "Refresh"]);
   await fits();
+  await link("app:xp").click();
+  await selected.getByText("Cohorts and results").click();
+  await selected.getByRole("button", { name: "Show results" }).click();
+  await selected.getByRole("row", { name: "1 ann 9 stay 1" }).waitFor();
+  assert.deepEqual(await selected.locator("summary").allInnerTexts(), ["Cohorts and results"]);
   await link("app:greeting").click();
   assert(!await selected.getByLabel("Value of the register").isEditable());
   assert.deepEqual(await buttons(), ["Find", "Refresh"]);

@@ -33,7 +33,7 @@ pub(crate) enum Suite {
     Server,
     /// The same as `peers --rows scale`: one server with 1, 10 and 50 million keys.
     Scale,
-    /// The rows of `peers` with scores and ranks.
+    /// The rows of `peers` with scores and ranks, leagues, and live readers of a board.
     Boards,
     /// Server-sent events, timelines and retention, compared with Redis if it is installed.
     Live,
@@ -51,9 +51,12 @@ pub(crate) enum Suite {
 pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     let metadata = Metadata::load()?;
     let bench = metadata.program(Profile::Dist, "kvs-bench");
+    // A binary that is too old for the suite refuses these arguments.
+    let probe: &[&str] =
+        if suite == Suite::Boards { &["boards", "--parts", "ranks"] } else { &["peers"] };
     // The benchmark links the store, so every change to the store would otherwise rebuild it.
     let is_reused = !values(args, "--kvs").is_empty()
-        && sh::ask(Command::new(&bench).args(["peers", "--help"])).is_some();
+        && sh::ask(Command::new(&bench).args(probe).arg("--help")).is_some();
     if !is_reused {
         setup::ready(&metadata)?;
         sh::run(cargo(["build", "--profile", Profile::Dist.name()]).args(TARGETS))?;
@@ -63,10 +66,9 @@ pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     if args.iter().any(|arg| arg == "--help" || arg == "-h") {
         return sh::hand_over_to(&mut command);
     }
-    if matches!(
-        suite,
-        Suite::Peers | Suite::Server | Suite::Scale | Suite::Boards | Suite::MatchDay
-    ) {
+    if matches!(suite, Suite::Peers | Suite::Server | Suite::Scale | Suite::MatchDay)
+        || (suite == Suite::Boards && selects(args, "--parts", "ranks"))
+    {
         command.env("PATH", path_with_peers(&metadata, args)?);
     }
     if matches!(suite, Suite::Peers | Suite::Server) && selects(args, "--rows", "bullmq") {

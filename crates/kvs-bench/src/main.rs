@@ -10,7 +10,7 @@
 //! | `entities` | feeds on three nodes | etcd puts and Redis streams |
 //! | `server` | job queues and the memory budget | the start of the run, and the budget |
 //! | `scale` | the row `scale` of `peers`: 1, 10 and 50 million keys | Kvrocks |
-//! | `boards` | the rows of `peers` with scores and ranks | Kvrocks and Valkey |
+//! | `boards` | the rows of `peers` with scores and ranks, leagues, and live readers | Kvrocks, Valkey, and a board without cohorts or readers |
 //! | `live` | server-sent events, timelines and retention | Redis `PUBLISH`, and other commands |
 //! | `match-day` | a hot key, large rankings and closings, on three nodes | Valkey, and the same ring without the load |
 //! | `move` | rebalancing to a third node | a raw copy of the same rows |
@@ -54,7 +54,7 @@ enum Command {
     Server(cluster::server::Settings),
     /// The same as `peers --rows scale`: one server with millions of keys.
     Scale(comparison::Options),
-    /// The rows of `peers` with scores and ranks.
+    /// The rows of `peers` with scores and ranks, leagues, and live readers of a board.
     Boards(cluster::boards::Settings),
     /// Server-sent events, timelines and retention, compared with Redis.
     Live(cluster::live::Settings),
@@ -116,6 +116,7 @@ mod tests {
             "scale --json --keys 5000,6000 --values small --backend rocksdb,fjall --gets 10",
             "boards --members 2000,3000 --cluster-members 2000 --commands 1000 --ties --quick",
             "boards --json --baseline kvs",
+            "boards --parts league,readers --league-members 2000 --submits 1000 --readers 10",
         ] {
             let parsed = Cli::try_parse_from(["kvs-bench"].into_iter().chain(line.split(' ')));
             assert_eq!(parsed.err().map(|error| error.to_string()), None, "{line}");

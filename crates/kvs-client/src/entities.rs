@@ -1,12 +1,12 @@
-//! Remote entities, over `ENTITY.EXEC`, `ENTITY.READ`, `ENTITY.LOAD` and `ENTITY.WAIT`.
+//! Remote entities, over `ENTITY.EXEC`, `ENTITY.READ`, `ENTITY.LOAD`, `ENTITY.WRITE` and `ENTITY.WAIT`.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use kvs_consistency::{Answer, CachedReads, Command, Entities, Executor, ReadThrottle};
 use kvs_core::entity::Changes;
-use kvs_core::{CallOptions, CommandId, Database, DbaError, Result};
+use kvs_core::{CallOptions, CommandId, Database, DbaError, IdempotencyKey, Outcome, Result};
 use redis::cmd;
 
 use crate::servers::{AttemptError, RetryPolicy};
@@ -57,6 +57,24 @@ impl RemoteEntities {
     }
 }
 
+/// Returns the reply to a write of a batch, or `None` if it should run individually. If the batch `is_repeated`, an earlier attempt may
+/// have applied a write that has failed now.
+fn reply_to_write(answer: Answer, is_repeated: bool) -> Option<Answer> {
+    let Some(failure) =
+        answer.failure().filter(|it| it.is_retryable() && it.outcome() == Outcome::NotApplied)
+    else {
+        return Some(answer);
+    };
+    let reason = failure.to_string().replace("; nothing was changed", "");
+    let unknown = DbaError::Ring {
+        operation: "command",
+        reason,
+        outcome: Outcome::Unknown,
+        is_retryable: true,
+    };
+    is_repeated.then(|| Answer::failed(&unknown.into()))
+}
+
 #[async_trait]
 impl Entities for RemoteEntities {
     fn read_throttle(&self) -> Option<&ReadThrottle> {
@@ -71,12 +89,19 @@ impl Entities for RemoteEntities {
         self.subscriber.changes(&self.servers)
     }
 
-    /// Sends queries, or loads of whole entities, in one request. Other writes run individually, because each needs its own command id.
+    /// Sends queries, loads of whole entities, or writes with idempotency keys in one request. Other writes run
+    /// individually, because each needs its own command id.
     async fn run_elsewhere(
         &self,
         commands: &[(Arc<[u8]>, Command)],
         options: &CallOptions,
     ) -> Vec<Option<Answer>> {
+        let new_key = || IdempotencyKey::new(CommandId::new(self.servers.env()).to_string()).ok();
+        let keyed: Option<Vec<_>> = commands
+            .iter()
+            .map(|(name, it)| Some((name.clone(), it.for_batch(new_key)?)))
+            .collect();
+        let commands = keyed.as_deref().unwrap_or(commands);
         let all = |test: fn(&Command) -> bool| {
             commands.len() > 1 && commands.iter().all(|(_, command)| test(command))
         };
@@ -84,6 +109,8 @@ impl Entities for RemoteEntities {
             (cmd("ENTITY.READ"), RetryPolicy::ReadOnly, false)
         } else if all(Command::is_load) {
             (cmd("ENTITY.LOAD"), RetryPolicy::Idempotent, true)
+        } else if all(Command::has_key) {
+            (cmd("ENTITY.WRITE"), RetryPolicy::Idempotent, true)
         } else {
             return Vec::new();
         };
@@ -96,11 +123,19 @@ impl Entities for RemoteEntities {
             }
             request.arg(&**name).arg(command);
         }
-        let request = &request;
+        let (request, attempts) = (&request, &AtomicUsize::new(0));
         let attempt = |server: Connection| async move {
+            attempts.fetch_add(1, Ordering::Relaxed);
             Ok(server.query::<Vec<Vec<u8>>>(request, is_write).await?)
         };
         match self.servers.retry(options, policy, attempt).await {
+            Ok(replies) if keyed.is_some() => {
+                let is_repeated = attempts.load(Ordering::Relaxed) > 1;
+                replies
+                    .into_iter()
+                    .map(|it| reply_to_write(Answer::from_bytes(it), is_repeated))
+                    .collect()
+            }
             Ok(replies) => {
                 let is_final =
                     |answer: &Answer| answer.failure().is_none_or(|it| !it.is_retryable());
@@ -110,7 +145,10 @@ impl Entities for RemoteEntities {
                     .collect()
             }
             // The deadline has passed, and each command would wait for it again.
-            Err(error) if error.is_retryable() => {
+            Err(error)
+                if error.is_retryable()
+                    || keyed.is_some() && error.outcome() == Outcome::Unknown =>
+            {
                 vec![Some(Answer::failed(&error.into())); commands.len()]
             }
             // A server of an earlier release doesn't know the request.

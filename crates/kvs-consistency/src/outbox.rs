@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use kvs_core::codec::Bytes;
 use kvs_core::entity::Scope;
 use kvs_core::entity::operation::{LifecycleStep, Since};
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
@@ -13,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::task::yield_now;
 
 use crate::execute;
-use crate::registry::{Command, DataType, Failure, FeedPage};
+use crate::registry::{Command, DataType, Failure, FeedItem, FeedPage};
 use crate::reply::Answer;
 
 /// The maximum number of entities whose due times a [`Courier`] remembers. The others wait for the next walk.
@@ -122,10 +123,9 @@ pub(crate) async fn deliver(
         let outbox = advance(sender, name, data_type, receipt, options).await?;
         let Some(outgoing) = &outbox.next else { return Ok(outbox) };
         let feed = Arc::from(outgoing.feed.0.as_slice());
-        if outbox.is_new || !is_newest(sender, &feed, outgoing, options).await? {
+        if outbox.is_new || !is_delivered(sender, &feed, outgoing, options).await? {
             let once = options.clone().command(CommandId::from_bytes(outgoing.id));
-            let added =
-                sender.send(&feed, Command::add_to_feed(outgoing.entry.clone()), &once).await;
+            let added = sender.send(&feed, Command::deliver(name, outgoing), &once).await;
             if let Some(failure) = added.map_or_else(Some, |answer| answer.failure()) {
                 if is_final(&failure) {
                     let refused = Some(Receipt::Refused(outgoing.id));
@@ -152,16 +152,21 @@ async fn advance(
     }
 }
 
-/// Returns whether `outgoing` is the feed's newest entry. This recognizes an earlier attempt even if the feed has lost
-/// its command results, as a restored dump has.
-async fn is_newest(
+/// Returns whether `outgoing` is the feed's newest entry, or has its key there. This recognizes an earlier attempt even if the
+/// feed has lost its command results, as a restored dump or a busy shared feed has.
+async fn is_delivered(
     sender: &dyn Sender,
     feed: &Arc<[u8]>,
     outgoing: &Outgoing,
     options: &CallOptions,
 ) -> Result<bool, Failure> {
     let page: FeedPage = sender.send(feed, Command::newest_in_feed(), options).await?.take()?;
-    Ok(page.entries.first().is_some_and(|newest| newest.value == outgoing.entry))
+    if page.entries.first().is_some_and(|newest| newest.value == outgoing.entry) {
+        return Ok(true);
+    }
+    let keyed: Option<FeedItem<Bytes>> =
+        sender.send(feed, Command::find_in_feed(outgoing), options).await?.take()?;
+    Ok(keyed.is_some())
 }
 
 /// Returns whether a retry with the same command id would fail in the same way.

@@ -120,6 +120,11 @@ impl Parameters {
         Some(self.0.remove(index).1)
     }
 
+    /// Removes and returns all values of the parameter `name`.
+    pub(super) fn take_all(&mut self, name: &str) -> Vec<String> {
+        self.0.extract_if(.., |(found, _)| found == name).map(|(_, value)| value).collect()
+    }
+
     /// Removes and parses the next value of the parameter `name`.
     pub(super) fn parse<T: FromStr<Err: Display>>(
         &mut self,

@@ -187,9 +187,9 @@ impl<E: Into<kvs::Error>> From<E> for ApiError {
                 StatusCode::CONFLICT
             }
             (kvs::Error::Board(BoardError::Refused { reason, .. }), _) => match reason {
-                BoardRefusal::NotDeclared | BoardRefusal::UnknownPeriod { .. } => {
-                    StatusCode::NOT_FOUND
-                }
+                BoardRefusal::NotDeclared
+                | BoardRefusal::UnknownMember { .. }
+                | BoardRefusal::UnknownPeriod { .. } => StatusCode::NOT_FOUND,
                 BoardRefusal::AlreadyDeclared { .. }
                 | BoardRefusal::HasMembers
                 | BoardRefusal::PeriodClosed { .. } => StatusCode::CONFLICT,

@@ -31,6 +31,8 @@ pub(super) struct Route {
     /// Whether [`needs`](Self::needs()) was called.
     has_declared_needs: bool,
     pub(super) key: Option<PathKey>,
+    /// Whether running a request twice in a row does the same as running it once.
+    pub(super) is_repeatable: bool,
     pub(super) example: Example,
     pub(super) handler: MethodRouter<App>,
 }
@@ -116,6 +118,7 @@ impl Route {
             needs: Needs::Admin,
             has_declared_needs: false,
             key: None,
+            is_repeatable: method != "post",
             example,
             handler,
         }
@@ -157,6 +160,11 @@ impl Route {
             .push(("If-None-Match", "with `max_age`: only if the response has another ETag"));
         self.operation.respond(StatusCode::NOT_MODIFIED, &[], &[]);
         self
+    }
+
+    /// Declares that a `POST` is safe to repeat after an unknown outcome.
+    pub(super) fn repeatable(self) -> Self {
+        Self { is_repeatable: true, ..self }
     }
 
     /// Declares query parameters.

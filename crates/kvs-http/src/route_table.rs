@@ -28,6 +28,9 @@ const ROWS: &[Row] = &[
     (None, Some(Entity), api::names::routes),
     (Some("feed"), Some(Entity), api::feed_entries::routes),
     (Some("board"), Some(Ranking), api::boards::routes),
+    (Some("board"), Some(Ranking), api::boards::league::routes),
+    (Some("board"), Some(Ranking), api::boards::amend::routes),
+    (None, None, api::boards::many::routes),
     (None, None, events::routes),
     // The handlers also check the followed feeds.
     (Some("timeline"), Some(Entity), api::timelines::routes),

@@ -22,10 +22,11 @@ use headers::authorization::Bearer;
 use headers::{Authorization, HeaderMapExt};
 use kvs::Database;
 use kvs::env::{Clock, SystemClock};
-use kvs_frontend::access::token::{Grant, TokenKeys};
+use kvs_frontend::access::token::{BoardView, Grant, TokenKeys};
 use kvs_frontend::access::users::{Credentials, Right, User, Users};
 use kvs_frontend::access::{check_key, may_read};
 use kvs_frontend::status::Node;
+use kvs_frontend::types::board::query::AROUND;
 use metrics::counter;
 
 use super::audit::Requested;
@@ -155,17 +156,39 @@ fn authorize(
     }
     if !CHECKED_BY_HANDLER.contains(&uri.path()) {
         // No token covers the empty name.
-        let name = names.iter().flatten().next().map_or("", |(_, name)| name);
-        require(&grant, name.as_bytes())?;
+        let mut names = names.iter().flatten().map(|(_, name)| name);
+        let name = names.next().unwrap_or_default().as_bytes();
+        if !board_view(uri, names.next()).is_some_and(|view| grant.shows(name, &view)) {
+            require(&grant, name)?;
+        }
     }
     Ok(grant)
+}
+
+/// Returns the part of a board that a request reads, if a member's view can include it.
+fn board_view(uri: &Uri, member: Option<&str>) -> Option<BoardView> {
+    let mut parameters = Parameters::from_uri(uri).ok()?;
+    let rest: Vec<_> = uri.path().strip_prefix("/v1/boards/")?.split('/').skip(1).collect();
+    Some(match rest[..] {
+        ["top"] => BoardView::Top(parameters.limit().ok()? as u32),
+        ["len"] => BoardView::Top(0),
+        ["among"] => BoardView::Among(parameters.take_all("member")),
+        ["members", _] | ["members", _, "rank"] => BoardView::Around(
+            member?.to_owned(),
+            parameters.parse("around").ok()?.unwrap_or(AROUND as u32),
+        ),
+        ["members", _, "cohort" | "result"] => BoardView::Cohort(member?.to_owned()),
+        _ => return None,
+    })
 }
 
 fn require(grant: &Grant, name: &[u8]) -> Result<(), ApiError> {
     if grant.covers(name) {
         return Ok(());
     }
-    let problem = format!("the token does not cover {:?}", String::from_utf8_lossy(name));
+    let part =
+        if grant.shows(name, &BoardView::Top(0)) { "this read, member or limit of " } else { "" };
+    let problem = format!("the token does not cover {part}{:?}", String::from_utf8_lossy(name));
     Err(refusal(StatusCode::FORBIDDEN, problem))
 }
 
@@ -208,6 +231,15 @@ impl Scope {
             None => {
                 check_key(&self.user, Right::Read, self.database, name.as_ref()).map_err(forbidden)
             }
+        }
+    }
+
+    /// Refuses the request unless it may read this part of the board `name`.
+    pub(super) fn require_view(&self, name: &str, view: &BoardView) -> Result<(), ApiError> {
+        if self.grant.as_ref().is_some_and(|grant| grant.shows(name.as_bytes(), view)) {
+            Ok(())
+        } else {
+            self.require(name)
         }
     }
 

@@ -40,7 +40,7 @@ fn many_clusters_are_correct_under_faults() {
 }
 
 fn needed_level(workload: &str) -> Level {
-    if matches!(workload, "rescoring" | "copies") { Level::V3 } else { Level::V2 }
+    if matches!(workload, "rescoring" | "leagues" | "copies") { Level::V3 } else { Level::V2 }
 }
 
 fn assert_no_violations(seeds: RangeInclusive<u64>) {
@@ -99,11 +99,33 @@ fn a_rejected_retry_leaves_the_outcome_unknown() {
 
 #[test]
 fn a_ring_is_saved_under_load_and_restored() {
-    let run = run(Scenario::new(134, None));
+    let workloads = vec!["transfers", "hash", "redis-pipelines", "list"];
+    let run = run(Scenario { workloads, ..Scenario::new(134, None) });
     assert_eq!(run.scenario.drill, Some(Drill::Restore));
     assert!(run.violations.is_empty(), "{}", report(&run));
     let snapshots = run.world.backups.snapshots();
     assert!(snapshots.iter().any(|it| !it.blocked_writes), "no engine snapshot was taken");
+}
+
+#[test]
+fn leagues_survive_a_crash_of_each_node() {
+    let crashes = [(2_000, 0), (5_000, 1), (8_000, 2)]
+        .map(|(ms, node)| [(ms, Fault::Kill(node)), (ms + 1_500, Fault::Start(node))]);
+    let run = run(Scenario {
+        nodes: 3,
+        late: 0,
+        quorum: Quorum { n: 3, w: 2, r: 2 },
+        level: Level::LATEST,
+        clients: 0,
+        lasts_ms: 12_000,
+        short_logs: false,
+        drill: None,
+        workloads: vec!["leagues"],
+        faults: crashes.concat(),
+        ..Scenario::new(1, Some(3))
+    });
+    assert!(run.violations.is_empty(), "{}", report(&run));
+    assert!(run.world.workloads.history().iter().any(|write| write.contains("season:2")));
 }
 
 #[test]
@@ -233,8 +255,11 @@ fn single_replica_data_survives_getting_more_replicas() {
         (8_000, Fault::Kill(1)),
         (8_600, Fault::Start(1)),
     ];
-    for seed in 1..=2 {
-        let scenario = Scenario::new(seed, Some(3));
+    for (seed, workloads) in [
+        (1, vec!["transfers", "redis-transfers", "zset", "directory", "feed"]),
+        (2, vec!["board", "leaderboard", "stream", "sorted", "copies"]),
+    ] {
+        let scenario = Scenario { workloads, ..Scenario::new(seed, Some(3)) };
         let scenario =
             Scenario { nodes: 4, late: 1, quorum: one, faults: faults.clone(), ..scenario };
         let run = run(Scenario { durable: false, ..scenario });

@@ -22,10 +22,13 @@
 //! # Ok::<(), kvs::Error>(()) }).unwrap();
 //! ```
 
-pub use kvs_consistency::{Board, Submit};
+pub use kvs_consistency::{Board, BoardUpdate, Boards, Membership, Memberships, Submit};
 pub use kvs_sort::board::{
-    BoardError, BoardInfo, BoardRefusal, COLUMNS_MAX, Closing, Column, ColumnType, Cycle,
-    DATA_BYTES_MAX, Direction, ENTRIES_MAX, Entry, KEEP_MAX, MEMBER_BYTES_MAX, Mode, Number, Page,
-    Period, PeriodInfo, RankStyle, Rules, Score, Submission, Submitted, TYPE, Ties, UPDATES_MAX,
-    closings_feed,
+    Alteration, BoardError, BoardInfo, BoardRefusal, COLUMNS_MAX, Closing, Cohort, CohortEntry,
+    CohortView, Column, ColumnType, Correction, Cycle, DATA_BYTES_MAX, Direction, ENTRIES_MAX,
+    Entry, KEEP_MAX, League, MEMBER_BYTES_MAX, Mode, Movement, Number, Page, Period, PeriodInfo,
+    PeriodKind, RankStyle, Results, Rules, Score, Start, Submission, Submitted, TYPE, Ties,
+    UPDATES_MAX, Updated, closings_feed,
 };
+#[doc(hidden)]
+pub use kvs_sort::board::{Placement, Query, Restored};

@@ -379,6 +379,11 @@ impl Kvs {
         self.entities.existing_board(id)
     }
 
+    /// Returns a handle that submits to many boards, and lists or erases a member in all of them. See [`Boards`](crate::board::Boards).
+    pub fn boards<M, S>(&self) -> crate::board::Boards<M, S> {
+        self.entities.boards()
+    }
+
     /// Opens the table `id`, with keys of type `K`, records of type `V` and at least the given indexes. Creates the
     /// table if needed. A missing index is built online: other clients can keep reading and writing.
     ///

@@ -75,6 +75,18 @@ impl Processes {
         self.nodes.iter().map(|node| node.server.cpu_seconds()).sum()
     }
 
+    /// Waits until the garbage collector and the compactions are done.
+    pub(super) async fn until_idle(&self) -> Result {
+        for _ in 0..100 {
+            let before = self.cpu_seconds()?;
+            tokio::time::sleep(Duration::from_secs(8)).await;
+            if self.cpu_seconds()? - before < 1.0 {
+                return Ok(());
+            }
+        }
+        Err("the nodes stay busy".into())
+    }
+
     pub(super) fn nodes(&self) -> &[Node] {
         &self.nodes
     }

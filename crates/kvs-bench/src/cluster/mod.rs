@@ -23,6 +23,7 @@ mod node;
 mod peers;
 mod pipeline;
 mod process;
+mod reader;
 pub(crate) mod rebalance;
 mod resp;
 mod results;

@@ -43,13 +43,29 @@ impl Command {
         Ok((command.with_claim(claim), Some(request)))
     }
 
+    /// Returns the write as a client batches it: with its own idempotency key, or else with a new one.
+    #[doc(hidden)]
+    pub fn for_batch(&self, new_key: impl FnOnce() -> Option<IdempotencyKey>) -> Option<Self> {
+        if !self.is_for_many() {
+            return self.has_key().then(|| self.clone());
+        }
+        let (command, claim) = self.clone().split_claim();
+        Some(command.with_key(&new_key()?).ok()?.with_claim(claim))
+    }
+
+    /// Returns whether the command is a write with an idempotency key.
+    #[doc(hidden)]
+    pub fn has_key(&self) -> bool {
+        matches!(self.untyped(), Self::Key(KeyCommand::Idempotent { .. }))
+    }
+
     /// Returns whether the command is safe to retry without a command id: it is a query, or has an idempotency key.
     pub(crate) fn is_idempotent(&self) -> bool {
         self.is_query()
+            || self.has_key()
             || matches!(
                 self.untyped(),
-                Self::Key(KeyCommand::Idempotent { .. })
-                    | Self::Build(BuildCommand::Add { .. } | BuildCommand::Fence { .. })
+                Self::Build(BuildCommand::Add { .. } | BuildCommand::Fence { .. })
             )
     }
 
@@ -80,12 +96,14 @@ impl Command {
                 Err(error) => return refuse(error.into(), scope),
             }
         }
+        let is_final = self.final_refusals();
         let applied = self.apply(scope.clone(), name, &CallOptions::default(), env).await;
         let answer = match applied {
             // Not stored, so that the caller can retry with the right type under the same key.
             Err(failure @ Failure::Dba(DbaError::TypeMismatch { .. })) => {
                 return refuse(failure, scope);
             }
+            Err(failure) if !is_final(&failure) => return refuse(failure, scope),
             applied => applied.or_else(|failure| refuse(failure, scope))?,
         };
         if let Some(request) = &request {

@@ -23,8 +23,10 @@ mod parts;
 mod redact;
 mod size;
 
+use std::iter::successors;
 use std::sync::Arc;
 
+use kvs_core::codec::Bytes;
 use kvs_core::entity::header;
 use kvs_core::entity::operation::{Access, Context, LifecycleStep, Since};
 use kvs_core::entity::typed::stamp;
@@ -34,7 +36,7 @@ use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Result}
 use postcard::ser_flavors;
 
 use crate::limits::COMMAND_BYTES_MAX;
-use crate::protocol::{BuildCommand, KeyCommand, WholeCommand};
+use crate::protocol::{BuildCommand, KeyCommand, LeaseCommand, WholeCommand};
 use crate::registry::{Command, Failure, typed};
 use crate::reply::Answer;
 
@@ -160,21 +162,22 @@ impl Command {
             return Err(DbaError::Unsupported { operation, on: BEFORE_UPGRADE });
         }
         let is_refused = |since| since >= Since::Level2 && !store.cluster().supports(name, since);
-        // A transaction may hold a command of any level.
-        let newest = if matches!(self, Self::Together(_)) { Since::Level3 } else { self.since() };
-        if !is_refused(newest) {
-            return Ok(());
+        if !is_refused(self.since()) {
+            // A transaction may hold a write with an idempotency key, and that a command of any level.
+            let nested = |command: &Self| {
+                Self::from_bytes(&command.nested().filter(|_| is_refused(Since::Level3))?.0).ok()
+            };
+            return match successors(nested(self), nested).take(2).any(|it| is_refused(it.since())) {
+                true => {
+                    Err(DbaError::Unsupported { operation: "this command", on: BEFORE_UPGRADE })
+                }
+                false => Ok(()),
+            };
         }
         let operation = match self.untyped() {
-            // Each step adds one command to those that earlier steps have checked.
-            Self::Together(step) => {
-                match step.commands.last().map(|(_, last)| Self::from_bytes(&last.0)) {
-                    Some(Ok(last)) if is_refused(last.since()) => "this command",
-                    _ => return Ok(()),
-                }
-            }
-            Self::Count { .. } => "counting keys",
             Self::Lease(_) => "a lease",
+            Self::Count { .. } => "counting keys",
+
             Self::Build(_) => "replacing a large key",
             Self::Key(KeyCommand::Expire { .. }) => "a TTL on a key of this type",
             Self::Key(KeyCommand::Overwrite { .. }) => "overwriting a key of another type",
@@ -184,6 +187,17 @@ impl Command {
             _ => "this command",
         };
         Err(DbaError::Unsupported { operation, on: BEFORE_UPGRADE })
+    }
+
+    /// Returns the encoded command that this one wraps. Each step of a transaction adds one to those of the earlier steps.
+    fn nested(&self) -> Option<&Bytes> {
+        match self.untyped() {
+            Self::Together(step) | Self::Lease(LeaseCommand::Step { step, .. }) => {
+                step.commands.last().map(|(_, last)| last)
+            }
+            Self::Key(KeyCommand::Idempotent { command, .. }) => Some(command),
+            _ => None,
+        }
     }
 
     /// Returns whether the command needs nothing but its entity's rows, and no service of the store.

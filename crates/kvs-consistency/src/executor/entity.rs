@@ -119,6 +119,17 @@ impl Entity {
         answer.map(|answer| answer?.take())
     }
 
+    /// Returns the name and the command that [`run`](Self::run) would send, for a batch.
+    pub(crate) fn prepare(&self, command: Command) -> kvs_core::Result<(Arc<[u8]>, Command)> {
+        command.check()?;
+        let claim = claim_for(&self.claim, &command, &*self.entities, &self.name);
+        let command = match &self.options.idempotency_key {
+            Some(key) => command.with_key(key)?,
+            None => command,
+        };
+        Ok((self.name.clone(), command.with_claim(claim)))
+    }
+
     /// Repeats a cleanup `step` without the command id until no rows remain, and returns how many it deleted. The step of every
     /// type replies with its count and whether more remain.
     pub(crate) async fn cleanup(&self, step: Command) -> Result<u64, Failure> {

@@ -213,7 +213,7 @@ impl EntityLoader {
     /// Returns the header to store. If it has a format that the store can't hold yet, buffers the rows of the older one.
     async fn convert_if_needed(&mut self, header: Vec<u8>) -> Result<Vec<u8>> {
         let Some(data_type) = level_3_type(&header) else { return Ok(header) };
-        self.is_complete = true;
+        self.is_complete = data_type.layout.is_some_and(|it| it.is_header_only(&header));
         if has_level_3(&self.entity).await? {
             return Ok(header);
         }

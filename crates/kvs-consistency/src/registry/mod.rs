@@ -6,9 +6,9 @@
 //!
 //! A row's position is its number on the wire, so **add new rows at the end**.
 
+mod board;
 mod dispatch;
 mod failure;
-mod feed;
 mod replies;
 mod shareable;
 pub(crate) mod typed;
@@ -24,10 +24,10 @@ use kvs_core::entity::typed::{TypeCheck, ValueUse};
 use crate::protocol::{
     BuildCommand, KeyCommand, LeaseCommand, LedgerCommand, Several, Together, WholeCommand,
 };
+pub(crate) use board::{FeedItem, FeedPage};
 use dispatch::registry;
 pub use failure::Failure;
 pub(crate) use failure::may_be_unsupported;
-pub(crate) use feed::FeedPage;
 pub(crate) use replies::{is_dumped_in_one_page, redact_marker, redact_row};
 pub(crate) use wire_error::WireError;
 
@@ -120,6 +120,7 @@ registry! {
     Board: kvs_sort::board::BoardCommand {
         due_ms: Some(kvs_sort::board::due_ms),
         has_replaceable_parts: true,
+        needs_level_3: kvs_sort::board::needs_level_3,
     },
     /// A command on a Redis sorted set.
     ZSet: kvs_collections::zset::ZSetCommand { is_replaced_by_set: true },
@@ -158,9 +159,9 @@ pub(crate) struct DataType {
     pub(crate) since: Since,
     /// Returns whether the entity with this header has a format of feature level 2, for a type that is older. Default: no.
     pub(crate) needs_level_2: fn(header: &[u8]) -> bool,
-    /// Returns whether this header holds the whole entity in a format of feature level 3. Default: no.
+    /// Returns whether this header has a format of feature level 3. Default: no.
     pub(crate) needs_level_3: fn(header: &[u8]) -> bool,
-    /// Converts such a header to the rows of the older format, starting with the new header.
+    /// Converts such a header to the rows of the older format, starting with the new header. Default: fails.
     pub(crate) to_level_2: fn(header: &[u8]) -> kvs_core::Result<Vec<Row>>,
     /// Whether `SET` may overwrite a key of this type, as it does for every Redis type. Default: no.
     pub(crate) is_replaced_by_set: bool,
@@ -208,7 +209,12 @@ impl DataType {
             since: Since::Level2,
             needs_level_2: |_| false,
             needs_level_3: |_| false,
-            to_level_2: |header| Ok(vec![(Vec::new(), header.to_vec())]),
+            to_level_2: |_| {
+                Err(kvs_core::DbaError::Unsupported {
+                    operation: "restoring a key of feature level 3",
+                    on: "before `kvs ring upgrade`",
+                })
+            },
             is_replaced_by_set: false,
             has_changelog: false,
             is_movable: true,

@@ -22,6 +22,7 @@ use super::nearby::NearbyReplicas;
 use super::region::{EntityRegion, reason_of};
 use super::shared_reads::{QUERY_BYTES_MAX, Share, SharedReads};
 use super::throttle::ReadThrottle;
+use crate::command::BEFORE_UPGRADE;
 use crate::execute;
 use crate::gc;
 use crate::outbox::Courier;
@@ -321,6 +322,18 @@ impl NodeEntities {
                 result => break result?,
             }
         };
+        // This node has checked the feature level, so the owner has yet to learn of the upgrade.
+        if (since >= Since::Level2 || Database::is_reserved(name))
+            && answer.rejection().is_some_and(|it| it.to_string().contains(BEFORE_UPGRADE))
+        {
+            let reason = "the key's owner has not learned of `kvs ring upgrade` yet".to_owned();
+            return Err(DbaError::Ring {
+                operation: "command",
+                reason,
+                outcome: Outcome::NotApplied,
+                is_retryable: true,
+            });
+        }
         // Checked after the call, because the owner's protocol version is known only once it is connected.
         let is_unknown = since > Since::FirstRelease
             && answer.is_decode_failure()

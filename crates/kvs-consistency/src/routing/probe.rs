@@ -10,7 +10,7 @@ use kvs_core::{CallOptions, DbaError, Result};
 
 use super::entities::Entities;
 use crate::command::BEFORE_UPGRADE;
-use crate::protocol::{LeaseCommand, Several};
+use crate::protocol::{KeyCommand, LeaseCommand, Several};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 
@@ -31,16 +31,16 @@ pub(super) async fn run<E: Entities + ?Sized>(
     if !reply.is_decode_failure() || matches!(command, Command::Lease(_)) {
         return Ok(reply);
     }
-    let (no_op, failure) = match command.since() {
+    let too_new = || DbaError::Unsupported { operation: "this command", on: BEFORE_UPGRADE }.into();
+    let keyed = command.clone().split_key().map(|(inner, _)| inner.since());
+    let (no_op, failure) = match command.since().max(keyed.unwrap_or(Since::FirstRelease)) {
         Since::FirstRelease => return Ok(reply),
         Since::SecondRelease => {
             let empty = Several { is_query: true, commands: Vec::new() };
             (Command::Several(empty), Failure::unknown_command())
         }
-        _ => {
-            let error = DbaError::Unsupported { operation: "this command", on: BEFORE_UPGRADE };
-            (Command::Lease(LeaseCommand::Release { id: 0 }), error.into())
-        }
+        Since::Level2 => (Command::Lease(LeaseCommand::Release { id: 0 }), too_new()),
+        _ => (Command::Key(KeyCommand::CheckLevel3), too_new()),
     };
     let probe = entities.execute(name, no_op.to_bytes()?, options).await;
     Ok(if probe.is_ok_and(|probe| probe.is_decode_failure()) { failure.into() } else { reply })

@@ -123,10 +123,9 @@ impl OpenTransaction for Remote {
             None => {}
         }
         let ran = match self.next(sent, name, &command).await {
-            // The owner keeps no state between steps without a lease, so the transaction can continue with older commands.
+            // Each step repeats all earlier commands, so the transaction can continue with older ones.
             Err(error)
-                if self.lease.is_none()
-                    && command.since() >= Since::Level2
+                if command.since() >= self.lease.map_or(Since::Level2, |_| Since::Level3)
                     && may_be_unsupported(&error) =>
             {
                 return Ok(Failure::from(error).into());

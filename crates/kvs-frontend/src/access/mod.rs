@@ -13,7 +13,7 @@ pub mod token;
 pub mod users;
 
 use kvs::Database;
-use kvs::board::{Rules, closings_feed};
+use kvs::board::Rules;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::access::users::{Denied, Right, User};
@@ -69,7 +69,7 @@ pub fn check_closings(
     rules: &Rules,
 ) -> Result<(), Denied> {
     if rules.has_closings() {
-        check_key(user, Right::Write, database, &closings_feed(board))
+        check_key(user, Right::Write, database, &rules.closings_feed(board))
     } else {
         Ok(())
     }

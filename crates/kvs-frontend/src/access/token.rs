@@ -35,6 +35,37 @@ struct Claims {
     db: Database,
     /// Unix time in seconds. Some libraries write a fraction.
     exp: Number,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    member_view: Option<MemberView>,
+}
+
+/// The claim that allows one member's view of boards outside the token's prefixes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MemberView {
+    pub member: String,
+    /// The prefixes of the boards.
+    pub boards: Vec<String>,
+    /// The other members whose entries it may rank.
+    #[serde(default)]
+    pub friends: Vec<String>,
+    /// How many of the best entries it may read.
+    #[serde(default)]
+    pub top: u32,
+}
+
+/// The maximum number of neighbours on each side in a [`MemberView`].
+const NEIGHBOURS_MAX: u32 = 50;
+
+/// A part of a board.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum BoardView {
+    /// This many of the best entries.
+    Top(u32),
+    /// A member, with this many neighbours on each side.
+    Around(String, u32),
+    Among(Vec<String>),
+    Cohort(String),
 }
 
 /// Why a token was refused. The messages never quote the token.
@@ -49,7 +80,7 @@ pub enum TokenError {
     #[error("the token's signature does not match any key of this server")]
     Forged,
     #[error(
-        "the token must have the claims \"prefixes\" (a list of strings) and \"exp\" (Unix time in seconds), optionally \"db\" (0 to 15), and no \"aud\""
+        "the token must have the claims \"prefixes\" (a list of strings) and \"exp\" (Unix time in seconds), optionally \"db\" (0 to 15) and \"member_view\" (with \"member\" and \"boards\"), and no \"aud\""
     )]
     Claims,
     #[error("the token is not valid yet")]
@@ -107,16 +138,27 @@ impl TokenKeys {
         prefixes: Vec<String>,
         expires_s: u64,
     ) -> Result<String, JwtError> {
+        self.issue_with(db, prefixes, None, expires_s)
+    }
+
+    /// Like [`issue`](Self::issue), with a member's view.
+    pub fn issue_with(
+        &self,
+        db: Database,
+        prefixes: Vec<String>,
+        member_view: Option<MemberView>,
+        expires_s: u64,
+    ) -> Result<String, JwtError> {
         let keys = self.current();
         let key = keys.first().ok_or(ErrorKind::InvalidKeyFormat)?;
-        let claims = Claims { prefixes, db, exp: expires_s.into() };
+        let claims = Claims { prefixes, db, exp: expires_s.into(), member_view };
         let key = EncodingKey::from_secret(key.as_bytes())?;
         jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &key)
     }
 
     /// Checks a token at the Unix time `now_ms`, and returns what it allows.
     pub fn verify(&self, token: &str, now_ms: u64) -> Result<Grant, TokenError> {
-        let Claims { prefixes, db, exp } = self.claims(token)?;
+        let Claims { prefixes, db, exp, member_view } = self.claims(token)?;
         // The cast saturates.
         let expires_ms = (exp.as_f64().unwrap_or_default() * 1_000.0) as u64;
         match expires_ms.saturating_sub(now_ms) {
@@ -124,6 +166,7 @@ impl TokenKeys {
             ms => Ok(Grant {
                 database: db,
                 prefixes: prefixes.into(),
+                member_view: member_view.map(Arc::new),
                 ttl: Duration::from_millis(ms),
             }),
         }
@@ -160,6 +203,7 @@ impl TokenKeys {
 pub struct Grant {
     pub database: Database,
     prefixes: Arc<[String]>,
+    member_view: Option<Arc<MemberView>>,
     /// The time from the check until the token expires.
     pub ttl: Duration,
 }
@@ -168,6 +212,22 @@ impl Grant {
     /// Returns whether one of the token's prefixes covers `name`.
     pub fn covers(&self, name: &[u8]) -> bool {
         self.prefixes.iter().any(|prefix| covers(prefix.as_bytes(), name))
+    }
+
+    /// Returns whether the token's member view includes this part of the board `name`.
+    pub fn shows(&self, name: &[u8], view: &BoardView) -> bool {
+        let Some(MemberView { member, boards, friends, top }) = self.member_view.as_deref() else {
+            return false;
+        };
+        boards.iter().any(|prefix| covers(prefix.as_bytes(), name))
+            && match view {
+                BoardView::Top(n) => n <= top,
+                BoardView::Around(asked, n) => asked == member && *n <= NEIGHBOURS_MAX,
+                BoardView::Among(asked) => {
+                    asked.iter().all(|it| it == member || friends.contains(it))
+                }
+                BoardView::Cohort(asked) => asked == member,
+            }
     }
 }
 

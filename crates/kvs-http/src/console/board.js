@@ -1,8 +1,10 @@
 // The view of a board. Scores are strings in both directions, because JavaScript rounds integers above 2^53.
 
+import { amendments } from "./amend.js";
 import { get, path, post, put, remove } from "./api.js";
-import { button, field, form, make, quiet, removeButton, short, table, time, update } from "./dom.js";
+import { button, count, field, form, make, option, quiet, removeButton, short, table, textOrSize, time, update } from "./dom.js";
 import { escaped, keyHash } from "./key.js";
+import { league } from "./league.js";
 import { live } from "./live.js";
 
 const PAGE = 50;
@@ -10,20 +12,24 @@ const PAGE = 50;
 const AROUND = 5;
 const TIES = { first: "who got there first", last: "who got there last", name: "name" };
 
-const option = (value, label = value) => make("option", { value }, label);
 /** Returns the comma-separated items of an input. */
 const items = (input) => input.value.split(",").map((item) => item.trim());
-const dataText = (data) => data === null ? "" : typeof data === "string" ? short(data) : `${data.length} bytes of binary data`;
 
-function describeRules({ columns, ties, periods, zone, limit }) {
+function describeRules({ rules: { columns, ties, periods, zone, start, keep, limit, cohort, tiers, promote, relegate }, closings }) {
   const order = columns.map(({ name, order }) => `${name} (${order === "high" ? "highest" : "lowest"} first)`).join(", then ");
   const has_calendar = periods.some((period) => !["all", "season"].includes(period));
-  return `Ranked by ${order}, then by ${TIES[ties]}.${has_calendar ? ` Periods use the time zone ${zone}.` : ""}${limit === null ? "" : ` Keeps the best ${limit}.`}`;
+  return [
+    `Ranked by ${order}, then by ${TIES[ties]}.`,
+    has_calendar && `Periods use the time zone ${zone}${start ? `, and start at ${start}` : ""}.`,
+    periods.some((period) => period !== "all") && `Keeps ${count(keep, "closed period")}. Closings go to ${closings}.`,
+    limit && `Keeps the best ${limit}.`,
+    cohort && `Cohorts of ${cohort}${tiers > 1 ? ` in ${tiers} tiers, with ${count(promote, "promotion")} and ${count(relegate, "relegation")}` : ""}.`,
+  ].filter(Boolean).join(" ");
 }
 
-function describePeriod({ members, ends_ms, closed }, total) {
+function describePeriod({ members, ends_ms, closed, revision }, total) {
   const end = ends_ms === null ? "" : ` The period ${closed ? "closed" : "ends"} ${time(ends_ms)}.`;
-  return `${total === members ? "" : `${total} of `}${members} ${members === 1 ? "member" : "members"}.${end}`;
+  return `${total === members ? "" : `${total} of `}${members} ${members === 1 ? "member" : "members"}.${end}${revision ? ` Revision ${revision}.` : ""}`;
 }
 
 function describeResult(member, { changed, rank, rank_before }) {
@@ -36,10 +42,15 @@ function describeResult(member, { changed, rank, rank_before }) {
 export function declaration(name, then) {
   const columns = make("input", { name: "columns", required: true, placeholder: "points:i64:high, seconds:f64:low" });
   const ties = make("select", { name: "ties" }, Object.entries(TIES).map(([rule, label]) => option(rule, label)));
-  const periods = make("input", { name: "periods", required: true, value: "all", title: "Any of all, day, week, month and season" });
+  const periods = make("input", { name: "periods", required: true, value: "all", title: "Any of all, hour, day, week, month, year and season" });
   const zone = make("input", { name: "zone", required: true, value: "UTC" });
   const keep = make("input", { name: "keep", type: "number", min: 0, required: true, value: 10 });
   const limit = make("input", { name: "limit", type: "number", min: 1, placeholder: "none" });
+  const start = make("input", { name: "start", placeholder: "optional", title: "For example 04:00, fri,18:30 or aug,1" });
+  const closings = make("input", { name: "closings", placeholder: `${name}/closings` });
+  const [cohort, tiers, promote, relegate] = ["cohort", "tiers", "promote", "relegate"]
+    .map((name) => make("input", { name, type: "number", min: 0, placeholder: "none" }));
+  const number = (input) => input.value ? input.valueAsNumber : null;
   const column = (text) => {
     const [name, type = "i64", order] = text.split(":");
     return { name, type, order };
@@ -47,14 +58,17 @@ export function declaration(name, then) {
   return form(async () => {
     await put(path("boards", name), JSON.stringify({
       columns: items(columns).map(column), ties: ties.value, periods: items(periods), zone: zone.value,
-      keep: keep.valueAsNumber, limit: limit.value ? limit.valueAsNumber : null,
+      keep: keep.valueAsNumber, limit: number(limit), start: start.value || null, closings: closings.value || null,
+      cohort: number(cohort), tiers: number(tiers), promote: number(promote), relegate: number(relegate),
     }));
     await then();
   }, field("Columns", columns), field("Ties go by", ties, false), field("Periods", periods, false), field("Time zone", zone, false),
-    field("Closed periods to keep", keep, false), field("Size limit", limit, false), make("button", { class: "main" }, "Declare"));
+    field("Start", start, false), field("Closed periods to keep", keep, false), field("Size limit", limit, false),
+    field("Feed of closings", closings, false), field("Cohort size", cohort, false), field("Tiers", tiers, false),
+    field("Promote", promote, false), field("Relegate", relegate, false), make("button", { class: "main" }, "Declare"));
 }
 
-export async function board(name) {
+export async function board(name, is_writable) {
   const url = (...rest) => path("boards", name, ...rest);
   const info = await get(url());
   const { columns } = info.rules;
@@ -65,6 +79,18 @@ export async function board(name) {
   const friends = make("input", { name: "friends", placeholder: "names, separated by commas" });
   const ranking = make("div", { tabindex: -1 }, make("div"));
   const seasons = make("div", { class: "row" });
+  const rules = make("span");
+  const sections = [info.rules.cohort && league(url), is_writable && amendments(name, url, info.rules, refresh)].filter(Boolean);
+
+  function show(info) {
+    rules.textContent = describeRules(info);
+    showPeriods(info);
+    return Promise.all([load(), ...sections.map((section) => section.update(info))]);
+  }
+
+  async function refresh() {
+    await show(await get(url()));
+  }
 
   /** Lists the readable periods. An open one is selected by its kind, so that the view follows it to the next period. */
   function showPeriods({ periods, closings }) {
@@ -76,8 +102,7 @@ export async function board(name) {
       season && button(`Close season ${season}`, async () => {
         if (!confirm(`Close season ${season}? It can't be reopened.`)) return;
         await post(url("seasons", season, "close"));
-        showPeriods(await get(url()));
-        await load();
+        await refresh();
       }),
       periods.some(({ closed }) => closed) && make("a", { href: keyHash(escaped(closings)) }, "Feed of closed periods"),
     ].filter(Boolean));
@@ -113,7 +138,7 @@ export async function board(name) {
     const is_open = !page.period.closed;
     const titles = [is_among ? ["#In list"] : [], "#Rank", "Member", page.columns.map((column) => `#${column}`), has_data ? ["Data"] : [], is_open ? [""] : []];
     const row = ({ list_rank, rank, member, score, data }) => [
-      ...is_among ? [String(list_rank)] : [], String(rank), short(member), ...score, ...has_data ? [dataText(data)] : [],
+      ...is_among ? [String(list_rank)] : [], String(rank), short(member), ...score, ...has_data ? [textOrSize(data)] : [],
       ...is_open ? [removeButton(member, () => remove(url("members", member)), reload)] : []];
     const pageButton = (label, position) => button(label, async () => {
       await load(position);
@@ -141,11 +166,10 @@ export async function board(name) {
     const body = { mode: mode.value, score: score.map(({ value }) => value), data: data.value || null };
     const query = new URLSearchParams({ period: period.value });
     result.textContent = describeResult(member.value, await post(`${url("members", member.value)}?${query}`, JSON.stringify(body)));
-    await load();
+    await refresh();
   }, field("Member", member), columns.map(({ name }, at) => field(name, score[at], false)), field("Data", data, false),
     field("Mode", mode, false), make("button", { class: "main" }, "Submit"));
 
-  showPeriods(info);
-  await load();
-  return [quiet(badge, " ", describeRules(info.rules)), submit, result, filter, ranking, seasons];
+  await show(info);
+  return [quiet(badge, " ", rules), submit, result, filter, ranking, seasons, sections.map(({ element }) => element)];
 }

@@ -18,6 +18,7 @@ const DESTRUCTIVE = [
   [/^SWAPDB\b/, "This swaps all keys of two databases."],
   [/^RING\.(LEAVE|REMOVE|PLACE|QUORUM|CANCEL|UPGRADE)\b/, "This changes the ring."],
   [/^RING\.WRITES STOP\b/, "This blocks all writes in the cluster."],
+  [/^BOARD\.ERASEALL\b/, "This erases a member from all boards and leaderboards under the prefix."],
   [/^ACL DELUSER\b/, "This removes users."],
   [/^CLIENT KILL\b/, "This disconnects clients."],
   [/^SCRIPT FLUSH\b/, "This deletes all stored scripts."],

@@ -45,6 +45,12 @@ export function update(current, next) {
 export const panel = (title, ...children) =>
   make("section", { class: "panel" }, make("h2", {}, title), children);
 
+/** Creates a section that is closed until the user opens it. */
+export const disclosure = (title, ...children) =>
+  make("details", { class: "disclosure", "aria-label": title }, make("summary", {}, title), children);
+
+export const option = (value, label = value) => make("option", { value }, label);
+
 export const quiet = (...parts) => make("p", { class: "quiet" }, parts);
 
 /** Creates a list of names and values, from the `pairs` that aren't falsy. */
@@ -149,6 +155,9 @@ export function short(text, url) {
   return [text.slice(0, SHORT), "… ", make("span", { class: "quiet" }, `${text.length.toLocaleString()} characters `),
     url ? make("a", { href: url, target: "_blank" }, "Show all") : null];
 }
+
+/** Shows a string, or the size of an array of bytes. */
+export const textOrSize = (data) => data === null ? "" : typeof data === "string" ? short(data) : `${data.length} bytes of binary data`;
 
 /** Draws a sparkline up to `peak`. Screen readers get only `last`, the label of the latest value. */
 export function sparkline(values, last, peak = Math.max(...values)) {

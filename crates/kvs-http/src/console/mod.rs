@@ -26,6 +26,8 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/console/data.js", SCRIPT, include_str!("data.js")),
     ("/console/lists.js", SCRIPT, include_str!("lists.js")),
     ("/console/board.js", SCRIPT, include_str!("board.js")),
+    ("/console/league.js", SCRIPT, include_str!("league.js")),
+    ("/console/amend.js", SCRIPT, include_str!("amend.js")),
     ("/console/value.js", SCRIPT, include_str!("value.js")),
     ("/console/search.js", SCRIPT, include_str!("search.js")),
     ("/console/jobs.js", SCRIPT, include_str!("jobs.js")),

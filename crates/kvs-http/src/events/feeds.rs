@@ -60,7 +60,7 @@ pub(super) async fn open(
     source: Source,
     start: Start,
     scope: Scope,
-) -> Result<impl Stream<Item = Message> + use<>, ApiError> {
+) -> Result<impl Stream<Item = Result<Message, ApiError>> + use<>, ApiError> {
     let resumed = match &start {
         Start::After(id) => Some(Message::new(Bytes::new(), id)),
         _ => None,
@@ -71,12 +71,11 @@ pub(super) async fn open(
     let ready = reader.list_feeds("ready")?;
     let rest = stream::unfold(Some(reader), |reader| async {
         let mut reader = reader?;
-        Some(match reader.next().await {
-            Ok(message) => (message, Some(reader)),
-            Err(error) => (Message::failed(&error), None),
-        })
+        let message = reader.next().await;
+        let reader = message.is_ok().then_some(reader);
+        Some((message, reader))
     });
-    Ok(stream::iter([resumed.unwrap_or(ready)]).chain(rest))
+    Ok(stream::iter([Ok(resumed.unwrap_or(ready))]).chain(rest))
 }
 
 struct Reader {

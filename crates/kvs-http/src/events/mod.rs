@@ -1,13 +1,15 @@
 //! `GET /v1/events`: server-sent events for feeds, timelines and leaderboards.
 //!
-//! - [`feeds`]: the changes of feeds and timelines, from the node's [`Hub`]. [`tops`]: the best entries of leaderboards.
+//! - [`feeds`]: the changes of feeds and timelines, from the node's [`Hub`].
+//! - [`views`]: the parts of boards that a stream can follow. [`boards`] keeps them current.
 //! - [`sse`]: the wire format, keep-alive comments and the end of a stream.
 //! - [`watchdog`]: detects that the node is cut off from its cluster.
 
+mod boards;
 mod feeds;
 mod renderers;
 mod sse;
-mod tops;
+mod views;
 mod watchdog;
 
 use std::sync::{Arc, OnceLock};
@@ -15,9 +17,12 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use futures_util::StreamExt;
+use futures_util::future::try_join_all;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt, TryStreamExt};
 use kvs::live::{Hub, Source, Start};
 use kvs::{Database, Kvs};
+use kvs_frontend::access::token::BoardView;
 use metrics::{counter, gauge};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -29,13 +34,16 @@ use super::request::{Parameters, Store};
 use super::response::{ApiError, ApiResult, Streamed};
 use super::route::{Needs, Parameter, Route};
 use super::tokens::Scope;
+use boards::Boards;
 use feeds::FeedEncoder;
 use renderers::Renderers;
-use tops::{TopQuery, Tops};
+use sse::Message;
 use watchdog::Watchdog;
 
 /// The default limit of concurrent streams.
 pub(crate) const STREAMS_DEFAULT: u32 = 50_000;
+/// The id of all events in a stream without feeds. It has no meaning, but makes a browser send `Last-Event-ID` when it reconnects.
+const BOARDS_ID: &str = "top";
 /// How long the reads that start a stream may take.
 const START_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -45,7 +53,7 @@ pub(super) struct Streams {
     permits: Arc<Semaphore>,
     /// The hub of each database. They share one budget. Created on first use, because the HTTP port opens before the store.
     hubs: OnceLock<Vec<Hub<FeedEncoder>>>,
-    tops: Tops,
+    boards: Boards,
     /// Started by the first stream.
     watchdog: OnceLock<Watchdog>,
 }
@@ -57,7 +65,7 @@ impl Streams {
             limit,
             permits,
             hubs: OnceLock::new(),
-            tops: Tops::default(),
+            boards: Boards::default(),
             watchdog: OnceLock::new(),
         }
     }
@@ -91,14 +99,7 @@ impl Streams {
         let revoked = app.users.clone().revoked(scope.user.clone(), scope.credentials.clone());
         let revoked = scope.grant.is_none().then_some(revoked);
         let ttl = scope.grant.as_ref().map_or(Duration::MAX, |grant| grant.ttl);
-        let messages = async {
-            Ok::<_, ApiError>(match query {
-                Query::Feeds(source, start) => {
-                    feeds::open(&hub, source, start, scope).await?.boxed()
-                }
-                Query::Top(query) => self.tops.open(kvs, query).await?.boxed(),
-            })
-        };
+        let messages = self.messages(&hub, &kvs, scope, query);
         let expiry = Box::pin(tokio::time::sleep(ttl));
         let messages = timeout(START_TIMEOUT, messages).await;
         let messages =
@@ -111,6 +112,30 @@ impl Streams {
         let mut response = sse::response(messages, expiry, watchdog.is_cut_off.clone(), permit);
         response.extensions_mut().insert(Streaming(Arc::new(move || hub.is_low_on_memory())));
         Ok(response)
+    }
+
+    async fn messages(
+        &self,
+        hub: &Hub<FeedEncoder>,
+        kvs: &Kvs,
+        scope: Scope,
+        Query { feeds, views }: Query,
+    ) -> ApiResult<BoxStream<'static, ApiResult<Message>>> {
+        let views = try_join_all(
+            views.into_iter().map(|(source, view)| self.boards.open(kvs, source, view)),
+        )
+        .await?;
+        let views = stream::select_all(views.into_iter().map(StreamExt::boxed));
+        let Some((source, start)) = feeds else {
+            return Ok(views.map_ok(|lines| Message::new(lines, BOARDS_ID)).boxed());
+        };
+        let feeds = feeds::open(hub, source, start, scope).await?;
+        // The feeds' first message comes first, and the reader keeps the id of their last one.
+        Ok(if views.is_empty() {
+            feeds.boxed()
+        } else {
+            stream::select(feeds, views.map_ok(Message::without_id)).boxed()
+        })
     }
 }
 
@@ -125,9 +150,9 @@ fn unavailable(problem: impl Into<String>) -> ApiError {
 }
 
 /// What a request asks for.
-enum Query {
-    Feeds(Source, Start),
-    Top(TopQuery),
+struct Query {
+    feeds: Option<(Source, Start)>,
+    views: Vec<(views::Source, BoardView)>,
 }
 
 impl Query {
@@ -137,24 +162,31 @@ impl Query {
         id: Option<String>,
         scope: &Scope,
     ) -> Result<Self, ApiError> {
-        let database = scope.user.resolve(parameters.database()?);
-        let feeds: Vec<_> = std::iter::from_fn(|| parameters.take("feed")).collect();
-        let (timeline, board) = (parameters.take("timeline"), parameters.take("board"));
-        feeds.iter().chain(&timeline).chain(&board).try_for_each(|name| scope.require(name))?;
+        parameters.database()?;
+        let (feeds, timeline, views) = (
+            parameters.take_all("feed"),
+            parameters.take("timeline"),
+            views::parse(&mut parameters)?,
+        );
+        feeds.iter().chain(&timeline).try_for_each(|name| scope.require(name))?;
+        views.iter().try_for_each(|(source, view)| scope.require_view(&source.board, view))?;
         let id = id.or(parameters.take("last_event_id")).filter(|id| !id.is_empty());
-        let query = match (feeds.is_empty(), timeline, board) {
-            (false, None, None) => Self::Feeds(Source::feeds(feeds), start(&mut parameters, id)?),
-            (true, Some(name), None) => {
-                Self::Feeds(Source::timeline(name), start(&mut parameters, id)?)
+        let feeds = match (feeds.is_empty(), timeline) {
+            (false, None) => Some((Source::feeds(feeds), start(&mut parameters, id)?)),
+            (true, Some(name)) => Some((Source::timeline(name), start(&mut parameters, id)?)),
+            (true, None) if !views.is_empty() => None,
+            (true, None) => {
+                return Err(ApiError::bad_request(
+                    "give feed, timeline, board, around, among or cohort",
+                ));
             }
-            (true, None, Some(name)) => Self::Top(TopQuery::new(database, name, &mut parameters)?),
-            _ => return Err(ApiError::bad_request("give exactly one of feed, timeline and board")),
+            (false, Some(_)) => return Err(ApiError::bad_request("give either feed or timeline")),
         };
         match parameters.names().find(|name| *name != super::tokens::PARAMETER) {
             Some(name) => Err(ApiError::bad_request(format!(
                 "the parameter {name:?} doesn't apply to this kind of stream"
             ))),
-            None => Ok(query),
+            None => Ok(Self { feeds, views }),
         }
     }
 }
@@ -206,7 +238,8 @@ async fn get(
 
 /// Returns the route of streams.
 pub(super) fn routes() -> Vec<Route> {
-    let summary = "Streams the changes of feeds or a timeline, or the top of a leaderboard, as server-sent events";
+    let summary =
+        "Streams the changes of feeds or a timeline, and views of boards, as server-sent events";
     vec![
         Route::get("/v1/events", "stream_events", summary, get)
             .needs(Needs::Read)
@@ -224,14 +257,31 @@ pub(super) fn routes() -> Vec<Route> {
                 ),
                 Parameter::string(
                     "board",
-                    "a leaderboard, declared board or Redis sorted set to follow",
-                ),
-                Parameter::integer("top", "number of the board's best entries; default 10")
-                    .range(1, 1_000),
+                    "a leaderboard, declared board or Redis sorted set whose top to follow",
+                )
+                .repeatable(),
+                Parameter::integer(
+                    "top",
+                    "number of best entries, for all boards or for each; default 10",
+                )
+                .range(1, 1_000)
+                .repeatable(),
                 Parameter::string(
                     "period",
-                    "the period of a declared board; default: the first declared",
-                ),
+                    "for all views, or for each in the order board, around, among, cohort",
+                )
+                .repeatable(),
+                Parameter::string("around", "a board on which to follow the member's neighbours")
+                    .repeatable(),
+                Parameter::string("among", "a board on which to follow the member and its friends")
+                    .repeatable(),
+                Parameter::string("cohort", "a league in which to follow the member's cohort")
+                    .repeatable(),
+                Parameter::string("member", "the member of around, among and cohort"),
+                Parameter::integer("neighbours", "number of neighbours on each side; default 2")
+                    .range(0, 500)
+                    .repeatable(),
+                Parameter::string("friend", "a friend of the member").repeatable(),
             ])
             .example_url("/v1/events?feed=match%2F7&last=20"),
     ]

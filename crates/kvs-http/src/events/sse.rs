@@ -51,7 +51,7 @@ impl Message {
     }
 
     /// Returns the last event of a stream that can't continue. A temporary error is only a comment: the reader resumes.
-    pub(super) fn failed(error: &ApiError) -> Self {
+    fn failed(error: &ApiError) -> Self {
         let data = json!({ "error": error.message() });
         Self::without_id(if error.is_temporary() {
             format!(": {data}\n")
@@ -60,15 +60,15 @@ impl Message {
         })
     }
 
-    fn without_id(lines: impl Into<Bytes>) -> Self {
+    pub(super) fn without_id(lines: impl Into<Bytes>) -> Self {
         Self([lines.into(), Bytes::from_static(b"\n")])
     }
 }
 
-/// Sends `messages` until they end or `expiry` passes, with keep-alive comments between them. On a node that is cut off,
+/// Sends `messages` until they end or fail, or `expiry` passes, with keep-alive comments between them. On a node that is cut off,
 /// the stream ends in place of its next keep-alive, so that the reader reconnects.
 pub(super) fn response(
-    messages: BoxStream<'static, Message>,
+    messages: BoxStream<'static, Result<Message, ApiError>>,
     expiry: Pin<Box<Sleep>>,
     is_cut_off: Arc<AtomicBool>,
     permit: OwnedSemaphorePermit,
@@ -83,7 +83,10 @@ pub(super) fn response(
         let message = tokio::select! {
             biased;
             () = expiry => return Some((Message::without_id(fields("expired", json!({}))), None)),
-            message = messages.next() => message.inspect(|_| sent.increment(1))?,
+            message = messages.next() => match message.inspect(|_| sent.increment(1))? {
+                Ok(message) => message,
+                Err(error) => return Some((Message::failed(&error), None)),
+            },
             _ = keep_alive.tick() => {
                 if is_cut_off.load(Ordering::Relaxed) {
                     return None;
@@ -114,7 +117,7 @@ mod tests {
     async fn an_idle_stream_is_kept_alive_until_its_token_expires() {
         let permits = Arc::new(Semaphore::new(1));
         let message = Message::new(fields("add", json!("a\r\n\ndata: b")), 7);
-        let messages = stream::iter([message]).chain(stream::pending()).boxed();
+        let messages = stream::iter([Ok(message)]).chain(stream::pending()).boxed();
         let expiry = Box::pin(tokio::time::sleep(KEEP_ALIVE_INTERVAL * 3 / 2));
         let permit = permits.clone().try_acquire_owned().unwrap();
         let response = response(messages, expiry, Arc::default(), permit);

@@ -123,6 +123,7 @@ impl Describe for WriteOptions {
 pub(super) struct WriteRoute {
     app: Arc<App>,
     is_admin: bool,
+    is_repeatable: bool,
     key_handling: KeyHandling,
 }
 
@@ -130,7 +131,12 @@ impl WriteRoute {
     /// Returns `None` if `route` only reads, or if its handler honours the key at every feature level.
     pub(super) fn of(route: &Route, app: &App) -> Option<Self> {
         let (is_admin, key_handling) = (route.needs == Needs::Admin, route.operation.key_handling);
-        let this = || Self { app: Arc::new(app.clone()), is_admin, key_handling };
+        let this = || Self {
+            app: Arc::new(app.clone()),
+            is_admin,
+            is_repeatable: route.is_repeatable,
+            key_handling,
+        };
         (route.is_write() && key_handling != KeyHandling::Handler).then(this)
     }
 
@@ -142,7 +148,7 @@ impl WriteRoute {
         };
         let target = parts.uri.path_and_query().map_or("", |target| target.as_str());
         let arguments = format!("{} {target}", parts.method).into_bytes();
-        let is_repeatable = parts.method.is_idempotent();
+        let is_repeatable = self.is_repeatable;
         if self.is_admin {
             return Ok(Some(Claim::in_memory(sent.admin_slot(app, &arguments), is_repeatable)));
         }

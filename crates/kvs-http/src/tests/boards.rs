@@ -72,3 +72,128 @@ async fn bad_input_changes_nothing() {
     let (status, page) = send(&at, "get", "/members?from=1000000000000", "").await;
     assert_eq!((status, &page["total"], &page["entries"]), (200, &json!(0), &json!([])));
 }
+
+/// Serves the league "xp". Its closed season 1 has the cohorts ann and bob, and cid.
+pub(super) async fn league(kvs: &Kvs) -> Listening {
+    let at = serve(app(kvs), None);
+    let rules = r#"{"columns":[{"name":"xp","type":"i64"}],"periods":["season","all"],
+        "closings":"prizes","cohort":2,"tiers":3,"promote":1,"relegate":1}"#;
+    let scores = r#"{"mode":"set","entries":[{"member":"ann","score":9},
+        {"member":"bob","score":7},{"member":"cid","score":8}]}"#;
+    let cases = [
+        ("put boards/xp", rules, 201, ""),
+        ("post boards/xp/unranked", scores, 200, r#""changed":[true,true,true]"#),
+        ("post boards/xp/seasons/1/close", "", 200, ""),
+    ];
+    check(&at, "", &cases).await;
+    at
+}
+
+/// Sends each request, a method and a path below `/v1`, and asserts the status and a part of the response.
+pub(super) async fn check(at: &Listening, headers: &str, cases: &[(&str, &str, u16, &str)]) {
+    for &(request, body, status, part) in cases {
+        let (method, path) = request.split_once(' ').unwrap();
+        expect(at, (method, &format!("/v1/{path}"), headers, body), status, part).await;
+    }
+}
+
+fn correction(period: &str, member: &str, delta: i64) -> String {
+    let entry = json!({ "member": member, "score": delta });
+    json!({ "mode": "add", "periods": [period], "entries": [entry] }).to_string()
+}
+
+#[tokio::test]
+async fn a_league_shows_cohorts_and_pages_of_results() {
+    let at = league(&Kvs::memory()).await;
+    let (_, first) = ask_json(&at, "get", "/v1/boards/xp/results?limit=2&strings", "").await;
+    assert_eq!(first["cohorts"][0]["entries"][1]["score"], json!(["7"]));
+    let second = format!("get boards/xp/results?period=season:1&cursor={}", first["next"]);
+    let cases = [
+        (&*second, "", 200, r#""next":null,"cohorts":[{"tier":1,"cohort":2,"#),
+        ("get boards/xp", "", 200, r#""closings":"prizes""#),
+        ("get boards/xp/members/ann/cohort", "", 200, r#""tier":2,"cohort":null,"rank":null"#),
+        ("get boards/xp/members/bob/result", "", 200, r#""rank":2,"movement":"stay""#),
+        ("get boards/xp/members/eve/result", "", 404, "did not play"),
+        ("get boards/xp/members/bob/rank?period=all", "", 200, r#"{"rank":3}"#),
+        ("get boards/xp/members/bob/rank", "", 404, "no member"),
+        ("get boards/xp/len?period=season:1", "", 200, r#"{"count":3}"#),
+        ("get boards/xp/results?period=all", "", 404, "has cohorts"),
+        ("get boards/xp/results?cursor=x", "", 400, "cursor"),
+    ];
+    check(&at, "", &cases).await;
+}
+
+#[tokio::test]
+async fn only_valid_corrections_and_erasures_raise_the_revision() {
+    let at = league(&Kvs::memory()).await;
+    let (correct, top) = ("post boards/xp/correct", "get boards/xp/top?period=season:1");
+    let cases = [
+        (correct, &*correction("season:1", "eve", 1), 404, "has no entry"),
+        (correct, &*correction("season:9", "ann", 1), 404, "has not started"),
+        (correct, &*correction("decade", "ann", 1), 400, "decade"),
+        (correct, &*correction("season:1", "ann", i64::MAX), 400, "overflow"),
+        (correct, &*correction("season:1", "ann", -4), 200, r#""revision":1"#),
+        ("put boards/xp/members/eve/data", r#"{"data":"Eve"}"#, 404, "no member"),
+        ("put boards/xp/members/ann/data", r#"{"data":[255]}"#, 200, r#"["season:1","all"]"#),
+        ("put boards/xp/members/ann/data?period=all", r#"{"data":""}"#, 200, r#"["all"]"#),
+        ("post boards/xp/erase", r#"{"member":"cid"}"#, 200, r#"["season:1","all"]"#),
+        ("post boards/xp/erase", r#"{"member":"cid"}"#, 200, "[]"),
+        ("post boards/none/erase", r#"{"member":"cid"}"#, 404, "not declared"),
+        (top, "", 200, r#""rank":2,"member":"ann","score":[5],"data":[255]"#),
+        (top, "", 200, r#""revision":2"#),
+    ];
+    check(&at, "", &cases).await;
+}
+
+#[tokio::test]
+async fn only_a_null_limit_removes_the_limit() {
+    let at = serve(app(&Kvs::memory()), None);
+    let rules = r#"{"columns":[{"name":"a","type":"i64"}],"periods":["month"],"start":"31"}"#;
+    let cases = [
+        ("put boards/b", rules, 201, ""),
+        ("post boards/b/alter", r#"{"limit":5}"#, 200, "true"),
+        ("post boards/b/alter", r#"{"keep":3}"#, 200, "true"),
+        ("post boards/b/alter", r#"{"keep":4,"limit":0}"#, 400, "at least 1"),
+        ("post boards/b/alter", r#"{"ties":"name"}"#, 400, "ties"),
+        ("get boards/b", "", 200, r#""keep":3,"limit":5,"start":"31,00:00""#),
+        ("post boards/b/alter", r#"{"limit":null}"#, 200, "true"),
+        ("get boards/b", "", 200, r#""keep":3,"limit":null"#),
+    ];
+    check(&at, "", &cases).await;
+}
+
+#[tokio::test]
+async fn an_unranked_batch_returns_under_20_bytes_per_member() {
+    let at = league(&Kvs::memory()).await;
+    let entries: Value =
+        (0..100).map(|n| json!({ "member": format!("m{n}"), "score": 1 })).collect();
+    let batch = json!({ "mode": "add", "entries": entries }).to_string();
+    let (status, _, body) = ask(&at, "post", "/v1/boards/xp/unranked", "", &batch).await;
+    assert!(status == 200 && body.len() < 20 * 100, "{body}");
+    check(&at, "", &[("post boards/xp/unranked?period=season:1", &*batch, 409, "closed")]).await;
+}
+
+#[tokio::test]
+async fn a_retry_on_many_boards_applies_only_what_is_missing() {
+    let (_directory, kvs) = cluster().await;
+    let (at, key) = (league(&kvs).await, "Idempotency-Key: goal\r\n");
+    let goal = r#"{"mode":"add","entries":[{"board":"xp","member":"44","score":4},
+        {"board":"xp2","member":"44","score":4}]}"#;
+    check(&at, key, &[("post submit-many", goal, 200, r#""xp2","status":"refused""#)]).await;
+    kvs.board::<u64, i64>("xp2", &kvs::board::Rules::default()).await.unwrap();
+    check(&at, key, &[("post submit-many", goal, 200, r#""complete":true"#); 2]).await;
+    let again = goal.replacen('{', r#"{"periods":["all"],"#, 1);
+    let boards =
+        r#"[{"board":"xp","periods":["season:2","all"]},{"board":"xp2","periods":["all"]}]"#;
+    let cases = [
+        ("post correct-many", goal, 400, "periods"),
+        ("post correct-many", &*again, 200, r#""complete":true"#),
+        ("get boards/xp/top", "", 200, r#""member":"44","score":[4]"#),
+        ("get boards/xp2/top", "", 200, r#""member":44,"score":[8]"#),
+        ("post erase-all", r#"{"member":"44"}"#, 400, "prefix"),
+        ("get memberships/44", "", 200, boards),
+        ("post erase-all", r#"{"prefix":"xp","member":"44"}"#, 200, boards),
+        ("get memberships/44", "", 200, r#""boards":[]"#),
+    ];
+    check(&at, "", &cases).await;
+}

@@ -1,10 +1,11 @@
 //! Server-sent events.
 
-use kvs::board::{Column, Rules};
+use kvs::board::{Column, Cycle, Rules};
 use kvs::env::{Clock, SystemClock};
 use kvs::{CallOptions, Eid};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 
+use super::boards::{check, league};
 use super::*;
 use crate::events::Streams;
 
@@ -41,6 +42,18 @@ impl Reader {
                 _ => {}
             }
         }
+    }
+
+    /// Reads until events with these names have had these values at these JSON pointers, in any order. Returns all names read.
+    async fn wait_for(&mut self, expected: &[(&str, &str, Value)]) -> Vec<String> {
+        let (mut missing, mut names) = (expected.to_vec(), Vec::new());
+        while !missing.is_empty() {
+            let next = timeout(Duration::from_secs(60), self.next()).await.ok().flatten();
+            let (found, data) = next.unwrap_or_else(|| panic!("{missing:?} is not in {names:?}"));
+            missing.retain(|(name, at, value)| *name != found || data.pointer(at) != Some(value));
+            names.push(found);
+        }
+        names
     }
 
     /// Asserts the name of the next event and some of its fields.
@@ -109,7 +122,12 @@ async fn bad_requests_are_refused() {
     for (query, id, status) in [
         ("", "", 400),
         ("feed=", "", 400),
-        ("feed=f&board=board", "", 400),
+        ("feed=f&timeline=home", "", 400),
+        ("around=a", "", 400),
+        ("around=a&member=ann&neighbours=501", "", 400),
+        ("around=a&member=ann&friend=bob", "", 400),
+        ("board=a&board=b&board=c&top=1&top=2", "", 400),
+        (&["board=a"; 101].join("&"), "", 400),
         ("feed=f&top=3", "", 400),
         ("feed=f&last=1001", "", 400),
         ("board=board&top=0", "", 400),
@@ -235,4 +253,62 @@ async fn streams_stay_in_their_database() {
         add(kvs, "f", number).await;
         feed.expect("add", json!({ "feed": "f", "eid": 1, "value": number })).await;
     }
+}
+
+#[tokio::test]
+async fn one_stream_carries_feeds_and_views_and_resumes() {
+    let kvs = Kvs::memory();
+    let (at, xp) = (league(&kvs).await, kvs.existing_board::<String, i64>("xp"));
+    let query = "feed=f&feed=g&board=xp&board=plain&around=xp&among=xp&cohort=xp&member=ann&friend=bob\
+                 &period=season:1&period=&period=all&period=all&period=";
+    let mut reader = Reader::open(&at, query, "").await;
+    reader.expect("ready", json!({ "feeds": ["f", "g"] })).await;
+    let first = [
+        ("top", "/period/id", json!("season:1")),
+        ("top", "/board", json!("plain")),
+        ("around", "/period/members", json!(3)),
+        ("among", "/entries/1/member", json!("bob")),
+        ("cohort", "/tier", json!(2)),
+    ];
+    reader.wait_for(&first).await;
+    add(&kvs, "f", "seen").await;
+    reader.wait_for(&[("add", "/value", json!("seen"))]).await;
+
+    let id = reader.id.clone();
+    xp.add("ann", 1).await.unwrap();
+    xp.erase("cid").await.unwrap();
+    let changed = [
+        ("top", "/period/revision", json!(1)),
+        ("around", "/period/members", json!(2)),
+        ("among", "/entries/1/rank", json!(2)),
+        ("cohort", "/movement", json!("up")),
+    ];
+    reader.wait_for(&changed).await;
+    assert_eq!(reader.id, id, "a view must keep the position in the feeds");
+
+    add(&kvs, "g", "missed").await;
+    let other = serve(app(&kvs), None);
+    let expected = [&changed[..], &[("add", "/value", json!("missed"))]].concat();
+    let events = Reader::open(&other, query, &id).await.wait_for(&expected).await;
+    assert_eq!(events.iter().filter(|name| *name == "add").count(), 1);
+}
+
+#[tokio::test]
+async fn a_failing_view_ends_only_its_own_stream() {
+    let kvs = Kvs::memory();
+    let (at, rules) = (serve(app(&kvs), None), Rules::default().periods([Cycle::Season]).keep(0));
+    let ids = kvs.board::<u64, i64>("ids", &rules).await.unwrap();
+    let mut current = Reader::open(&at, "around=ids&member=7", "").await;
+    let mut fixed = Reader::open(&at, "feed=f&board=ids&period=season:1", "").await;
+    let cases = [
+        ("get events?around=ids&member=ann", "", 400, ""),
+        ("get events?feed=f&cohort=ids&member=7", "", 400, "without cohorts"),
+    ];
+    check(&at, "", &cases).await;
+
+    ids.close_season().await.unwrap();
+    while fixed.next().await.expect("the stream has ended").0 != "failed" {}
+    assert_eq!(fixed.next().await, None);
+    check(&at, "", &[("post boards/ids/members/7", r#"{"mode":"set","score":1}"#, 200, "")]).await;
+    current.wait_for(&[("around", "/entries/0/member", json!(7))]).await;
 }

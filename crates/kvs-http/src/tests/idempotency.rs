@@ -15,6 +15,8 @@ fn other_request(route: &Route) -> String {
     let name = match resource(route.path) {
         _ if route.needs == Needs::Admin => return "/v1/jobs/999".to_owned(),
         "keys" => return format!("/v1/keys/entry?db=0&{}", url.split(['?', '&']).nth(1).unwrap()),
+        "submit-many" | "correct-many" => "race",
+        "erase-all" => "%2Fv1",
         _ => url.split(['/', '?']).nth(3).unwrap(),
     };
     format!("/v1/names/{name}?db=0")

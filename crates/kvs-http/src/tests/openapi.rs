@@ -56,8 +56,10 @@ async fn rare_responses_are_documented() {
     kvs.zset::<Vec<u8>>("z").add(vec![0xFF], f64::INFINITY).await.unwrap();
     kvs.set::<Vec<u8>>("s").add(vec![0xFF]).await.unwrap();
     let at = serve(app(&kvs), None);
-    let rules = r#"{"columns":[{"name":"points","type":"i64"}],"periods":["all","season"]}"#;
+    let rules = r#"{"columns":[{"name":"points","type":"i64"}],"periods":["all","year"],"start":"aug","cohort":2}"#;
     let submit = r#"{"mode":"set","score":7,"data":[255]}"#;
+    let many = r#"{"mode":"set","entries":[{"board":"none","member":"ann","score":7}]}"#;
+    let cohort = "/v1/boards/{board}/members/{member}/cohort";
     let (file, member) = ("/v1/files/{directory}/{file}", "/v1/boards/{board}/members/{member}");
     for (method, path, url, header, body, status) in [
         ("post", "/v1/feeds/{feed}", "/v1/feeds/f?key=k", "", "one", 201),
@@ -76,6 +78,9 @@ async fn rare_responses_are_documented() {
         ("put", "/v1/boards/{board}", "/v1/boards/b", "", rules, 200),
         ("post", member, "/v1/boards/b/members/ann", "", submit, 200),
         ("get", member, "/v1/boards/b/members/ann?strings", "", "", 200),
+        ("get", "/v1/boards/{board}", "/v1/boards/b", "", "", 200),
+        ("get", cohort, "/v1/boards/b/members/nobody/cohort", "", "", 200),
+        ("post", "/v1/submit-many", "/v1/submit-many", "", many, 200),
         ("put", file, "/v1/files/d/f", "", "0123", 201),
         ("get", file, "/v1/files/d/f", "Range: bytes=1-2\r\n", "", 206),
         ("get", file, "/v1/files/d/f", "If-None-Match: *\r\n", "", 304),

@@ -1,5 +1,7 @@
 //! Read tokens and CORS.
 
+use kvs_frontend::access::token::MemberView;
+
 use super::*;
 
 const ORIGIN: &str = "Origin: https://example.org\r\n";
@@ -83,4 +85,45 @@ async fn a_token_covers_only_its_own_database() {
             expect(&at, ("get", &format!("{url}token={token}"), "", ""), status, "").await;
         }
     }
+}
+
+#[tokio::test]
+async fn a_member_view_shows_only_that_members_part_of_a_board() {
+    let kvs = Kvs::memory();
+    let (_writer, at) = (super::boards::league(&kvs).await, serve(app(&kvs), Some("secret")));
+    let (boards, friends) = (vec!["xp".to_owned()], vec!["bob".to_owned()]);
+    let view = Some(MemberView { member: "ann".to_owned(), boards, friends, top: 3 });
+    let keys = TokenKeys::parse(KEY).unwrap();
+    let token = keys.issue_with(Database::ZERO, vec!["news".to_owned()], view, LATER_S).unwrap();
+    let bearer = format!("Authorization: Bearer {token}\r\n");
+    for (path, status) in [
+        ("boards/xp/members/ann?period=all&around=50", 200),
+        ("boards/xp/members/ann/rank?period=all", 200),
+        ("boards/xp/members/ann/cohort", 200),
+        ("boards/xp/members/ann/result", 200),
+        ("boards/xp/among?member=ann&member=bob", 200),
+        ("boards/xp/top?limit=3", 200),
+        ("boards/xp/len", 200),
+        ("events?feed=news&board=xp&top=3&around=xp&cohort=xp&among=xp&member=ann&friend=bob", 200),
+        ("boards/xp/top?limit=3&from=4", 400),
+        ("boards/xp/top?limit=4", 403),
+        ("boards/xp/top", 403),
+        ("boards/xp/members?limit=3", 403),
+        ("boards/xp/members/ann?around=51", 403),
+        ("boards/xp/members/bob", 403),
+        ("boards/xp/members/bob/cohort", 403),
+        ("boards/xp/among?member=ann&member=cid", 403),
+        ("boards/xp/results", 403),
+        ("boards/xp2/members/ann", 403),
+        ("leaderboards/xp", 403),
+        ("memberships/ann", 403),
+        ("events?board=xp&top=4", 403),
+        ("events?cohort=xp&member=bob", 403),
+        ("events?among=xp&member=ann&friend=cid", 403),
+        ("events?feed=xp/closings", 403),
+    ] {
+        // The body of a stream has no end.
+        expect(&at, ("head", &format!("/v1/{path}"), &bearer, ""), status, "").await;
+    }
+    expect(&at, ("post", "/v1/boards/xp/erase", &bearer, r#"{"member":"ann"}"#), 403, "").await;
 }

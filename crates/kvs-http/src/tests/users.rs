@@ -13,8 +13,10 @@ use crate::route_table;
 const FOR_EVERY_USER: &[&str] = &[
     "/v1/commands",
     "/v1/commands/usage",
+    "/v1/erase-all",
     "/v1/indexes",
     "/v1/keys",
+    "/v1/memberships/{member}",
     "/v1/names",
     "/v1/nodes",
     "/v1/ring",
@@ -261,4 +263,30 @@ async fn a_guesser_does_not_keep_the_connection_that_a_client_needs() {
     let mut response = String::new();
     last.unwrap().read_to_string(&mut response).await.unwrap();
     assert!(response.starts_with("HTTP/1.1 429"), "{response}");
+}
+
+#[tokio::test]
+async fn requests_on_many_boards_change_only_writable_ones() {
+    let kvs = Kvs::memory();
+    let (users, at) = serve(&kvs, Passwords::default());
+    users.set_for_test("app", "on >pw ~app:* %R~shown +@all");
+    for name in ["app:a", "shown", "secret"] {
+        let board = kvs.board::<String, i64>(name, &kvs::board::Rules::default()).await.unwrap();
+        board.set("ann", 1).await.unwrap();
+    }
+    let rules = r#"{"columns":[{"name":"a","type":"i64"}],"periods":["day"],"closings":"shown"}"#;
+    let goal = r#"{"mode":"add","entries":[{"board":"app:a","member":"ann","score":4},
+        {"board":"shown","member":"ann","score":4}]}"#;
+    let erased = r#"{"boards":[{"board":"app:a","periods":["all"]}],"denied":["shown"]}"#;
+    let cases = [
+        ("put boards/app:b", rules, 403, ""),
+        ("put boards/app:b", &*rules.replace("shown", "app:prizes"), 201, ""),
+        ("post submit-many", goal, 403, "nothing was done"),
+        ("get boards/app:a/top", "", 200, r#""score":[1]"#),
+        ("post submit-many", &*goal.replace("shown", "app:a"), 200, r#""complete":true"#),
+        ("post erase-all", r#"{"prefix":"","member":"ann"}"#, 200, erased),
+        ("get memberships/ann", "", 200, r#"[{"board":"shown","periods":["all"]}]"#),
+    ];
+    super::boards::check(&at, &login("app:pw"), &cases).await;
+    assert_eq!(kvs.existing_board::<String, i64>("secret").len().await.unwrap(), 1);
 }

@@ -3,7 +3,7 @@
 //! A connection checks each request before it runs or queues it, and a script checks each of its calls. Keys that a request
 //! doesn't name are left to its handler, which has the user in its [`Call`].
 
-use kvs::Database;
+use kvs::{Board, BoardError, CallOptions, Database, DbaError};
 use kvs_frontend::access::users::refusals::Reason;
 use kvs_frontend::access::users::{Denied, Right, User};
 use kvs_frontend::access::{check_key, may_read};
@@ -11,7 +11,7 @@ use kvs_frontend::access::{check_key, may_read};
 use super::context::Call;
 use super::key_spec::KeyFlag;
 use super::spec::{Command, Flag, Needs};
-use crate::wire::{Request, shown};
+use crate::wire::{CommandResult, Request, shown};
 
 /// Checks that `user` may send `request` in `database`. For the read-only password, see [`Command::is_read_only`] instead.
 pub(crate) fn check(
@@ -96,6 +96,27 @@ impl Call {
     /// Checks that the user has `right` to a key of the selected database.
     pub(crate) fn check_key(&self, right: Right, key: &[u8]) -> Result<(), Denied> {
         check_key(&self.user, right, self.database, key)
+    }
+
+    /// If the key with the stored name `source` is a board with a shared feed, checks that the user may write that feed in `target`,
+    /// as a copy of the board will.
+    pub(crate) async fn check_shared_feed(
+        &self,
+        source: &[u8],
+        target: Database,
+        options: CallOptions,
+    ) -> CommandResult {
+        if self.user.is_admin() {
+            return Ok(());
+        }
+        let board: Board = self.entities().all_databases().existing_board(source).with(options);
+        let info = match Box::pin(board.info()).await {
+            Err(BoardError::Dba(DbaError::WrongType { .. })) => None,
+            info => info?,
+        };
+        let feed = info.as_ref().and_then(|it| it.rules.shared_feed());
+        Ok(feed
+            .map_or(Ok(()), |feed| check_key(&self.user, Right::Write, target, feed.as_bytes()))?)
     }
 
     /// Returns whether the user may read a key of the selected database.

@@ -5,7 +5,7 @@
 //! command could not be delivered to its entity.
 //!
 //! `ENTITY.READ` runs many queries with one request, and with one request from this node to each owner. `ENTITY.LOAD`
-//! does the same for commands that write whole entities.
+//! does the same for commands that write whole entities, and `ENTITY.WRITE` for writes with idempotency keys.
 //!
 //! `ENTITY.WAIT` is a long poll for commits. One connection serves all waiting readers of a client.
 
@@ -69,6 +69,20 @@ async fn load(call: &mut Call, request: Request) -> CommandResult {
     run_batch(call, &request, "ENTITY.LOAD", ("whole entities", entities::Command::is_load)).await
 }
 
+/// `ENTITY.WRITE name command [name command…]`
+async fn write(call: &mut Call, request: Request) -> CommandResult {
+    if request.iter().skip(1).step_by(2).any(|name| name == kvs::USERS) {
+        return Err(ErrorReply::new("ERR ENTITY.WRITE can't write the users; nothing was changed"));
+    }
+    run_batch(
+        call,
+        &request,
+        "ENTITY.WRITE",
+        ("writes with idempotency keys", entities::Command::has_key),
+    )
+    .await
+}
+
 /// Runs independent commands, which must all be of the `accepted` kind.
 ///
 /// Returns the replies in order. The list ends early if it gets too large, or after a retryable failure, because the
@@ -99,6 +113,7 @@ async fn run_batch(
     }
     // Only the replies to a restricted user depend on their commands.
     let sent = if sees_everything(&call.user) { Vec::new() } else { commands.clone() };
+    let has_keys = commands.iter().all(|(_, command)| command.has_key());
     let mut running = call.entities().run_all::<Raw>(commands);
     let (mut replies, mut bytes) = (Vec::new(), 0);
     while let Some(result) = running.next().await {
@@ -110,7 +125,8 @@ async fn run_batch(
         let reply = reply.into_bytes();
         bytes += reply.len();
         replies.push(reply);
-        if is_retryable || bytes >= READ_BYTES_MAX {
+        // The client needs the outcome of each of those writes.
+        if (is_retryable && !has_keys) || bytes >= READ_BYTES_MAX {
             break;
         }
     }
@@ -212,5 +228,9 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("ENTITY.WAIT", -2, "milliseconds [ADD name|DROP name…]",
             "Blocks until a subscribed entity changes, for a typed client.",
             &[ReadOnly, Blocking, NoMulti], &[], run!(wait)).needs(CHECKED_BY_HANDLER).categories(Categories::NONE),
+        Command::new("ENTITY.WRITE", -3, "name command [name command…]",
+            "Executes encoded entity commands with idempotency keys from a typed client.",
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Access, Update]).range(-1, 2)], run!(write)).needs(CHECKED_BY_HANDLER)
+            .categories(Categories::NONE),
     ],
 };

@@ -5,7 +5,7 @@
 
 use kvs::entities::{Answer, Command, Entities as _, KeyCommand, Names, Place};
 use kvs::timeline::TimelineCommand;
-use kvs::{CallOptions, Database, Files, Lifetime};
+use kvs::{CallOptions, Consistency, Database, Files, Lifetime};
 use kvs_frontend::access::users::{Denied, Right, User};
 use kvs_frontend::access::{self, check_key, idempotency_text, index_in, may_read};
 
@@ -62,9 +62,24 @@ async fn check(call: &Call, name: &[u8], command: &Command) -> CommandResult {
     if call.user.is_read_only_password() {
         return command.try_for_each_part(name, check_hides_users);
     }
-    let mut indexes = Vec::new();
-    command
-        .try_for_each_part(name, |name, part| check_part(&call.user, name, part, &mut indexes))?;
+    let (mut indexes, mut copies) = (Vec::new(), Vec::new());
+    command.try_for_each_part(name, |name, part| {
+        if let Command::Become { other, is_moved } = part
+            && (!is_moved || Database::of(&other.0) != Database::of(name))
+        {
+            copies.push((other.0.clone(), Database::of(name)));
+        }
+        check_part(&call.user, name, part, &mut indexes)
+    })?;
+    for (source, target) in copies {
+        // The transaction's lease holds the source's lock, and a board's feed never changes.
+        call.check_shared_feed(
+            &source,
+            target,
+            CallOptions::default().consistency(Consistency::Eventual),
+        )
+        .await?;
+    }
     Ok(check_indexes(call, indexes).await??)
 }
 

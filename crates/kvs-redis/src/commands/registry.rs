@@ -6,7 +6,15 @@ use crate::call::{Command, Group, Table};
 
 /// Each data type, with the files that define its commands.
 const TYPES: &[(&str, &[Group])] = &[
-    ("board", &[super::board::COMMANDS]),
+    (
+        "board",
+        &[
+            super::board::COMMANDS,
+            super::board::amend::COMMANDS,
+            super::board::league::COMMANDS,
+            super::board::many::COMMANDS,
+        ],
+    ),
     ("directory", &[super::file::COMMANDS]),
     ("feed", &[super::feed::COMMANDS, super::feed_entries::COMMANDS]),
     ("hash", &[super::hash::COMMANDS]),

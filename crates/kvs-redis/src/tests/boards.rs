@@ -64,6 +64,8 @@ async fn reads_select_entries() {
         ("BOARD.AROUND race dan COUNT 1", "3 bob, 4 dan"),
         ("BOARD.AROUND race dan COUNT 1 FILL", "2 cid, 3 bob, 4 dan"),
         ("BOARD.AROUND race nobody", ""),
+        ("BOARD.TOP race 2", "1 ann, 2 cid"),
+        ("BOARD.TOP race SHARED", "1 ann, 2 cid, 2 bob, 4 dan"),
         ("BOARD.AMONG race SHARED MEMBERS dan SHARED bob", "2 bob, 4 dan"),
     ] {
         assert_eq!(race.ranking(request).await, expected, "{request}");
@@ -71,6 +73,10 @@ async fn reads_select_entries() {
     for (request, expected) in [
         ("BOARD.COUNT race", json!(4)),
         ("BOARD.COUNT race MIN 7 MAX +inf", json!(3)),
+        ("BOARD.LEN race PERIOD all", json!(4)),
+        ("BOARD.RANK race bob", json!(3)),
+        ("BOARD.RANK race bob SHARED", json!(2)),
+        ("BOARD.RANK race nobody", Value::Null),
         ("BOARD.GET race nobody", Value::Null),
         ("BOARD.INFO none", Value::Null),
         ("LEADERBOARD.SCORE race ann", json!("10")),
@@ -152,4 +158,44 @@ async fn bad_input_changes_nothing() {
     }
     assert_eq!(race.query("BOARD.PAGE race").await, before);
     assert_eq!(race.query("EXISTS new").await, 0);
+}
+
+#[tokio::test]
+async fn a_command_named_after_a_mode_submits_in_that_mode() {
+    let mut race = Race::start().await;
+    for (request, expected) in [
+        ("BOARD.SET race ann 4,1", "4"),
+        ("board.add race ann 2,0 ID goal", "6"),
+        ("BOARD.SUBMIT race ADD ann 2,0 ID goal", "6"),
+        ("BOARD.BEST race ann 5,1", "6"),
+    ] {
+        assert_eq!(race.query(request).await["score"][0], expected, "{request}");
+    }
+}
+
+#[tokio::test]
+async fn the_limits_of_a_live_board_can_be_altered() {
+    let mut race = Race::start().await;
+    for (request, expected) in [
+        ("BOARD.ALTER race KEEP 3 LIMIT 2", 1),
+        ("BOARD.DECLARE race COLUMNS points:i64,seconds:f64:low PERIODS season,all", 0),
+        ("BOARD.ALTER race LIMIT 2", 0),
+        ("BOARD.LEN race", 2),
+        ("BOARD.ALTER race LIMIT NONE", 1),
+    ] {
+        assert_eq!(race.query(request).await, expected, "{request}");
+    }
+    let info = race.query("BOARD.INFO race").await;
+    assert_eq!((&info["rules"]["keep"], &info["rules"]["limit"]), (&json!(3), &Value::Null));
+}
+
+#[tokio::test]
+async fn an_unranked_batch_returns_under_20_bytes_per_member() {
+    let mut race = Race::start().await;
+    let entries = Vec::from_iter((0..100).map(|n| format!("player-{n} {n},1"))).join(" ");
+    let request = format!("BOARD.MSUBMIT race ADD UNRANKED ENTRIES {entries}\r\n");
+    let reply = Raw::connect(&race.listening).await.replies_to(&request).await;
+    assert!(reply.len() < 20 * 100, "{reply}");
+    assert_eq!(race.query("BOARD.LEN race").await, 104);
+    assert_eq!(race.query("BOARD.BEST race ann 1,1 UNRANKED").await["changed"], json!([0]));
 }

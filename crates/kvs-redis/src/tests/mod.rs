@@ -23,6 +23,7 @@ mod hot_keys;
 mod idempotency;
 mod keyspace;
 mod large_keys;
+mod leagues;
 mod lifecycle;
 mod limits;
 mod lists_and_sets;

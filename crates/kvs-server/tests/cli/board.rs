@@ -156,9 +156,134 @@ fn bad_input_changes_nothing() {
         ("board declare race --columns points:i64", 1, "already declared"),
         ("board declare new --columns a:i64 --periods day --zone Mars/Olympus", 1, "Mars/Olympus"),
         ("board set new ann 1", 3, "not declared"),
+        ("board declare new --columns a --periods month --start 32", 2, "invalid start"),
+        ("board declare new --columns a --periods hour --start fri", 1, "weekday"),
+        ("board declare new --columns a --tiers 2", 2, "size of a cohort"),
+        ("board declare new --columns a --cohort 2 --tiers 2 --promote 3", 1, "exceed"),
+        ("board correct race add ann 1,1", 2, "--periods"),
+        ("board correct race add eve 1,1 --periods season:1", 1, "has no entry"),
+        ("board set-data race eve Eve", 3, "no member"),
+        ("board rank race eve", 3, "no member"),
+        ("board alter race", 2, "--keep"),
+        ("board alter race --limit 0", 1, "at least 1"),
+        ("board cohort race ann", 1, "without cohorts"),
     ] {
         store.kvs(command).failed(code, error);
     }
     assert_eq!(store.kvs("board top race").done().text(), before.text());
     store.play("> ls\nboard\trace\n");
+}
+
+#[test]
+fn a_league_is_read_corrected_and_erased() {
+    Store::new().play(
+        r#"
+> board declare xp --columns xp --periods season --closings prizes --cohort 2 --tiers 3 --promote 1 --relegate 1
+> board set xp ann 9 --unranked
+period    members  revision
+season:1        1         0
+> board set xp bob 7
+2  bob  7  new
+> board set xp cid 8
+2  cid  8  new
+> board cohort xp bob
+season:1, tier 1, cohort 1
+1  ann  9  up
+2  bob  7  stay
+> board close xp 1
+> board cohort xp ann
+season:2, tier 2, no seat
+> board correct xp add ann -4 --periods season:1 --id var
+period    members  revision
+season:1        3         1
+> board correct xp add ann -4 --periods season:1 --id var
+period    members  revision
+season:1        3         1
+> board set-data xp ann Ann
+season:1
+> board results xp
+season:1, tier 1, cohort 1
+1  bob  7  stay
+2  ann  5  up    Ann
+season:1, tier 1, cohort 2
+1  cid  8  up
+> board erase xp bob
+season:1
+> board erase xp bob --json
+{"periods":[]}
+> board result xp ann
+season:1, tier 1, cohort 1
+1  ann  5  up  Ann
+> board result xp bob
+! 3 kvs: member "bob" did not play in that period
+> board alter xp --keep 3
+> board info xp
+columns   xp:i64:high
+ties      first
+periods   season
+zone      UTC
+keep      3
+limit     none
+closings  prizes
+league    cohort 2, tiers 3, promote 1, relegate 1
+
+period    members  state
+season:2        0  open
+season:1        2  closed, revision 2
+"#,
+    );
+}
+
+#[test]
+fn a_size_limit_is_added_and_removed() {
+    race().play(
+        r#"
+> board rank race bob --shared
+2
+> board alter race --limit 1
+> board page race
+rank  member  points  seconds
+   1  ann         10        1
+> board alter race --limit none --json
+{"altered":true}
+> board correct race set eve 1,1 --periods all --create
+period  members  revision
+all           2         1
+> board len race
+1
+"#,
+    );
+}
+
+#[test]
+fn a_retry_on_many_boards_applies_only_what_is_missing() {
+    let store = Store::new();
+    let lines =
+        ["g/1", "g/2"].map(|it| json!({ "board": it, "member": "ann", "score": 4 }).to_string());
+    store.write("goal", lines.join("\n"));
+    store.write("broken", format!("{}\n{{}}", lines[0]));
+    store.kvs("board declare g/1 --columns xp").done();
+    store.kvs("board submit-many add broken").failed(1, "line 2");
+    let first = store.kvs("board submit-many add goal --id goal").failed(1, "1 of 2 boards failed");
+    assert!(first.text().starts_with("g/1  applied\ng/2  refused"), "{first:?}");
+    store.play(
+        r#"
+> board declare g/2 --columns xp
+> board submit-many add goal --id goal
+g/1  applied
+g/2  applied
+> board correct-many add goal --periods all --json
+{"board":"g/1","status":"applied","changed":[true]}
+{"board":"g/2","status":"applied","changed":[true]}
+> board top g/1
+rank  member  xp
+   1  ann      8
+> board memberships g/2 ann --json
+{"board":"g/2","periods":["all"]}
+> board erase-all g/ ann
+g/1  all
+g/2  all
+> board memberships g/ ann
+"#,
+    );
 }

@@ -42,7 +42,19 @@ fn entity_commands_match() {
                     board best b ann 9007199254740993,5; board add b bob 1,2 --data Bob; \
                     board top b --json; board among b bob cyd; board count b --min 2; \
                     board set b ann 1; board set b ann nan,1; board top b --period week; \
-                    board declare b --columns laps:f64; board top l; leaderboard top b";
+                    board declare b --columns laps:f64; board top l; leaderboard top b; \
+                    board declare x --columns xp --periods season --cohort 2; \
+                    board add x ann 9 --unranked; board submit-many add goal --id k; \
+                    board submit-many add goal --id k; board submit-many add goal; \
+                    board cohort x bob; board rank x bob; board close x 1; \
+                    board correct x add ann -4 --periods season:1; \
+                    board correct x add cyd 1 --periods season:1; \
+                    board correct-many add goal --periods season:1; board set-data x ann Ann; \
+                    board result x ann; board results x; board results b; board erase x ann; \
+                    board memberships '' bob; board erase-all '' bob; board alter x --keep 2; \
+                    board alter b --limit 1; board info x";
+    let goal = r#"{"board":"x","member":"bob","score":4} {"board":"no","member":"bob","score":4}"#;
+    both.embedded.write("goal", goal);
     for command in commands.split("; ") {
         let [local, remote] = both.kvs(command);
         assert_eq!(

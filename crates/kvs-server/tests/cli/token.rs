@@ -26,3 +26,27 @@ fn a_token_allows_reads_and_stays_out_of_the_log() {
     let short = store.write("short", "secret");
     store.run(["token", "--key-file", &short, "--prefix", "a"]).failed(1, "shorter than 32 bytes");
 }
+
+#[test]
+fn a_token_can_be_limited_to_the_view_of_a_member() {
+    let store = Store::new();
+    let key = store.write("key", "k".repeat(32));
+    let node = Node::start(&store, &["--token-key-file", &key]);
+    node.client(&store).kvs("board declare xp --columns xp --cohort 2").done();
+    let issued =
+        store.kvs("token --key-file key --member ann --board xp --friend bob --top 3").done();
+    let token = issued.text().trim();
+    for (path, status) in [
+        ("members/ann/cohort?", 200),
+        ("members/bob/cohort?", 403),
+        ("among?member=bob&", 200),
+        ("top?limit=3&", 200),
+        ("top?limit=4&", 403),
+    ] {
+        let response =
+            node.process.request(&format!("GET /v1/boards/xp/{path}token={token}"), "", "");
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {response}");
+    }
+    store.kvs("token --key-file key --member ann").failed(2, "--board");
+    store.kvs("token --key-file key --prefix a --top 3").failed(2, "--member");
+}

@@ -57,6 +57,7 @@ mod memory;
 mod open_files;
 mod partitions;
 mod pops;
+mod prizes;
 mod rejoin;
 mod reload;
 #[cfg(target_os = "linux")]

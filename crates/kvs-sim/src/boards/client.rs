@@ -184,7 +184,7 @@ impl BoardClient {
 ///
 /// A window is measured by clocks. An owner that is far behind, and hasn't heard the others' time, makes it end early. So does a
 /// majority that is far ahead.
-fn keeps_ids(scenario: &Scenario) -> bool {
+pub(crate) fn keeps_ids(scenario: &Scenario) -> bool {
     let far_off = scenario.faults.iter().filter_map(|(_, fault)| match *fault {
         Fault::Clock(node, ms) if Duration::from_millis(ms.unsigned_abs()) > WINDOW => {
             Some((node, ms))

@@ -13,7 +13,7 @@ use kvs_check::board::{History, Period};
 use kvs_sort::board::{self, Cycle};
 use parking_lot::Mutex;
 
-pub(crate) use client::BoardClient;
+pub(crate) use client::{BoardClient, keeps_ids};
 
 /// The number of members. Few, so that scores tie and every submit changes ranks.
 const MEMBERS: usize = 8;

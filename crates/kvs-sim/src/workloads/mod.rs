@@ -11,11 +11,13 @@
 //! | `waiters` | a waiter or a feed's watcher misses no commit |
 //! | `hot-reads` | shared reads are linearizable, and cached replies are within their maximum age |
 //! | `rescoring` | each page of a replaced ranking belongs to one version, and no acknowledged version is lost |
+//! | `leagues` | cohorts keep their size, tiers follow the moves, and each submit, correction and closing counts once |
 //! | `copies` | a swap loses no concurrent write, even after its fence expires |
 //! | `redis-pipelines`, `redis-transfers`, `redis-queues` | pipelines, transactions, scripts and blocking pops keep their guarantees through real Redis servers |
 
 mod copies;
 mod hot_reads;
+mod leagues;
 mod queues;
 mod rescoring;
 mod transfers;
@@ -61,6 +63,7 @@ const ALL: &[Row] = &[
     ("waiters", new::<waiters::Waiters>),
     ("hot-reads", new::<hot_reads::HotReads>),
     ("rescoring", new::<rescoring::Rescoring>),
+    ("leagues", new::<leagues::Leagues>),
     ("copies", new::<copies::Copies>),
     ("redis-pipelines", new::<redis::Pipelines>),
     ("redis-transfers", new::<redis::Transfers>),

@@ -1,18 +1,18 @@
-//! Days, weeks and months in a time zone.
+//! Hours, days, weeks, months and years in a time zone.
 //!
-//! The periods of a kind have consecutive indexes, counted from Monday, 0001-01-01. A period starts at the first instant
-//! of its first local day. If a clock change skips midnight, that is the time of the change. If one repeats midnight, it
-//! is the earlier of the two.
+//! The periods of a kind have consecutive indexes, counted from Monday, 0001-01-01. A period has the index of the local day, ISO week,
+//! month or year in which it [starts](Start). If a clock change skips that time, the start is later by the size of the change. If one
+//! repeats it, the start is the earlier of the two. Hours are indexed in UTC, where none is skipped or repeated.
 //!
 //! The zone data is compiled in, so periods don't depend on what a machine has installed.
 
-use jiff::civil::{Date, ISOWeekDate, Weekday};
+use jiff::civil::{Date, ISOWeekDate, Time, Weekday};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{SignedDuration, Timestamp};
 use kvs_core::{DbaError, Result};
 
 use super::error::quoted;
-use super::{BoardRefusal, Cycle};
+use super::{BoardRefusal, PeriodKind, Rules, Start};
 
 const EPOCH: Date = Date::constant(1, 1, 1);
 /// The latest clock reading that a board follows, in the year 9000. The calendar ends with the year 9999.
@@ -29,25 +29,48 @@ pub(super) fn zone_name(name: &str) -> Result<String, BoardRefusal> {
     })
 }
 
-/// The daily, weekly or monthly periods of one zone.
+/// The periods of one kind.
 pub(super) struct Calendar {
-    cycle: Cycle,
+    kind: PeriodKind,
     zone: TimeZone,
+    start: Start,
 }
 
 impl Calendar {
     /// Returns `None` for a kind of period that doesn't follow the clock.
-    pub(super) fn new(cycle: Cycle, zone: &str) -> Result<Option<Self>> {
-        if matches!(cycle, Cycle::AllTime | Cycle::Season) {
+    pub(super) fn new(kind: PeriodKind, rules: &Rules) -> Result<Option<Self>> {
+        if matches!(kind, PeriodKind::AllTime | PeriodKind::Season) {
             return Ok(None);
         }
-        Ok(Some(Self { cycle, zone: TimeZoneDatabase::bundled().get(zone).map_err(invalid)? }))
+        let zone = TimeZoneDatabase::bundled().get(&rules.zone).map_err(invalid)?;
+        Ok(Some(Self { kind, zone, start: rules.period_start() }))
     }
 
     /// Returns the start of a period, in milliseconds since 1970 UTC.
     pub(super) fn start_ms(&self, index: u32) -> Result<u64> {
-        let start = first_day(self.cycle, index).to_zoned_datetime(self.zone.clone());
-        Ok(u64::try_from(start.map_err(invalid)?.timestamp().as_millisecond()).unwrap_or(0))
+        Ok(u64::try_from(self.start_of(index).map_err(invalid)?.as_millisecond()).unwrap_or(0))
+    }
+
+    fn start_of(&self, index: u32) -> Result<Timestamp, jiff::Error> {
+        let (Start { month, day, weekday, hour, minute }, first) =
+            (self.start, first_day(self.kind, index));
+        let in_month =
+            |first: Date| after(first, i64::from(day).min(i64::from(first.days_in_month()) - 1));
+        let date = match self.kind {
+            PeriodKind::Hourly => {
+                let utc = TimeZone::UTC.to_timestamp(first.at((index % 24) as i8, 0, 0, 0))?;
+                let seconds = 60 * i32::from(minute) - self.zone.to_offset(utc).seconds();
+                return utc
+                    .checked_add(SignedDuration::from_secs(seconds.rem_euclid(3_600).into()));
+            }
+            PeriodKind::Weekly => after(first, weekday.into()),
+            PeriodKind::Monthly => in_month(first),
+            PeriodKind::Yearly => {
+                in_month(Date::new(first.year(), month.saturating_add(1) as i8, 1)?)
+            }
+            _ => first,
+        };
+        self.zone.to_timestamp(date.to_datetime(Time::new(hour as i8, minute as i8, 0, 0)?))
     }
 
     /// Returns the end of a period, which is the start of the next.
@@ -58,8 +81,14 @@ impl Calendar {
     /// Returns the index of the period that contains `now_ms`.
     pub(super) fn index_at(&self, now_ms: u64) -> Result<u32> {
         let now = Timestamp::from_millisecond(i64::try_from(now_ms).map_err(invalid)?);
-        let today = self.zone.to_datetime(now.map_err(invalid)?).date();
-        let index = index_of(self.cycle, today).unwrap_or(0);
+        let is_hourly = self.kind == PeriodKind::Hourly;
+        let zone = if is_hourly { TimeZone::UTC } else { self.zone.clone() };
+        let now = zone.to_datetime(now.map_err(invalid)?);
+        let mut index = index_of(self.kind, now.date()).unwrap_or(0)
+            + if is_hourly { now.hour() as u32 } else { 0 };
+        while index > 0 && self.start_ms(index)? > now_ms {
+            index -= 1;
+        }
         // A clock change shortly after midnight returns to the previous date, but not to its period.
         Ok(index + u32::from(self.end_ms(index)? <= now_ms))
     }
@@ -69,59 +98,75 @@ fn invalid(error: impl ToString) -> DbaError {
     DbaError::decode("board period", error)
 }
 
-fn index_of(cycle: Cycle, date: Date) -> Option<u32> {
+fn index_of(kind: PeriodKind, date: Date) -> Option<u32> {
     let days = date.duration_since(EPOCH).as_hours() / 24;
-    let index = match cycle {
-        Cycle::Monthly => 12 * (i64::from(date.year()) - 1) + i64::from(date.month()) - 1,
-        Cycle::Weekly => days.div_euclid(7),
+    let index = match kind {
+        PeriodKind::Monthly => 12 * (i64::from(date.year()) - 1) + i64::from(date.month()) - 1,
+        PeriodKind::Yearly => i64::from(date.year()) - 1,
+        PeriodKind::Hourly => 24 * days,
+        PeriodKind::Weekly => days.div_euclid(7),
         _ => days,
     };
     u32::try_from(index).ok()
 }
 
-fn first_day(cycle: Cycle, index: u32) -> Date {
-    let after = |days: i64| EPOCH.saturating_add(SignedDuration::from_hours(24 * days));
-    match cycle {
-        Cycle::Monthly => {
+fn after(date: Date, days: i64) -> Date {
+    date.saturating_add(SignedDuration::from_hours(24 * days))
+}
+
+fn first_day(kind: PeriodKind, index: u32) -> Date {
+    match kind {
+        PeriodKind::Yearly => first_day(PeriodKind::Monthly, index.saturating_mul(12)),
+        PeriodKind::Hourly => after(EPOCH, (index / 24).into()),
+        PeriodKind::Monthly => {
             let year = i16::try_from(index / 12 + 1).unwrap_or(i16::MAX);
             Date::new(year, (index % 12 + 1) as i8, 1).unwrap_or(Date::MAX)
         }
-        Cycle::Weekly => after(7 * i64::from(index)),
-        _ => after(index.into()),
+        PeriodKind::Weekly => after(EPOCH, 7 * i64::from(index)),
+        _ => after(EPOCH, index.into()),
     }
 }
 
 /// Returns the part of a period's name that follows its kind.
-pub(super) fn label(cycle: Cycle, index: u32) -> String {
-    let day = first_day(cycle, index);
-    match cycle {
-        Cycle::Daily => day.to_string(),
-        Cycle::Weekly => {
+pub(super) fn label(kind: PeriodKind, index: u32) -> String {
+    let day = first_day(kind, index);
+    match kind {
+        PeriodKind::Hourly => format!("{day}T{:02}Z", index % 24),
+        PeriodKind::Yearly => format!("{:04}", day.year()),
+        PeriodKind::Daily => day.to_string(),
+        PeriodKind::Weekly => {
             let week = day.iso_week_date();
             format!("{:04}-W{:02}", week.year(), week.week())
         }
-        Cycle::Monthly => format!("{:04}-{:02}", day.year(), day.month()),
-        Cycle::AllTime | Cycle::Season => index.to_string(),
+        PeriodKind::Monthly => format!("{:04}-{:02}", day.year(), day.month()),
+        PeriodKind::AllTime | PeriodKind::Season => index.to_string(),
     }
 }
 
 /// The inverse of [`label`].
-pub(super) fn parse_label(cycle: Cycle, text: &str) -> Option<u32> {
-    let day = match cycle {
-        Cycle::AllTime => return None,
-        Cycle::Season => return text.parse().ok(),
-        Cycle::Daily => text.parse().ok()?,
-        Cycle::Weekly => {
+pub(super) fn parse_label(kind: PeriodKind, text: &str) -> Option<u32> {
+    let mut hour = 0_u8;
+    let day = match kind {
+        PeriodKind::Hourly => {
+            hour = text.get(11..13)?.parse().ok()?;
+            text.get(..10)?.parse().ok()?
+        }
+        PeriodKind::Yearly => Date::new(text.parse().ok()?, 1, 1).ok()?,
+        PeriodKind::AllTime => return None,
+        PeriodKind::Season => return text.parse().ok(),
+        PeriodKind::Daily => text.parse().ok()?,
+        PeriodKind::Weekly => {
             let (year, week) = text.split_once('-')?;
             let (year, week) = (year.parse().ok()?, week.get(1..)?.parse().ok()?);
             ISOWeekDate::new(year, week, Weekday::Monday).ok()?.date()
         }
-        Cycle::Monthly => {
+        PeriodKind::Monthly => {
             let (year, month) = text.split_once('-')?;
             Date::new(year.parse().ok()?, month.parse().ok()?, 1).ok()?
         }
     };
-    index_of(cycle, day).filter(|index| label(cycle, *index).eq_ignore_ascii_case(text))
+    Some(index_of(kind, day)? + u32::from(hour))
+        .filter(|index| label(kind, *index).eq_ignore_ascii_case(text))
 }
 
 #[cfg(test)]
@@ -134,8 +179,8 @@ mod tests {
 
     #[test]
     fn periods_follow_clock_changes() {
-        use Cycle::{Daily, Monthly, Weekly};
-        for (zone, cycle, name, start, hours) in [
+        use PeriodKind::{Daily, Hourly, Monthly, Weekly, Yearly};
+        for (zone, kind, name, start, hours) in [
             ("Europe/Berlin", Daily, "2024-03-31", "2024-03-30T23:00Z", 23),
             ("Europe/Berlin", Daily, "2024-10-27", "2024-10-26T22:00Z", 25),
             ("Europe/Berlin", Weekly, "2024-W13", "2024-03-24T23:00Z", 167),
@@ -148,9 +193,19 @@ mod tests {
             // The day before was skipped.
             ("Pacific/Apia", Daily, "2011-12-31", "2011-12-30T10:00Z", 24),
             ("UTC", Weekly, "2020-W53", "2020-12-28T00:00Z", 168),
+            ("Europe/London fri,18:30", Weekly, "2024-W13", "2024-03-29T18:30Z", 167),
+            ("Europe/Berlin 04:00", Daily, "2024-03-30", "2024-03-30T03:00Z", 23),
+            ("Europe/Berlin 02:30", Daily, "2024-03-31", "2024-03-31T01:30Z", 23),
+            ("Europe/Berlin 02:30", Daily, "2024-10-27", "2024-10-27T00:30Z", 25),
+            ("UTC 31", Monthly, "2024-02", "2024-02-29T00:00Z", 744),
+            ("UTC feb,29,04:00", Yearly, "2023", "2023-02-28T04:00Z", 8_784),
+            ("Europe/Berlin 00:15", Hourly, "2024-10-27T00Z", "2024-10-27T00:15Z", 1),
+            ("Asia/Kolkata", Hourly, "2024-01-01T23Z", "2024-01-01T23:30Z", 1),
         ] {
-            let calendar = Calendar::new(cycle, zone).unwrap().unwrap();
-            let index = parse_label(cycle, name).unwrap();
+            let (zone, at) = zone.split_once(' ').unwrap_or((zone, ""));
+            let rules = Rules::default().zone(zone).start(at.parse().unwrap());
+            let calendar = Calendar::new(kind, &rules).unwrap().unwrap();
+            let index = parse_label(kind, name).unwrap();
             let (start, end) = (ms(start), ms(start) + hours * 3_600_000);
             assert_eq!(calendar.start_ms(index).unwrap(), start, "{zone} {name}");
             assert_eq!(calendar.end_ms(index).unwrap(), end, "{zone} {name}");
@@ -164,12 +219,20 @@ mod tests {
 
     #[test]
     fn every_clock_reading_has_a_period() {
-        for cycle in [Cycle::Daily, Cycle::Weekly, Cycle::Monthly] {
-            let calendar = Calendar::new(cycle, "America/Los_Angeles").unwrap().unwrap();
+        for kind in [
+            PeriodKind::Daily,
+            PeriodKind::Weekly,
+            PeriodKind::Monthly,
+            PeriodKind::Hourly,
+            PeriodKind::Yearly,
+        ] {
+            let calendar = Calendar::new(kind, &Rules::default().zone("America/Los_Angeles"))
+                .unwrap()
+                .unwrap();
             for now in [0, CLOCK_MS_MAX] {
                 let index = calendar.index_at(now).unwrap();
                 let period = calendar.start_ms(index).unwrap()..calendar.end_ms(index).unwrap();
-                assert!(period.contains(&now), "{cycle} at {now}");
+                assert!(period.contains(&now), "{kind} at {now}");
             }
         }
     }

@@ -26,7 +26,7 @@ pub struct Closing {
     pub ends_ms: u64,
 }
 
-/// Returns the name of the feed that receives a board's [`Closing`]s.
+/// Returns the name of the feed that receives a board's [`Closing`]s, unless its rules [name another](super::Rules::closings).
 ///
 /// ```
 /// assert_eq!(kvs_sort::board::closings_feed(b"laps"), b"laps/closings");
@@ -46,7 +46,8 @@ pub fn due_ms(header: &[u8]) -> Option<u64> {
 
 impl State {
     fn due_ms(&self) -> Option<u64> {
-        if self.outgoing.is_some() || self.series.iter().any(|it| it.unpublished < it.open.index) {
+        if self.tail.value.is_some() || self.series.iter().any(|it| it.unpublished < it.open.index)
+        {
             return Some(0);
         }
         self.next_end_ms()
@@ -60,7 +61,7 @@ impl State {
 impl Board<'_> {
     /// Records `receipt`, and returns the next closing to deliver.
     pub(super) async fn outbox(&mut self, receipt: Option<Receipt>, env: &Env) -> Result<Outbox> {
-        let stored = self.header.state.outgoing.take();
+        let stored = self.header.state.tail.value.take();
         let (mut next, mut is_new) = (stored.clone(), false);
         match (receipt, &mut next) {
             (Some(Receipt::Delivered(id)), Some(outgoing)) if outgoing.id == id => next = None,
@@ -72,11 +73,12 @@ impl Board<'_> {
         if next.is_none()
             && let Some(closing) = self.take_closing().await?
         {
-            let (id, feed) = (*CommandId::new(env).as_bytes(), closings_feed(self.rows.name()));
+            let (id, feed) =
+                (*CommandId::new(env).as_bytes(), self.rules().closings_feed(self.rows.name()));
             let entry = Bytes(Json(closing).to_bytes()?);
             (next, is_new) = (Some(Outgoing { id, feed: Bytes(feed), entry }), true);
         }
-        self.header.state.outgoing.clone_from(&next);
+        self.header.state.tail.value.clone_from(&next);
         if next != stored {
             self.commit(Batch::new()).await?;
         }
@@ -89,17 +91,17 @@ impl Board<'_> {
         for series in self.series().iter().filter(|it| it.unpublished < it.open.index) {
             closed.push(self.summary(series, series.unpublished).await?);
         }
-        let Some(Summary { cycle, index, len, starts_ms, ends_ms, .. }) =
+        let Some(Summary { kind, index, len, starts_ms, ends_ms, .. }) =
             closed.into_iter().min_by_key(|period| period.ends_ms)
         else {
             return Ok(None);
         };
-        for series in self.header.state.series.iter_mut().filter(|it| it.open.cycle == cycle) {
+        for series in self.header.state.series.iter_mut().filter(|it| it.open.kind == kind) {
             series.unpublished += 1;
         }
         Ok(Some(Closing {
             board: String::from_utf8_lossy(Database::split(self.rows.name()).1).into_owned(),
-            period: Period::at(cycle, index),
+            period: Period::at(kind, index),
             members: len,
             starts_ms,
             ends_ms: ends_ms.unwrap_or(starts_ms),

@@ -14,14 +14,16 @@ use kvs_core::limits::at_most;
 use kvs_core::{DbaError, Value};
 use serde::{Deserialize, Serialize};
 
+use super::league::{Cohorts, LeagueQuery};
 use super::read::Reader;
 use super::replace::NewEntries;
-use super::standings::Standings;
+use super::restore::Restored;
+
 use super::state::{Board, State};
 use super::write::SubmitOptions;
 use super::{
-    BoardInfo, BoardRefusal, DATA_BYTES_MAX, ENTRIES_MAX, Mode, Number, Page, Period, PeriodInfo,
-    RankStyle, Rules,
+    Alteration, BoardRefusal, Correction, DATA_BYTES_MAX, DATA_LENGTH, ENTRIES_MAX, Mode, Number,
+    Period, PeriodInfo, RankStyle, Rules,
 };
 use crate::{Cleaned, LeaderboardCommand};
 
@@ -109,6 +111,21 @@ pub enum Query {
     },
 }
 
+impl Query {
+    /// Checks the limits, and returns the most entries that the reply can have.
+    fn check(&self) -> kvs_core::Result<usize> {
+        let (what, count, limit) = match self {
+            Self::Among { members } => ("members at once", members.len(), ENTRIES_MAX),
+            Self::Around { n, .. } => ("entries around a member", *n as usize, ENTRIES_MAX / 2),
+            Self::Page { limit, .. }
+            | Self::Range { limit, .. }
+            | Self::TopPercent { limit, .. } => ("entries in a page", *limit as usize, ENTRIES_MAX),
+        };
+        at_most(what, count, limit)?;
+        Ok(if matches!(self, Self::Around { .. }) { 2 * count + 1 } else { count })
+    }
+}
+
 /// A command or query on a declared board. Members are encoded as [ordered bytes](kvs_core::codec::ordered).
 ///
 /// A `period` of `None` stands for the board's first open period. A write applies to all open periods, and is refused
@@ -159,12 +176,12 @@ pub enum BoardCommand {
     Cleanup,
     /// Like `Roll`, and then runs [`LifecycleStep::Outbox`].
     Outbox(Option<Receipt>),
-    /// Returns the [`BoardInfo`].
+    /// Returns the [`BoardInfo`](super::BoardInfo).
     Info {
         /// Whether to answer even if a rollover is due.
         is_after_roll: bool,
     },
-    /// Returns a [`Page`].
+    /// Returns a [`Page`](super::Page).
     Read {
         /// The period to read.
         period: Option<Period>,
@@ -205,6 +222,46 @@ pub enum BoardCommand {
     /// Swaps in the `len` staged entries, and returns `()`. Needs feature level 3.
     #[doc(hidden)]
     SwapEntries { new: Box<NewEntries>, len: u64 },
+    /// Like `Submit`, but returns [`Updated`](super::Updated). This and all later commands need feature level 3.
+    #[doc(hidden)]
+    SubmitUnranked {
+        period: Option<Period>,
+        mode: Mode,
+        submissions: Vec<Submission<OrderedBytes>>,
+    },
+    /// Corrects scores. Returns [`Updated`](super::Updated).
+    #[doc(hidden)]
+    Correct { correction: Correction, submissions: Vec<Submission<OrderedBytes>> },
+    /// Changes `keep` and `limit`. Returns whether they differ (a plain `bool`).
+    #[doc(hidden)]
+    Alter(Alteration),
+    /// Removes a page of the entries beyond the size limit. Returns a plain [`Cleaned`].
+    #[doc(hidden)]
+    Trim,
+    /// Replaces a member's data, in all periods unless one is named. Returns a plain [`Found`](super::Found).
+    #[doc(hidden)]
+    SetData { period: Option<Period>, member: OrderedBytes, data: Vec<u8> },
+    /// Removes a member from all periods. Returns a plain [`Found`](super::Found).
+    #[doc(hidden)]
+    Erase { member: OrderedBytes },
+    /// Returns a plain [`Found`](super::Found).
+    #[doc(hidden)]
+    Find { member: OrderedBytes },
+    /// Like `Info`, but returns the revisions first.
+    #[doc(hidden)]
+    Describe { is_after_roll: bool },
+    /// Like `Read`, but returns the period's revision, and a page for each query.
+    #[doc(hidden)]
+    ReadAll { period: Option<Period>, ranks: RankStyle, queries: Vec<Query>, is_after_roll: bool },
+    /// Reads cohorts or tiers.
+    #[doc(hidden)]
+    League { period: Option<Period>, query: LeagueQuery, is_after_roll: bool },
+    /// Like `Restore`, with a revision and seats.
+    #[doc(hidden)]
+    RestoreEntries { period: Box<PeriodInfo>, revision: u64, entries: Vec<Restored> },
+    /// Sets the tiers of members that the league doesn't know. Returns a plain `()`.
+    #[doc(hidden)]
+    RestoreTiers { tiers: Vec<(OrderedBytes, u32)> },
 }
 
 impl BoardCommand {
@@ -226,12 +283,42 @@ impl BoardCommand {
         }
         Ok(match self {
             Self::Submit { period, mode, ranks, submissions } => {
-                let options = SubmitOptions { period, mode, ranks, is_partial: false };
-                written(board.submit(options, submissions).await)?
+                let options = SubmitOptions { mode, ranks: Some(ranks), is_partial: false };
+                written(board.submit(period, options, submissions).await)?
+            }
+            Self::SubmitUnranked { period, mode, submissions } => {
+                written(match board.open_period(period) {
+                    Ok(_) => board.update(board.open_periods(), mode, submissions, false).await,
+                    Err(refusal) => Err(refusal.into()),
+                })?
+            }
+            Self::Correct { correction, submissions } => {
+                written(Box::pin(board.correct(correction, submissions)).await)?
             }
             Self::Restore { period, position, submissions } => {
-                Output::new(board.restore(period, position, submissions).await?)
+                let entries = (0..)
+                    .zip(submissions)
+                    .map(|(offset, submission)| Restored {
+                        position: position.saturating_add(offset),
+                        submission,
+                        placement: None,
+                    })
+                    .collect();
+                Output::new(Box::pin(board.restore(period, 0, entries)).await?)
             }
+            Self::RestoreEntries { period, revision, entries } => {
+                Output::new(Box::pin(board.restore(*period, revision, entries)).await?)
+            }
+            Self::RestoreTiers { tiers } => {
+                Output::new(Cohorts::of(&board)?.restore_tiers(tiers).await?)
+            }
+            Self::Alter(alteration) => Output::new(board.alter(alteration).await?),
+            Self::Trim => Output::new(board.trim().await?),
+            Self::SetData { period, member, data } => {
+                Output::new(board.set_data(period, &member.0, data).await?)
+            }
+            Self::Erase { member } => Output::new(Box::pin(board.erase(&member.0)).await?),
+            Self::Find { member } => Output::new(board.find(&member.0).await?),
             Self::Remove { period, member } => written(board.remove(period, &member.0).await)?,
             Self::Clear { period } => written(board.clear(period).await)?,
             Self::CloseSeason { period } => written(board.close_season(period).await)?,
@@ -247,20 +334,45 @@ impl BoardCommand {
             Self::Declare { .. } | Self::Roll | Self::ConfirmOpen { .. } => Output::new(()),
             Self::Cleanup => Output::new(board.cleanup().await?),
             Self::Outbox(receipt) => Output::new(board.outbox(receipt, env).await?),
-            Self::Info { is_after_roll: false } if board.is_rollover_due() => {
-                Output::new(None::<BoardInfo>)
+            Self::Info { is_after_roll }
+            | Self::Describe { is_after_roll }
+            | Self::Read { is_after_roll, .. }
+            | Self::ReadAll { is_after_roll, .. }
+            | Self::League { is_after_roll, .. }
+                if !is_after_roll && board.is_rollover_due() =>
+            {
+                Output::new(None::<()>)
             }
             Self::Info { .. } => Output::new(Some(board.info().await?)),
-            Self::Read { is_after_roll: false, .. } if board.is_rollover_due() => {
-                Output::new(None::<Page<OrderedBytes>>)
+            Self::Describe { .. } => {
+                let info = board.info().await?;
+                Output::new(Some((info.revisions.clone(), info)))
             }
             Self::Read { period, ranks, query, .. } => {
-                let standings = Standings::new(&board, &board.readable_period(period).await?);
-                let reader = Reader { standings, ranks, with_data: board.header.state.has_data };
-                Output::new(Some(reader.run(query).await?))
+                Output::new(Some(Reader::of(&board, period, ranks).await?.run(query).await?))
+            }
+            Self::ReadAll { period, ranks, queries, .. } => {
+                let (reader, mut pages) =
+                    (Reader::of(&board, period, ranks).await?, Vec::with_capacity(queries.len()));
+                for query in queries {
+                    pages.push(reader.run(query).await?);
+                }
+                Output::new(Some((reader.standings.summary.revision, pages)))
+            }
+            Self::League { period, query, .. } => {
+                Box::pin(Cohorts::of(&board)?.query(period, query)).await?
             }
         })
     }
+}
+
+fn check_submissions<'a>(
+    submissions: impl ExactSizeIterator<Item = &'a Submission<OrderedBytes>>,
+) -> kvs_core::Result<()> {
+    at_most("members at once", submissions.len(), ENTRIES_MAX)?;
+    Ok(submissions
+        .flat_map(|it| &it.data)
+        .try_for_each(|data| at_most(DATA_LENGTH, data.len(), DATA_BYTES_MAX))?)
 }
 
 /// Returns the reply to a write. A refusal for a closed period becomes part of it, because an error would discard the
@@ -287,34 +399,54 @@ impl Operation for BoardCommand {
 
     fn access(&self) -> Access {
         match self {
-            Self::Info { .. } | Self::Read { .. } => Access::ReadSnapshot,
+            Self::Find { .. }
+            | Self::Describe { .. }
+            | Self::ReadAll { .. }
+            | Self::League { .. }
+            | Self::Info { .. }
+            | Self::Read { .. } => Access::ReadSnapshot,
             _ => Access::Write,
         }
     }
 
     fn since(&self) -> Since {
         match self {
-            Self::NewEntries { .. } | Self::SwapEntries { .. } | Self::Rewind { .. } => {
-                Since::Level3
-            }
-            _ => Since::Level2,
+            Self::Declare { rules } if rules.needs_level_3() => Since::Level3,
+            Self::Declare { .. }
+            | Self::Submit { .. }
+            | Self::Remove { .. }
+            | Self::Clear { .. }
+            | Self::CloseSeason { .. }
+            | Self::Roll
+            | Self::Cleanup
+            | Self::Outbox(_)
+            | Self::Info { .. }
+            | Self::Read { .. }
+            | Self::ConfirmOpen { .. }
+            | Self::Restore { .. } => Since::Level2,
+            _ => Since::Level3,
         }
     }
 
     fn value_use(&self) -> Option<ValueUse> {
+        let only_counts = |query: &Query| {
+            matches!(query, Query::Page { limit: 0, .. } | Query::Range { limit: 0, .. })
+        };
         Some(match self {
-            Self::Read {
-                query: Query::Page { limit: 0, .. } | Query::Range { limit: 0, .. },
-                ..
-            } => ValueUse::Nothing,
-            Self::Declare { .. }
-            | Self::Submit { .. }
-            | Self::Restore { .. }
-            | Self::Remove { .. }
-            | Self::NewEntries { .. }
-            | Self::SwapEntries { .. }
-            | Self::Read { .. } => ValueUse::Members,
-            _ => ValueUse::Nothing,
+            Self::Read { query, .. } if only_counts(query) => ValueUse::Nothing,
+            Self::ReadAll { queries, .. } if queries.iter().all(only_counts) => ValueUse::Nothing,
+            Self::Clear { .. }
+            | Self::CloseSeason { .. }
+            | Self::Roll
+            | Self::Cleanup
+            | Self::Outbox(_)
+            | Self::Info { .. }
+            | Self::ConfirmOpen { .. }
+            | Self::Rewind { .. }
+            | Self::Alter(_)
+            | Self::Trim
+            | Self::Describe { .. } => ValueUse::Nothing,
+            _ => ValueUse::Members,
         })
     }
 
@@ -337,29 +469,35 @@ impl Operation for BoardCommand {
     fn leaves_garbage(&self) -> bool {
         matches!(
             self,
-            Self::Declare { .. } | Self::Clear { .. } | Self::CloseSeason { .. } | Self::Roll
+            Self::Declare { .. }
+                | Self::Clear { .. }
+                | Self::CloseSeason { .. }
+                | Self::Roll
+                | Self::Alter(_)
         )
     }
 
     fn check(&self) -> kvs_core::Result<()> {
         match self {
-            Self::Submit { submissions, .. } | Self::Restore { submissions, .. } => {
-                at_most("members at once", submissions.len(), ENTRIES_MAX)?;
-                for data in submissions.iter().flat_map(|submission| &submission.data) {
-                    at_most("data length in bytes", data.len(), DATA_BYTES_MAX)?;
-                }
+            Self::Submit { submissions, .. }
+            | Self::SubmitUnranked { submissions, .. }
+            | Self::Correct { submissions, .. }
+            | Self::Restore { submissions, .. } => check_submissions(submissions.iter())?,
+            Self::RestoreEntries { entries, .. } => {
+                check_submissions(entries.iter().map(|it| &it.submission))?
             }
-            Self::Read { query, .. } => match query {
-                Query::Among { members } => at_most("members at once", members.len(), ENTRIES_MAX)?,
-                Query::Around { n, .. } => {
-                    at_most("entries around a member", *n as usize, ENTRIES_MAX / 2)?;
-                }
-                Query::Page { limit, .. }
-                | Query::Range { limit, .. }
-                | Query::TopPercent { limit, .. } => {
-                    at_most("entries in a page", *limit as usize, ENTRIES_MAX)?;
-                }
-            },
+            Self::RestoreTiers { tiers } => at_most("members at once", tiers.len(), ENTRIES_MAX)?,
+            Self::SetData { data, .. } => at_most(DATA_LENGTH, data.len(), DATA_BYTES_MAX)?,
+            Self::Read { query, .. } => query.check().map(drop)?,
+            Self::ReadAll { queries, .. } => {
+                let entries =
+                    queries.iter().map(|it| Ok(it.check()?.max(1))).sum::<kvs_core::Result<_>>()?;
+                // The largest neighbourhood has one entry more than a page.
+                at_most("entries in a batch of queries", entries, ENTRIES_MAX + 1)?;
+            }
+            Self::League { query: LeagueQuery::Results { limit, .. }, .. } => {
+                at_most("entries in a page", *limit as usize, ENTRIES_MAX)?
+            }
             _ => {}
         }
         Ok(())

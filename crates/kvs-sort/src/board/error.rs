@@ -19,7 +19,7 @@ pub enum BoardRefusal {
     },
     /// The board exists with other rules.
     #[error(
-        "the board is already declared with other rules ({rules}); delete it or use another name"
+        "the board is already declared with other rules ({rules}); delete it or use another name, or alter its keep and limit"
     )]
     AlreadyDeclared {
         /// The stored rules.
@@ -69,6 +69,14 @@ pub enum BoardRefusal {
         /// The closed period.
         period: Period,
     },
+    /// A correction named a member that has no entry in one of its periods.
+    #[error("member {member} has no entry in {period}; leave it out, or use the create option")]
+    UnknownMember {
+        /// The member in quotes, or its position in the call if it is not a string.
+        member: String,
+        /// The period.
+        period: Period,
+    },
 }
 
 impl BoardRefusal {
@@ -115,6 +123,23 @@ impl BoardError {
     /// Returns whether this is a transaction [conflict](DbaError::is_conflict).
     pub fn is_conflict(&self) -> bool {
         matches!(self, Self::Dba(error) if error.is_conflict())
+    }
+
+    /// Converts the error of a step that follows successful ones.
+    #[doc(hidden)]
+    pub fn partly_done(self) -> Self {
+        if self.is_conflict() {
+            return self;
+        }
+        let cause = self.to_string().replace("; nothing was changed", "");
+        let reason = format!("it is partly done, and safe to repeat: {cause}");
+        DbaError::Ring {
+            operation: "command",
+            reason,
+            outcome: Outcome::Unknown,
+            is_retryable: self.is_retryable(),
+        }
+        .into()
     }
 
     /// Returns whether the same call may succeed later.

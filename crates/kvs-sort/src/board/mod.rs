@@ -33,10 +33,17 @@
 //! The header also records which closings have not reached the board's feed yet. They leave through the
 //! [outbox](kvs_core::entity::outbox), because the feed may have another owner.
 
+mod alter;
 mod calendar;
+mod cleanup;
 mod closing;
 mod command;
+mod correction;
 mod error;
+mod extended;
+mod keywords;
+mod league;
+mod member;
 mod period;
 pub(crate) mod plain;
 mod read;
@@ -47,19 +54,28 @@ mod rewind;
 mod rules;
 mod score;
 mod standings;
+mod start;
 mod state;
 mod write;
 
+pub use alter::Alteration;
 pub use closing::{Closing, closings_feed, due_ms};
 pub use command::{BoardCommand, Query, Submission};
+pub use correction::Correction;
 pub use error::{BoardError, BoardRefusal};
+pub use keywords::{ColumnType, Cycle, Direction, Mode, Movement, PeriodKind, RankStyle, Ties};
+pub use league::{Cohort, CohortEntry, CohortView, League, LeagueQuery, Placement, Results};
+pub use member::Found;
 pub use period::Period;
 #[doc(hidden)]
 pub use replace::NewEntries;
-pub use reply::{BoardInfo, Entry, Page, PeriodInfo, Submitted};
-pub use rules::{Column, ColumnType, Cycle, Direction, Mode, RankStyle, Rules, Ties};
+pub use reply::{BoardInfo, Entry, Page, PeriodInfo, Submitted, Updated};
+pub use restore::Restored;
+pub use rules::{Column, Rules};
 pub use score::{Number, Score};
+pub use start::Start;
 pub(crate) use state::is_empty;
+pub use state::needs_level_3;
 
 /// The type name in a board's header.
 pub const TYPE: &str = "board";
@@ -69,6 +85,8 @@ pub const COLUMNS_MAX: usize = 8;
 pub const MEMBER_BYTES_MAX: usize = 900;
 /// The maximum size of an entry's data, in bytes.
 pub const DATA_BYTES_MAX: usize = 4 << 10;
+/// The name of that limit in errors.
+const DATA_LENGTH: &str = "data length in bytes";
 /// The maximum number of entries in a page, and of members in a call.
 pub const ENTRIES_MAX: usize = 1_000;
 /// The maximum of a submit's members times the board's open periods, so that its writes fit into one batch.

@@ -6,15 +6,15 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use super::error::quoted;
-use super::{BoardRefusal, Cycle, calendar};
+use super::{BoardRefusal, Cycle, PeriodKind, calendar};
 
 /// Names a period of a board: the open one of its kind, an earlier one, or a specific one.
 ///
 /// | text | period |
 /// |---|---|
-/// | `all`, `day`, `week`, `month`, `season` | the open period of that kind |
+/// | `all`, `hour`, `day`, `week`, `month`, `year`, `season` | the open period of that kind |
 /// | `week:-1` | the one before it |
-/// | `day:2026-03-29`, `week:2026-W13`, `month:2026-03`, `season:3` | that period |
+/// | `hour:2026-03-29T14Z`, `day:2026-03-29`, `week:2026-W13`, `month:2026-03`, `year:2026`, `season:3` | that period |
 ///
 /// ```
 /// use kvs_sort::board::Period;
@@ -27,7 +27,7 @@ use super::{BoardRefusal, Cycle, calendar};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Period {
-    cycle: Cycle,
+    kind: PeriodKind,
     which: Which,
 }
 
@@ -42,23 +42,31 @@ enum Which {
 impl Period {
     /// The all-time period.
     pub const ALL_TIME: Self = Self::open(Cycle::AllTime);
+    /// The open hour.
+    pub const HOUR: Self = Self::of(PeriodKind::Hourly);
     /// The open day.
     pub const DAY: Self = Self::open(Cycle::Daily);
     /// The open week.
     pub const WEEK: Self = Self::open(Cycle::Weekly);
     /// The open month.
     pub const MONTH: Self = Self::open(Cycle::Monthly);
+    /// The open year.
+    pub const YEAR: Self = Self::of(PeriodKind::Yearly);
     /// The open season.
     pub const SEASON: Self = Self::open(Cycle::Season);
 
     /// Returns the open period of a kind.
     pub const fn open(cycle: Cycle) -> Self {
-        Self { cycle, which: Which::Ago(0) }
+        Self::of(PeriodKind::of(cycle))
+    }
+
+    const fn of(kind: PeriodKind) -> Self {
+        Self { kind, which: Which::Ago(0) }
     }
 
     /// Returns the season with this number. The first is 1.
     pub const fn season(number: u32) -> Self {
-        Self::at(Cycle::Season, number)
+        Self::at(PeriodKind::Season, number)
     }
 
     /// Returns the period that is `n` periods earlier.
@@ -72,15 +80,26 @@ impl Period {
     }
 
     /// Returns the period's kind.
-    pub const fn cycle(self) -> Cycle {
-        self.cycle
+    pub const fn kind(self) -> PeriodKind {
+        self.kind
     }
 
-    pub(super) const fn at(cycle: Cycle, index: u32) -> Self {
-        match cycle {
-            Cycle::AllTime => Self::ALL_TIME,
-            _ => Self { cycle, which: Which::Index(index) },
+    /// Like [`kind`](Self::kind), but an hour counts as daily, and a year as monthly.
+    pub const fn cycle(self) -> Cycle {
+        self.kind.nearest_cycle()
+    }
+
+    pub(super) const fn at(kind: PeriodKind, index: u32) -> Self {
+        match kind {
+            PeriodKind::AllTime => Self::ALL_TIME,
+            _ => Self { kind, which: Which::Index(index) },
         }
+    }
+
+    /// Returns whether the name refers to another period after a rollover.
+    #[doc(hidden)]
+    pub fn is_relative(self) -> bool {
+        matches!(self.which, Which::Ago(_)) && self.kind != PeriodKind::AllTime
     }
 
     /// Returns the period's index, given that of the open period.
@@ -98,9 +117,15 @@ impl From<Cycle> for Period {
     }
 }
 
+impl From<PeriodKind> for Period {
+    fn from(kind: PeriodKind) -> Self {
+        Self::of(kind)
+    }
+}
+
 impl fmt::Display for Period {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let cycle = self.cycle;
+        let cycle = self.kind;
         match self.which {
             Which::Ago(0) => write!(f, "{cycle}"),
             Which::Ago(ago) => write!(f, "{cycle}:-{ago}"),
@@ -121,16 +146,16 @@ impl FromStr for Period {
     fn from_str(text: &str) -> Result<Self, BoardRefusal> {
         let parse = || {
             let Some((cycle, label)) = text.split_once(':') else {
-                return text.parse().ok().map(Self::open);
+                return text.parse().ok().map(Self::of);
             };
             let cycle = cycle.parse().ok()?;
             match label.strip_prefix('-') {
-                Some(ago) => Some(Self::open(cycle).ago(ago.parse().ok()?)),
+                Some(ago) => Some(Self::of(cycle).ago(ago.parse().ok()?)),
                 None => Some(Self::at(cycle, calendar::parse_label(cycle, label)?)),
             }
         };
-        let forms = "use all, day, week, month or season, or a form such as week:-1, day:2026-03-29, \
-                     week:2026-W13, month:2026-03 or season:3";
+        let forms = "use all, hour, day, week, month, year or season, or a form such as week:-1, day:2026-03-29, \
+                     week:2026-W13, month:2026-03, year:2026, hour:2026-03-29T14Z or season:3";
         parse().ok_or_else(|| BoardRefusal::unknown_period(quoted(text), forms))
     }
 }
@@ -176,7 +201,7 @@ mod tests {
     fn invalid_names_are_refused() {
         for text in [
             "",
-            "year",
+            "decade",
             "all:1",
             "day:",
             "day:2026-02-30",

@@ -58,6 +58,11 @@ async fn run(command: LeaderboardCommand, context: Context<'_>) -> Result<Output
             board.remove(None, &member.0).await?;
             Output::new(before)
         }
+        LeaderboardCommand::Erase { member } => {
+            let before = score_of(&board, &member).await?;
+            while board.erase(&member.0).await?.has_more {}
+            Output::new(before)
+        }
         LeaderboardCommand::Clear => Output::new(board.clear(None).await?),
         LeaderboardCommand::Cleanup => Output::new(board.cleanup().await?),
         LeaderboardCommand::Score { member } => Output::new(score_of(&board, &member).await?),
@@ -83,10 +88,9 @@ async fn submit(
     mode: Mode,
     scores: Vec<(OrderedBytes, f64)>,
 ) -> Result<Vec<Submitted>, OperationError> {
-    let options =
-        SubmitOptions { period: None, mode, ranks: RankStyle::Position, is_partial: true };
+    let options = SubmitOptions { mode, ranks: Some(RankStyle::Position), is_partial: true };
     let submission = |(member, score)| Submission::new(member, vec![Number::Float(score)]);
-    board.submit(options, scores.into_iter().map(submission).collect()).await
+    board.submit(None, options, scores.into_iter().map(submission).collect()).await
 }
 
 async fn score_of(board: &Board<'_>, member: &OrderedBytes) -> Result<Option<f64>, OperationError> {

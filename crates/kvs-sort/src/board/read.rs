@@ -7,7 +7,8 @@ use kvs_core::entity::operation::OperationError;
 use kvs_core::{Order, Result, prefix_end};
 
 use super::standings::{Record, Standings};
-use super::{BoardRefusal, Direction, Entry, Number, Page, Query, RankStyle};
+use super::state::Board;
+use super::{BoardRefusal, Direction, Entry, Number, Page, Period, Query, RankStyle};
 
 /// Answers queries on the entries of one period.
 pub(super) struct Reader<'a> {
@@ -19,7 +20,16 @@ pub(super) struct Reader<'a> {
 
 type Entries = Vec<Entry<OrderedBytes>>;
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    pub(super) async fn of(
+        board: &'a Board<'_>,
+        period: Option<Period>,
+        ranks: RankStyle,
+    ) -> Result<Self, OperationError> {
+        let standings = Standings::new(board, &board.readable_period(period).await?);
+        Ok(Self { standings, ranks, with_data: board.header.state.has_data })
+    }
+
     pub(super) async fn run(&self, query: Query) -> Result<Page<OrderedBytes>, OperationError> {
         let len = self.standings.ranking.len();
         let (total, entries) = match query {
@@ -38,8 +48,14 @@ impl Reader<'_> {
                 self.page(0..self.cutoff(percent).await?, offset, limit).await?
             }
         };
-        let columns = self.standings.rules.columns.iter().map(|it| it.name.clone()).collect();
-        Ok(Page { period: self.standings.period(), columns, total, entries })
+        let Standings { rules, summary, .. } = &self.standings;
+        Ok(Page {
+            period: self.standings.period(),
+            columns: rules.column_names(),
+            total,
+            entries,
+            revision: summary.revision,
+        })
     }
 
     /// Returns the size of a selection of positions, and up to `limit` of its entries.
@@ -93,7 +109,7 @@ impl Reader<'_> {
 
         let rules = self.standings.rules;
         let mut entries = Entries::with_capacity(records.len());
-        for (Record { key, data }, position) in records.into_iter().zip(1..) {
+        for (Record { key, data, .. }, position) in records.into_iter().zip(1..) {
             let rank = self.standings.rank(&key, self.ranks).await?;
             let tied = entries.last().filter(|previous| previous.rank == rank);
             let list_rank = tied.map_or(position, |previous| previous.list_rank);

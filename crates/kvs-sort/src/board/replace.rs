@@ -40,7 +40,7 @@ impl NewEntries {
         let Submission { member: OrderedBytes(member), score, data } = submission;
         let (rules, data) = (&self.rules, data.unwrap_or_default());
         at_most(MEMBER_LENGTH, member.len(), MEMBER_BYTES_MAX)
-            .and(at_most("data length in bytes", data.len(), DATA_BYTES_MAX))
+            .and(at_most(super::DATA_LENGTH, data.len(), DATA_BYTES_MAX))
             .map_err(DbaError::from)?;
         let mut head = rules.encode(&rules.convert(&score, rules.columns.len())?)?;
         self.sequence += 1;
@@ -57,11 +57,14 @@ impl Board<'_> {
     /// Chooses a prefix that clearing the period won't reach.
     pub(super) fn new_entries(&self, period: Option<Period>) -> Result<NewEntries, OperationError> {
         let open = self.open_period(period)?;
+        if self.has_cohorts(open.kind) {
+            return Err(super::BoardRefusal::invalid("a period with cohorts can't be replaced, because its members have seats; submit the new scores").into());
+        }
         let clears = open.clears.wrapping_add((1 << 30) + (self.rows.random() >> 33) as u32);
         Ok(NewEntries {
             prefix: Bytes(self.entries_key(&Summary { clears, ..open })),
             rules: self.rules().clone(),
-            period: Period::at(open.cycle, open.index),
+            period: Period::at(open.kind, open.index),
             clears,
             sequence: self.header.state.sequence,
             has_data: false,
@@ -86,7 +89,7 @@ impl Board<'_> {
         state
             .series
             .iter_mut()
-            .filter(|it| it.open.cycle == open.cycle)
+            .filter(|it| it.open.kind == open.kind)
             .for_each(|it| it.open = open);
         state.sequence = state.sequence.max(new.sequence);
         state.has_data |= new.has_data;

@@ -19,7 +19,7 @@ pub struct PeriodInfo {
     pub starts_ms: u64,
     /// The end, exclusive. `None` for all-time and for an open season.
     pub ends_ms: Option<u64>,
-    /// Whether the period is closed, so that its entries are final.
+    /// Whether the period is closed, so that it takes no more submits.
     pub is_closed: bool,
 }
 
@@ -33,6 +33,9 @@ pub struct BoardInfo {
     pub periods: Vec<PeriodInfo>,
     /// The name of the feed of [closings](super::Closing).
     pub closings: Vec<u8>,
+    /// The [revision](Page::revision) of each of `periods`.
+    #[serde(skip)]
+    pub revisions: Vec<u64>,
 }
 
 /// The result of a submit for one member in one period.
@@ -83,6 +86,19 @@ pub struct Page<M = String, S = Vec<Number>> {
     pub total: u64,
     /// The entries.
     pub entries: Vec<Entry<M, S>>,
+    /// The number of corrections and erasures that have changed the period.
+    #[serde(skip)]
+    pub revision: u64,
+}
+
+/// The result of a submit without ranks, or of a correction.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Updated {
+    /// For each submission, whether it changed a score or data in any period.
+    pub changed: Vec<bool>,
+    /// The periods that the call applied to, each with its [revision](Page::revision) afterwards.
+    pub periods: Vec<(PeriodInfo, u64)>,
 }
 
 impl Submitted {
@@ -109,17 +125,17 @@ impl Page<OrderedBytes> {
         self,
         decode: impl Fn(&OrderedBytes) -> Result<M>,
     ) -> Result<Page<M, S>> {
-        let Self { period, columns, total, entries } = self;
+        let Self { period, columns, total, entries, revision } = self;
         let entries = entries.into_iter().map(|entry| {
             let Entry { rank, list_rank, top_percent, member, score, data } = entry;
             let (member, score) = (decode(&member)?, typed(&score)?);
             Ok(Entry { rank, list_rank, top_percent, member, score, data })
         });
-        Ok(Page { period, columns, total, entries: entries.collect::<Result<_>>()? })
+        Ok(Page { period, revision, columns, total, entries: entries.collect::<Result<_>>()? })
     }
 }
 
-fn typed<S: Score>(columns: &[Number]) -> Result<S> {
+pub(super) fn typed<S: Score>(columns: &[Number]) -> Result<S> {
     S::from_columns(columns).ok_or_else(|| {
         let detail = format!("the type doesn't match the board's columns, which hold {columns:?}");
         DbaError::decode(std::any::type_name::<S>(), detail)

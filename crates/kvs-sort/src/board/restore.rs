@@ -1,58 +1,86 @@
 //! Restores the entries of one period, open or closed, from a copy such as an export.
 
+use kvs_core::Batch;
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::operation::OperationError;
-use kvs_core::{Batch, Value};
+use serde::{Deserialize, Serialize};
 
+use super::league::{Cohorts, Placement};
 use super::standings::Standings;
 use super::state::{Board, Series, Summary};
 use super::write::SubmitOptions;
-use super::{BoardRefusal, Cycle, Mode, PeriodInfo, RankStyle, Submission, Ties};
+use super::{BoardRefusal, Mode, PeriodInfo, PeriodKind, Submission, Ties};
 
 /// The highest position of a restored entry. With [`Ties::Last`], sequence numbers count down from here.
 const POSITION_MAX: u64 = 1 << 40;
 
+/// An entry of a copy.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Restored {
+    /// Its position in the original; 1 is the best.
+    pub position: u64,
+    pub submission: Submission<OrderedBytes>,
+    pub placement: Option<Placement>,
+}
+
 impl Board<'_> {
-    /// Sets the entries that had the positions from `position` on in `period`. Returns `false`, and changes nothing, if
+    /// Sets entries of `period`, and raises its revision to the given one. Returns `false` if
     /// the board no longer retains the period.
     pub(super) async fn restore(
         &mut self,
         period: PeriodInfo,
-        position: u64,
-        submissions: Vec<Submission<OrderedBytes>>,
+        revision: u64,
+        entries: Vec<Restored>,
     ) -> Result<bool, OperationError> {
         let mut batch = Batch::new();
-        let Some((mut series, mut summary)) = self.series_with(period).await? else {
+        let Some((series, mut summary)) = self.series_with(period).await? else {
+            // The tiers that the period led to still count. An export has its newest period first.
+            let tiers = Vec::from_iter(
+                entries
+                    .into_iter()
+                    .filter_map(|it| Some((it.submission.member, it.placement?.next_tier()))),
+            );
+            if let Ok(cohorts) = Cohorts::of(self)
+                && !tiers.is_empty()
+            {
+                cohorts.restore_tiers(tiers).await?;
+            }
             return Ok(false);
         };
-        let options = SubmitOptions {
-            period: None,
-            mode: Mode::Set,
-            ranks: RankStyle::Position,
-            is_partial: false,
-        };
-        let has_data = submissions.iter().flat_map(|it| &it.data).any(|data| !data.is_empty());
+        for stored in self.header.state.series.iter_mut().filter(|it| it.open.kind == summary.kind)
+        {
+            *stored = series;
+        }
+        summary.revision = summary.revision.max(revision);
+        let has_data =
+            entries.iter().flat_map(|it| &it.submission.data).any(|data| !data.is_empty());
         let mut last_sequence = self.header.state.sequence;
         let mut standings = Standings::new(self, &summary);
-        for (offset, mut submission) in (0..).zip(submissions) {
-            let position = position.saturating_add(offset).min(POSITION_MAX);
+        let mut cohorts = Cohorts::of(self).ok();
+        for Restored { position, mut submission, placement } in entries {
+            let position = position.min(POSITION_MAX);
             let is_reversed = self.rules().ties == Ties::Last;
             let sequence = if is_reversed { POSITION_MAX - position } else { position };
             last_sequence = last_sequence.max(sequence);
             submission.score =
                 self.rules().convert(&submission.score, self.rules().columns.len())?;
-            standings.submit(options, &submission, sequence).await?;
+            standings.submit(SubmitOptions::unranked(Mode::Set), &submission, sequence).await?;
+            match (&mut cohorts, placement) {
+                (Some(cohorts), Some(placement)) => {
+                    cohorts.restore(&mut standings, placement).await?
+                }
+                (Some(cohorts), None) => cohorts.seat_new_members(&mut standings).await?,
+                (None, _) => {}
+            }
         }
-        summary.len = standings.finish(&mut batch).await?;
-        if summary.index == series.open.index {
-            series.open = summary;
-        } else {
-            batch = batch.put(self.period_key(summary.cycle, summary.index), summary.to_bytes()?);
+        if let Some(cohorts) = cohorts {
+            cohorts.finish(&mut batch);
         }
+        let summary = standings.finish(&mut batch).await?;
+        self.put_summary(summary, &mut batch)?;
+
         let state = &mut self.header.state;
-        for stored in state.series.iter_mut().filter(|it| it.open.cycle == summary.cycle) {
-            *stored = series;
-        }
         state.sequence = last_sequence;
         state.has_data |= has_data;
         self.commit(batch).await?;
@@ -65,12 +93,12 @@ impl Board<'_> {
         &self,
         period: PeriodInfo,
     ) -> Result<Option<(Series, Summary)>, OperationError> {
-        let cycle = period.id.cycle();
-        let open = self.open_period(Some(cycle.into()))?;
-        let series = self.series().iter().find(|it| it.open.cycle == cycle);
+        let kind = period.id.kind();
+        let open = self.open_period(Some(kind.into()))?;
+        let series = self.series().iter().find(|it| it.open.kind == kind);
         let mut series = *series.ok_or(BoardRefusal::NotDeclared)?;
         let Some(index) = period.id.index(open.index) else { return Ok(None) };
-        let is_season = cycle == Cycle::Season;
+        let is_season = kind == PeriodKind::Season;
         if index < self.first_retained(&series) || (is_season && index < series.first) {
             return Ok(None);
         }
@@ -106,7 +134,7 @@ fn skip_to_season(
     };
     let ends_ms = period.is_closed.then(|| period.ends_ms.unwrap_or(period.starts_ms));
     let summary = Summary { index, starts_ms: period.starts_ms, ends_ms, ..open };
-    let next = |starts_ms| Summary::empty(Cycle::Season, open_index, starts_ms, None);
+    let next = |starts_ms| Summary::empty(PeriodKind::Season, open_index, starts_ms, None);
     let series = Series {
         first: if is_skipping { index } else { first },
         unpublished: open_index,

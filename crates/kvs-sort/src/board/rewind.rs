@@ -7,8 +7,9 @@ use kvs_core::entity::operation::OperationError;
 use kvs_core::{Batch, Result, Scan, Value};
 
 use super::calendar::Calendar;
+use super::league::Seat;
 use super::state::{Board, Series, Summary, confirmed_now_ms};
-use super::{BoardRefusal, Closing, Cycle, Period, PeriodInfo};
+use super::{BoardRefusal, Closing, Period, PeriodInfo, PeriodKind};
 
 impl Board<'_> {
     /// Reopens the current period of each kind whose open period lies in the future, and returns those periods.
@@ -22,8 +23,8 @@ impl Board<'_> {
         let (now_ms, mut all) = (confirmed_now_ms(self.clock, "rewind")?, self.series().to_vec());
         let (mut batch, mut reopened) = (Batch::new(), Vec::new());
         for series in &mut all {
-            let cycle = series.open.cycle;
-            let Some(calendar) = Calendar::new(cycle, &self.rules().zone)? else {
+            let kind = series.open.kind;
+            let Some(calendar) = Calendar::new(kind, self.rules())? else {
                 series.open.starts_ms = series.open.starts_ms.min(now_ms);
                 continue;
             };
@@ -31,23 +32,23 @@ impl Board<'_> {
             if current >= series.open.index || series.open.starts_ms <= now_ms {
                 continue;
             }
-            let mut open = Summary::of_calendar(cycle, &calendar, current)?;
+            let mut open = Summary::of_calendar(kind, &calendar, current)?;
             let oldest = current.saturating_sub(self.rules().keep);
             let mut end = series.open.index.saturating_add(1);
-            while let Some((index, clears)) = self.last_stored(cycle, oldest, end).await? {
+            while let Some((index, clears)) = self.last_stored(kind, oldest, end).await? {
                 end = index;
                 let summary = match self.stored_summary(series, index).await? {
                     Some(summary) if index <= current => summary,
                     Some(Summary { len: len @ 1.., .. }) if !discard => {
-                        return Err(has_members(Period::at(cycle, index), len).into());
+                        return Err(has_members(Period::at(kind, index), len).into());
                     }
                     // The period is in the future, or its deletion has begun.
                     stored => {
                         let clears = stored.map_or(clears, |it| it.clears.max(clears));
                         let clears = clears.wrapping_add(1);
                         let empty =
-                            Summary { clears, ..Summary::of_calendar(cycle, &calendar, index)? };
-                        batch = batch.put(self.period_key(cycle, index), empty.to_bytes()?);
+                            Summary { clears, ..Summary::of_calendar(kind, &calendar, index)? };
+                        batch = batch.put(self.period_key(kind, index), empty.to_bytes()?);
                         empty
                     }
                 };
@@ -55,15 +56,23 @@ impl Board<'_> {
                     open = summary;
                 }
             }
+            if self.has_cohorts(kind) {
+                open.rewinds = open.rewinds.wrapping_add(1);
+                let unapplied = &mut self.extension_mut().unapplied;
+                *unapplied = (*unapplied).min((current, Seat::default()));
+            }
+            for (_, floor) in self.extension_mut().floors.iter_mut().filter(|it| it.0 == kind) {
+                *floor = current.min(*floor);
+            }
             let (first, unpublished) = (series.first.min(current), series.unpublished.min(current));
             *series = Series { first, unpublished, open };
             reopened.push(open);
         }
         let state = &mut self.header.state;
         state.series = all;
-        state.outgoing.take_if(|outgoing| {
+        state.tail.value.take_if(|outgoing| {
             Json::<Closing>::from_bytes(&outgoing.entry.0).is_ok_and(|Json(closing)| {
-                closing.period.cycle() != Cycle::Season && closing.ends_ms > now_ms
+                closing.period.kind() != PeriodKind::Season && closing.ends_ms > now_ms
             })
         });
         self.commit(batch).await?;
@@ -71,11 +80,16 @@ impl Board<'_> {
     }
 
     /// Returns the last period in `start..end` that has rows: its index, and the highest number of clears in their keys.
-    async fn last_stored(&self, cycle: Cycle, start: u32, end: u32) -> Result<Option<(u32, u32)>> {
+    pub(super) async fn last_stored(
+        &self,
+        kind: PeriodKind,
+        start: u32,
+        end: u32,
+    ) -> Result<Option<(u32, u32)>> {
         if start >= end {
             return Ok(None);
         }
-        let (start, end) = (self.period_key(cycle, start), self.period_key(cycle, end));
+        let (start, end) = (self.period_key(kind, start), self.period_key(kind, end));
         let clears_at = start.len();
         let range = (Bound::Included(start), Bound::Excluded(end));
         let page = self.rows.scan(&Scan::range(range).descending().limit(1)).await?;

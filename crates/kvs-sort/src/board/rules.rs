@@ -1,121 +1,20 @@
-//! A board's declaration, and the options of its calls.
+//! A board's declaration.
 
 use std::fmt;
 use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
+use kvs_core::Database;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::error::quoted;
-use super::{BoardRefusal, COLUMNS_MAX, KEEP_MAX, calendar};
+use super::extended::Extended;
+use super::{
+    BoardRefusal, COLUMNS_MAX, ColumnType, Cycle, Direction, KEEP_MAX, League, PeriodKind, Start,
+    Ties, calendar,
+};
 
 /// The longest column name, in bytes.
 const NAME_BYTES_MAX: usize = 64;
-
-/// Implements `Display` and a case-insensitive `FromStr`. A variant's first keyword is the one displayed.
-macro_rules! keywords {
-    ($type:ty, $what:literal, $($variant:ident = $keyword:literal $(| $alias:literal)*),+) => {
-        impl fmt::Display for $type {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.pad(match self {
-                    $(Self::$variant => $keyword,)+
-                })
-            }
-        }
-
-        impl FromStr for $type {
-            type Err = BoardRefusal;
-
-            fn from_str(text: &str) -> Result<Self, BoardRefusal> {
-                match text.to_ascii_lowercase().as_str() {
-                    $($keyword $(| $alias)* => Ok(Self::$variant),)+
-                    _ => Err(BoardRefusal::invalid(format!(
-                        "unknown {} {}; use one of {}", $what, quoted(text), [$($keyword),+].join(", ")
-                    ))),
-                }
-            }
-        }
-    };
-}
-
-/// The type of a column's numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ColumnType {
-    /// `i64`, compared exactly.
-    Int,
-    /// Finite `f64`. -0 counts as 0.
-    Float,
-}
-keywords!(ColumnType, "column type", Int = "i64" | "int", Float = "f64" | "float");
-
-/// Which end of a column ranks first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Direction {
-    /// Higher is better, as with points.
-    HighFirst,
-    /// Lower is better, as with lap times.
-    LowFirst,
-}
-keywords!(Direction, "direction", HighFirst = "high" | "desc", LowFirst = "low" | "asc");
-
-/// The order of entries whose columns are all equal.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ties {
-    /// The member that reached the score first is ahead.
-    #[default]
-    First,
-    /// The member that reached the score last is ahead.
-    Last,
-    /// Members sort in ascending order.
-    Name,
-}
-keywords!(Ties, "tie rule", First = "first", Last = "last", Name = "name");
-
-/// A kind of [`Period`](super::Period). Calendar periods start at midnight in the board's time zone.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Cycle {
-    /// One period that never closes.
-    AllTime,
-    /// Calendar days.
-    Daily,
-    /// ISO 8601 weeks, which start on Monday.
-    Weekly,
-    /// Calendar months.
-    Monthly,
-    /// Periods numbered from 1, which the application closes.
-    Season,
-}
-keywords!(
-    Cycle,
-    "period",
-    AllTime = "all" | "all-time",
-    Daily = "day" | "daily",
-    Weekly = "week" | "weekly",
-    Monthly = "month" | "monthly",
-    Season = "season" | "seasons"
-);
-
-/// How a submitted score combines with the stored one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Mode {
-    /// Replaces the stored score.
-    Set,
-    /// Adds to each column. A new member starts at 0.
-    Add,
-    /// Replaces the stored score if the new one, as a whole, ranks ahead of it.
-    Best,
-}
-keywords!(Mode, "mode", Set = "set", Add = "add", Best = "best");
-
-/// How a reader numbers entries with equal columns.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RankStyle {
-    /// Each entry has its own rank: 1, 2, 3.
-    #[default]
-    Position,
-    /// Equal entries share the best of their positions: 1, 1, 3.
-    Shared,
-}
-keywords!(RankStyle, "rank style", Position = "position", Shared = "shared");
 
 /// A column of a board. Its text form is `name[:type[:direction]]`.
 ///
@@ -178,7 +77,7 @@ impl FromStr for Column {
     }
 }
 
-/// The declaration of a board. It can't change afterwards.
+/// The declaration of a board. Only `keep` and `limit` can be [altered](super::Alteration) afterwards.
 ///
 /// ```
 /// use kvs_sort::board::{Column, Cycle, Rules, Ties};
@@ -191,7 +90,7 @@ impl FromStr for Column {
 ///     .limit(10_000);
 /// assert_eq!(rules.columns.len(), 2);
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Rules {
     /// 1 to 8 columns. Entries compare by the first, then by the second, and so on.
@@ -199,6 +98,7 @@ pub struct Rules {
     /// The order of entries with equal columns. Default: [`Ties::First`].
     pub ties: Ties,
     /// The kinds of periods, each at most once. Calls that name no period use the first. Default: all-time.
+    /// Only [`kinds`](Self::kinds) includes hours and years.
     pub periods: Vec<Cycle>,
     /// The IANA time zone of days, weeks and months. Default: `UTC`.
     pub zone: String,
@@ -206,6 +106,54 @@ pub struct Rules {
     pub keep: u32,
     /// The maximum number of members in a period, at least 1. Default: none.
     pub limit: Option<u64>,
+    /// `None` in place of the default.
+    extension: Option<Box<Extension>>,
+}
+
+/// The rules that need feature level 3.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Extension {
+    /// The kinds of periods that are not a [`Cycle`], with their positions among all.
+    periods: Vec<(usize, PeriodKind)>,
+    start: Start,
+    league: Option<League>,
+    closings: Option<String>,
+}
+
+/// The form of [`Rules`] in JSON. Binary formats use [`Extended`].
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Rules", rename = "Rules")]
+struct Readable {
+    columns: Vec<Column>,
+    ties: Ties,
+    periods: Vec<Cycle>,
+    zone: String,
+    keep: u32,
+    limit: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    extension: Option<Box<Extension>>,
+}
+
+impl Serialize for Rules {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            return Readable::serialize(self, serializer);
+        }
+        let Self { columns, ties, periods, zone, keep, limit, extension } = self;
+        let tail = Extended { value: *limit, extension: extension.as_ref() };
+        (columns, ties, periods, zone, keep, tail).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Rules {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        if deserializer.is_human_readable() {
+            return Readable::deserialize(deserializer);
+        }
+        let (columns, ties, periods, zone, keep, Extended { value: limit, extension }) =
+            Deserialize::deserialize(deserializer)?;
+        Ok(Self { columns, ties, periods, zone, keep, limit, extension })
+    }
 }
 
 impl Default for Rules {
@@ -225,6 +173,7 @@ impl Rules {
             zone: "UTC".to_owned(),
             keep: 10,
             limit: None,
+            extension: None,
         }
     }
 
@@ -237,7 +186,51 @@ impl Rules {
     /// Replaces the kinds of periods. List [`Cycle::AllTime`] to keep an all-time ranking as well.
     #[must_use]
     pub fn periods(self, periods: impl IntoIterator<Item = Cycle>) -> Self {
-        Self { periods: periods.into_iter().collect(), ..self }
+        self.period_kinds(periods.into_iter().map(PeriodKind::of))
+    }
+
+    /// Like [`periods`](Self::periods()), but also takes hours and years.
+    ///
+    /// ```
+    /// use kvs_sort::board::{PeriodKind, Rules};
+    ///
+    /// let rules = Rules::default().period_kinds([PeriodKind::Yearly]).start("aug,1".parse()?).closings("prizes");
+    /// assert_eq!(rules.kinds(), [PeriodKind::Yearly]);
+    /// assert_eq!(rules.closings_feed(b"cup"), b"prizes");
+    /// # Ok::<(), kvs_sort::board::BoardRefusal>(())
+    /// ```
+    #[must_use]
+    pub fn period_kinds(self, kinds: impl IntoIterator<Item = PeriodKind>) -> Self {
+        let (cycles, others): (Vec<_>, _) = kinds
+            .into_iter()
+            .enumerate()
+            .partition(|(_, kind)| *kind == kind.nearest_cycle().into());
+        let periods = cycles.into_iter().map(|(_, kind)| kind.nearest_cycle()).collect();
+        Self { periods, ..self }.extend(|it| it.periods = others)
+    }
+
+    /// Sets when calendar periods start. Needs feature level 3.
+    #[must_use]
+    pub fn start(self, start: Start) -> Self {
+        self.extend(|it| it.start = start)
+    }
+
+    /// Seats the members in cohorts, in the first kind of period that closes. Needs feature level 3.
+    #[must_use]
+    pub fn league(self, league: League) -> Self {
+        self.extend(|it| it.league = Some(league))
+    }
+
+    /// Sends the closings to a feed in the board's database, which many boards may share. Needs feature level 3.
+    #[must_use]
+    pub fn closings(self, feed: impl Into<String>) -> Self {
+        self.extend(|it| it.closings = Some(feed.into()))
+    }
+
+    fn extend(self, change: impl FnOnce(&mut Extension)) -> Self {
+        let mut extension = self.extension.unwrap_or_default();
+        change(&mut extension);
+        Self { extension: Some(extension).filter(|it| **it != Extension::default()), ..self }
     }
 
     /// Sets the time zone, such as `America/New_York`.
@@ -258,12 +251,63 @@ impl Rules {
         Self { limit: Some(limit), ..self }
     }
 
+    /// Returns all kinds of periods, in their declared order.
+    pub fn kinds(&self) -> Vec<PeriodKind> {
+        let mut kinds: Vec<_> = self.periods.iter().copied().map(PeriodKind::of).collect();
+        // Eight kinds already contain a repeated one.
+        for &(position, kind) in self.extension.iter().flat_map(|it| &it.periods).take(8) {
+            kinds.insert(position.min(kinds.len()), kind);
+        }
+        kinds
+    }
+
+    /// Returns when calendar periods [start](Self::start).
+    pub fn period_start(&self) -> Start {
+        self.extension.as_ref().map(|it| it.start).unwrap_or_default()
+    }
+
+    /// Returns the [league](Self::league), if the board has one.
+    pub fn league_rules(&self) -> Option<League> {
+        self.extension.as_ref()?.league
+    }
+
+    /// Returns the kind of period that has the league's cohorts.
+    pub fn league_kind(&self) -> Option<PeriodKind> {
+        self.league_rules().map(|_| {
+            self.kinds()
+                .into_iter()
+                .find(|it| *it != PeriodKind::AllTime)
+                .unwrap_or(PeriodKind::AllTime)
+        })
+    }
+
+    /// Returns the name of the feed that receives the closings of the board with this name.
+    pub fn closings_feed(&self, board: &[u8]) -> Vec<u8> {
+        match self.shared_feed() {
+            Some(feed) => Database::of(board).qualify(feed.as_bytes()),
+            None => super::closings_feed(board),
+        }
+    }
+
+    pub(super) fn column_names(&self) -> Vec<String> {
+        self.columns.iter().map(|it| it.name.clone()).collect()
+    }
+
+    /// Returns the feed that [`closings`](Self::closings) has set.
+    pub fn shared_feed(&self) -> Option<&str> {
+        self.extension.as_ref()?.closings.as_deref()
+    }
+
+    pub(super) fn needs_level_3(&self) -> bool {
+        self.extension.is_some()
+    }
+
     /// Validates the rules, and returns them in the form that is stored and compared.
     pub(super) fn normalized(mut self) -> Result<Self, BoardRefusal> {
         if let Some(problem) = self.problem() {
             return Err(BoardRefusal::invalid(problem));
         }
-        if self.periods.is_empty() {
+        if self.kinds().is_empty() {
             self.periods.push(Cycle::AllTime);
         }
         self.zone = calendar::zone_name(&self.zone)?;
@@ -273,7 +317,7 @@ impl Rules {
     /// Returns whether any period closes, so that the board writes to its [feed](super::closings_feed).
     #[doc(hidden)]
     pub fn has_closings(&self) -> bool {
-        self.periods.iter().any(|cycle| *cycle != Cycle::AllTime)
+        self.kinds().iter().any(|kind| *kind != PeriodKind::AllTime)
     }
 
     fn problem(&self) -> Option<String> {
@@ -294,13 +338,21 @@ impl Rules {
         if let Some(name) = repeated(&names) {
             return Some(format!("column {name:?} is listed twice"));
         }
-        if let Some(cycle) = repeated(&self.periods) {
+        if let Some(cycle) = repeated(&self.kinds()) {
             return Some(format!("period {cycle} is listed twice"));
         }
         if self.keep > KEEP_MAX {
             return Some(format!("a board keeps at most {KEEP_MAX} periods, not {}", self.keep));
         }
-        (self.limit == Some(0)).then(|| "the size limit must be at least 1".to_owned())
+        if self.limit == Some(0) {
+            return Some("the size limit must be at least 1".to_owned());
+        }
+        if let Some(feed) =
+            self.shared_feed().filter(|it| it.is_empty() || it.contains(char::is_control))
+        {
+            return Some(format!("invalid name for the feed of closings: {}", quoted(feed)));
+        }
+        self.period_start().problem(&self.kinds()).or_else(|| self.league_rules()?.problem(self))
     }
 }
 
@@ -312,12 +364,17 @@ fn repeated<T: PartialEq>(items: &[T]) -> Option<&T> {
 
 impl fmt::Display for Rules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { columns, ties, periods, zone, keep, limit } = self;
+        let Self { columns, ties, zone, keep, limit, .. } = self;
         f.write_str("columns")?;
         columns.iter().try_for_each(|column| write!(f, " {column}"))?;
         write!(f, ", ties {ties}, periods")?;
-        periods.iter().try_for_each(|cycle| write!(f, " {cycle}"))?;
+        self.kinds().iter().try_for_each(|cycle| write!(f, " {cycle}"))?;
         write!(f, ", zone {zone}, keep {keep}")?;
-        limit.iter().try_for_each(|limit| write!(f, ", limit {limit}"))
+        limit.iter().try_for_each(|limit| write!(f, ", limit {limit}"))?;
+        if self.period_start() != Start::default() {
+            write!(f, ", start {}", self.period_start())?;
+        }
+        self.league_rules().iter().try_for_each(|league| write!(f, ", {league}"))?;
+        self.shared_feed().iter().try_for_each(|feed| write!(f, ", closings {feed}"))
     }
 }

@@ -6,6 +6,7 @@ use kvs_core::entity::{Ranking, Rows};
 use kvs_core::limits::{MEMBER_LENGTH, at_most};
 use kvs_core::{Batch, Op, Result};
 
+use super::league::Seat;
 use super::state::{Board, Summary};
 use super::{MEMBER_BYTES_MAX, PeriodInfo, RankStyle, Rules};
 
@@ -13,6 +14,8 @@ use super::{MEMBER_BYTES_MAX, PeriodInfo, RankStyle, Rules};
 pub(super) const MEMBERS: u8 = 0x00;
 /// The byte after the period in the keys of the ranking.
 pub(super) const RANKING: u8 = 0x01;
+/// The byte after the period in the keys of a league's seats.
+pub(super) const SEATS: u8 = 0x02;
 
 /// A member's stored entry.
 #[derive(Clone)]
@@ -20,6 +23,8 @@ pub(super) struct Record {
     /// The columns, the tie breaker and the member.
     pub(super) key: Vec<u8>,
     pub(super) data: Vec<u8>,
+    /// `None` in a period without cohorts, and until a new member is seated.
+    pub(super) seat: Option<Seat>,
 }
 
 /// The entries of one period. Changes are buffered until [`finish`](Self::finish), and reads include them.
@@ -27,7 +32,14 @@ pub(super) struct Standings<'a> {
     rows: &'a Rows,
     pub(super) rules: &'a Rules,
     pub(super) ranking: Ranking<'a>,
+    /// The summary before the changes.
+    pub(super) summary: Summary,
     period: PeriodInfo,
+    /// The prefix of the seat rows, if the period has cohorts.
+    seats: Option<Vec<u8>>,
+    /// The new members that still need a seat, in the order of their arrival.
+    pub(super) unseated: Vec<Vec<u8>>,
+    vacated: Vec<Seat>,
     /// The prefix of the member rows.
     members: Vec<u8>,
     /// The changed entries by member, with `None` for a removal.
@@ -47,6 +59,10 @@ impl<'a> Standings<'a> {
             ranking: Ranking::new(board.rows, prefix(RANKING), period.len),
             period: board.describe(period),
             members: prefix(MEMBERS),
+            summary: *period,
+            seats: board.has_cohorts(period.kind).then(|| prefix(SEATS)),
+            unseated: Vec::new(),
+            vacated: Vec::new(),
             changed: BTreeMap::new(),
         }
     }
@@ -64,8 +80,9 @@ impl<'a> Standings<'a> {
         let Some(row) = self.rows.get([&self.members, member].concat()).await? else {
             return Ok(None);
         };
-        let (head, data) = self.rules.split(&row)?;
-        Ok(Some(Record { key: [head, member].concat(), data: data.to_vec() }))
+        let (head, mut data) = self.rules.split(&row)?;
+        let seat = self.seats.is_some().then(|| Seat::take(&mut data)).transpose()?;
+        Ok(Some(Record { key: [head, member].concat(), data: data.to_vec(), seat }))
     }
 
     /// Returns the 1-based rank of the entry with this sort key.
@@ -85,30 +102,65 @@ impl<'a> Standings<'a> {
             }
             self.ranking.insert(&record.key);
         }
+        if replaced.is_none() && self.seats.is_some() {
+            self.unseated.push(member.to_vec());
+        }
         self.changed.insert(member.to_vec(), Some(record));
     }
 
-    /// Removes the entry with this sort key.
-    pub(super) fn remove(&mut self, key: &[u8]) -> Result<()> {
+    /// Gives a new member its seat.
+    pub(super) fn seat(&mut self, member: &[u8], seat: Seat) {
+        if let Some(Some(record)) = self.changed.get_mut(member) {
+            record.seat = Some(seat);
+        }
+    }
+
+    /// Returns the seats of the changed and removed entries.
+    pub(super) fn changed_seats(&self) -> Vec<Seat> {
+        self.changed
+            .values()
+            .flatten()
+            .filter_map(|it| it.seat)
+            .chain(self.vacated.iter().copied())
+            .collect()
+    }
+
+    pub(super) fn is_changed(&self) -> bool {
+        !self.changed.is_empty()
+    }
+
+    /// Removes the entry with this sort key and seat.
+    pub(super) fn remove(&mut self, key: &[u8], seat: Option<Seat>) -> Result<()> {
+        self.vacated.extend(seat);
         self.ranking.remove(key);
         self.changed.insert(self.rules.split(key)?.1.to_vec(), None);
         Ok(())
     }
 
-    /// Adds the changes to `batch`, and returns the number of members.
-    pub(super) async fn finish(self, batch: &mut Batch) -> Result<u64> {
-        if self.changed.is_empty() {
-            return Ok(self.ranking.len());
+    /// Adds the changes to `batch`, and returns the new summary. In a league, [`Board::finish`] comes first.
+    pub(super) async fn finish(self, batch: &mut Batch) -> Result<Summary> {
+        if !self.is_changed() {
+            return Ok(self.summary);
         }
+        let seat_key =
+            |seat: Seat| [self.seats.as_deref().unwrap_or_default(), &seat.to_be_bytes()].concat();
+        batch
+            .extend(self.vacated.into_iter().map(|seat| Op::Delete { clustering: seat_key(seat) }));
         for (member, record) in self.changed {
             let clustering = [&*self.members, &member].concat();
-            batch.push(match record {
-                Some(Record { key, data }) => {
-                    Op::Put { clustering, value: [self.rules.split(&key)?.0, &data].concat() }
-                }
-                None => Op::Delete { clustering },
-            });
+            let Some(Record { key, data, seat }) = record else {
+                batch.push(Op::Delete { clustering });
+                continue;
+            };
+            let value = [
+                self.rules.split(&key)?.0,
+                seat.map(Seat::to_be_bytes).as_slice().as_flattened(),
+                &data,
+            ]
+            .concat();
+            batch.push(Op::Put { clustering, value });
+            batch.extend(seat.map(|seat| Op::Put { clustering: seat_key(seat), value: key }));
         }
-        self.ranking.finish(batch).await
+        Ok(Summary { len: self.ranking.finish(batch).await?, ..self.summary })
     }
 }

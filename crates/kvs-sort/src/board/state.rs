@@ -5,11 +5,13 @@ use kvs_core::entity::outbox::Outgoing;
 use kvs_core::entity::{Collection, CollectionState, Rows, lifecycle};
 use kvs_core::env::Clock;
 use kvs_core::limits::check_partition;
-use kvs_core::{Batch, DbaError, Outcome, Result, Value};
+use kvs_core::{Batch, DbaError, Op, Outcome, Result, Value};
 use serde::{Deserialize, Serialize};
 
 use super::calendar::{CLOCK_MS_MAX, Calendar};
-use super::{BoardInfo, BoardRefusal, Cycle, Period, PeriodInfo, Rules, closings_feed};
+use super::extended::Extended;
+use super::league::Seat;
+use super::{BoardInfo, BoardRefusal, Period, PeriodInfo, PeriodKind, Rules};
 use crate::Leaderboard;
 
 /// The state in a board's header.
@@ -22,8 +24,29 @@ pub(super) struct State {
     pub(super) sequence: u64,
     /// Whether any entry ever had data. If not, a page needs no member rows.
     pub(super) has_data: bool,
-    /// The closing that is on its way to the feed.
-    pub(super) outgoing: Option<Outgoing>,
+    /// The closing that is on its way to the feed, and the newer state.
+    pub(super) tail: Extended<Outgoing, Extension>,
+}
+
+/// The state that needs feature level 3.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Extension {
+    /// Whether any summary has a revision.
+    pub(super) is_revised: bool,
+    /// Earlier values of `keep` and `limit`, which a declaration may still name.
+    pub(super) earlier_limits: Vec<(u32, Option<u64>)>,
+    /// The oldest readable period of each kind when `keep` last changed. Older ones may be partly deleted.
+    pub(super) floors: Vec<(PeriodKind, u32)>,
+    /// The first period and cohort of a league whose moves have not been written to the tier rows.
+    pub(super) unapplied: (u32, Seat),
+}
+
+/// Returns whether the board with this header has a format of feature level 3.
+#[doc(hidden)]
+pub fn needs_level_3(header: &[u8]) -> bool {
+    kvs_core::entity::header::state(header).is_ok_and(|Collection::<State> { state, .. }| {
+        state.rules.needs_level_3() || state.tail.extension != Extension::default()
+    })
 }
 
 impl CollectionState for State {
@@ -52,23 +75,53 @@ pub(super) struct Series {
 
 /// One period. The header holds the summaries of open periods, and each closed one has its own row.
 #[derive(Clone, Copy, Serialize, Deserialize)]
+#[serde(from = "StoredSummary", into = "StoredSummary")]
 pub(super) struct Summary {
-    pub(super) cycle: Cycle,
+    pub(super) kind: PeriodKind,
     pub(super) index: u32,
     /// A part of the period's row keys, which changes when its entries are cleared or replaced.
     pub(super) clears: u32,
     pub(super) len: u64,
     pub(super) starts_ms: u64,
     pub(super) ends_ms: Option<u64>,
+    /// The number of corrections and erasures.
+    pub(super) revision: u64,
+    /// How often a rewind has reopened this period of a league. A part of the keys of its final moves.
+    pub(super) rewinds: u32,
+}
+
+type StoredSummary = (PeriodKind, u32, u32, u64, u64, Extended<u64, (u64, u32)>);
+
+impl From<StoredSummary> for Summary {
+    fn from((kind, index, clears, len, starts_ms, tail): StoredSummary) -> Self {
+        let Extended { value: ends_ms, extension: (revision, rewinds) } = tail;
+        Self { kind, index, clears, len, starts_ms, ends_ms, revision, rewinds }
+    }
+}
+
+impl From<Summary> for StoredSummary {
+    fn from(it: Summary) -> Self {
+        let tail = Extended { value: it.ends_ms, extension: (it.revision, it.rewinds) };
+        (it.kind, it.index, it.clears, it.len, it.starts_ms, tail)
+    }
 }
 
 impl Summary {
-    pub(super) fn empty(cycle: Cycle, index: u32, starts_ms: u64, ends_ms: Option<u64>) -> Self {
-        Self { cycle, index, clears: 0, len: 0, starts_ms, ends_ms }
+    pub(super) fn empty(
+        kind: PeriodKind,
+        index: u32,
+        starts_ms: u64,
+        ends_ms: Option<u64>,
+    ) -> Self {
+        Self { kind, index, clears: 0, len: 0, starts_ms, ends_ms, revision: 0, rewinds: 0 }
     }
 
-    pub(super) fn of_calendar(cycle: Cycle, calendar: &Calendar, index: u32) -> Result<Self> {
-        Ok(Self::empty(cycle, index, calendar.start_ms(index)?, Some(calendar.end_ms(index)?)))
+    pub(super) fn of_calendar(kind: PeriodKind, calendar: &Calendar, index: u32) -> Result<Self> {
+        Ok(Self::empty(kind, index, calendar.start_ms(index)?, Some(calendar.end_ms(index)?)))
+    }
+
+    pub(super) fn id(&self) -> Period {
+        Period::at(self.kind, self.index)
     }
 
     fn has_ended(&self, now_ms: u64) -> bool {
@@ -115,12 +168,19 @@ impl<'a> Board<'a> {
     ) -> Result<bool, OperationError> {
         let rules = rules.normalized()?;
         if let Some(board) = Self::load(rows, clock).await? {
-            if *board.rules() == rules {
+            if board.accepts(rules) {
                 return Ok(false);
             }
             return Err(BoardRefusal::AlreadyDeclared { rules: board.rules().to_string() }.into());
         }
-        if rules.has_closings() && check_partition(&closings_feed(rows.name())).is_err() {
+        let feed = rules.closings_feed(rows.name());
+        if feed == rows.name() {
+            return Err(BoardRefusal::invalid(
+                "the feed of closings needs another name than the board",
+            )
+            .into());
+        }
+        if rules.has_closings() && check_partition(&feed).is_err() {
             return Err(BoardRefusal::invalid("the name is too long for a feed of closings").into());
         }
         let now_ms = confirmed_now_ms(clock, "declare")?;
@@ -132,12 +192,12 @@ impl<'a> Board<'a> {
         }
 
         let mut header = Collection::<State>::new(rows.random());
-        for &cycle in &rules.periods {
-            let open = match Calendar::new(cycle, &rules.zone)? {
+        for kind in rules.kinds() {
+            let open = match Calendar::new(kind, &rules)? {
                 Some(calendar) => {
-                    Summary::of_calendar(cycle, &calendar, calendar.index_at(now_ms)?)?
+                    Summary::of_calendar(kind, &calendar, calendar.index_at(now_ms)?)?
                 }
-                None => Summary::empty(cycle, u32::from(cycle == Cycle::Season), now_ms, None),
+                None => Summary::empty(kind, u32::from(kind == PeriodKind::Season), now_ms, None),
             };
             header.state.series.push(Series { first: open.index, unpublished: open.index, open });
         }
@@ -154,15 +214,36 @@ impl<'a> Board<'a> {
         &self.header.state.series
     }
 
+    pub(super) fn extension(&self) -> &Extension {
+        &self.header.state.tail.extension
+    }
+
+    pub(super) fn extension_mut(&mut self) -> &mut Extension {
+        &mut self.header.state.tail.extension
+    }
+
+    /// Returns the periods that have cohorts, if the board has a league.
+    pub(super) fn league_series(&self) -> Option<&Series> {
+        self.rules().league_rules()?;
+        self.series()
+            .iter()
+            .find(|it| it.open.kind != PeriodKind::AllTime)
+            .or(self.series().first())
+    }
+
+    pub(super) fn has_cohorts(&self, kind: PeriodKind) -> bool {
+        self.league_series().is_some_and(|series| series.open.kind == kind)
+    }
+
     /// Returns the key of a period's summary row, which is the prefix of the period's other rows.
-    pub(super) fn period_key(&self, cycle: Cycle, index: u32) -> Vec<u8> {
+    pub(super) fn period_key(&self, kind: PeriodKind, index: u32) -> Vec<u8> {
         let [a, b, c, d] = index.to_be_bytes();
-        self.header.key(&[cycle as u8, a, b, c, d])
+        self.header.key(&[kind as u8, a, b, c, d])
     }
 
     /// Returns the prefix of a period's member rows and ranking.
     pub(super) fn entries_key(&self, period: &Summary) -> Vec<u8> {
-        let mut key = self.period_key(period.cycle, period.index);
+        let mut key = self.period_key(period.kind, period.index);
         key.extend(period.clears.to_be_bytes());
         key
     }
@@ -178,10 +259,10 @@ impl<'a> Board<'a> {
         while let Some(series @ Series { open, .. }) =
             self.series().iter().copied().find(|series| series.open.has_ended(self.agreed_ms))
         {
-            let Some(calendar) = Calendar::new(open.cycle, &self.rules().zone)? else { break };
+            let Some(calendar) = Calendar::new(open.kind, self.rules())? else { break };
             // The stored end time holds, even if this node's zone data differs from that of the node that stored it.
             let index = calendar.index_at(self.agreed_ms)?.max(open.index.saturating_add(1));
-            let mut next = Summary::of_calendar(open.cycle, &calendar, index)?;
+            let mut next = Summary::of_calendar(open.kind, &calendar, index)?;
             // A rewind may have left rows in the period.
             next.clears = self.stored_summary(&series, index).await?.map_or(0, |it| it.clears);
             if index - 1 == open.index {
@@ -204,7 +285,7 @@ impl<'a> Board<'a> {
         &mut self,
         period: Period,
     ) -> Result<PeriodInfo, OperationError> {
-        if period.cycle() != Cycle::Season {
+        if period.kind() != PeriodKind::Season {
             let problem = format!("only a season can be closed by hand, not {period}");
             return Err(BoardRefusal::invalid(problem).into());
         }
@@ -213,7 +294,7 @@ impl<'a> Board<'a> {
         let index = index.ok_or_else(|| BoardRefusal::invalid("the board has no more seasons"))?;
         let ends_ms = confirmed_now_ms(self.clock, "close season")?.max(open.starts_ms);
         let closed = Summary { ends_ms: Some(ends_ms), ..open };
-        let next = Summary::empty(Cycle::Season, index, ends_ms, None);
+        let next = Summary::empty(PeriodKind::Season, index, ends_ms, None);
         let batch = self.replace_open(closed, next, Batch::new())?;
         self.commit(batch).await?;
         Ok(self.describe(&closed))
@@ -222,11 +303,24 @@ impl<'a> Board<'a> {
     /// Makes `next` the open period of its kind, and adds the summary row of `closed` to `batch`.
     fn replace_open(&mut self, closed: Summary, next: Summary, batch: Batch) -> Result<Batch> {
         for series in &mut self.header.state.series {
-            if series.open.cycle == next.cycle {
+            if series.open.kind == next.kind {
                 series.open = next;
             }
         }
-        Ok(batch.put(self.period_key(closed.cycle, closed.index), closed.to_bytes()?))
+        Ok(batch.put(self.period_key(closed.kind, closed.index), closed.to_bytes()?))
+    }
+
+    /// Updates a period's summary: in the header if the period is open, and otherwise in `batch`.
+    pub(super) fn put_summary(&mut self, period: Summary, batch: &mut Batch) -> Result<()> {
+        self.extension_mut().is_revised |= period.revision > 0;
+        match self.header.state.series.iter_mut().find(|it| it.open.id() == period.id()) {
+            Some(series) => series.open = period,
+            None => batch.push(Op::Put {
+                clustering: self.period_key(period.kind, period.index),
+                value: period.to_bytes()?,
+            }),
+        }
+        Ok(())
     }
 
     /// Writes `batch` and the header.
@@ -236,22 +330,22 @@ impl<'a> Board<'a> {
 
     /// Returns the series of a period that has started, and the period's index. `None` stands for the board's first
     /// open period.
-    fn locate(&self, period: Option<Period>) -> Result<(&Series, u32), BoardRefusal> {
+    pub(super) fn locate(&self, period: Option<Period>) -> Result<(&Series, u32), BoardRefusal> {
         let Some(period) = period else {
             let series = self.series().first().ok_or(BoardRefusal::NotDeclared)?;
             return Ok((series, series.open.index));
         };
         let unknown = |reason: String| BoardRefusal::unknown_period(period, reason);
-        let Some(series) = self.series().iter().find(|it| it.open.cycle == period.cycle()) else {
-            let declared: Vec<_> = self.rules().periods.iter().map(Cycle::to_string).collect();
+        let Some(series) = self.series().iter().find(|it| it.open.kind == period.kind()) else {
+            let declared: Vec<_> = self.rules().kinds().iter().map(PeriodKind::to_string).collect();
             return Err(unknown(format!("the board has only {}", declared.join(", "))));
         };
-        let open = || Period::at(period.cycle(), series.open.index);
+        let open = || Period::at(period.kind(), series.open.index);
         match period.index(series.open.index) {
             Some(index) if index > series.open.index => {
                 Err(unknown(format!("it has not started; the open period is {}", open())))
             }
-            Some(index) if index > 0 || period.cycle() != Cycle::Season => Ok((series, index)),
+            Some(index) if index > 0 || period.kind() != PeriodKind::Season => Ok((series, index)),
             _ => Err(unknown(format!("it never existed; the open period is {}", open()))),
         }
     }
@@ -261,7 +355,7 @@ impl<'a> Board<'a> {
         match self.locate(period)? {
             (series, index) if index == series.open.index => Ok(series.open),
             (series, index) => {
-                Err(BoardRefusal::PeriodClosed { period: Period::at(series.open.cycle, index) })
+                Err(BoardRefusal::PeriodClosed { period: Period::at(series.open.kind, index) })
             }
         }
     }
@@ -273,8 +367,9 @@ impl<'a> Board<'a> {
     ) -> Result<Summary, OperationError> {
         let (series, index) = self.locate(period)?;
         if index < self.first_retained(series) {
-            let reason = format!("the board keeps only the last {} closed ones", self.rules().keep);
-            let period = Period::at(series.open.cycle, index);
+            let kept = series.open.index - self.first_retained(series);
+            let reason = format!("the board keeps only the last {kept} closed ones");
+            let period = Period::at(series.open.kind, index);
             return Err(BoardRefusal::unknown_period(period, reason).into());
         }
         Ok(self.summary(series, index).await?)
@@ -282,17 +377,22 @@ impl<'a> Board<'a> {
 
     /// Returns the index of the oldest readable period.
     pub(super) fn first_retained(&self, series: &Series) -> u32 {
-        series.open.index.saturating_sub(self.rules().keep)
+        let floor = self.extension().floors.iter().find(|(kind, _)| *kind == series.open.kind);
+        series
+            .open
+            .index
+            .saturating_sub(self.rules().keep)
+            .max(floor.map_or(0, |(_, index)| *index))
     }
 
     /// Reads a period's summary. A calendar period that passed without a command has no row, and is empty.
     pub(super) async fn summary(&self, series: &Series, index: u32) -> Result<Summary> {
-        let cycle = series.open.cycle;
+        let kind = series.open.kind;
         if let Some(summary) = self.stored_summary(series, index).await? {
             return Ok(summary);
         }
-        match Calendar::new(cycle, &self.rules().zone)? {
-            Some(calendar) => Summary::of_calendar(cycle, &calendar, index),
+        match Calendar::new(kind, self.rules())? {
+            Some(calendar) => Summary::of_calendar(kind, &calendar, index),
             None => Err(DbaError::decode("board", format!("season {index} has no summary row"))),
         }
     }
@@ -306,7 +406,7 @@ impl<'a> Board<'a> {
         if index == series.open.index {
             return Ok(Some(series.open));
         }
-        let row = self.rows.get(self.period_key(series.open.cycle, index)).await?;
+        let row = self.rows.get(self.period_key(series.open.kind, index)).await?;
         row.map(|row| Summary::from_bytes(&row)).transpose()
     }
 
@@ -319,7 +419,7 @@ impl<'a> Board<'a> {
         if series.open.starts_ms <= confirmed_ms {
             return Ok(first);
         }
-        Ok(match Calendar::new(series.open.cycle, &self.rules().zone)? {
+        Ok(match Calendar::new(series.open.kind, self.rules())? {
             Some(calendar) => {
                 first.min(calendar.index_at(confirmed_ms)?.saturating_sub(self.rules().keep))
             }
@@ -328,21 +428,23 @@ impl<'a> Board<'a> {
     }
 
     pub(super) fn describe(&self, period: &Summary) -> PeriodInfo {
-        let &Summary { cycle, index, len, starts_ms, ends_ms, .. } = period;
+        let &Summary { kind, index, len, starts_ms, ends_ms, .. } = period;
         let is_closed =
-            self.series().iter().any(|it| it.open.cycle == cycle && it.open.index > index);
-        PeriodInfo { id: Period::at(cycle, index), members: len, starts_ms, ends_ms, is_closed }
+            self.series().iter().any(|it| it.open.kind == kind && it.open.index > index);
+        PeriodInfo { id: Period::at(kind, index), members: len, starts_ms, ends_ms, is_closed }
     }
 
     /// Returns the rules and all readable periods since the declaration.
     pub(super) async fn info(&self) -> Result<BoardInfo> {
-        let mut periods = Vec::new();
+        let (mut periods, mut revisions) = (Vec::new(), Vec::new());
         for series in self.series() {
             for index in (self.first_retained(series).max(series.first)..=series.open.index).rev() {
-                periods.push(self.describe(&self.summary(series, index).await?));
+                let period = self.summary(series, index).await?;
+                periods.push(self.describe(&period));
+                revisions.push(period.revision);
             }
         }
-        let closings = closings_feed(self.rows.name());
-        Ok(BoardInfo { rules: self.rules().clone(), periods, closings })
+        let closings = self.rules().closings_feed(self.rows.name());
+        Ok(BoardInfo { rules: self.rules().clone(), periods, closings, revisions })
     }
 }

@@ -1,66 +1,123 @@
 //! Submitting and removing entries.
 
 use kvs_core::codec::ordered::OrderedBytes;
-use kvs_core::entity::lifecycle;
-use kvs_core::entity::lifecycle::prefix_range;
+
 use kvs_core::entity::operation::OperationError;
-use kvs_core::entity::staging::{self, Staged};
+
 use kvs_core::limits::at_most;
 use kvs_core::{Batch, DbaError, Result};
 
 use super::standings::{Record, Standings};
 use super::state::{Board, Summary};
-use super::{Mode, Number, Period, RankStyle, Submission, Submitted, UPDATES_MAX};
-use crate::{CLEANUP_ROWS_MAX, Cleaned};
+use super::{Mode, Number, Period, RankStyle, Submission, Submitted, UPDATES_MAX, Updated};
 
 /// The arguments of a submit that apply to all of its members.
 #[derive(Clone, Copy)]
 pub(super) struct SubmitOptions {
-    pub(super) period: Option<Period>,
     pub(super) mode: Mode,
-    pub(super) ranks: RankStyle,
+    /// `None` leaves the ranks and the score out of the reply.
+    pub(super) ranks: Option<RankStyle>,
     /// Whether a score may omit trailing columns, which then keep their values.
     pub(super) is_partial: bool,
 }
 
+impl SubmitOptions {
+    pub(super) fn unranked(mode: Mode) -> Self {
+        Self { mode, ranks: None, is_partial: false }
+    }
+}
+
+/// A period after a submit, and the result of each submission there.
+type Applied = (Summary, Vec<Submitted>);
+
 impl Board<'_> {
-    /// Applies the submissions to all open periods, one after another, in one batch.
+    /// Applies the submissions to all open periods. Each reply leads with `period`.
     pub(super) async fn submit(
         &mut self,
+        period: Option<Period>,
+        options: SubmitOptions,
+        submissions: Vec<Submission<OrderedBytes>>,
+    ) -> Result<Vec<Submitted>, OperationError> {
+        let (named, mut periods) = (self.open_period(period)?, self.open_periods());
+        periods.sort_by_key(|it| it.kind != named.kind);
+        let mut results = self
+            .apply(periods, options, submissions, false)
+            .await?
+            .into_iter()
+            .map(|(_, results)| results);
+        let mut replies = results.next().unwrap_or_default();
+        for others in results {
+            replies
+                .iter_mut()
+                .zip(others)
+                .for_each(|(reply, other)| reply.other_periods.push(other));
+        }
+        Ok(replies)
+    }
+
+    /// Applies the submissions to `periods` without computing ranks.
+    pub(super) async fn update(
+        &mut self,
+        periods: Vec<Summary>,
+        mode: Mode,
+        submissions: Vec<Submission<OrderedBytes>>,
+        is_correction: bool,
+    ) -> Result<Updated, OperationError> {
+        let mut reply = Updated { changed: vec![false; submissions.len()], periods: Vec::new() };
+        for (period, results) in
+            self.apply(periods, SubmitOptions::unranked(mode), submissions, is_correction).await?
+        {
+            reply.periods.push((self.describe(&period), period.revision));
+            reply
+                .changed
+                .iter_mut()
+                .zip(results)
+                .for_each(|(any, result)| *any |= result.is_changed);
+        }
+        Ok(reply)
+    }
+
+    pub(super) fn open_periods(&self) -> Vec<Summary> {
+        self.series().iter().map(|series| series.open).collect()
+    }
+
+    /// Applies the submissions to `periods`, one after another, in one batch.
+    async fn apply(
+        &mut self,
+        periods: Vec<Summary>,
         options: SubmitOptions,
         mut submissions: Vec<Submission<OrderedBytes>>,
-    ) -> Result<Vec<Submitted>, OperationError> {
-        let named = self.open_period(options.period)?;
-        let updates = submissions.len() * self.series().len();
-        at_most("members times periods in a submit", updates, UPDATES_MAX)
-            .map_err(DbaError::from)?;
+        is_correction: bool,
+    ) -> Result<Vec<Applied>, OperationError> {
+        check_updates(submissions.len(), periods.len())?;
         let required = if options.is_partial { 1 } else { self.rules().columns.len() };
         for submission in &mut submissions {
             submission.score = self.rules().convert(&submission.score, required)?;
         }
 
-        let (mut batch, mut lengths) = (Batch::new(), Vec::new());
-        let (mut replies, mut others) = (Vec::new(), Vec::new());
-        for series in self.series() {
-            let mut standings = Standings::new(self, &series.open);
+        let (mut batch, mut applied) = (Batch::new(), Vec::with_capacity(periods.len()));
+        for mut period in periods {
+            let mut standings = Standings::new(self, &period);
             let mut results = Vec::with_capacity(submissions.len());
             for (submission, sequence) in submissions.iter().zip(self.header.state.sequence + 1..) {
                 results.push(standings.submit(options, submission, sequence).await?);
             }
-            lengths.push(standings.finish(&mut batch).await?);
-            if series.open.cycle == named.cycle { replies = results } else { others.push(results) }
-        }
-        for results in others {
-            for (reply, result) in replies.iter_mut().zip(results) {
-                reply.other_periods.push(result);
+            if standings.is_changed() {
+                period = self.finish(standings, &mut batch).await?;
+                period.revision = period.revision.saturating_add(is_correction.into());
+                self.put_summary(period, &mut batch)?;
             }
+            applied.push((period, results));
         }
 
-        let state = &mut self.header.state;
-        state.sequence += submissions.len() as u64;
-        state.has_data |= submissions.iter().flat_map(|it| &it.data).any(|data| !data.is_empty());
-        self.commit_entries(batch, lengths).await?;
-        Ok(replies)
+        if !batch.is_empty() {
+            let state = &mut self.header.state;
+            state.sequence += submissions.len() as u64;
+            state.has_data |=
+                submissions.iter().flat_map(|it| &it.data).any(|data| !data.is_empty());
+            self.commit(batch).await?;
+        }
+        Ok(applied)
     }
 
     /// Removes a member from all open periods. Returns whether any of them had it.
@@ -70,17 +127,30 @@ impl Board<'_> {
         member: &[u8],
     ) -> Result<bool, OperationError> {
         self.open_period(period)?;
-        let (mut batch, mut lengths) = (Batch::new(), Vec::new());
-        for series in self.series() {
-            let mut standings = Standings::new(self, &series.open);
-            if let Some(record) = standings.get(member).await? {
-                standings.remove(&record.key)?;
-            }
-            lengths.push(standings.finish(&mut batch).await?);
+        let mut batch = Batch::new();
+        for period in self.open_periods() {
+            self.remove_from(period, member, &mut batch).await?;
         }
         let existed = !batch.is_empty();
-        self.commit_entries(batch.making_room(), lengths).await?;
+        if existed {
+            self.commit(batch.making_room()).await?;
+        }
         Ok(existed)
+    }
+
+    /// If `period` has the member, adds its removal to `batch`, updates the summary and returns it.
+    pub(super) async fn remove_from(
+        &mut self,
+        period: Summary,
+        member: &[u8],
+        batch: &mut Batch,
+    ) -> Result<Option<Summary>, OperationError> {
+        let mut standings = Standings::new(self, &period);
+        let Some(record) = standings.get(member).await? else { return Ok(None) };
+        standings.remove(&record.key, record.seat)?;
+        let period = self.finish(standings, batch).await?;
+        self.put_summary(period, batch)?;
+        Ok(Some(period))
     }
 
     /// Empties all open periods by changing their key prefixes. Returns the former size of the named one.
@@ -92,47 +162,14 @@ impl Board<'_> {
         self.commit(Batch::new().making_room()).await?;
         Ok(removed)
     }
+}
 
-    /// Deletes a page of the rows of cleared entries, or of periods that are no longer retained.
-    pub(super) async fn cleanup(&self) -> Result<Cleaned> {
-        let builds = Staged::all(self.rows).await?;
-        for series in self.series() {
-            let open = &series.open;
-            let first_needed = self.first_needed(series)?;
-            let expired = self.period_key(open.cycle, series.first)
-                ..self.period_key(open.cycle, first_needed);
-            // A replacement may have moved the entries in either direction.
-            let (period, live) = (
-                prefix_range(self.period_key(open.cycle, open.index)),
-                prefix_range(self.entries_key(open)),
-            );
-            let first = self.entries_key(&Summary { clears: 0, ..*open });
-            for range in [expired, first..live.start, live.end..period.end]
-                .map(|it| staging::without(it, &builds))
-                .concat()
-            {
-                let garbage = lifecycle::scan(range);
-                let (batch, _) = self.rows.deletes(&garbage.limit(CLEANUP_ROWS_MAX)).await?;
-                if !batch.is_empty() {
-                    let removed = batch.len() as u64;
-                    self.rows.write(batch.making_room()).await?;
-                    return Ok(Cleaned { removed, more: true });
-                }
-            }
-        }
-        Ok(Cleaned::default())
-    }
-
-    /// Writes changed entries, if there are any, with the new sizes of the open periods.
-    async fn commit_entries(&mut self, batch: Batch, lengths: Vec<u64>) -> Result<()> {
-        if batch.is_empty() {
-            return Ok(());
-        }
-        for (series, len) in self.header.state.series.iter_mut().zip(lengths) {
-            series.open.len = len;
-        }
-        self.commit(batch).await
-    }
+pub(super) fn check_updates(members: usize, periods: usize) -> Result<(), DbaError> {
+    Ok(at_most(
+        "members times periods in a submit",
+        members.max(1).saturating_mul(periods),
+        UPDATES_MAX,
+    )?)
 }
 
 impl Standings<'_> {
@@ -157,18 +194,21 @@ impl Standings<'_> {
         };
 
         if let Some(stored) = &stored {
-            reply.rank_before = Some(self.rank(&stored.key, ranks).await?);
+            if let Some(ranks) = ranks {
+                reply.rank_before = Some(self.rank(&stored.key, ranks).await?);
+            }
             let order = key.as_slice().cmp(rules.score_of(&stored.key)?);
             if order.is_eq() || (mode == Mode::Best && order.is_gt()) {
                 // The entry keeps its place. With `best`, the data belongs to the score that it came with.
                 if let Some(data) =
                     data.as_ref().filter(|it| mode != Mode::Best && **it != stored.data)
                 {
-                    let record = Record { key: stored.key.clone(), data: data.clone() };
+                    let record =
+                        Record { key: stored.key.clone(), data: data.clone(), seat: stored.seat };
                     self.put(member, stored_key, record);
                     reply.is_changed = true;
                 }
-                let score = Some(rules.decode(&stored.key)?);
+                let score = ranks.map(|_| rules.decode(&stored.key)).transpose()?;
                 return Ok(Submitted { score, rank: reply.rank_before, ..reply });
             }
         }
@@ -179,10 +219,17 @@ impl Standings<'_> {
             return Ok(reply);
         }
         let data = data.as_ref().or(stored.as_ref().map(|record| &record.data));
-        let record = Record { key: key.clone(), data: data.cloned().unwrap_or_default() };
+        let record = Record {
+            key: key.clone(),
+            data: data.cloned().unwrap_or_default(),
+            seat: stored.as_ref().and_then(|it| it.seat),
+        };
         self.put(member, stored_key, record);
-        let (score, rank) = (Some(rules.decode(&key)?), Some(self.rank(&key, ranks).await?));
-        Ok(Submitted { is_changed: true, score, rank, period: self.period(), ..reply })
+        if let Some(ranks) = ranks {
+            (reply.score, reply.rank) =
+                (Some(rules.decode(&key)?), Some(self.rank(&key, ranks).await?));
+        }
+        Ok(Submitted { is_changed: true, period: self.period(), ..reply })
     }
 
     /// Returns the columns that a submitted score would give the entry with this sort key, or a new entry.
@@ -213,7 +260,7 @@ impl Standings<'_> {
             return Ok(true);
         }
         match self.ranking.select(len.saturating_sub(1)).await? {
-            Some(last) if key < last.as_slice() => self.remove(&last).map(|()| true),
+            Some(last) if key < last.as_slice() => self.remove(&last, None).map(|()| true),
             _ => Ok(false),
         }
     }

@@ -85,6 +85,11 @@ pub enum LeaderboardCommand {
         /// Members and their new scores.
         scores: Vec<(OrderedBytes, f64)>,
     },
+    /// Like `Remove`, but also removes the member from the journal of the stored counts. Needs feature level 3.
+    Erase {
+        /// The member.
+        member: OrderedBytes,
+    },
 }
 
 impl LeaderboardCommand {
@@ -101,6 +106,7 @@ impl LeaderboardCommand {
             | Self::SetAll { .. }
             | Self::Add { .. }
             | Self::Remove { .. }
+            | Self::Erase { .. }
             | Self::Clear
             | Self::Cleanup => false,
         }
@@ -115,6 +121,7 @@ impl LeaderboardCommand {
             Self::SetAll { ref scores } => Output::new(board.set_all(scores).await?),
             Self::Add { ref member, delta } => Output::new(board.add(member, delta).await?),
             Self::Remove { ref member } => Output::new(board.remove(member).await?),
+            Self::Erase { ref member } => Output::new(board.erase(member).await?),
             Self::Clear => Output::new(board.clear().await?),
             Self::Cleanup => Output::new(board.cleanup(CLEANUP_ROWS_MAX).await?),
             Self::Score { ref member } => Output::new(board.score(member).await?),
@@ -174,6 +181,7 @@ impl Operation for LeaderboardCommand {
     fn since(&self) -> Since {
         match self {
             Self::SetAll { .. } => Since::SecondRelease,
+            Self::Erase { .. } => Since::Level3,
             _ => Since::FirstRelease,
         }
     }

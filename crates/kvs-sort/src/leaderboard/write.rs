@@ -123,6 +123,20 @@ where
         Ok(before)
     }
 
+    /// Like [`remove`](Self::remove), but leaves no copy of the member in the stored counts. The caller holds the lock.
+    pub(super) async fn erase(&self, member: &M) -> Result<Option<f64>> {
+        let before = self.remove(member).await?;
+        if let Some(state) = self.state().await? {
+            let entries = entity::Ranking::new(
+                &self.rows,
+                state.generation.prefix(),
+                state.representation.len(),
+            );
+            entries.forget(&encode_member(member)?).await?;
+        }
+        Ok(before)
+    }
+
     /// Removes all members and returns their number. Costs one small write, whatever the size.
     ///
     /// The rows remain until a [`cleanup`](Self::cleanup), and the name keeps its type until then. The TTL is removed.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use kvs::board::{Column, Cycle, Mode, Period, Rules, Ties};
+use kvs::board::{Column, Correction, Cycle, League, Mode, Period, Rules, Ties};
 use kvs::{Eid, FeedItem, FeedRange, Indexes, JsonRecord, Kvs, Raw, Retention};
 use kvs_frontend::error::Result;
 use serde::{Deserialize, Serialize};
@@ -370,6 +370,45 @@ async fn boards_keep_periods_data_and_the_order_of_ties() {
         assert_eq!(read(&kvs, "c", &text, ImportOptions::default()).await.unwrap(), 1);
         let entry = kvs.existing_board::<String, (i64, f64)>("c").get("zed").await.unwrap();
         assert_eq!(entry.unwrap().data, [0xFF, 1]);
+    }
+}
+
+#[tokio::test]
+async fn leagues_keep_cohorts_final_moves_revisions_and_idle_members() {
+    let (kvs, restored) = (Kvs::memory(), Kvs::memory());
+    let rules =
+        Rules::default().periods([Cycle::Season, Cycle::AllTime]).keep(1).closings("prizes");
+    let rules = rules.league(League::new(2).tiers(3).promote(1).relegate(1));
+    let board = kvs.board::<String, i64>("b", &rules).await.unwrap();
+    for season in ["idle ann bob cat dan", "dan cat bob ann gone eve"] {
+        for member in season.split(' ') {
+            board.add(member, 1).data(member).await.unwrap();
+        }
+        board.close_season().await.unwrap();
+    }
+    // These put `bob` and `eve` first in their cohorts, without promoting them.
+    let correction = Correction::new(Mode::Add, [Period::season(2)]);
+    board.correct(&correction, [("bob".to_owned(), 5_i64)]).await.unwrap();
+    board.erase("gone").await.unwrap();
+    board.add("cat", 2).await.unwrap();
+
+    let rows = kvs.entities().rows_of("b").try_concat().await.unwrap();
+    restored.entities().load_all(vec![(b"b".to_vec(), rows)]).await.unwrap();
+    for copy in copies(&kvs, "b").await.into_iter().chain([restored]) {
+        let copy = copy.board::<String, i64>("b", &rules).await.unwrap();
+        assert_eq!(copy.info().await.unwrap(), board.info().await.unwrap());
+        assert_eq!(copy.results(0, 100).await.unwrap(), board.results(0, 100).await.unwrap());
+        copy.add("idle", 1).await.unwrap();
+        assert_eq!(copy.cohort("idle").await.unwrap().rank, Some(2), "seated with cat in tier 2");
+        for _ in 0..2 {
+            copy.close_season().await.unwrap();
+        }
+        for (member, tier) in
+            [("idle", 1), ("bob", 1), ("cat", 3), ("dan", 3), ("eve", 1), ("gone", 1)]
+        {
+            assert_eq!(copy.cohort(member).await.unwrap().tier, tier, "{member}");
+        }
+        assert_eq!(copy.closings().len().await.unwrap(), 2);
     }
 }
 

@@ -98,7 +98,7 @@ impl Column {
         };
         let program = Program { threads: Some(threads), ..Program::at(self.kvs(options)?) };
         let mut flags = flags.to_vec();
-        flags.extend(options.serve_flags.iter().flat_map(|flags| flags.split_whitespace()));
+        flags.extend(options.serve_flags());
         let nodes = Processes::start_program(&program, self.nodes(), &flags).await?;
         Ok(Servers {
             addresses: nodes.addresses().to_vec(),

@@ -34,7 +34,7 @@ pub(crate) struct Options {
     pub(super) baseline: Option<PathBuf>,
     /// More flags for each `kvs serve`, such as "--read-lease 2s".
     #[arg(long, allow_hyphen_values = true, value_name = "FLAGS")]
-    pub(super) serve_flags: Option<String>,
+    serve_flags: Option<String>,
     /// The length of keys, fields and members.
     #[arg(long, default_value = "16", value_parser = value_parser!(u32).range(16..=1_024))]
     key_bytes: u32,
@@ -90,6 +90,15 @@ impl Options {
     /// Returns the path of the `kvs` binary under test.
     pub(crate) fn kvs(&self) -> Result<PathBuf> {
         self.kvs.clone().map_or_else(process::kvs, Ok)
+    }
+
+    pub(crate) fn serve_flags(&self) -> Vec<&str> {
+        self.serve_flags.iter().flat_map(|flags| flags.split_whitespace()).collect()
+    }
+
+    /// Returns whether the flags name rows or columns.
+    pub(crate) fn has_selection(&self) -> bool {
+        !self.rows.is_empty() || !self.columns.is_empty()
     }
 
     pub(super) fn rows_or(&self, defaults: &[Row]) -> Vec<Row> {

@@ -24,7 +24,7 @@ pub(super) async fn measure(column: Column, options: &Options) -> Result<Vec<Fig
         };
         for backend in &options.backend {
             let mut flags = vec!["--backend", backend.as_str()];
-            if !options.serve_flags.iter().any(|flags| flags.contains("--memory")) {
+            if !options.serve_flags().iter().any(|flags| flags.contains("--memory")) {
                 flags.extend(["--memory", MEMORY]);
             }
             let servers = column.start(options, &flags).await?;

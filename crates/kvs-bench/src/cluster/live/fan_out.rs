@@ -3,16 +3,15 @@
 use std::time::Duration;
 
 use futures_util::future::{try_join, try_join_all};
-use futures_util::{StreamExt, TryStreamExt, stream};
 use redis::aio::MultiplexedConnection;
 use redis::{Cmd, cmd};
 use tokio::time::interval;
 
-use super::reader::{MESSAGE, Reader};
 use super::{connect, time};
 use crate::Result;
 use crate::cluster::kvs::Processes;
 use crate::cluster::peers;
+use crate::cluster::reader::{MESSAGE, Reader, subscribe};
 use crate::measure::percentile;
 use crate::report::Report;
 
@@ -20,8 +19,6 @@ const NAME: &str = "final";
 const MESSAGES: usize = 100;
 /// Ten messages a second.
 const PERIOD: Duration = Duration::from_millis(100);
-/// The number of readers that connect concurrently.
-const CONNECTING_MAX: usize = 64;
 
 /// Reports the cost of an event and of a reader, and how much the readers slow the writer.
 pub(super) async fn measure(count: u32, report: &mut Report) -> Result {
@@ -32,7 +29,7 @@ pub(super) async fn measure(count: u32, report: &mut Report) -> Result {
     let alone_us = send(&add, &mut writer).await?;
 
     let idle_kib = node.server.resident_kib()?;
-    let mut readers = subscribe(count, || Reader::of_feed(node.addresses.http, NAME)).await?;
+    let mut readers = subscribe(count, |_| Reader::of_feed(node.addresses.http, NAME)).await?;
     let (add_us, event_us) =
         deliver(&add, &mut writer, &mut readers, || node.server.cpu_seconds()).await?;
     let kib = node.server.resident_kib()?.saturating_sub(idle_kib) as f64 / f64::from(count);
@@ -54,15 +51,8 @@ async fn redis_cost(count: u32) -> Result<Option<f64>> {
     let (mut writer, mut publish) = (connect(address).await?, cmd("PUBLISH"));
     publish.arg(NAME).arg(MESSAGE);
     cmd("CONFIG").arg("SET").arg("maxclients").arg(count + 10).exec_async(&mut writer).await?;
-    let mut readers = subscribe(count, || Reader::of_channel(address, NAME)).await?;
+    let mut readers = subscribe(count, |_| Reader::of_channel(address, NAME)).await?;
     Ok(Some(deliver(&publish, &mut writer, &mut readers, || redis.cpu_seconds()).await?.1))
-}
-
-async fn subscribe<F>(count: u32, open: impl Fn() -> F) -> Result<Vec<Reader>>
-where
-    F: Future<Output = Result<Reader>>,
-{
-    stream::iter(0..count).map(|_| open()).buffer_unordered(CONNECTING_MAX).try_collect().await
 }
 
 /// Sends all messages and waits until every reader has them. Returns the median latency of the command and the server's

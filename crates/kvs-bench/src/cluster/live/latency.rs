@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures_util::future::try_join;
 use tokio::time::sleep;
 
-use super::reader::{MESSAGE, Reader};
 use super::{connect, time};
 use crate::Result;
 use crate::cluster::kvs::Processes;
+use crate::cluster::reader::{MESSAGE, Reader};
 use crate::measure::{now, percentile};
 use crate::report::Report;
 

@@ -3,7 +3,6 @@
 mod adds;
 mod fan_out;
 mod latency;
-mod reader;
 mod timeline;
 
 use std::net::SocketAddr;
@@ -49,9 +48,6 @@ enum Part {
     Add,
     Capped,
 }
-
-/// The longest wait for an event.
-const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Runs the benchmark.
 pub(crate) fn run(settings: &Settings) -> Result {

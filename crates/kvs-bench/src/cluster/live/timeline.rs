@@ -2,11 +2,11 @@
 
 use redis::cmd;
 
-use super::reader::MESSAGE;
 use super::{connect, time};
 use crate::Result;
 use crate::cluster::kvs::Processes;
 use crate::cluster::pipeline::mix;
+use crate::cluster::reader::MESSAGE;
 use crate::measure::percentile;
 use crate::report::Report;
 

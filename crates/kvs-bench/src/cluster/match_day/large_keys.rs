@@ -23,7 +23,7 @@ const MEMORY_MIB: f64 = 1_024.0;
 pub(super) async fn replace(members: u64, report: &mut Report) -> Result {
     let nodes = Processes::start(3, &["--memory", &format!("{MEMORY_MIB}MiB")]).await?;
     rescore(&nodes, members, "").await?;
-    until_idle(&nodes).await?;
+    nodes.until_idle().await?;
     let idle = async {
         sleep(Duration::from_secs(5)).await;
         Ok(())
@@ -45,7 +45,7 @@ pub(super) async fn replace(members: u64, report: &mut Report) -> Result {
         None,
     );
     report.add("… CPU per member on the busiest node", "µs", None, per_member()?, None);
-    until_idle(&nodes).await?;
+    nodes.until_idle().await?;
     report.add("… including the deletion of the old entries", "µs", None, per_member()?, None);
     report.add("… p99 of reads", "µs", Some(("usual".to_owned(), usual)), p99, None);
     let peak_kib =
@@ -57,18 +57,6 @@ pub(super) async fn replace(members: u64, report: &mut Report) -> Result {
         peak_kib.unwrap_or_default() as f64 / 1_024.0,
     );
     Ok(())
-}
-
-/// Waits until the garbage collector and the compactions are done.
-async fn until_idle(nodes: &Processes) -> Result {
-    for _ in 0..100 {
-        let before = nodes.cpu_seconds()?;
-        sleep(Duration::from_secs(8)).await;
-        if nodes.cpu_seconds()? - before < 1.0 {
-            return Ok(());
-        }
-    }
-    Err("the nodes stay busy".into())
 }
 
 /// Reads the top 100 about fifty times a second during `work`, and returns the p99.

@@ -3,7 +3,8 @@
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::{BoxStream, stream};
 use kvs_sort::board::{
-    BoardCommand, BoardError, ENTRIES_MAX, Entry, Page, PeriodInfo, Query, Score, Submission,
+    BoardCommand, BoardError, Cohort, ENTRIES_MAX, Entry, LeagueQuery, Page, PeriodInfo, Query,
+    Restored, Results, Score, Submission,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -89,5 +90,60 @@ where
     ) -> Result<bool> {
         let submissions = encode(entries)?;
         self.run(BoardCommand::Restore { period, position, submissions }).await
+    }
+
+    /// Streams the cohorts of the handle's period, like [`entries`](Self::entries).
+    #[doc(hidden)]
+    pub fn cohorts(&self) -> BoxStream<'static, Cohort<OrderedBytes>, BoardError> {
+        let board = self.clone();
+        stream::lazy_pages((0, Paging::FIRST), move |(cursor, mut paging)| {
+            let board = board.clone();
+            Box::pin(async move {
+                let query = LeagueQuery::Results { cursor, limit: ENTRIES_MAX as u32 };
+                let query = Command::Board(BoardCommand::League {
+                    period: board.period,
+                    query,
+                    is_after_roll: true,
+                });
+                let next_of = |page: &Option<Results<OrderedBytes>>| page.as_ref()?.next;
+                let page = paging.read(&board.entity, query, |page| next_of(page).is_none()).await;
+                let page = page.map_err(|failure| board.error(failure))?;
+                let next = next_of(&page).map(|cursor| (cursor, paging));
+                Ok((page.map(|it| it.cohorts).unwrap_or_default().into_iter().map(Ok), next))
+            })
+        })
+    }
+
+    /// Streams the members of a league that are above tier 1 and have no readable seat, with their tiers.
+    #[doc(hidden)]
+    pub fn tiers(&self) -> BoxStream<'static, (OrderedBytes, u32), BoardError> {
+        let board = self.clone();
+        stream::lazy_pages(None, move |after| {
+            let board = board.clone();
+            Box::pin(async move {
+                let mut page: Vec<(OrderedBytes, u32)> =
+                    board.league(LeagueQuery::Tiers { after }).await?;
+                let next = page.last().map(|(member, _)| Some(member.clone()));
+                page.retain(|(_, tier)| *tier > 1);
+                Ok((page.into_iter().map(Ok), next))
+            })
+        })
+    }
+
+    /// Like [`restore`](Self::restore), with a revision and seats. Needs feature level 3.
+    #[doc(hidden)]
+    pub async fn restore_entries(
+        &self,
+        period: PeriodInfo,
+        revision: u64,
+        entries: Vec<Restored>,
+    ) -> Result<bool> {
+        self.run(BoardCommand::RestoreEntries { period: Box::new(period), revision, entries }).await
+    }
+
+    /// Restores what [`tiers`](Self::tiers) has returned, after all entries.
+    #[doc(hidden)]
+    pub async fn restore_tiers(&self, tiers: Vec<(OrderedBytes, u32)>) -> Result<()> {
+        self.run(BoardCommand::RestoreTiers { tiers }).await
     }
 }

@@ -1,6 +1,10 @@
 //! Declared boards.
 
+mod amend;
 mod copy;
+mod league;
+mod many;
+mod memberships;
 mod read;
 mod submit;
 
@@ -22,7 +26,9 @@ use super::Feed;
 use super::macros::handle;
 use crate::executor::{Entity, Executor};
 use crate::outbox;
-use crate::registry::{Command, DataType, Failure};
+use crate::registry::{Command, DataType, Failure, may_be_unsupported};
+pub use many::{BoardUpdate, Boards};
+pub use memberships::{Membership, Memberships};
 pub use submit::Submit;
 
 type Result<T> = std::result::Result<T, BoardError>;
@@ -36,13 +42,20 @@ impl Executor {
     {
         let board = self.existing_board(name);
         board.declare(rules).await?;
-        Ok(board)
+        Ok(Board { closings: Some(rules.closings_feed(board.entity.name()).into()), ..board })
     }
 
     /// Returns a handle to the board `name` without declaring it.
     pub fn existing_board<M, S>(&self, name: impl Into<Vec<u8>>) -> Board<M, S> {
         let (executor, entity) = (Self::remote(self.router()), self.entity(name));
-        Board { executor, entity, period: None, ranks: RankStyle::Position, types: PhantomData }
+        Board {
+            executor,
+            entity,
+            closings: None,
+            period: None,
+            ranks: RankStyle::Position,
+            types: PhantomData,
+        }
     }
 }
 
@@ -79,10 +92,12 @@ pub struct Board<M = String, S = Vec<Number>> {
     pub(super) entity: Entity,
     pub(super) period: Option<Period>,
     ranks: RankStyle,
+    /// The feed of closings, if the handle has declared the board.
+    closings: Option<Arc<[u8]>>,
     types: PhantomData<fn() -> (M, S)>,
 }
 
-handle!(Board<M, S> { executor, entity });
+handle!(Board<M, S> { executor, entity, closings });
 
 impl<M, S> Board<M, S>
 where
@@ -119,11 +134,20 @@ where
 
     /// Returns the rules and the readable periods, or `None` if the board is not declared.
     pub async fn info(&self) -> Result<Option<BoardInfo>> {
-        match self.query(|is_after_roll| BoardCommand::Info { is_after_roll }).await {
+        let info = match self.query(|is_after_roll| BoardCommand::Describe { is_after_roll }).await
+        {
+            Err(error) if is_unsupported(&error) => self
+                .query(|is_after_roll| BoardCommand::Info { is_after_roll })
+                .await
+                .map(|info: BoardInfo| (vec![0; info.periods.len()], info)),
+            info => info,
+        };
+        match info {
             Err(BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => Ok(None),
             // The owner reports the stored name of the feed.
-            info => info.map(|mut info: BoardInfo| {
-                info.closings = closings_feed(self.entity.name());
+            info => info.map(|(revisions, mut info)| {
+                info.revisions = revisions;
+                info.closings = info.rules.closings_feed(self.entity.name());
                 Some(info)
             }),
         }
@@ -181,9 +205,12 @@ where
     }
 
     /// Returns the feed that gets exactly one entry for each closed period. Its name is the board's, followed by
-    /// `/closings`.
+    /// `/closings`, unless the rules [name another](Rules::closings). A handle from [`existing_board`](Executor::existing_board) doesn't
+    /// know the rules; [`info`](Self::info) returns the name.
     pub fn closings(&self) -> Feed<Json<Closing>> {
-        self.executor.feed(closings_feed(self.entity.name()))
+        self.executor.feed(
+            self.closings.as_deref().map_or_else(|| closings_feed(self.entity.name()), Vec::from),
+        )
     }
 
     /// Closes the periods that have ended, and adds all pending closings to the feed now. The store does the same in the
@@ -216,6 +243,11 @@ where
     async fn run<A: Value>(&self, command: BoardCommand) -> Result<A> {
         let entity = self.entity.clone().of_members::<M>();
         entity.run(Command::Board(command)).await.map_err(|failure| self.error(failure))
+    }
+
+    /// Returns a handle without the command id and the idempotency key, for the later steps of a call.
+    fn without_command(&self) -> Self {
+        Self { entity: self.entity.without_command(), ..self.clone() }
     }
 
     /// Runs a write, whose reply may be a refusal.
@@ -256,4 +288,9 @@ where
             reason,
         }
     }
+}
+
+/// Returns whether a query may have failed because the ring is below feature level 3. No period has a revision there.
+fn is_unsupported(error: &BoardError) -> bool {
+    matches!(error, BoardError::Dba(error) if may_be_unsupported(error))
 }

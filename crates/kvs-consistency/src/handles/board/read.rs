@@ -8,7 +8,8 @@ use kvs_sort::board::{BoardCommand, BoardError, Entry, Page, Query, Score};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Board, Result};
+use super::{Board, Result, is_unsupported};
+use crate::registry::Failure;
 
 impl<M, S> Board<M, S>
 where
@@ -26,6 +27,11 @@ where
             entry.list_rank = entry.rank;
         }
         Ok(found)
+    }
+
+    /// Returns a member's rank; 1 is the best.
+    pub async fn rank<Q: KeyOf<M> + Sync + ?Sized>(&self, member: &Q) -> Result<Option<u64>> {
+        Ok(self.get(member).await?.map(|entry| entry.rank))
     }
 
     /// Returns the number of members.
@@ -50,12 +56,35 @@ where
         M: Clone + PartialEq,
         S: Clone + PartialEq,
     {
+        self.watch(move |board| async move { board.top(n).await })
+    }
+
+    /// Like [`watch_top`](Self::watch_top), for any read, such as a member's neighbourhood, friends or cohort.
+    ///
+    /// ```
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # use kvs_sort::board::*;
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(std::sync::Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = kvs_consistency::Executor::local(std::sync::Arc::new(store), Env::system());
+    /// use futures_util::TryStreamExt;
+    ///
+    /// let board = kvs.board::<String, i64>("cup", &Rules::default()).await?;
+    /// let mut neighbours = board.watch(|board| async move { board.around("ann", 2).await });
+    /// board.add("ann", 3).await?;
+    /// assert_eq!(neighbours.try_next().await?.map(|page| page.period.members), Some(1));
+    /// # Ok::<(), BoardError>(()) }).unwrap();
+    /// ```
+    pub fn watch<T, F>(
+        &self,
+        read: impl Fn(Self) -> F + Send + 'static,
+    ) -> BoxStream<'static, T, BoardError>
+    where
+        T: Clone + PartialEq + Send + 'static,
+        F: Future<Output = Result<T>> + Send + 'static,
+    {
         let this = self.clone().with(self.entity.uncached());
-        let top = move || {
-            let this = this.clone();
-            async move { this.top(n).await }
-        };
-        self.entity.waiter().states(top, BoardError::is_retryable)
+        self.entity.waiter().states(move || read(this.clone()), BoardError::is_retryable)
     }
 
     /// Returns `n` entries, at most 1,000, from the position `rank` on. A page past the end is empty.
@@ -122,18 +151,47 @@ where
     }
 
     async fn read(&self, query: Query) -> Result<Page<M, S>> {
+        let page = self.read_all(&[query]).await?.pop();
+        page.ok_or_else(|| self.error(Failure::invalid_command("the query got no reply")))
+    }
+
+    /// Runs queries for up to 1,000 entries in total. From feature level 3, that takes one request.
+    #[doc(hidden)]
+    pub async fn read_all(&self, queries: &[Query]) -> Result<Vec<Page<M, S>>> {
         let (period, ranks) = (self.period, self.ranks);
-        let command = |is_after_roll| BoardCommand::Read {
+        let all = |is_after_roll| BoardCommand::ReadAll {
             period,
             ranks,
-            query: query.clone(),
+            queries: queries.to_vec(),
             is_after_roll,
         };
-        Ok(self.query::<Page<OrderedBytes>>(command).await?.decode()?)
+        let (revision, pages) = match self.query(all).await {
+            Err(error) if is_unsupported(&error) => {
+                let mut pages = Vec::new();
+                for query in queries {
+                    pages.push(
+                        self.query(|is_after_roll| BoardCommand::Read {
+                            period,
+                            ranks,
+                            query: query.clone(),
+                            is_after_roll,
+                        })
+                        .await?,
+                    );
+                }
+                (0, pages)
+            }
+            reply => reply?,
+        };
+        let decode = |mut page: Page<OrderedBytes>| {
+            page.revision = revision;
+            Ok(page.decode()?)
+        };
+        pages.into_iter().map(decode).collect()
     }
 }
 
 /// Converts a count for a query, which refuses one that is too large.
-fn clamped(n: usize) -> u32 {
+pub(super) fn clamped(n: usize) -> u32 {
     u32::try_from(n).unwrap_or(u32::MAX)
 }

@@ -2,7 +2,7 @@
 
 use futures_util::future::BoxFuture;
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
-use kvs_sort::board::{BoardCommand, Mode, Score, Submission, Submitted};
+use kvs_sort::board::{BoardCommand, Mode, PeriodInfo, Score, Submission, Submitted, Updated};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -89,6 +89,27 @@ where
         self.send(mode, submissions).await
     }
 
+    /// Like [`submit_all`](Self::submit_all), but cheaper, because the reply has no ranks and scores. Needs feature level 3.
+    pub async fn submit_unranked(
+        &self,
+        mode: Mode,
+        submissions: impl IntoIterator<Item = impl Into<Submission<M, S>>>,
+    ) -> Result<Updated> {
+        let submissions = encode(submissions)?;
+        let reply = self
+            .write(BoardCommand::SubmitUnranked { period: self.period, mode, submissions })
+            .await?;
+        self.confirmed(reply).await
+    }
+
+    /// In a transaction, [confirms](Self::confirm_periods) the open periods of `reply`.
+    pub(super) async fn confirmed(&self, reply: Updated) -> Result<Updated> {
+        if self.executor.router().is_transaction() {
+            self.confirm_periods(reply.periods.iter().map(|(period, _)| *period).collect()).await?;
+        }
+        Ok(reply)
+    }
+
     async fn send(
         &self,
         mode: Mode,
@@ -98,15 +119,21 @@ where
         let replies: Vec<Submitted> =
             self.write(BoardCommand::Submit { period, mode, ranks, submissions }).await?;
         if let Some(reply) = replies.first().filter(|_| self.executor.router().is_transaction()) {
-            self.confirm_periods(reply).await?;
+            self.confirm_periods(
+                reply.other_periods.iter().chain([reply]).map(|it| it.period).collect(),
+            )
+            .await?;
         }
         replies.into_iter().map(|reply| Ok(reply.decode()?)).collect()
     }
 
-    /// Makes the transaction conflict if it would commit a submit in other periods than those of `reply`.
-    async fn confirm_periods(&self, reply: &Submitted) -> Result<()> {
-        let periods = reply.other_periods.iter().chain([reply]).map(|it| it.period);
-        let periods: Vec<_> = periods.filter(|it| it.ends_ms.is_some()).map(|it| it.id).collect();
+    /// Makes the transaction conflict if it would commit a submit in other periods than these.
+    pub(super) async fn confirm_periods(&self, periods: Vec<PeriodInfo>) -> Result<()> {
+        let periods: Vec<_> = periods
+            .iter()
+            .filter(|it| it.ends_ms.is_some() && !it.is_closed)
+            .map(|it| it.id)
+            .collect();
         if periods.is_empty() {
             return Ok(());
         }

@@ -4,7 +4,7 @@ use kvs_consistency::{Board, Command, Entities};
 use kvs_core::codec::Raw;
 use kvs_core::entity::outbox::Outbox;
 use kvs_core::{CallOptions, CommandId};
-use kvs_sort::board::{BoardCommand, BoardRefusal, Cycle, Mode, Period, Rules};
+use kvs_sort::board::{BoardCommand, BoardRefusal, Cycle, Mode, Period, PeriodKind, Rules, Start};
 
 use super::{DAY, FRIDAY, Fixture, HOUR, members, refusal};
 
@@ -178,4 +178,33 @@ async fn a_remote_transaction_conflicts_if_the_period_of_its_submit_ends() {
     f.set_clock(FRIDAY + DAY);
     assert!(step.commit().await.unwrap_err().is_conflict());
     assert!(board.is_empty().await.unwrap());
+}
+
+#[tokio::test]
+async fn periods_follow_their_start() {
+    use PeriodKind::{Daily, Hourly, Monthly, Weekly, Yearly};
+    // The time since the period's start, its length, and the length of the next one.
+    for (kind, zone, start, name, [age, length, next]) in [
+        (Hourly, "UTC", "00:15", "hour:2024-03-28T23Z", [3 * HOUR / 4, HOUR, HOUR]),
+        (Hourly, "Asia/Kolkata", "00:00", "hour:2024-03-28T23Z", [HOUR / 2, HOUR, HOUR]),
+        (Daily, "UTC", "04:00", "day:2024-03-28", [20 * HOUR, DAY, DAY]),
+        (Weekly, "Europe/Berlin", "fri,18:00", "week:2024-W12", [151, 168, 167].map(|n| n * HOUR)),
+        (Monthly, "UTC", "31", "month:2024-02", [29 * DAY, 31 * DAY, 30 * DAY]),
+        (Yearly, "UTC", "apr,1", "year:2023", [363 * DAY, 366 * DAY, 365 * DAY]),
+    ] {
+        let (f, end) = (Fixture::new(), FRIDAY - age + length);
+        let rules = Rules::default().period_kinds([kind]).zone(zone).start(start.parse().unwrap());
+        let board = f.declare(rules).await;
+        for (now, starts, ends) in [(end - 1, FRIDAY - age, end), (end, end, end + next)] {
+            f.set_clock(now);
+            let open = board.add("ann", 1).await.unwrap().period;
+            assert_eq!((open.starts_ms, open.ends_ms), (starts, Some(ends)), "{name}");
+        }
+        f.walk().await;
+        assert_eq!(closed(&f).await, [format!("{name} 1")]);
+        assert_eq!(board.period(period(name)).len().await.unwrap(), 1);
+    }
+    for invalid in ["0", "32", "24:00", "04:60", "mon,fri", "noon"] {
+        assert!(invalid.parse::<Start>().is_err(), "{invalid}");
+    }
 }

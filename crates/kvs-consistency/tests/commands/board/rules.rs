@@ -28,6 +28,7 @@ async fn a_board_is_declared_once() {
         two_columns().periods([Cycle::Daily, Cycle::Daily]),
         two_columns().keep(1_001),
         two_columns().limit(0),
+        two_columns().periods([Cycle::Daily]).start("fri".parse().unwrap()),
     ] {
         assert!(matches!(refusal(board.declare(&invalid).await), BoardRefusal::Invalid { .. }));
     }

@@ -5,7 +5,7 @@ use std::ops;
 use super::changes::{Changes, Merged};
 use super::keys::common;
 use super::scanned::{between, edge};
-use super::stored::add_counts;
+use super::stored::{add_counts, forget};
 use super::{By, Part, Ranks, Scanned};
 use crate::batch::{Batch, Op};
 use crate::entity::{self, Rows};
@@ -115,6 +115,18 @@ impl<'a> Ranking<'a> {
         }));
         add_counts(self.rows.dba(), self.part(), batch, first, self.len).await?;
         Ok(self.len)
+    }
+
+    /// Removes the keys that end with `suffix` from the journal, which lists the last changes. Their removal must have been written.
+    /// The caller holds the entity's lock. Returns whether the journal had such a key.
+    #[doc(hidden)]
+    pub async fn forget(&self, suffix: &[u8]) -> Result<bool> {
+        let batch = forget(self.rows.dba(), self.part(), suffix, self.len).await?;
+        if batch.is_empty() {
+            Ok(false)
+        } else {
+            self.rows.write(batch.making_room()).await.map(|()| true)
+        }
     }
 
     /// Returns the rank of a key that is present. With counts in memory, this usually reads nothing.

@@ -60,6 +60,11 @@ impl<'a> Journal<'a> {
         [counts, &[JOURNAL]].concat()
     }
 
+    /// Encodes the journal of a new checkpoint.
+    fn empty_after(checkpoint: &[u8]) -> Result<Vec<u8>> {
+        Self { checkpoint: xxh3_64(checkpoint), len: 0, changes: &[] }.encode_with(&[], &[])
+    }
+
     fn decode(row: &'a [u8]) -> Result<Self> {
         match row.strip_prefix(&VERSION).map(postcard::take_from_bytes::<(u64, usize, &[u8])>) {
             Some(Ok(((checkpoint, len, changes), []))) => Ok(Self { checkpoint, len, changes }),
@@ -177,13 +182,30 @@ pub(super) async fn add_counts(
         }
         _ => {
             let value = Box::pin(checkpoint(rows, part, ops, len)).await?;
-            let journal = Journal { checkpoint: xxh3_64(&value), len: 0, changes: &[] };
+            let journal = Journal::empty_after(&value)?;
             batch.push(Op::Put { clustering: counts.to_vec(), value });
-            journal.encode_with(&[], part.prefix)?
+            journal
         }
     };
     batch.push(Op::Put { clustering, value });
     Ok(())
+}
+
+/// Returns the writes that fold the journal into a checkpoint, if one of its keys ends with `suffix`.
+pub(super) async fn forget(
+    rows: &dyn Dba,
+    part: Part<'_>,
+    suffix: &[u8],
+    len: u64,
+) -> Result<Batch> {
+    let Some(counts) = part.counts else { return Ok(Batch::new()) };
+    let stored = get_row(rows, part.name, &Journal::key(counts), part.options).await?;
+    let journal = stored.as_deref().map(Journal::decode).transpose()?;
+    if !journal.is_some_and(|it| it.changes().any(|(key, _)| key.ends_with(suffix))) {
+        return Ok(Batch::new());
+    }
+    let value = checkpoint(rows, part, &[], len).await?;
+    Ok(Batch::new().put(Journal::key(counts), Journal::empty_after(&value)?).put(counts, value))
 }
 
 /// Returns the size above which a block among `len` keys is split.
@@ -197,8 +219,8 @@ pub(super) fn rows_of(counts: Vec<u8>, blocks: Vec<Block>) -> Result<Vec<(Vec<u8
         return Ok(Vec::new());
     }
     let checkpoint = blocks.to_bytes()?;
-    let journal = Journal { checkpoint: xxh3_64(&checkpoint), len: 0, changes: &[] };
-    Ok(vec![(Journal::key(&counts), journal.encode_with(&[], &[])?), (counts, checkpoint)])
+
+    Ok(vec![(Journal::key(&counts), Journal::empty_after(&checkpoint)?), (counts, checkpoint)])
 }
 
 /// Builds the checkpoint that results from `ops`, which are not applied to the rows yet and leave `len` of them.

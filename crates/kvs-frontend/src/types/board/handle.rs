@@ -1,6 +1,9 @@
 //! A board with members as text.
 
-use kvs::board::{BoardError, Mode, Page, Period, RankStyle, Submission, Submitted};
+use kvs::board::{
+    BoardError, CohortView, Correction, Mode, Page, Period, Query, RankStyle, Results, Submission,
+    Submitted, Updated,
+};
 use kvs::entities::Executor;
 use kvs::{CallOptions, DbaError, OrderedBytes};
 use serde_json::Value;
@@ -13,6 +16,13 @@ type Result<T> = std::result::Result<T, BoardError>;
 
 /// A handle that leaves members encoded.
 pub(crate) type RawBoard = kvs::Board<OrderedBytes>;
+
+/// A write whose reply has no ranks.
+pub enum Update {
+    /// A submit to all open periods, among which the given one must be.
+    Submit(Mode, Option<Period>),
+    Correct(Correction),
+}
 
 /// A board of any member type. Its methods are those of [`kvs::Board`].
 pub struct Board {
@@ -55,12 +65,7 @@ impl Board {
         submissions: &[Submission<String, Score>],
     ) -> Result<Vec<Submitted<Score>>> {
         let submit = |codec: Codec| async move {
-            let mut encoded = Vec::new();
-            for Submission { member, score, data, .. } in submissions {
-                let member = codec.member(member)?;
-                encoded.push(Submission { member, score: score.clone(), data: data.clone() });
-            }
-            self.open(codec.entities()).submit_all(mode, encoded).await
+            self.open(codec.entities()).submit_all(mode, encode(&codec, submissions)?).await
         };
         self.codec.run(submit).await.map_err(|error| match (error, submissions) {
             (BoardError::Dba(error @ DbaError::Limit(_)), [only]) => {
@@ -70,11 +75,60 @@ impl Board {
         })
     }
 
+    pub async fn update(&self, update: &Update, submissions: &[Submission]) -> Result<Updated> {
+        self.run(|board, codec| async move {
+            let encoded = encode(&codec, submissions)?;
+            match update {
+                Update::Submit(mode, None) => board.submit_unranked(*mode, encoded).await,
+                Update::Submit(mode, Some(period)) => {
+                    board.period(*period).submit_unranked(*mode, encoded).await
+                }
+                Update::Correct(correction) => board.correct(correction, encoded).await,
+            }
+        })
+        .await
+    }
+
+    pub async fn set_data(&self, member: &str, data: &[u8]) -> Result<Vec<Period>> {
+        self.run(|board, codec| async move { board.set_data(&codec.member(member)?, data).await })
+            .await
+    }
+
+    pub async fn erase(&self, member: &str) -> Result<Vec<Period>> {
+        self.run(|board, codec| async move { board.erase(&codec.member(member)?).await }).await
+    }
+
+    pub async fn rank(&self, member: &str) -> Result<Option<u64>> {
+        self.run(|board, codec| async move { board.rank(&codec.member(member)?).await }).await
+    }
+
+    pub async fn cohort(&self, member: &str) -> Result<CohortView<Value>> {
+        self.run(|board, codec| async move {
+            Ok(board
+                .cohort(&codec.member(member)?)
+                .await?
+                .decode_with(|it| codec.member_to_json(it))?)
+        })
+        .await
+    }
+
+    pub async fn result(&self, member: &str) -> Result<Option<CohortView<Value>>> {
+        self.run(|board, codec| async move {
+            let view = board.result(&codec.member(member)?).await?;
+            Ok(view.map(|view| view.decode_with(|it| codec.member_to_json(it))).transpose()?)
+        })
+        .await
+    }
+
+    pub async fn results(&self, cursor: u64, n: usize) -> Result<Results<Value>> {
+        self.run(|board, codec| async move {
+            Ok(board.results(cursor, n).await?.decode_with(|it| codec.member_to_json(it))?)
+        })
+        .await
+    }
+
     pub async fn remove(&self, member: &str) -> Result<bool> {
-        let remove = |codec: Codec| async move {
-            self.open(codec.entities()).remove(&codec.member(member)?).await
-        };
-        self.codec.run(remove).await
+        self.run(|board, codec| async move { board.remove(&codec.member(member)?).await }).await
     }
 
     /// Returns a member's entry with `n` neighbours on each side. With `fill`, one side makes up for what the other lacks.
@@ -112,4 +166,37 @@ impl Board {
         };
         self.codec.run(read).await
     }
+
+    /// Like [`read`](Self::read), for a batch of queries.
+    pub async fn read_all(
+        &self,
+        queries: impl Fn(&Codec) -> Result<Vec<Query>>,
+    ) -> Result<Vec<Page<Value>>> {
+        self.run(|board, codec| {
+            let queries = queries(&codec);
+            async move {
+                let pages = board.read_all(&queries?).await?;
+                pages
+                    .into_iter()
+                    .map(|page| Ok(page.decode_with(|it| codec.member_to_json(it))?))
+                    .collect()
+            }
+        })
+        .await
+    }
+
+    /// Runs `call` with the board's member type.
+    async fn run<T, F: Future<Output = Result<T>>>(
+        &self,
+        call: impl Fn(RawBoard, Codec) -> F,
+    ) -> Result<T> {
+        self.codec.run(|codec| call(self.open(codec.entities()), codec)).await
+    }
+}
+
+fn encode(codec: &Codec, submissions: &[Submission]) -> Result<Vec<Submission<OrderedBytes>>> {
+    let encode = |Submission { member, score, data }: &Submission| {
+        Ok(Submission { member: codec.member(member)?, score: score.clone(), data: data.clone() })
+    };
+    submissions.iter().map(encode).collect()
 }

@@ -36,6 +36,17 @@ pub enum BoardCycle {
     Week,
     Month,
     Season,
+    Hour,
+    Year,
+}
+
+/// Where a place in a cohort leads.
+#[derive(ToSchema)]
+#[schema(rename_all = "lowercase")]
+pub enum BoardMovement {
+    Stay,
+    Up,
+    Down,
 }
 
 /// Whether a submit replaces the score, adds to it, or keeps the better one.

@@ -61,6 +61,29 @@ pub fn season(text: &str) -> Result<Period, &'static str> {
     number.map(Period::season).map_err(|_invalid| "name the season by its number, such as 1")
 }
 
+/// Parses a size limit, or `none`.
+pub fn limit(text: &str) -> Result<Option<u64>, &'static str> {
+    let number = (!text.eq_ignore_ascii_case("none")).then(|| text.parse()).transpose();
+    number.map_err(|_invalid| "the size limit is a number, or none")
+}
+
+/// A submission to one of many boards: `{"board": "league/7", "member": "ann", "score": 4}`.
+#[derive(Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BoardSubmission {
+    pub board: String,
+    pub member: String,
+    pub score: JsonScore,
+    pub data: Option<JsonData>,
+}
+
+impl From<BoardSubmission> for (Vec<u8>, Submission) {
+    fn from(BoardSubmission { board, member, score, data }: BoardSubmission) -> Self {
+        (board.into(), JsonSubmission { member, score, data }.into())
+    }
+}
+
 /// A submission in JSON: `{"member": "ann", "score": [81, 32], "data": "Ann"}`.
 #[derive(Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema), schema(as = Submission))]
@@ -73,11 +96,16 @@ pub struct JsonSubmission {
 
 impl From<JsonSubmission> for Submission<String, Score> {
     fn from(JsonSubmission { member, score, data }: JsonSubmission) -> Self {
-        let data = data.map(|data| match data {
+        Self { member, score: score.0, data: data.map(Vec::from) }
+    }
+}
+
+impl From<JsonData> for Vec<u8> {
+    fn from(data: JsonData) -> Self {
+        match data {
             JsonData::Text(text) => text.into_bytes(),
             JsonData::Bytes(bytes) => bytes,
-        });
-        Self { member, score: score.0, data }
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The replies of board commands.
 
-use kvs::board::{self, Column, Entry, PeriodInfo, Submitted};
+use kvs::board::{self, Column, Entry, Period, PeriodInfo, Start, Submitted, Updated};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -36,6 +36,27 @@ pub struct BoardRules {
     pub keep: u32,
     #[cfg_attr(feature = "server", schema(required))]
     pub limit: Option<u64>,
+    /// Absent for the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub start: Option<String>,
+    /// Absent unless the feed is shared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub closings: Option<String>,
+    /// The seats in a cohort. Only a league has this field and the next three.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub cohort: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub tiers: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub promote: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub relegate: Option<u32>,
 }
 
 /// A period of a board.
@@ -48,6 +69,10 @@ pub struct BoardPeriod {
     #[cfg_attr(feature = "server", schema(required))]
     pub ends_ms: Option<u64>,
     pub closed: bool,
+    /// The number of corrections and erasures. All reads have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub revision: Option<u64>,
 }
 
 /// A board's rules and readable periods.
@@ -108,6 +133,22 @@ pub struct SubmitResult {
     pub other_periods: Option<Vec<SubmitResult>>,
 }
 
+/// The result of a submit without ranks, or of a correction.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct BoardUpdated {
+    /// For each entry of the request, whether it changed anything.
+    pub changed: Vec<bool>,
+    pub periods: Vec<BoardPeriod>,
+}
+
+/// The periods in which a member has or had an entry.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct MemberPeriods {
+    pub periods: Vec<String>,
+}
+
 /// The result of a rewind.
 #[derive(Serialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
@@ -117,23 +158,39 @@ pub struct Rewound {
 }
 
 /// Describes a board: its rules, its readable periods, and the feed of its closings.
-pub fn info(board::BoardInfo { rules, periods, closings, .. }: board::BoardInfo) -> BoardInfo {
+pub fn info(
+    board::BoardInfo { rules, periods, closings, revisions, .. }: board::BoardInfo,
+) -> BoardInfo {
     let column = |Column { name, kind, order, .. }| BoardColumn {
         name,
         kind: kind.to_string(),
         order: order.to_string(),
     };
+    let league = rules.league_rules();
     let rules = BoardRules {
+        periods: rules.kinds().iter().map(ToString::to_string).collect(),
+        start: Some(rules.period_start())
+            .filter(|it| *it != Start::default())
+            .map(|it| it.to_string()),
+        closings: rules.shared_feed().map(str::to_owned),
+        cohort: league.map(|it| it.cohort),
+        tiers: league.map(|it| it.tiers),
+        promote: league.map(|it| it.promote),
+        relegate: league.map(|it| it.relegate),
         columns: rules.columns.into_iter().map(column).collect(),
         ties: rules.ties.to_string(),
-        periods: rules.periods.iter().map(ToString::to_string).collect(),
+
         zone: rules.zone,
         keep: rules.keep,
         limit: rules.limit,
     };
     BoardInfo {
         rules,
-        periods: periods.iter().map(period).collect(),
+        periods: periods
+            .iter()
+            .zip(revisions)
+            .map(|(it, revision)| revised(it, revision))
+            .collect(),
         closings: Content::Bytes(closings),
     }
 }
@@ -141,7 +198,25 @@ pub fn info(board::BoardInfo { rules, periods, closings, .. }: board::BoardInfo)
 /// Describes a period.
 pub fn period(period: &PeriodInfo) -> BoardPeriod {
     let PeriodInfo { id, members, starts_ms, ends_ms, is_closed: closed, .. } = *period;
-    BoardPeriod { id: id.to_string(), members, starts_ms, ends_ms, closed }
+    BoardPeriod { id: id.to_string(), members, starts_ms, ends_ms, closed, revision: None }
+}
+
+/// Describes a period with its revision.
+pub fn revised(info: &PeriodInfo, revision: u64) -> BoardPeriod {
+    BoardPeriod { revision: Some(revision), ..period(info) }
+}
+
+/// Describes the result of a submit without ranks, or of a correction.
+pub fn updated(Updated { changed, periods, .. }: Updated) -> BoardUpdated {
+    BoardUpdated {
+        changed,
+        periods: periods.iter().map(|(it, revision)| revised(it, *revision)).collect(),
+    }
+}
+
+/// Names the periods of a member's entries.
+pub fn member_periods(periods: &[Period]) -> MemberPeriods {
+    MemberPeriods { periods: periods.iter().map(Period::to_string).collect() }
 }
 
 /// Describes the result of a rewind.
@@ -167,7 +242,7 @@ pub fn submitted(result: &Submitted<Score>, quoted: bool) -> SubmitResult {
 pub fn page(page: board::Page<Value, Score>, next: Option<u64>, quoted: bool) -> BoardPage {
     let entries = page.entries.into_iter().map(|it| entry(it, quoted)).collect();
     BoardPage {
-        period: period(&page.period),
+        period: revised(&page.period, page.revision),
         columns: page.columns,
         total: page.total,
         next,
@@ -177,18 +252,26 @@ pub fn page(page: board::Page<Value, Score>, next: Option<u64>, quoted: bool) ->
 
 /// Describes an entry. With `quoted`, its member and score are strings.
 pub fn entry(entry: Entry<Value, Score>, quoted: bool) -> BoardEntry {
-    let member = Content::Json(entry.member);
     BoardEntry {
         rank: entry.rank,
-        member: if quoted { Content::Bytes(member.to_string().into()) } else { member },
+        member: member(entry.member, quoted),
         score: score(entry.score, quoted),
-        data: (!entry.data.is_empty()).then_some(Content::Bytes(entry.data)),
+        data: data(entry.data),
         list_rank: entry.list_rank,
         top_percent: entry.top_percent,
     }
 }
 
-fn score(score: Score, quoted: bool) -> Vec<ScoreColumn> {
+pub(super) fn member(member: Value, quoted: bool) -> Content {
+    let member = Content::Json(member);
+    if quoted { Content::Bytes(member.to_string().into()) } else { member }
+}
+
+pub(super) fn data(data: Vec<u8>) -> Option<Content> {
+    (!data.is_empty()).then_some(Content::Bytes(data))
+}
+
+pub(super) fn score(score: Score, quoted: bool) -> Vec<ScoreColumn> {
     let column = |it: board::Number| {
         if quoted { ScoreColumn::Text(it.to_string()) } else { ScoreColumn::Number(it) }
     };

@@ -37,7 +37,7 @@ async fn copy(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    let transfer = Transfer { replaces, ..Transfer::new(call, &from, target, &to)? };
+    let transfer = Transfer { replaces, ..Transfer::new(call, &from, target, &to).await? };
     if target != call.database || call.transaction.is_some() {
         return transfer.run(call).await;
     }
@@ -55,7 +55,7 @@ async fn copy(call: &mut Call, request: Request) -> CommandResult {
 async fn move_key(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, target] = args(request, "move")?;
     let target = database::parse(&call.server, &call.user, &target)?;
-    Transfer { is_moved: true, ..Transfer::new(call, &key, target, &key)? }.run(call).await
+    Transfer { is_moved: true, ..Transfer::new(call, &key, target, &key).await? }.run(call).await
 }
 
 /// A copy or a move between two stored names.
@@ -67,7 +67,12 @@ struct Transfer {
 }
 
 impl Transfer {
-    fn new(call: &Call, from: &[u8], target: Database, to: &[u8]) -> Result<Self, ErrorReply> {
+    async fn new(
+        call: &Call,
+        from: &[u8],
+        target: Database,
+        to: &[u8],
+    ) -> Result<Self, ErrorReply> {
         check_key(&call.user, Right::Write, target, to)?;
         database::check_key(target, to)?;
         // The stored names of empty keys hold the users and the state of backups.
@@ -76,6 +81,7 @@ impl Transfer {
         if from == to {
             return Err(ErrorReply::new("ERR source and destination objects are the same"));
         }
+        call.check_shared_feed(&from, target, call.options()).await?;
         Ok(Self { from, to, replaces: false, is_moved: false })
     }
 

@@ -13,6 +13,10 @@ const OUTSIDE: &str = "secret";
 
 /// A request for each keyless command that needs a database or has a check of its own, and whether [`APP`] is refused.
 const KEYLESS: &[(&str, bool)] = &[
+    ("BOARD.CORRECTMANY ADD PERIODS all ENTRIES secret ann 1", true),
+    ("BOARD.ERASEALL '' ann", false),
+    ("BOARD.MEMBERSHIPS '' ann", false),
+    ("BOARD.SUBMITMANY ADD ENTRIES secret ann 1", true),
     ("DBSIZE", false),
     ("ENTITY.WAIT 0 ADD secret", true),
     ("FLUSHDB", true),
@@ -101,7 +105,7 @@ fn keyed(command: &Command) -> (Vec<&'static str>, Vec<(usize, bool)>) {
         // Without arguments it only reads.
         "BITFIELD" => (2..).zip(["SET", "u8", "0", "1"]).for_each(|(at, word)| put(at, word)),
         "ENTITY.READ" => put(2, r#""\x01\x00""#),
-        "ENTITY.EXEC" | "ENTITY.LOAD" => put(2, r#""\x01\x15\x00""#),
+        "ENTITY.EXEC" | "ENTITY.LOAD" | "ENTITY.WRITE" => put(2, r#""\x01\x15\x00""#),
         _ => {}
     }
     (request, positions)

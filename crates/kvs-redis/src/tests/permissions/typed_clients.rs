@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 
 use futures_util::TryStreamExt;
+use kvs::board::{Cycle, Mode, Rules};
 use kvs::{CallOptions, Database, IdempotencyKey};
 use kvs_frontend::access::auth::Passwords;
 
@@ -105,6 +106,24 @@ async fn unreadable_feeds_do_not_cut_the_dump_of_a_timeline_short() {
     let kvs = fixture.connect("app", APP).await;
     let rows = kvs.entities().rows_of("app:home").try_concat().await.unwrap();
     assert!(rows.len() == 2 && rows[1].0.ends_with(b"app:feed"), "{rows:?}");
+}
+
+#[tokio::test]
+async fn a_typed_client_needs_each_board_and_its_shared_feed() {
+    let fixture = Fixture::start().await;
+    let (kvs, rules) =
+        (fixture.connect("app", APP).await, Rules::default().periods([Cycle::Season]));
+    let secret = fixture.server.kvs.board::<String, i64>("secret", &rules).await.unwrap();
+    assert_refused(kvs.board::<String, i64>("app:a", &rules.clone().closings("prizes")).await);
+    let own = kvs.board::<String, i64>("app:a", &rules.closings("app:prizes")).await.unwrap();
+    let options = CallOptions::default().idempotency_key(IdempotencyKey::new("goal").unwrap());
+    let boards = kvs.boards::<String, i64>().with(options);
+    for _ in 0..2 {
+        let goal = ["app:a", "secret"].map(|name| (name, ("ann".to_owned(), 4_i64)));
+        assert_refused(boards.submit_many(Mode::Add, None, goal).await.unwrap().remove(1).result);
+    }
+    assert_eq!(own.top(1).await.unwrap().entries[0].score, 4);
+    assert_eq!(secret.len().await.unwrap(), 0);
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kvs::cluster::Quorum;
 
+use super::super::boards::to_json;
 use super::super::nodes::{GROUPS, start_nodes, wait_for_owners};
 use super::*;
 
@@ -73,6 +74,32 @@ async fn a_board_with_periods_needs_its_feed_of_closings() {
     assert_eq!(app.run("BOARD.DECLARE race COLUMNS points PERIODS season").await, NO_KEY);
     app.prepare("BOARD.DECLARE app:race COLUMNS points PERIODS season").await;
     app.prepare("BOARD.DECLARE race COLUMNS points").await;
+    let shared = "BOARD.DECLARE app:cup COLUMNS points PERIODS season CLOSINGS";
+    assert_eq!(app.run(&format!("{shared} secret")).await, NO_KEY);
+    app.prepare(&format!("{shared} app:prizes")).await;
+}
+
+#[tokio::test]
+async fn commands_on_many_boards_change_only_writable_ones() {
+    let fixture = Fixture::start().await;
+    let mut admin = fixture.admin().await;
+    for name in ["app:a", "shown", "secret"] {
+        admin.prepare(&format!("BOARD.DECLARE {name} COLUMNS xp; BOARD.SET {name} ann 1")).await;
+    }
+    let mut app = fixture.user("app", &format!("{APP} %R~shown")).await;
+    assert_eq!(app.run("BOARD.SUBMITMANY ADD ENTRIES app:a bob 1 shown bob 1").await, NO_KEY);
+    app.prepare("BOARD.SUBMITMANY ADD ENTRIES app:a cid 1 app:a dan 1").await;
+
+    let url = format!("redis://app:pw@{}/?protocol=resp3", fixture.listening.address());
+    let redis = &mut client(&url).await.unwrap();
+    // The prefix is empty.
+    let listed = to_json(query(redis, "BOARD.MEMBERSHIPS  ann").await);
+    assert_eq!(column(&listed["boards"], "board"), json!(["app:a", "shown"]));
+    let erased = to_json(query(redis, "BOARD.ERASEALL  ann").await);
+    assert_eq!(column(&erased["boards"], "board"), json!(["app:a"]));
+    assert_eq!(erased["denied"], json!(["shown"]));
+    let lengths = admin.run("BOARD.LEN app:a; BOARD.LEN shown; BOARD.LEN secret").await;
+    assert_eq!(lengths, ":2\r\n:1\r\n:1\r\n");
 }
 
 #[tokio::test]

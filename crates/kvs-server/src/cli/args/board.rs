@@ -4,7 +4,7 @@ use std::ops::Bound;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use kvs::board::{Column, Cycle, Mode, Period, Ties};
+use kvs::board::{Column, Mode, Period, PeriodKind, Start, Ties};
 use kvs_frontend::types::board::query::{AROUND, ScoreRange, View};
 use kvs_frontend::types::board::{Score, parse};
 
@@ -41,6 +41,7 @@ pub(crate) enum BoardCommand {
         options: SubmitOptions,
     },
     /// Print a page of the ranking, of a range of scores, or of the top percent
+    #[command(visible_alias = "page")]
     Top {
         /// Board name
         name: String,
@@ -59,6 +60,7 @@ pub(crate) enum BoardCommand {
         view: ViewArgs,
     },
     /// Print the number of members, optionally within a range of scores
+    #[command(visible_alias = "len")]
     Count {
         /// Board name
         name: String,
@@ -70,6 +72,15 @@ pub(crate) enum BoardCommand {
     },
     /// Print a member's rank, score and data
     Get {
+        /// Board name
+        name: String,
+        /// Member name
+        member: String,
+        #[command(flatten)]
+        view: ViewArgs,
+    },
+    /// Print a member's rank
+    Rank {
         /// Board name
         name: String,
         /// Member name
@@ -130,6 +141,149 @@ pub(crate) enum BoardCommand {
         #[arg(long)]
         discard: bool,
     },
+    #[command(flatten)]
+    League(LeagueCommand),
+    #[command(flatten)]
+    Amend(AmendCommand),
+    #[command(flatten)]
+    Many(ManyCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum LeagueCommand {
+    /// Print a member's tier and cohort, and which places would move up or down
+    Cohort {
+        /// Board name
+        name: String,
+        /// Member name
+        member: String,
+        /// Period, e.g. week:2026-W13 [default: the open one]
+        #[arg(long)]
+        period: Option<Period>,
+    },
+    /// Print a member's cohort in the last closed period
+    Result {
+        /// Board name
+        name: String,
+        /// Member name
+        member: String,
+        /// Period, e.g. week:2026-W13 [default: the last closed one]
+        #[arg(long)]
+        period: Option<Period>,
+    },
+    /// Print all cohorts of the last closed period. With --json, each line is a page with the cursor of the next
+    Results {
+        /// Board name
+        name: String,
+        /// Period, e.g. week:2026-W13 [default: the last closed one]
+        #[arg(long)]
+        period: Option<Period>,
+        /// Resume at this cursor
+        #[arg(long, default_value_t = 0)]
+        cursor: u64,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AmendCommand {
+    /// Change a score in exactly the given periods, closed or open, and print their revisions
+    ///
+    /// Example: kvs board correct game add ann -4 --periods week:2026-W13,all --id var-17
+    Correct {
+        /// Board name
+        name: String,
+        #[command(flatten)]
+        correction: CorrectionArgs,
+        /// Member name
+        member: String,
+        /// One number per column, separated by commas
+        #[arg(allow_hyphen_values = true, value_parser = parse::score)]
+        score: Score,
+    },
+    /// Replace a member's data without changing a score, and print the periods of its entries
+    SetData {
+        /// Board name
+        name: String,
+        /// Member name
+        member: String,
+        /// Text of up to 4 KiB; an empty string removes the stored text
+        data: String,
+        /// Period, e.g. week:2026-W13 [default: all, closed ones too]
+        #[arg(long)]
+        period: Option<Period>,
+    },
+    /// Remove a member from all periods, closed ones too, and print those that had it
+    Erase {
+        /// Board name
+        name: String,
+        /// Member name
+        member: String,
+    },
+    /// Change how many closed periods stay readable, or the size limit
+    Alter {
+        /// Board name
+        name: String,
+        /// Number of closed periods of each kind that stay readable
+        #[arg(long, value_name = "N", required_unless_present = "limit")]
+        keep: Option<u32>,
+        /// Keep only the best N members of each open period, or `none` for all
+        #[arg(long, value_name = "N", value_parser = parse::limit)]
+        limit: Option<Limit>,
+    },
+}
+
+/// An alias, because clap would read a nested `Option` as an optional value.
+type Limit = Option<u64>;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ManyCommand {
+    /// Submit scores to many boards, and print what happened on each
+    ///
+    /// Each line of FILE is a JSON object such as {"board":"league/7","member":"ann","score":4}.
+    SubmitMany {
+        /// set, add or best
+        mode: Mode,
+        /// File of JSON lines, or - for stdin
+        file: PathBuf,
+        /// A period that must be open
+        #[arg(long)]
+        period: Option<Period>,
+        #[command(flatten)]
+        id: IdArgs,
+    },
+    /// Correct scores on many boards, from a file like that of submit-many
+    CorrectMany {
+        #[command(flatten)]
+        correction: CorrectionArgs,
+        /// File of JSON lines, or - for stdin
+        file: PathBuf,
+    },
+    /// List the boards and leaderboards under a prefix that have a member
+    Memberships(WalkArgs),
+    /// Erase a member from all boards and leaderboards under a prefix, and print what was removed
+    EraseAll(WalkArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct WalkArgs {
+    /// Start of the names
+    pub(crate) prefix: String,
+    /// Member name
+    pub(crate) member: String,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CorrectionArgs {
+    /// set, add or best
+    pub(crate) mode: Mode,
+    /// Periods to change, e.g. week:2026-W13,all
+    #[arg(long, required = true, value_delimiter = ',')]
+    pub(crate) periods: Vec<Period>,
+    /// Give a member an entry where it has none, instead of refusing the correction
+    #[arg(long)]
+    pub(crate) create: bool,
+    #[command(flatten)]
+    pub(crate) id: IdArgs,
 }
 
 #[derive(Debug, Args)]
@@ -142,9 +296,9 @@ pub(crate) struct Declaration {
     /// Order of equal scores: first (who got there first), last or name [default: first]
     #[arg(long, value_name = "RULE")]
     pub(crate) ties: Option<Ties>,
-    /// Periods that each submit updates: all, day, week, month, season [default: all]
+    /// Periods that each submit updates: all, hour, day, week, month, year, season [default: all]
     #[arg(long, value_delimiter = ',')]
-    pub(crate) periods: Vec<Cycle>,
+    pub(crate) periods: Vec<PeriodKind>,
     /// IANA time zone of days, weeks and months [default: UTC]
     #[arg(long)]
     pub(crate) zone: Option<String>,
@@ -154,6 +308,24 @@ pub(crate) struct Declaration {
     /// Keep only the best N members of each period
     #[arg(long, value_name = "N")]
     pub(crate) limit: Option<u64>,
+    /// When periods start, e.g. 04:00, fri,18:30, 15 or aug,1 [default: mon,jan,1,00:00]
+    #[arg(long)]
+    pub(crate) start: Option<Start>,
+    /// Feed of closings, which many boards may share [default: NAME/closings]
+    #[arg(long, value_name = "FEED")]
+    pub(crate) closings: Option<String>,
+    /// Make a league with cohorts of N members, 2 to 1,000
+    #[arg(long, value_name = "N")]
+    pub(crate) cohort: Option<u32>,
+    /// Number of tiers of the league, up to 100 [default: 1]
+    #[arg(long, value_name = "N")]
+    pub(crate) tiers: Option<u32>,
+    /// The best N of each cohort move up a tier [default: 0]
+    #[arg(long, value_name = "N")]
+    pub(crate) promote: Option<u32>,
+    /// The last N of each full cohort move down a tier [default: 0]
+    #[arg(long, value_name = "N")]
+    pub(crate) relegate: Option<u32>,
 }
 
 #[derive(Debug, Args)]
@@ -176,6 +348,9 @@ pub(crate) struct Submit {
 pub(crate) struct SubmitOptions {
     #[command(flatten)]
     pub(crate) view: ViewArgs,
+    /// Skip the ranks, which is cheaper, and print only the periods
+    #[arg(long)]
+    pub(crate) unranked: bool,
     #[command(flatten)]
     pub(crate) id: IdArgs,
 }
@@ -183,7 +358,7 @@ pub(crate) struct SubmitOptions {
 /// The period that a reply describes, and how to rank its ties.
 #[derive(Debug, Args)]
 pub(crate) struct ViewArgs {
-    /// Period: all, day, week, month, season, or a specific one such as week:-1 or day:2026-12-24. A write
+    /// Period: all, hour, day, week, month, year, season, or a specific one such as week:-1 or day:2026-12-24. A write
     /// updates all open periods, and is refused if this one is closed [default: the first declared period]
     #[arg(long)]
     period: Option<Period>,

@@ -15,9 +15,22 @@ pub(crate) struct TokenArgs {
     #[arg(value_parser = paths::parser())]
     pub(crate) key_file: PathBuf,
     /// Names that the token may read; repeatable
-    #[arg(long = "prefix", value_name = "PREFIX", required = true, num_args = 1..)]
+    #[arg(long = "prefix", value_name = "PREFIX", required_unless_present = "member", num_args = 1..)]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) prefixes: Vec<String>,
+    /// A member whose own view of the boards in --board the token may read: its entry, neighbours, cohort and results
+    #[arg(long, requires = "boards")]
+    pub(crate) member: Option<String>,
+    /// Boards of the member's view; repeatable
+    #[arg(long = "board", value_name = "PREFIX", requires = "member", num_args = 1..)]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) boards: Vec<String>,
+    /// Other members that the view includes; repeatable
+    #[arg(long = "friend", value_name = "MEMBER", requires = "member", num_args = 1..)]
+    pub(crate) friends: Vec<String>,
+    /// Number of best entries that the view includes [default: 0]
+    #[arg(long, value_name = "N", requires = "member")]
+    pub(crate) top: Option<u32>,
     /// Time until the token expires, e.g. 30s, 12h or 7d
     #[arg(long, value_name = "TIME", default_value = "1h")]
     pub(crate) ttl: Period,

@@ -5,14 +5,17 @@
 
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs::board::{self, Column, ColumnType, Mode, Number, Period, PeriodInfo, Rules, Submission};
-use kvs::{Board, Kvs, OrderedBytes};
+use kvs::board::{
+    self, Column, ColumnType, Mode, Number, Period, PeriodInfo, Placement, Restored, Rules,
+    Submission,
+};
+use kvs::{Board, BoardError, BoxStream, Kvs, OrderedBytes};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::board::{Score, parse};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{DataType, Export, Selection, scores};
+use super::{DataType, Export, Selection, league, scores};
 use crate::counts::{Counts, OnRepeat, hash};
 use crate::export::description::MARKER;
 use crate::export::import::{Importer, Job};
@@ -32,6 +35,8 @@ struct Declaration {
     rules: Option<Rules>,
     /// Newest first. Empty if a single period was selected, which then goes into the open periods.
     periods: Vec<PeriodInfo>,
+    /// The revision of each period, unless all are 0.
+    revisions: Vec<u64>,
 }
 
 /// Returns the field for a column. No column has `:` in its name.
@@ -56,36 +61,56 @@ impl DataType for Boards {
         let board: Board<OrderedBytes> = kvs.existing_board(&*selection.name);
         let values = Values::of(kvs, &selection.name).await?;
         let info = board.info().await?.ok_or_else(|| super::nothing_named(&selection.name))?;
-        let (ids, periods) = match selection.period {
-            Some(period) => (vec![board.period(period).top(0).await?.period.id], None),
-            None => (info.periods.iter().map(|period| period.id).collect(), Some(info.periods)),
+        let (selected, periods) = match selection.period {
+            Some(period) => (vec![board.period(period).top(0).await?.period], None),
+            None => (info.periods.clone(), Some(info.periods)),
         };
+        let revisions =
+            Some(info.revisions).filter(|all| periods.is_some() && all.iter().any(|it| *it > 0));
+        let league = info.rules.league_kind();
         let fields: Vec<_> = info.rules.columns.iter().map(field).collect();
         let columns = ["rank", "member"].map(String::from).into_iter().chain(fields.clone());
-        let has_periods = ids.len() > 1;
-        let declaration = values.declaration(json!({ "rules": info.rules, "periods": periods }));
-        let entries = stream::iter(ids)
-            .flat_map(move |id| board.period(id).entries().map_ok(move |it| (id, it)));
-        Ok(Export::new(declaration, columns, entries, move |(id, entry)| {
-            let row = Row::default()
-                .with_some("period", has_periods.then_some(id))
-                .with("rank", entry.rank);
-            let mut row = values.with_member(row, "member", &entry.member);
-            for (field, number) in fields.iter().zip(entry.score) {
-                row = match number {
-                    Number::Int(integer) => row.with(field, integer),
-                    Number::Float(float) => row.with(field, float),
-                };
-            }
-            Ok(if entry.data.is_empty() { row } else { row.with_bytes("data", &entry.data) })
-        }))
+        let has_periods = selected.len() > 1;
+        let declaration = values.declaration(
+            json!({ "rules": info.rules, "periods": periods, "revisions": revisions }),
+        );
+        let tiers = stream::iter(league.and(periods).map(|_| board.tiers()))
+            .flatten()
+            .map_ok(|(member, tier)| Entry::of_tier(member, tier));
+        let entries = stream::iter(selected)
+            .flat_map(move |period| entries_of(&board, period, league == Some(period.id.kind())))
+            .chain(tiers);
+        Ok(Export::new(
+            declaration,
+            columns,
+            entries,
+            move |Entry { period, rank, submission: entry, placement, tier }| {
+                let row = Row::default()
+                    .with_some("period", period.filter(|_| has_periods).map(|it| it.id))
+                    .with_some("rank", period.map(|_| rank));
+                let mut row = values
+                    .with_member(row, "member", &entry.member)
+                    .with_some(league::CURRENT_TIER, tier);
+                for (field, number) in fields.iter().zip(entry.score) {
+                    row = match number {
+                        Number::Int(integer) => row.with(field, integer),
+                        Number::Float(float) => row.with(field, float),
+                    };
+                }
+                let row = placement.into_iter().fold(row, league::with_placement);
+                Ok(match entry.data.filter(|it| !it.is_empty()) {
+                    Some(data) => row.with_bytes("data", &data),
+                    None => row,
+                })
+            },
+        ))
     }
 
     async fn import(&self, job: &mut Job) -> Result<Counts> {
         let values = Values::for_import(job).await?;
         let entities = values.entities(job);
         let board: Board<OrderedBytes> = entities.existing_board(&*job.name);
-        let Declaration { rules, periods } = job.declaration()?;
+        let Declaration { rules, periods, revisions } = job.declaration()?;
         if job.options.replace && periods.len() > 1 {
             return Err(job.input.refused("the option `replace` takes the export of one period"));
         }
@@ -110,7 +135,7 @@ impl DataType for Boards {
                     .refused(format!("the board {:?} is not declared; declare it first", job.name))
             })?,
         };
-        let closings = board::closings_feed(job.name.as_bytes());
+        let closings = rules.closings_feed(job.name.as_bytes());
         let is_denied = job.options.rights.as_ref().is_some_and(|it| !it.may_write(&closings));
         if is_restore && rules.has_closings() && is_denied {
             return Err(job.input.refused("no permissions to write the board's feed of closings"));
@@ -125,6 +150,7 @@ impl DataType for Boards {
             board,
             values,
             rules,
+            revisions,
             periods,
             is_restore,
             mode,
@@ -142,6 +168,45 @@ impl DataType for Boards {
         }
         job.run(entries).await
     }
+}
+
+fn entries_of(
+    board: &Board<OrderedBytes>,
+    period: PeriodInfo,
+    has_cohorts: bool,
+) -> BoxStream<'static, Entry, BoardError> {
+    let entry = move |rank, submission, placement| Entry {
+        period: Some(period),
+        rank,
+        submission,
+        placement,
+        tier: None,
+    };
+    let board = board.period(period.id);
+    if !has_cohorts {
+        return board
+            .entries()
+            .map_ok(move |it| {
+                entry(it.rank, Submission::new(it.member, it.score).data(it.data), None)
+            })
+            .boxed();
+    }
+    let cohorts = board.cohorts().map_ok(move |board::Cohort { tier, number, entries, .. }| {
+        stream::iter(entries).map(move |it| {
+            let placement = Placement {
+                tier,
+                cohort: number,
+                rank: it.rank,
+                movement: period.is_closed.then_some(it.movement),
+            };
+            Ok(entry(
+                it.global_rank.unwrap_or(0),
+                Submission::new(it.member, it.score).data(it.data),
+                Some(placement),
+            ))
+        })
+    });
+    cohorts.try_flatten().boxed()
 }
 
 /// Returns the file's field for each of the board's columns.
@@ -171,6 +236,7 @@ struct Entries {
     rules: Rules,
     /// The periods in the export.
     periods: Vec<PeriodInfo>,
+    revisions: Vec<u64>,
     is_restore: bool,
     mode: Mode,
     member: String,
@@ -191,6 +257,21 @@ struct Entry {
     period: Option<PeriodInfo>,
     rank: u64,
     submission: Submission<OrderedBytes, Score>,
+    placement: Option<Placement>,
+    /// The member's current tier, in a row that has nothing else.
+    tier: Option<u32>,
+}
+
+impl Entry {
+    fn of_tier(member: OrderedBytes, tier: u32) -> Self {
+        Self {
+            period: None,
+            rank: 0,
+            submission: Submission::new(member, Vec::new()),
+            placement: None,
+            tier: Some(tier),
+        }
+    }
 }
 
 #[async_trait]
@@ -200,13 +281,17 @@ impl Importer for Entries {
     const KEY: &'static str = "member";
     const ADVICE: &'static str = scores::ADVICE;
 
-    /// A board has at most five open periods.
+    /// A board has at most seven open periods.
     fn batch_max(&self) -> usize {
-        board::UPDATES_MAX / 5
+        board::UPDATES_MAX / 7
     }
 
     fn key(entry: &Entry) -> Option<u64> {
-        Some(hash((entry.period.map(|period| period.id.to_string()), &entry.submission.member.0)))
+        Some(hash((
+            entry.tier.is_some(),
+            entry.period.map(|period| period.id.to_string()),
+            &entry.submission.member.0,
+        )))
     }
 
     fn on_repeat(&self) -> OnRepeat {
@@ -218,22 +303,28 @@ impl Importer for Entries {
     }
 
     fn parse(&mut self, mut row: Row) -> Result<Entry, String> {
+        if self.is_restore
+            && let Some(tier) = row.parse(league::CURRENT_TIER)?
+        {
+            return Ok(Entry::of_tier(self.values.member(&mut row, &self.member)?, tier));
+        }
         let columns = self.fields.iter().zip(&self.rules.columns);
         let score = columns
             .map(|(field, column)| number(&mut row, field, column))
             .collect::<Result<_, _>>()?;
         let member = self.values.member(&mut row, &self.member)?;
         let submission = Submission { member, score, data: row.bytes(&self.data)? };
-        let mut period = None;
+        let (mut period, mut placement) = (None, None);
         self.rank = self.rank.saturating_add(1);
         if self.is_restore {
+            placement = league::take_placement(&mut row)?;
             self.rank = row.parse("rank")?.unwrap_or(self.rank);
             if let Some(id) = row.parse::<Period>("period")? {
                 let found = self.periods.iter().find(|period| period.id == id);
                 period = Some(*found.ok_or_else(|| format!("the export has no period {id}"))?);
             }
         }
-        Ok(Entry { period, rank: self.rank, submission })
+        Ok(Entry { period, rank: self.rank, submission, placement, tier: None })
     }
 
     async fn begin(&mut self) -> Result {
@@ -247,6 +338,9 @@ impl Importer for Entries {
                 self.dropped.push(period.id);
             }
         }
+        for (period, revision) in self.periods.iter().zip(&self.revisions) {
+            self.board.restore_entries(*period, *revision, Vec::new()).await?;
+        }
         self.open = match self.periods.is_empty() {
             true => self.board.info().await?.map(|info| info.periods).unwrap_or_default(),
             false => self.periods.clone(),
@@ -256,7 +350,11 @@ impl Importer for Entries {
     }
 
     fn can_batch(one: &Entry, next: &Entry) -> bool {
-        one.period == next.period && one.rank.checked_add(1) == Some(next.rank)
+        let kind = |it: &Entry| (it.period, it.placement.is_some(), it.tier.is_some());
+        kind(one) == kind(next)
+            && (one.placement.is_some()
+                || one.tier.is_some()
+                || one.rank.checked_add(1) == Some(next.rank))
     }
 
     async fn write(&mut self, entries: &[Entry]) -> Result<u64> {
@@ -269,8 +367,28 @@ impl Importer for Entries {
                 || self.rules.limit.is_some_and(|limit| self.added > limit);
             return Ok(added);
         };
+        if first.tier.is_some() {
+            let tiers = entries
+                .iter()
+                .filter_map(|it| Some((it.submission.member.clone(), it.tier?)))
+                .collect();
+            self.board.restore_tiers(tiers).await?;
+            return Ok(entries.len() as u64);
+        }
         for period in first.period.as_ref().map_or(&*self.open, std::slice::from_ref) {
-            self.board.restore(*period, first.rank, submissions.clone()).await?;
+            if first.placement.is_some() {
+                let restored = entries
+                    .iter()
+                    .map(|it| Restored {
+                        position: it.rank,
+                        submission: it.submission.clone(),
+                        placement: it.placement,
+                    })
+                    .collect();
+                self.board.restore_entries(*period, 0, restored).await?;
+            } else {
+                self.board.restore(*period, first.rank, submissions.clone()).await?;
+            }
         }
         // Counting the members would be a read, which could close a period that is only partly restored.
         Ok(entries.len() as u64)

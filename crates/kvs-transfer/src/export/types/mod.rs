@@ -4,6 +4,7 @@ mod board;
 mod feed;
 mod hash;
 mod leaderboard;
+mod league;
 mod list;
 mod scores;
 #[cfg(feature = "search")]

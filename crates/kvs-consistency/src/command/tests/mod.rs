@@ -1,5 +1,7 @@
 //! Tests of the wire format of commands.
 
+mod level_3;
+
 use std::ops::Bound;
 use std::time::Duration;
 
@@ -480,61 +482,6 @@ fn set_fixture() -> [(Command, Vec<u8>); 8] {
         (SetCommand::Pop { count: 16 }, &[7, 16]),
     ];
     commands.map(|(command, bytes)| (Command::Set(command), [&[1, 27], bytes].concat()))
-}
-
-#[test]
-fn putting_back_has_a_stable_encoding_and_needs_level_3() {
-    use kvs_collections::list::{End, ListCommand};
-    use kvs_collections::set::SetCommand;
-    use kvs_core::entity::operation::Since;
-
-    let item = || Bytes(b"i".to_vec());
-    let list = ListCommand::PutBack { end: End::Back, elements: vec![item()] };
-    let zset = ZSetCommand::PutBack { members: vec![(item(), 0.5)] };
-    let commands: [(_, &[u8]); 3] = [
-        (Command::List(list), &[1, 26, 11, 1, 1, 1, b'i']),
-        (Command::Set(SetCommand::PutBack { members: vec![item()] }), &[1, 27, 8, 1, 1, b'i']),
-        (Command::ZSet(zset), &[1, 23, 13, 1, 1, b'i', 0, 0, 0, 0, 0, 0, 0xE0, 0x3F]),
-    ];
-    for (command, bytes) in commands {
-        assert_eq!(command.to_bytes().unwrap(), bytes);
-        assert_eq!(command.since(), Since::Level3);
-    }
-}
-
-#[test]
-fn builds_have_a_stable_encoding_and_need_level_3() {
-    use crate::protocol::BuildCommand::*;
-
-    let (id, byte) = (7, |byte| Bytes(vec![byte]));
-    let steps: [(_, &[u8]); 9] = [
-        (Begin, &[0]),
-        (
-            Claim { id, rows: vec![0x90]..vec![0x91], is_exclusive: true },
-            &[1, 7, 1, 0x90, 1, 0x91, 1],
-        ),
-        (Add { id, rows: vec![(byte(8), byte(9))] }, &[2, 7, 1, 1, 8, 1, 9]),
-        (Run { id, command: byte(8) }, &[3, 7, 1, 8]),
-        (Swap { id, expiry: None }, &[4, 7, 0]),
-        (Keep { id }, &[5, 7]),
-        (Abort { id }, &[6, 7]),
-        (Fence { holder: 7 }, &[7, 7]),
-        (Unfence { holder: 7 }, &[8, 7]),
-    ];
-    for (step, bytes) in steps {
-        let command = Command::Build(step);
-        assert_eq!(command.to_bytes().unwrap(), [&[1, 28], bytes].concat());
-        assert_eq!(command.since(), kvs_core::entity::operation::Since::Level3);
-    }
-    let record = kvs_core::entity::staging::Staged::garbage(id, vec![0x90]..vec![0x91]);
-    assert_eq!(kvs_core::Value::to_bytes(&record).unwrap(), [1, 1, 7, 0, 1, 0x90, 1, 0x91, 1, 0]);
-}
-
-#[test]
-fn the_level_check_has_a_stable_encoding_and_needs_level_3() {
-    let check = Command::Key(KeyCommand::CheckLevel3);
-    assert_eq!(check.to_bytes().unwrap(), [1, 21, 9]);
-    assert!(check.is_query() && check.since() == kvs_core::entity::operation::Since::Level3);
 }
 
 fn timeline_fixture() -> [(Command, Vec<u8>); 5] {

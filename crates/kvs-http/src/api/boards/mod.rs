@@ -1,5 +1,9 @@
 //! `/v1/boards`: boards with declared rules.
 
+pub(crate) mod amend;
+pub(crate) mod league;
+pub(crate) mod many;
+
 use std::fmt::Display;
 use std::str::FromStr;
 
@@ -14,9 +18,9 @@ use kvs_frontend::types::board::keywords::{
 use kvs_frontend::types::board::parse::{self, JsonData, JsonScore, JsonSubmission};
 use kvs_frontend::types::board::query::{self, PageQuery, ScoreRange, View};
 use kvs_frontend::types::board::reply::{
-    self, BoardInfo, BoardPage, BoardPeriod, Rewound, SubmitResult,
+    self, BoardInfo, BoardPage, BoardPeriod, BoardUpdated, Rewound, SubmitResult,
 };
-use kvs_frontend::types::board::{Board, Score};
+use kvs_frontend::types::board::{Board, Declaration, Score, Update};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -40,6 +44,15 @@ struct BoardDeclaration {
     zone: Option<String>,
     keep: Option<u32>,
     limit: Option<u64>,
+    /// When periods start, such as `04:00`, `fri,18:30` or `aug,1`.
+    start: Option<String>,
+    /// A feed of closings that many boards may share.
+    closings: Option<String>,
+    /// The seats in a cohort of a league.
+    cohort: Option<u32>,
+    tiers: Option<u32>,
+    promote: Option<u32>,
+    relegate: Option<u32>,
 }
 
 /// A column to declare.
@@ -62,15 +75,27 @@ impl BoardDeclaration {
             column.order = order.as_deref().map_or(Ok(column.order), parsed)?;
             Ok(column)
         });
-        let mut rules = Rules::new(columns.collect::<Result<Vec<_>, ApiError>>()?);
-        rules.ties = self.ties.as_deref().map_or(Ok(rules.ties), parsed)?;
-        if let Some(periods) = self.periods {
-            rules.periods = periods.iter().map(|cycle| parsed(cycle)).collect::<Result<_, _>>()?;
-        }
-        rules.zone = self.zone.unwrap_or(rules.zone);
-        rules.keep = self.keep.unwrap_or(rules.keep);
-        rules.limit = self.limit;
-        Ok(rules)
+        let Self { zone, keep, limit, closings, cohort, tiers, promote, relegate, .. } = self;
+        let declaration = Declaration {
+            columns: columns.collect::<ApiResult<_>>()?,
+            ties: self.ties.as_deref().map(parsed).transpose()?,
+            periods: self
+                .periods
+                .iter()
+                .flatten()
+                .map(|kind| parsed(kind))
+                .collect::<ApiResult<_>>()?,
+            start: self.start.as_deref().map(parsed).transpose()?,
+            zone,
+            keep,
+            limit,
+            closings,
+            cohort,
+            tiers,
+            promote,
+            relegate,
+        };
+        declaration.into_rules().map_err(ApiError::bad_request)
     }
 }
 
@@ -173,6 +198,42 @@ async fn submit_all(
     Ok(Json(SubmitResults { results }))
 }
 
+/// Like [`submit_all`], without ranks.
+async fn submit_unranked(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+    WriteOptions(options): WriteOptions,
+    JsonBody(SubmitAll { mode, entries }): JsonBody<SubmitAll>,
+) -> ApiResult<Json<BoardUpdated>> {
+    let update = Update::Submit(parsed(&mode)?, parameters.parse("period")?);
+    apply(query::board(kvs.entities(), name, None).with(options), update, entries).await
+}
+
+async fn apply(
+    board: Board,
+    update: Update,
+    entries: Vec<JsonSubmission>,
+) -> ApiResult<Json<BoardUpdated>> {
+    let submissions: Vec<_> = entries.into_iter().map(Into::into).collect();
+    Ok(Json(reply::updated(board.update(&update, &submissions).await?)))
+}
+
+/// A member's rank; 1 is the best.
+#[derive(Serialize, ToSchema)]
+struct BoardRank {
+    rank: u64,
+}
+
+async fn rank(
+    Store(kvs): Store,
+    Path((name, member)): Path<(String, String)>,
+    mut parameters: Parameters,
+) -> ApiResult<Json<BoardRank>> {
+    let Target { board, name, .. } = Target::new(&kvs, name, &mut parameters)?;
+    Ok(Json(BoardRank { rank: board.rank(&member).await?.ok_or_else(|| missing(&name, &member))? }))
+}
+
 /// Returns a page of the ranking.
 async fn page(
     Store(kvs): Store,
@@ -210,7 +271,7 @@ async fn among(
     Path(name): Path<String>,
     mut parameters: Parameters,
 ) -> ApiResult<Json<BoardPage>> {
-    let members: Vec<_> = std::iter::from_fn(|| parameters.take("member")).collect();
+    let members = parameters.take_all("member");
     Target::new(&kvs, name, &mut parameters)?.among(&members).await
 }
 
@@ -334,7 +395,7 @@ fn missing(name: &str, member: &str) -> ApiError {
 
 const PERIOD: Parameter = Parameter::string(
     "period",
-    "all, day, week, month, season, or a specific one such as week:-1 or day:2026-12-24; default: the first declared",
+    "all, hour, day, week, month, year, season, or a specific one such as week:-1 or day:2026-12-24; default: the first declared",
 );
 const SHARED: Parameter =
     Parameter::flag("shared", "gives equal scores the same rank: 1,1,3 instead of 1,2,3");
@@ -342,6 +403,7 @@ const STRINGS: Parameter = Parameter::flag(
     "strings",
     "returns members and the columns of scores as strings, for clients that round integers above 2^53",
 );
+const LIMIT: Parameter = Parameter::integer("limit", "page size; default 100").range(0, 1_000);
 const MIN: Parameter = Parameter::string(
     "min",
     "the lowest score or its first columns, e.g. 70,30; a leading ( excludes it",
@@ -349,14 +411,14 @@ const MIN: Parameter = Parameter::string(
 const MAX: Parameter = Parameter::string("max", "the highest score, written like `min`");
 
 /// The example response of the routes that return entries.
-const EXAMPLE_PAGE: &str = r#"{"period":{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false},"columns":["points","seconds"],"total":2,"next":null,"entries":[{"rank":1,"member":"ann","score":[25,81.5],"data":"Ann","list_rank":1,"top_percent":50.0},{"rank":2,"member":"bob","score":[18,83.25],"data":null,"list_rank":2,"top_percent":100.0}]}"#;
+const EXAMPLE_PAGE: &str = r#"{"period":{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false,"revision":0},"columns":["points","seconds"],"total":2,"next":null,"entries":[{"rank":1,"member":"ann","score":[25,81.5],"data":"Ann","list_rank":1,"top_percent":50.0},{"rank":2,"member":"bob","score":[18,83.25],"data":null,"list_rank":2,"top_percent":100.0}]}"#;
 
 /// Returns the routes of boards. A test runs their examples in this order.
 pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::put("/v1/boards/{board}", "declare_board", "Declares a board. Repeating the same rules returns 200, and other rules 409", declare)
             .example_url("/v1/boards/race")
-            .example_body(r#"{"columns":[{"name":"points","type":"i64","order":"high"},{"name":"seconds","type":"f64","order":"low"}],"ties":"first","periods":["season"],"zone":"Europe/Vienna","keep":4,"limit":100}"#)
+            .example_body(r#"{"columns":[{"name":"points","type":"i64","order":"high"},{"name":"seconds","type":"f64","order":"low"}],"ties":"first","periods":["season"],"zone":"Europe/Vienna","keep":4,"cohort":30,"tiers":5,"promote":7,"relegate":5}"#)
             .example_response(201, r#"{"created":true}"#),
         Route::post("/v1/boards/{board}/members/{member}", "submit_score", "Submits a score with the mode set, add or best, and returns the rank before and after", submit)
             .with(&[PERIOD, SHARED, STRINGS])
@@ -370,11 +432,11 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_response(200, r#"{"results":[{"changed":true,"score":[18,83.25],"rank_before":null,"rank":2,"period":{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false},"other_periods":[]}]}"#),
         Route::get("/v1/boards/{board}", "get_board", "Returns the rules, the readable periods and the name of the feed of closings", info)
             .example_url("/v1/boards/race")
-            .example_response(200, r#"{"rules":{"columns":[{"name":"points","type":"i64","order":"high"},{"name":"seconds","type":"f64","order":"low"}],"ties":"first","periods":["season"],"zone":"Europe/Vienna","keep":4,"limit":100},"periods":[{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false}],"closings":"race/closings"}"#),
+            .example_response(200, r#"{"rules":{"columns":[{"name":"points","type":"i64","order":"high"},{"name":"seconds","type":"f64","order":"low"}],"ties":"first","periods":["season"],"zone":"Europe/Vienna","keep":4,"limit":null,"cohort":30,"tiers":5,"promote":7,"relegate":5},"periods":[{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false,"revision":0}],"closings":"race/closings"}"#),
         Route::get("/v1/boards/{board}/members", "list_board_members", "Returns a page of the ranking, of a range of scores, or of the top percent", page)
             .with(&[
                 Parameter::integer("from", "position of the first entry within the selection; default 1").at_least(1),
-                Parameter::integer("limit", "page size; default 100").range(0, 1_000),
+                LIMIT,
                 MIN,
                 MAX,
                 Parameter::number("percent", "selects the best entries up to this share of the board"),
@@ -408,6 +470,23 @@ pub(crate) fn routes() -> Vec<Route> {
             .with(&[MIN, MAX, PERIOD])
             .example_url("/v1/boards/race/count?min=20")
             .example_response(200, r#"{"count":1}"#),
+        Route::get("/v1/boards/{board}/top", "get_board_top", "Returns the best entries", page)
+            .with(&[LIMIT, PERIOD, SHARED, STRINGS])
+            .example_url("/v1/boards/race/top?limit=10")
+            .example_response(200, EXAMPLE_PAGE),
+        Route::get("/v1/boards/{board}/len", "get_board_len", "Counts the members", count)
+            .with(&[PERIOD])
+            .example_url("/v1/boards/race/len")
+            .example_response(200, r#"{"count":2}"#),
+        Route::get("/v1/boards/{board}/members/{member}/rank", "get_board_rank", "Returns a member's rank", rank)
+            .with(&[PERIOD, SHARED])
+            .example_url("/v1/boards/race/members/bob/rank")
+            .example_response(200, r#"{"rank":2}"#),
+        Route::post("/v1/boards/{board}/unranked", "submit_unranked", "Submits up to 1,000 scores atomically, and returns no ranks", submit_unranked)
+            .with(&[PERIOD])
+            .example_url("/v1/boards/race/unranked")
+            .example_body(r#"{"mode":"add","entries":[{"member":"bob","score":[1,0]}]}"#)
+            .example_response(200, r#"{"changed":[true],"periods":[{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false,"revision":0}]}"#),
         Route::delete("/v1/boards/{board}/members/{member}", "remove_board_member", "Removes a member from the open periods", remove)
             .example_url("/v1/boards/race/members/bob"),
         Route::post("/v1/boards/{board}/seasons/{season}/close", "close_season", "Closes the season with this number and opens the next one", close)

@@ -1,15 +1,22 @@
 //! `kvs board`: leaderboards with declared columns, periods and tie rules.
 
+mod amend;
+mod league;
+mod many;
+
 use std::path::Path;
 
 use comfy_table::CellAlignment::{Left, Right};
-use kvs::board::{BoardError, BoardInfo, Mode, Page, PeriodInfo, Rules, Submission, Submitted};
+use kvs::board::{
+    BoardError, BoardInfo, Mode, Page, PeriodInfo, Start, Submission, Submitted, Updated,
+};
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::board::parse::JsonSubmission;
 use kvs_frontend::types::board::query::{self, PageQuery, ScoreRange, View};
-use kvs_frontend::types::board::{Score, reply};
+use kvs_frontend::types::board::{self, Score, Update, reply};
 use kvs_frontend::types::codec::to_text;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::cli::args::board::{BoardCommand, Declaration, Submit, SubmitOptions};
@@ -20,6 +27,9 @@ use crate::output::{Output, or_dash};
 pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output) -> Result {
     match command {
         BoardCommand::Declare(declaration) => declare(declaration, target, out).await,
+        BoardCommand::League(command) => league::run(command, target, out).await,
+        BoardCommand::Amend(command) => amend::run(command, target, out).await,
+        BoardCommand::Many(command) => many::run(command, target, out).await,
         BoardCommand::Info { name } => {
             let board = query::board(target.open().await?.entities(), &*name, None);
             let undeclared = || Failure::not_found(format!("board {name:?} is not declared"));
@@ -29,7 +39,7 @@ pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output
         BoardCommand::Add(args) => submit_one(Mode::Add, args, target, out).await,
         BoardCommand::Best(args) => submit_one(Mode::Best, args, target, out).await,
         BoardCommand::Submit { name, mode, file, options } => {
-            submit(name, mode, read_submissions(&file)?, options, target, out).await
+            submit(name, mode, read_lines::<JsonSubmission, _>(&file)?, options, target, out).await
         }
         BoardCommand::Top { name, n, from, percent, range, view } => {
             let query = PageQuery::new(range.into(), percent, from, n);
@@ -47,6 +57,11 @@ pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output
             let board = View::from(view).board(target.open().await?.entities(), &*name);
             let page = board.around(&member, 0, false).await.map_err(reading(&name))?;
             print_page(containing(page, &name, &member)?, false, out)
+        }
+        BoardCommand::Rank { name, member, view } => {
+            let board = View::from(view).board(target.open().await?.entities(), &*name);
+            let rank = board.rank(&member).await?.ok_or_else(|| no_member(&name, &member))?;
+            out.line(rank, &json!({ "rank": rank }))
         }
         BoardCommand::Around { name, member, n, fill, view } => {
             let board = View::from(view).board(target.open().await?.entities(), &*name);
@@ -87,15 +102,37 @@ pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output
 }
 
 async fn declare(declaration: Declaration, target: &Target, out: &mut Output) -> Result {
-    let Declaration { name, columns, ties, periods, zone, keep, limit } = declaration;
-    let mut rules = Rules::new(columns);
-    rules.ties = ties.unwrap_or(rules.ties);
-    if !periods.is_empty() {
-        rules.periods = periods;
+    let Declaration {
+        name,
+        columns,
+        ties,
+        periods,
+        zone,
+        keep,
+        limit,
+        start,
+        closings,
+        cohort,
+        tiers,
+        promote,
+        relegate,
+    } = declaration;
+    let rules = board::Declaration {
+        columns,
+        ties,
+        periods,
+        zone,
+        keep,
+        limit,
+        start,
+        closings,
+        cohort,
+        tiers,
+        promote,
+        relegate,
     }
-    rules.zone = zone.unwrap_or(rules.zone);
-    rules.keep = keep.unwrap_or(rules.keep);
-    rules.limit = limit;
+    .into_rules()
+    .map_err(|problem| Failure::Usage(problem.to_owned()))?;
     let board = query::board(target.open_or_create().await?.entities(), name, None);
     out.quiet(&json!({ "created": board.raw().declare(&rules).await? }))
 }
@@ -111,12 +148,15 @@ async fn submit(
     name: String,
     mode: Mode,
     submissions: Vec<Submission<String, Score>>,
-    SubmitOptions { view, id }: SubmitOptions,
+    SubmitOptions { view, unranked, id }: SubmitOptions,
     target: &Target,
     out: &mut Output,
 ) -> Result {
     let options = id.options()?;
     let board = View::from(view).board(target.open().await?.entities(), name).with(options);
+    if unranked {
+        return print_updated(board.update(&Update::Submit(mode, None), &submissions).await?, out);
+    }
     let members: Vec<_> = submissions.iter().map(|entry| entry.member.clone()).collect();
     let results = board.submit(mode, &submissions).await?;
     if out.is_json() {
@@ -138,9 +178,20 @@ fn change(result: &Submitted<Score>) -> String {
     }
 }
 
-fn read_submissions(file: &Path) -> Result<Vec<Submission<String, Score>>> {
+fn print_updated(updated: Updated, out: &mut Output) -> Result {
+    if out.is_json() {
+        return out.json(&reply::updated(updated));
+    }
+    let rows = updated.periods.iter().map(|(period, revision)| {
+        [period.id.to_string(), period.members.to_string(), revision.to_string()]
+    });
+    out.columns(Some(["period", "members", "revision"]), [Left, Right, Right], rows)
+}
+
+/// Reads a file of JSON lines of the type `J`.
+fn read_lines<J: DeserializeOwned + Into<T>, T>(file: &Path) -> Result<Vec<T>> {
     let bytes = input::bytes(file, VALUE_BYTES_MAX as u64)?;
-    let lines = serde_json::Deserializer::from_slice(&bytes).into_iter::<JsonSubmission>();
+    let lines = serde_json::Deserializer::from_slice(&bytes).into_iter::<J>();
     let invalid = |problem| Failure::Refused(format!("{}: {problem}", file.display()));
     lines.map(|line| line.map(Into::into).map_err(invalid)).collect()
 }
@@ -192,18 +243,25 @@ fn print_info(info: BoardInfo, out: &mut Output) -> Result {
     let fields = [
         ("columns", joined(&rules.columns)),
         ("ties", rules.ties.to_string()),
-        ("periods", joined(&rules.periods)),
+        ("periods", joined(rules.kinds())),
         ("zone", rules.zone.clone()),
         ("keep", rules.keep.to_string()),
         ("limit", rules.limit.map_or("none".to_owned(), |limit| limit.to_string())),
         ("closings", String::from_utf8_lossy(&info.closings).into_owned()),
     ];
+    let start = Some(rules.period_start())
+        .filter(|it| *it != Start::default())
+        .map(|it| ("start", it.to_string()));
+    let fields = fields
+        .into_iter()
+        .chain(start)
+        .chain(rules.league_rules().map(|it| ("league", it.to_string())));
     out.columns(None, [Left, Left], fields.map(|(name, value)| [name.to_owned(), value]))?;
     out.plain("")?;
-    let rows = info
-        .periods
-        .iter()
-        .map(|period| [period.id.to_string(), period.members.to_string(), state(period)]);
+    let rows = info.periods.iter().zip(&info.revisions).map(|(period, revision)| {
+        let revised = if *revision > 0 { format!(", revision {revision}") } else { String::new() };
+        [period.id.to_string(), period.members.to_string(), state(period) + &revised]
+    });
     out.columns(Some(["period", "members", "state"]), [Left, Right, Left], rows)
 }
 

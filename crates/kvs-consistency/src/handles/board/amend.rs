@@ -1,0 +1,115 @@
+//! Corrections, erasure, and changes to data and limits. All need feature level 3.
+
+use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
+use kvs_sort::board::{
+    Alteration, BoardCommand, BoardError, Correction, Found, Period, Score, Submission, Updated,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::submit::encode;
+use super::{Board, Result};
+use crate::registry::Command;
+
+impl<M, S> Board<M, S>
+where
+    M: Serialize + DeserializeOwned + Send + Sync + 'static,
+    S: Score,
+{
+    /// Changes scores in exactly the periods that `correction` names, closed or open, atomically. Each period that changes gets a
+    /// higher [revision](kvs_sort::board::Page::revision), and no closing. Use an idempotency key if your code may repeat the call.
+    ///
+    /// ```
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # use kvs_sort::board::*;
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(std::sync::Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = kvs_consistency::Executor::local(std::sync::Arc::new(store), Env::system());
+    /// let board = kvs.board::<String, i64>("game", &Rules::default().periods([Cycle::Season])).await?;
+    /// board.add("ann", 9).await?;
+    /// let gameweek = board.close_season().await?.id;
+    /// board.correct(&Correction::new(Mode::Add, [gameweek]), [("ann".to_owned(), -4)]).await?;
+    /// let page = board.period(gameweek).top(1).await?;
+    /// assert_eq!((page.entries[0].score, page.revision), (5, 1));
+    ///
+    /// assert_eq!(board.set_data("ann", "Ann A.").await?, [gameweek]);
+    /// assert_eq!(board.erase("ann").await?, [gameweek]);
+    /// board.alter(Alteration::default().keep(38)).await?;
+    /// # Ok::<(), BoardError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// [`Refused`](BoardError::Refused) for a period that isn't readable, a member without an entry, or an overflow.
+    pub async fn correct(
+        &self,
+        correction: &Correction,
+        submissions: impl IntoIterator<Item = impl Into<Submission<M, S>>>,
+    ) -> Result<Updated> {
+        let submissions = encode(submissions)?;
+        let reply = self
+            .write(BoardCommand::Correct { correction: correction.clone(), submissions })
+            .await?;
+        if self.executor.router().is_transaction()
+            && correction.periods.iter().any(|it| it.is_relative())
+        {
+            self.confirm_periods(self.info().await?.map(|it| it.periods).unwrap_or_default())
+                .await?;
+        }
+        Ok(reply)
+    }
+
+    /// Replaces the data of a member's entries, and returns their periods. It covers all periods, closed ones too, unless the handle
+    /// [names one](Self::period). Scores and ranks stay, and no entry is created. Repeat the call after a failure.
+    pub async fn set_data<Q: KeyOf<M> + Sync + ?Sized>(
+        &self,
+        member: &Q,
+        data: impl Into<Vec<u8>>,
+    ) -> Result<Vec<Period>> {
+        let step = BoardCommand::SetData {
+            period: self.period,
+            member: OrderedBytes::new(member)?,
+            data: data.into(),
+        };
+        let mut found: Found = self.run(step.clone()).await?;
+        while found.has_more {
+            found =
+                self.without_command().run(step.clone()).await.map_err(BoardError::partly_done)?;
+        }
+        Ok(found.periods)
+    }
+
+    /// Removes a member, its data and its tier from all periods, closed ones too, and returns the periods that had it. Repeat the
+    /// call after a failure. [`Boards::erase_all`](super::Boards::erase_all) covers many boards.
+    pub async fn erase<Q: KeyOf<M> + Sync + ?Sized>(&self, member: &Q) -> Result<Vec<Period>> {
+        let step = BoardCommand::Erase { member: OrderedBytes::new(member)? };
+        let first = self.run(step.clone()).await?;
+        self.remaining_steps(&step, first).await
+    }
+
+    /// Repeats `step` until no period is left, and returns the periods of all steps.
+    pub(super) async fn remaining_steps(
+        &self,
+        step: &BoardCommand,
+        mut found: Found,
+    ) -> Result<Vec<Period>> {
+        while found.has_more {
+            let next: Found =
+                self.without_command().run(step.clone()).await.map_err(BoardError::partly_done)?;
+            found.periods.extend(next.periods);
+            found.has_more = next.has_more;
+        }
+        Ok(found.periods)
+    }
+
+    /// Changes `keep` and `limit`, and returns whether they differed. Declaring the earlier rules still succeeds, and changes nothing.
+    ///
+    /// A lower limit removes the last entries of the open periods in steps. If the call fails, the store finishes that in the background.
+    pub async fn alter(&self, alteration: Alteration) -> Result<bool> {
+        let is_changed = self.run(BoardCommand::Alter(alteration)).await?;
+        if alteration.limit.flatten().is_some() {
+            let trimmed = self.entity.cleanup(Command::Board(BoardCommand::Trim)).await;
+            trimmed.map_err(|failure| self.error(failure).partly_done())?;
+        }
+        Ok(is_changed)
+    }
+}

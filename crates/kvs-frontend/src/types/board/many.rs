@@ -1,0 +1,202 @@
+//! Calls on many boards, with members as text. Boards whose members aren't strings take further requests of their own.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use kvs::board::{BoardError, BoardUpdate, Boards, Submission};
+use kvs::entities::Executor;
+use kvs::{CallOptions, DbaError, EntityName, OrderedBytes, Outcome};
+use serde::Serialize;
+
+#[cfg(feature = "server")]
+use super::parse::JsonData;
+use super::{Update, query, reply};
+use crate::access::users::{Right, User};
+use crate::access::{self, check_key};
+use crate::types::codec::{Codec, StoreError};
+use crate::types::reply::Content;
+
+/// The number of boards with other member types that are handled concurrently.
+const CONCURRENCY: usize = 32;
+
+/// What a call did on one board.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct BoardOutcome {
+    #[cfg_attr(feature = "server", schema(value_type = JsonData))]
+    pub board: Content,
+    /// `applied`; `refused`, which needs a change of the request or the board; `failed`, which changed nothing and may be retried; or `unknown`.
+    pub status: &'static str,
+    /// For each of the board's entries in the request, whether it changed anything.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub changed: Option<Vec<bool>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub error: Option<String>,
+}
+
+/// The result of a call on many boards.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct BoardOutcomes {
+    /// Whether all boards have applied their entries.
+    pub complete: bool,
+    /// In the order of the names.
+    pub boards: Vec<BoardOutcome>,
+}
+
+/// A board or leaderboard, and the periods with a member's entries.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct Membership {
+    #[cfg_attr(feature = "server", schema(value_type = JsonData))]
+    pub board: Content,
+    pub periods: Vec<String>,
+}
+
+/// Where a member was found.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct Memberships {
+    pub boards: Vec<Membership>,
+    /// The boards that still have the member after an erasure, because the user may not write them.
+    #[cfg_attr(feature = "server", schema(value_type = Vec<JsonData>))]
+    pub denied: Vec<Content>,
+}
+
+fn handle(entities: &Executor) -> Boards {
+    entities.boards()
+}
+
+/// Applies entries, each with the name of its board.
+pub async fn update(
+    entities: &Executor,
+    options: &CallOptions,
+    update: &Update,
+    entries: Vec<(Vec<u8>, Submission)>,
+) -> Result<Vec<BoardUpdate>, BoardError> {
+    let boards = handle(&entities.as_text()).with(options.clone());
+    let mut updates = match update {
+        Update::Submit(mode, period) => boards.submit_many(*mode, *period, entries.clone()).await?,
+        Update::Correct(correction) => boards.correct_many(correction, entries.clone()).await?,
+    };
+    let mismatched =
+        updates.iter_mut().filter(|it| it.result.as_ref().is_err_and(StoreError::is_mismatch));
+    let mut typed: BTreeMap<_, _> =
+        mismatched.map(|it| (it.board.clone(), (it, Vec::new()))).collect();
+    for (name, submission) in entries {
+        if let Some((_, submissions)) = typed.get_mut(&name) {
+            submissions.push(submission);
+        }
+    }
+    let retries = Vec::from_iter(typed.into_iter().map(|(name, (slot, submissions))| async move {
+        slot.result = Box::pin(
+            query::board(entities, name, None).with(options.clone()).update(update, &submissions),
+        )
+        .await;
+    }));
+    stream::iter(retries).buffer_unordered(CONCURRENCY).count().await;
+    Ok(updates)
+}
+
+/// Describes the result of [`update`].
+pub fn outcomes(updates: &[BoardUpdate]) -> BoardOutcomes {
+    let boards = updates.iter().map(|BoardUpdate { board, result, .. }| BoardOutcome {
+        board: Content::Bytes(board.clone()),
+        status: match result {
+            Ok(_) => "applied",
+            Err(error) if error.outcome() == Outcome::Unknown => "unknown",
+            Err(error) if error.is_retryable() => "failed",
+            Err(_) => "refused",
+        },
+        changed: result.as_ref().ok().map(|it| it.changed.clone()),
+        error: result.as_ref().err().map(ToString::to_string),
+    });
+    BoardOutcomes { complete: updates.iter().all(|it| it.result.is_ok()), boards: boards.collect() }
+}
+
+/// A member, and the boards and leaderboards to look for it in.
+pub struct Walk<'a> {
+    pub entities: &'a Executor,
+    /// `None` if the store checks the rights itself.
+    pub user: Option<&'a Arc<User>>,
+    pub prefix: &'a [u8],
+    pub member: &'a str,
+}
+
+impl Walk<'_> {
+    /// Lists the member's boards.
+    pub async fn memberships(self) -> Result<Memberships, BoardError> {
+        Ok(Memberships { boards: self.run(false, |_| true).await?, denied: Vec::new() })
+    }
+
+    /// Erases the member wherever the user may write.
+    pub async fn erase_all(self) -> Result<Memberships, BoardError> {
+        let user = self.user.filter(|user| !user.is_unrestricted());
+        let may_write = |name: &[u8]| {
+            user.is_none_or(|user| {
+                check_key(user, Right::Write, self.entities.selected(), name).is_ok()
+            })
+        };
+        let denied = if user.is_some() {
+            self.run(false, |name| !may_write(name)).await?
+        } else {
+            Vec::new()
+        };
+        Ok(Memberships {
+            boards: self.run(true, may_write).await?,
+            denied: denied.into_iter().map(|it| it.board).collect(),
+        })
+    }
+
+    async fn run(
+        &self,
+        erases: bool,
+        selects: impl Fn(&[u8]) -> bool + Sync,
+    ) -> Result<Vec<Membership>, BoardError> {
+        let Self { entities, user, prefix, member } = *self;
+        let names = user
+            .map_or_else(|| entities.names(prefix), |user| access::names(entities, user, prefix));
+        let names = names.try_filter(|it| std::future::ready(selects(&it.name))).boxed();
+        let (mut report, mut result) =
+            handle(&entities.as_text()).walk(names, OrderedBytes::new(member)?, erases).await;
+        let mut typed = stream::iter(std::mem::take(&mut report.skipped))
+            .map(|name| self.in_typed(name, erases))
+            .buffered(CONCURRENCY);
+        while !result.as_ref().is_err_and(BoardError::is_retryable)
+            && let Some(found) = typed.next().await
+        {
+            result = found.map(|found| report.boards.extend(found)).and(result);
+        }
+        result.map_err(|error| if erases { report.interrupted_by(error) } else { error })?;
+        report.boards.sort_by(|one, other| one.board.cmp(&other.board));
+        Ok(report
+            .boards
+            .into_iter()
+            .map(|it| Membership {
+                board: Content::Bytes(it.board),
+                periods: reply::member_periods(&it.periods).periods,
+            })
+            .collect())
+    }
+
+    async fn in_typed(
+        &self,
+        name: Vec<u8>,
+        erases: bool,
+    ) -> Result<Vec<kvs::board::Membership>, BoardError> {
+        let codec = Codec::new(self.entities, &*name).load().await?;
+        // Text that doesn't fit the type is no member there.
+        let Ok(member) = codec.member(self.member) else { return Ok(Vec::new()) };
+        let name = self
+            .entities
+            .type_of(&*name)
+            .await?
+            .map(|kind| Ok::<_, DbaError>(EntityName { name, kind }));
+        let (report, result) =
+            handle(codec.entities()).walk(stream::iter(name).boxed(), member, erases).await;
+        result.map(|()| report.boards)
+    }
+}

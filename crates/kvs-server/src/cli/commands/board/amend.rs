@@ -1,0 +1,57 @@
+//! Corrections, erasure, and changes to data and limits.
+
+use kvs::CallOptions;
+use kvs::board::{Alteration, Correction, Period, Submission};
+use kvs_frontend::error::Result;
+use kvs_frontend::types::board::{Update, query, reply};
+use serde_json::json;
+
+use super::{no_member, print_updated};
+use crate::cli::args::board::{AmendCommand, CorrectionArgs};
+use crate::cli::target::Target;
+use crate::output::Output;
+
+pub(super) async fn run(command: AmendCommand, target: &Target, out: &mut Output) -> Result {
+    let kvs = target.open().await?;
+    let entities = kvs.entities();
+    match command {
+        AmendCommand::Correct { name, correction, member, score } => {
+            let (update, options) = correction_of(correction)?;
+            let board = query::board(entities, name, None).with(options);
+            print_updated(board.update(&update, &[Submission::new(member, score)]).await?, out)
+        }
+        AmendCommand::SetData { name, member, data, period } => {
+            match query::board(entities, &*name, period)
+                .set_data(&member, data.as_bytes())
+                .await?
+                .as_slice()
+            {
+                [] => Err(no_member(&name, &member)),
+                periods => print_periods(periods, out),
+            }
+        }
+        AmendCommand::Erase { name, member } => {
+            print_periods(&query::board(entities, name, None).erase(&member).await?, out)
+        }
+        AmendCommand::Alter { name, keep, limit } => {
+            let mut alteration = Alteration::default();
+            (alteration.keep, alteration.limit) = (keep, limit);
+            let altered = query::board(entities, name, None).raw().alter(alteration).await?;
+            out.quiet(&json!({ "altered": altered }))
+        }
+    }
+}
+
+pub(super) fn correction_of(
+    CorrectionArgs { mode, periods, create, id }: CorrectionArgs,
+) -> Result<(Update, CallOptions)> {
+    Ok((Update::Correct(Correction::new(mode, periods).create(create)), id.options()?))
+}
+
+fn print_periods(periods: &[Period], out: &mut Output) -> Result {
+    if out.is_json() {
+        out.json(&reply::member_periods(periods))
+    } else {
+        periods.iter().try_for_each(|period| out.plain(period))
+    }
+}

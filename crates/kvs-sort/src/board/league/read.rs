@@ -1,0 +1,183 @@
+//! Queries on a league.
+
+use std::ops::Bound;
+
+use kvs_core::codec::ordered::OrderedBytes;
+use kvs_core::entity::operation::{OperationError, Output};
+use kvs_core::entity::within;
+use kvs_core::{Result, Scan};
+use serde::{Deserialize, Serialize};
+
+use super::{Cohort, CohortEntry, CohortView, Cohorts, Results, Seat};
+use crate::board::standings::Standings;
+use crate::board::state::Summary;
+use crate::board::{BoardRefusal, Period, RankStyle};
+
+/// The number of tier rows in a page. Each may need the table of a cohort.
+const TIERS_PAGE: usize = 250;
+
+/// A query on a league.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum LeagueQuery {
+    /// Returns a [`CohortView`], by default of the open period.
+    Cohort { member: OrderedBytes },
+    /// Returns a [`CohortView`] if the member has a seat, by default in the last closed period.
+    Result { member: OrderedBytes },
+    /// Returns [`Results`], by default of the last closed period.
+    Results { cursor: u64, limit: u32 },
+    /// Returns the next members that have a tier row, with their current tiers. That is 0 for a member whose last seat is in a
+    /// readable period. The last page is empty.
+    Tiers { after: Option<OrderedBytes> },
+}
+
+impl Cohorts<'_> {
+    pub(in crate::board) async fn query(
+        mut self,
+        period: Option<Period>,
+        query: LeagueQuery,
+    ) -> Result<Output, OperationError> {
+        let (board, open) = (self.board, Period::from(self.series.open.kind));
+        if let Some(period) = period.filter(|it| it.kind() != open.kind()) {
+            return Err(
+                BoardRefusal::unknown_period(period, format!("only {open} has cohorts")).into()
+            );
+        }
+        // All-time has no earlier period.
+        let or_ago = |n| {
+            board.readable_period(period.or(Some(if open.is_relative() {
+                open.ago(n)
+            } else {
+                open
+            })))
+        };
+        Ok(match query {
+            LeagueQuery::Cohort { member } => {
+                Output::new(Some(self.view(&or_ago(0).await?, &member).await?))
+            }
+            LeagueQuery::Result { .. }
+                if period.is_none() && self.series.open.index == self.series.first =>
+            {
+                Output::new(Some(None::<CohortView<OrderedBytes>>))
+            }
+            LeagueQuery::Result { member } => {
+                let view = self.view(&or_ago(1).await?, &member).await?;
+                Output::new(Some(view.rank.is_some().then_some(view)))
+            }
+            LeagueQuery::Results { cursor: 1.., .. } if period.unwrap_or(open).is_relative() => {
+                return Err(BoardRefusal::invalid(
+                    "a cursor needs the period's id from the first page, such as week:2026-W13",
+                )
+                .into());
+            }
+            LeagueQuery::Results { cursor, limit } => {
+                Output::new(Some(self.results(&or_ago(1).await?, Seat(cursor), limit).await?))
+            }
+            LeagueQuery::Tiers { after } => Output::new(Some(self.tiers(after).await?)),
+        })
+    }
+
+    async fn view(
+        &mut self,
+        period: &Summary,
+        member: &OrderedBytes,
+    ) -> Result<CohortView<OrderedBytes>> {
+        let standings = Standings::new(self.board, period);
+        let (tier, cohort) = match standings.get(&member.0).await?.and_then(|it| it.seat) {
+            Some(seat) => (
+                seat.tier(),
+                Some(self.cohort(&standings, self.league.locate(seat).0, false).await?),
+            ),
+            None => (self.tier(&member.0).await?, None),
+        };
+        let own = cohort.iter().flat_map(|it| &it.entries).find(|it| it.member == *member);
+        let (rank, movement) =
+            (own.map(|it| it.rank), own.map(|it| it.movement).unwrap_or_default());
+        Ok(CohortView {
+            period: standings.period(),
+            revision: period.revision,
+            columns: standings.rules.column_names(),
+            tier,
+            rank,
+            movement,
+            cohort,
+        })
+    }
+
+    async fn results(
+        &self,
+        period: &Summary,
+        from: Seat,
+        limit: u32,
+    ) -> Result<Results<OrderedBytes>> {
+        let (standings, mut cohorts) = (Standings::new(self.board, period), Vec::new());
+        let count = (limit / self.league.cohort.max(1)).max(1) as usize;
+        let mut next = self.next_cohort(period, from).await?;
+        while let Some(first) = next.filter(|_| cohorts.len() < count) {
+            cohorts.push(self.cohort(&standings, first, true).await?);
+            next = self.next_cohort(period, self.league.end_of(first)).await?;
+        }
+        Ok(Results {
+            period: standings.period(),
+            revision: period.revision,
+            columns: standings.rules.column_names(),
+            cohorts,
+            next: next.map(|it| it.0),
+        })
+    }
+
+    async fn cohort(
+        &self,
+        standings: &Standings<'_>,
+        first: Seat,
+        with_global_ranks: bool,
+    ) -> Result<Cohort<OrderedBytes>> {
+        let mut entries = Vec::new();
+        for (place, rank) in self.table(&standings.summary, first).await?.into_iter().zip(1..) {
+            let member = standings.rules.split(&place.key)?.1;
+            let record =
+                if self.board.header.state.has_data { standings.get(member).await? } else { None };
+            entries.push(CohortEntry {
+                rank,
+                global_rank: if with_global_ranks {
+                    Some(standings.rank(&place.key, RankStyle::Position).await?)
+                } else {
+                    None
+                },
+                movement: place.movement,
+                member: OrderedBytes(member.to_vec()),
+                score: standings.rules.decode(&place.key)?,
+                data: record.map(|it| it.data).unwrap_or_default(),
+            });
+        }
+        Ok(Cohort {
+            tier: first.tier(),
+            number: first.number() / u64::from(self.league.cohort.max(1)) + 1,
+            entries,
+        })
+    }
+
+    async fn tiers(&mut self, after: Option<OrderedBytes>) -> Result<Vec<(OrderedBytes, u32)>> {
+        let (prefix, mut tiers) = (self.board.tier_key(&[]), Vec::new());
+        let start = after.map_or(Bound::Unbounded, |it| Bound::Excluded(it.0));
+        let page = self
+            .board
+            .rows
+            .scan(&Scan::range(within(&prefix, (start, Bound::Unbounded))).limit(TIERS_PAGE))
+            .await?;
+        let members: Vec<_> =
+            page.rows().filter_map(|row| row.clustering.get(prefix.len()..)).collect();
+        for member in members {
+            let is_readable = self
+                .last_seat(member)
+                .await?
+                .is_ok_and(|(period, _)| period.index >= self.board.first_retained(self.series));
+            tiers.push((
+                OrderedBytes(member.to_vec()),
+                if is_readable { 0 } else { self.tier(member).await? },
+            ));
+        }
+        Ok(tiers)
+    }
+}

@@ -1,0 +1,118 @@
+//! Commands on one member's entries in all periods: listing them, changing their data and erasing them.
+
+use kvs_core::entity::operation::OperationError;
+use kvs_core::limits::{MEMBER_LENGTH, at_most};
+use kvs_core::{Batch, Result};
+use serde::{Deserialize, Serialize};
+
+use super::standings::{Record, Standings};
+use super::state::{Board, Summary};
+use super::{MEMBER_BYTES_MAX, Period};
+
+/// The number of periods that one command changes.
+const STEP_PERIODS: usize = 100;
+
+/// Where a command has found a member.
+#[doc(hidden)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Found {
+    pub periods: Vec<Period>,
+    /// Whether a league knows the member's tier, which outlasts its entries.
+    pub has_tier: bool,
+    /// Whether the command must be repeated for further periods.
+    pub has_more: bool,
+}
+
+impl Board<'_> {
+    /// Returns the periods with entries that aren't garbage, even if they are no longer readable. Within a kind, newest first.
+    async fn filled_periods(&self) -> Result<Vec<Summary>> {
+        let mut periods = Vec::new();
+        for series in self.series() {
+            let mut end = self.first_retained(series).max(series.first);
+            let mut indexes = Vec::from_iter((end..=series.open.index).rev());
+            while let Some((index, _)) =
+                self.last_stored(series.open.kind, self.first_intact(series)?, end).await?
+            {
+                indexes.push(index);
+                end = index;
+            }
+            for index in indexes {
+                periods.extend(self.stored_summary(series, index).await?.filter(|it| it.len > 0));
+            }
+        }
+        Ok(periods)
+    }
+
+    async fn has_tier(&self, member: &[u8]) -> Result<bool> {
+        at_most(MEMBER_LENGTH, member.len(), MEMBER_BYTES_MAX)?;
+        Ok(self.league_series().is_some() && self.rows.get(self.tier_key(member)).await?.is_some())
+    }
+
+    pub(super) async fn find(&self, member: &[u8]) -> Result<Found> {
+        let mut found = Found { has_tier: self.has_tier(member).await?, ..Found::default() };
+        for period in self.filled_periods().await? {
+            found
+                .periods
+                .extend(Standings::new(self, &period).get(member).await?.map(|_| period.id()));
+        }
+        Ok(found)
+    }
+
+    /// Replaces the data of the member's entry in `period`, or of all its entries.
+    pub(super) async fn set_data(
+        &mut self,
+        period: Option<Period>,
+        member: &[u8],
+        data: Vec<u8>,
+    ) -> Result<Found, OperationError> {
+        let periods = match period {
+            Some(_) => vec![self.readable_period(period).await?],
+            None => self.filled_periods().await?,
+        };
+        let (mut found, mut batch, mut changed) = (Found::default(), Batch::new(), 0);
+        for period in periods {
+            let mut standings = Standings::new(self, &period);
+            let Some(record) = standings.get(member).await? else { continue };
+            found.periods.push(period.id());
+            changed += usize::from(record.data != data);
+            if record.data != data && changed <= STEP_PERIODS {
+                standings.put(
+                    member,
+                    Some(&record.key.clone()),
+                    Record { data: data.clone(), ..record },
+                );
+                standings.finish(&mut batch).await?;
+            }
+        }
+        if changed > 0 {
+            self.header.state.has_data |= !data.is_empty();
+            self.commit(batch).await?;
+        }
+        Ok(Found { has_more: changed > STEP_PERIODS, ..found })
+    }
+
+    /// Removes the member's entries and tier, and raises the revisions of those periods.
+    pub(super) async fn erase(&mut self, member: &[u8]) -> Result<Found, OperationError> {
+        let (mut found, mut changed) =
+            (Found { has_tier: self.has_tier(member).await?, ..Found::default() }, 0);
+        if found.has_tier {
+            self.commit(Batch::new().delete(self.tier_key(member)).making_room()).await?;
+        }
+        for period in self.filled_periods().await? {
+            if changed == STEP_PERIODS {
+                return Ok(Found { has_more: true, ..found });
+            }
+            let (revised, mut batch) =
+                (Summary { revision: period.revision.saturating_add(1), ..period }, Batch::new());
+            let removed = self.remove_from(revised, member, &mut batch).await?;
+            if removed.is_some() {
+                found.periods.push(period.id());
+                self.commit(batch.making_room()).await?;
+            }
+            let was_in_journal =
+                Standings::new(self, &removed.unwrap_or(period)).ranking.forget(member).await?;
+            changed += usize::from(removed.is_some() || was_in_journal);
+        }
+        Ok(found)
+    }
+}
