@@ -1,19 +1,20 @@
 //! Calls on many boards, with members as text. Boards whose members aren't strings take further requests of their own.
 
 use std::collections::BTreeMap;
+#[cfg(feature = "server")]
 use std::sync::Arc;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::board::{BoardError, BoardUpdate, Boards, Submission};
 use kvs::entities::Executor;
-use kvs::{CallOptions, DbaError, EntityName, OrderedBytes, Outcome};
+use kvs::{BoxStream, CallOptions, DbaError, EntityName, OrderedBytes, Outcome};
 use serde::Serialize;
 
 #[cfg(feature = "server")]
 use super::parse::JsonData;
 use super::{Update, query, reply};
-use crate::access::users::{Right, User};
-use crate::access::{self, check_key};
+#[cfg(feature = "server")]
+use crate::access::{self, users::Right, users::User};
 use crate::types::codec::{Codec, StoreError};
 use crate::types::reply::Content;
 
@@ -119,14 +120,32 @@ pub fn outcomes(updates: &[BoardUpdate]) -> BoardOutcomes {
 
 /// A member, and the boards and leaderboards to look for it in.
 pub struct Walk<'a> {
-    pub entities: &'a Executor,
-    /// `None` if the store checks the rights itself.
-    pub user: Option<&'a Arc<User>>,
-    pub prefix: &'a [u8],
-    pub member: &'a str,
+    entities: &'a Executor,
+    prefix: &'a [u8],
+    member: &'a str,
+    /// The user, if its rights are restricted.
+    #[cfg(feature = "server")]
+    user: Option<&'a Arc<User>>,
 }
 
-impl Walk<'_> {
+impl<'a> Walk<'a> {
+    /// Creates a walk on a store that checks the rights itself.
+    pub fn new(entities: &'a Executor, prefix: &'a [u8], member: &'a str) -> Self {
+        Self {
+            entities,
+            prefix,
+            member,
+            #[cfg(feature = "server")]
+            user: None,
+        }
+    }
+
+    /// Limits the walk to the rights of `user`.
+    #[cfg(feature = "server")]
+    pub fn by(self, user: &'a Arc<User>) -> Self {
+        Self { user: Some(user).filter(|user| !user.is_unrestricted()), ..self }
+    }
+
     /// Lists the member's boards.
     pub async fn memberships(self) -> Result<Memberships, BoardError> {
         Ok(Memberships { boards: self.run(false, |_| true).await?, denied: Vec::new() })
@@ -134,21 +153,24 @@ impl Walk<'_> {
 
     /// Erases the member wherever the user may write.
     pub async fn erase_all(self) -> Result<Memberships, BoardError> {
-        let user = self.user.filter(|user| !user.is_unrestricted());
-        let may_write = |name: &[u8]| {
-            user.is_none_or(|user| {
-                check_key(user, Right::Write, self.entities.selected(), name).is_ok()
-            })
-        };
-        let denied = if user.is_some() {
-            self.run(false, |name| !may_write(name)).await?
-        } else {
-            Vec::new()
-        };
-        Ok(Memberships {
-            boards: self.run(true, may_write).await?,
-            denied: denied.into_iter().map(|it| it.board).collect(),
-        })
+        #[cfg(feature = "server")]
+        if let Some(user) = self.user {
+            let may_write = |name: &[u8]| {
+                access::check_key(user, Right::Write, self.entities.selected(), name).is_ok()
+            };
+            let denied = self.run(false, |name| !may_write(name)).await?;
+            let denied = denied.into_iter().map(|it| it.board).collect();
+            return Ok(Memberships { boards: self.run(true, may_write).await?, denied });
+        }
+        Ok(Memberships { boards: self.run(true, |_| true).await?, denied: Vec::new() })
+    }
+
+    fn names(&self) -> BoxStream<'static, EntityName> {
+        #[cfg(feature = "server")]
+        if let Some(user) = self.user {
+            return access::names(self.entities, user, self.prefix);
+        }
+        self.entities.names(self.prefix)
     }
 
     async fn run(
@@ -156,10 +178,8 @@ impl Walk<'_> {
         erases: bool,
         selects: impl Fn(&[u8]) -> bool + Sync,
     ) -> Result<Vec<Membership>, BoardError> {
-        let Self { entities, user, prefix, member } = *self;
-        let names = user
-            .map_or_else(|| entities.names(prefix), |user| access::names(entities, user, prefix));
-        let names = names.try_filter(|it| std::future::ready(selects(&it.name))).boxed();
+        let Self { entities, member, .. } = *self;
+        let names = self.names().try_filter(|it| std::future::ready(selects(&it.name))).boxed();
         let (mut report, mut result) =
             handle(&entities.as_text()).walk(names, OrderedBytes::new(member)?, erases).await;
         let mut typed = stream::iter(std::mem::take(&mut report.skipped))

@@ -92,12 +92,7 @@ async fn memberships(
     mut parameters: Parameters,
 ) -> ApiResult<Json<Memberships>> {
     let prefix = parameters.take("prefix").unwrap_or_default();
-    let walk = Walk {
-        entities: kvs.entities(),
-        user: Some(&user),
-        prefix: prefix.as_bytes(),
-        member: &member,
-    };
+    let walk = Walk::new(kvs.entities(), prefix.as_bytes(), &member).by(&user);
     Ok(Json(walk.memberships().await?))
 }
 
@@ -114,12 +109,7 @@ async fn erase_all(
     Caller(user): Caller,
     JsonBody(EraseAll { prefix, member }): JsonBody<EraseAll>,
 ) -> ApiResult<Json<Memberships>> {
-    let walk = Walk {
-        entities: kvs.entities(),
-        user: Some(&user),
-        prefix: prefix.as_bytes(),
-        member: &member,
-    };
+    let walk = Walk::new(kvs.entities(), prefix.as_bytes(), &member).by(&user);
     Ok(Json(walk.erase_all().await?))
 }
 

@@ -37,7 +37,7 @@ async fn update(call: &mut Call, update: Update, mut options: Options) -> Comman
 async fn walk<const ERASES: bool>(call: &mut Call, request: Request) -> CommandResult {
     let [_, prefix, member] = args(request, "board.memberships")?;
     let member = &text(member, "a member")?;
-    let walk = Walk { entities: call.entities(), user: Some(&call.user), prefix: &prefix, member };
+    let walk = Walk::new(call.entities(), &prefix, member).by(&call.user);
     let report = if ERASES { walk.erase_all().await? } else { walk.memberships().await? };
     call.reply.shared(&report);
     Ok(())

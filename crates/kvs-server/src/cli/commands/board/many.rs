@@ -69,8 +69,7 @@ async fn walk(
     out: &mut Output,
 ) -> Result {
     let kvs = target.open().await?;
-    let walk =
-        Walk { entities: kvs.entities(), user: None, prefix: prefix.as_bytes(), member: &member };
+    let walk = Walk::new(kvs.entities(), prefix.as_bytes(), &member);
     let boards = if erases { walk.erase_all().await? } else { walk.memberships().await? }.boards;
     if out.is_json() {
         return boards.iter().try_for_each(|board| out.json(board));
