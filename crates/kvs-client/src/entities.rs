@@ -4,7 +4,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use kvs_consistency::{Answer, CachedReads, Command, Entities, Executor, ReadThrottle};
+use kvs_consistency::{
+    Answer, CachedReads, Command, Entities, Executor, ReadThrottle, outcome_unknown,
+};
 use kvs_core::entity::Changes;
 use kvs_core::{CallOptions, CommandId, Database, DbaError, IdempotencyKey, Outcome, Result};
 use redis::cmd;
@@ -57,22 +59,22 @@ impl RemoteEntities {
     }
 }
 
-/// Returns the reply to a write of a batch, or `None` if it should run individually. If the batch `is_repeated`, an earlier attempt may
-/// have applied a write that has failed now.
-fn reply_to_write(answer: Answer, is_repeated: bool) -> Option<Answer> {
-    let Some(failure) =
-        answer.failure().filter(|it| it.is_retryable() && it.outcome() == Outcome::NotApplied)
-    else {
-        return Some(answer);
-    };
-    let reason = failure.to_string().replace("; nothing was changed", "");
-    let unknown = DbaError::Ring {
-        operation: "command",
-        reason,
-        outcome: Outcome::Unknown,
-        is_retryable: true,
-    };
-    is_repeated.then(|| Answer::failed(&unknown.into()))
+/// Returns the replies to the `sent` writes of a batch, with `None` for each that is safe to run individually. If the batch
+/// `is_repeated`, an earlier attempt may have applied a write that has failed now.
+fn replies_to_writes(replies: Vec<Vec<u8>>, sent: usize, is_repeated: bool) -> Vec<Option<Answer>> {
+    let unknown = |error| Answer::failed(&outcome_unknown(error).into());
+    let mut answers = Vec::from_iter(replies.into_iter().map(Answer::from_bytes).map(|answer| {
+        match answer.failure().filter(|it| it.is_retryable() && it.outcome() == Outcome::NotApplied)
+        {
+            Some(failure) => is_repeated.then(|| unknown(failure.into())),
+            None => Some(answer),
+        }
+    }));
+    // The server cuts a large reply short, although it may have applied the other writes.
+    answers.resize_with(sent, || {
+        Some(unknown(DbaError::decode("reply", "it exceeds the size limit of a batch")))
+    });
+    answers
 }
 
 #[async_trait]
@@ -114,7 +116,7 @@ impl Entities for RemoteEntities {
         } else {
             return Vec::new();
         };
-        let mut bytes = 0;
+        let (mut bytes, mut sent) = (0, 0);
         for (name, command) in commands {
             let Ok(command) = command.to_bytes() else { break };
             bytes += name.len() + command.len();
@@ -122,6 +124,7 @@ impl Entities for RemoteEntities {
                 break;
             }
             request.arg(&**name).arg(command);
+            sent += 1;
         }
         let (request, attempts) = (&request, &AtomicUsize::new(0));
         let attempt = |server: Connection| async move {
@@ -130,11 +133,7 @@ impl Entities for RemoteEntities {
         };
         match self.servers.retry(options, policy, attempt).await {
             Ok(replies) if keyed.is_some() => {
-                let is_repeated = attempts.load(Ordering::Relaxed) > 1;
-                replies
-                    .into_iter()
-                    .map(|it| reply_to_write(Answer::from_bytes(it), is_repeated))
-                    .collect()
+                replies_to_writes(replies, sent, attempts.load(Ordering::Relaxed) > 1)
             }
             Ok(replies) => {
                 let is_final =
@@ -189,5 +188,29 @@ impl Entities for RemoteEntities {
             }
         };
         self.servers.retry_with_slot(holds_locks, options, policy, attempt).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_that_may_have_been_applied_is_not_sent_again() {
+        let failed = DbaError::Ring {
+            operation: "command",
+            reason: "no quorum".to_owned(),
+            outcome: Outcome::NotApplied,
+            is_retryable: true,
+        };
+        let (failed, unknown) =
+            (Answer::failed(&failed.into()).into_bytes(), Some(Outcome::Unknown));
+        for (is_repeated, expected) in [(false, [None, unknown]), (true, [unknown, unknown])] {
+            let answers = replies_to_writes(vec![failed.clone()], 2, is_repeated).into_iter();
+            assert_eq!(
+                Vec::from_iter(answers.map(|it| Some(it?.failure().unwrap().outcome()))),
+                expected
+            );
+        }
     }
 }

@@ -105,7 +105,7 @@ pub use reply::Answer;
 pub use reply_cache::ReplyCache;
 pub use routing::database::without_database_prefixes;
 #[doc(hidden)]
-pub use routing::{CachedReads, NearbyReplicas};
+pub use routing::{CachedReads, NearbyReplicas, outcome_unknown};
 pub use routing::{Entities, EntityHandler, EntityRegion, NodeEntities, REGION, ReadThrottle};
 pub use transaction::OpenTransaction;
 #[doc(hidden)]

@@ -173,10 +173,12 @@ fn board_view(uri: &Uri, member: Option<&str>) -> Option<BoardView> {
         ["top"] => BoardView::Top(parameters.limit().ok()? as u32),
         ["len"] => BoardView::Top(0),
         ["among"] => BoardView::Among(parameters.take_all("member")),
-        ["members", _] | ["members", _, "rank"] => BoardView::Around(
-            member?.to_owned(),
-            parameters.parse("around").ok()?.unwrap_or(AROUND as u32),
-        ),
+        ["members", _] | ["members", _, "rank"] => {
+            let n: u32 = parameters.parse("around").ok()?.unwrap_or(AROUND as u32);
+            // With `fill`, all neighbours may be on one side.
+            let factor = 1 + u32::from(parameters.flag("fill").ok()?);
+            BoardView::Around(member?.to_owned(), n.saturating_mul(factor))
+        }
         ["members", _, "cohort" | "result"] => BoardView::Cohort(member?.to_owned()),
         _ => return None,
     })

@@ -177,7 +177,6 @@ impl Command {
         let operation = match self.untyped() {
             Self::Lease(_) => "a lease",
             Self::Count { .. } => "counting keys",
-
             Self::Build(_) => "replacing a large key",
             Self::Key(KeyCommand::Expire { .. }) => "a TTL on a key of this type",
             Self::Key(KeyCommand::Overwrite { .. }) => "overwriting a key of another type",

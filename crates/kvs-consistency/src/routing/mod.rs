@@ -22,7 +22,7 @@ pub use cached_reads::CachedReads;
 pub use entities::Entities;
 pub(crate) use local::Local;
 pub use nearby::NearbyReplicas;
-pub use node::NodeEntities;
+pub use node::{NodeEntities, outcome_unknown};
 pub(crate) use pipelined::Pipelined;
 pub use region::{EntityHandler, EntityRegion, REGION};
 pub(crate) use remote_transaction::begin_remote;

@@ -532,7 +532,7 @@ fn is_safe_to_retry(error: &DbaError, command: &Command, options: &CallOptions) 
 }
 
 /// Reports an unknown outcome: an earlier attempt may have been applied, whatever the last one returned.
-fn outcome_unknown(last: DbaError) -> DbaError {
+pub fn outcome_unknown(last: DbaError) -> DbaError {
     let last = reason_of(last);
     DbaError::Ring {
         operation: "command",

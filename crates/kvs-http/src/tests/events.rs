@@ -58,7 +58,7 @@ impl Reader {
 
     /// Asserts the name of the next event and some of its fields.
     async fn expect(&mut self, name: &str, fields: Value) {
-        let (found, data) = self.next().await.expect("the stream has ended");
+        let (found, data) = self.next().await.expect("the stream is closed");
         let has_fields = fields.as_object().unwrap().iter().all(|(key, it)| data[key] == *it);
         assert!(found == name && has_fields, "{found} {data}, not {name} {fields}");
     }
@@ -307,7 +307,7 @@ async fn a_failing_view_ends_only_its_own_stream() {
     check(&at, "", &cases).await;
 
     ids.close_season().await.unwrap();
-    while fixed.next().await.expect("the stream has ended").0 != "failed" {}
+    while fixed.next().await.expect("the stream is closed").0 != "failed" {}
     assert_eq!(fixed.next().await, None);
     check(&at, "", &[("post boards/ids/members/7", r#"{"mode":"set","score":1}"#, 200, "")]).await;
     current.wait_for(&[("around", "/entries/0/member", json!(7))]).await;

@@ -110,6 +110,7 @@ async fn a_member_view_shows_only_that_members_part_of_a_board() {
         ("boards/xp/top", 403),
         ("boards/xp/members?limit=3", 403),
         ("boards/xp/members/ann?around=51", 403),
+        ("boards/xp/members/ann?period=all&around=26&fill", 403),
         ("boards/xp/members/bob", 403),
         ("boards/xp/members/bob/cohort", 403),
         ("boards/xp/among?member=ann&member=cid", 403),

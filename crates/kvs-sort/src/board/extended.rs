@@ -8,6 +8,7 @@
 //! | `01`, value | a value |
 //! | `02`, optional value, extension | needs feature level 3 |
 
+use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// An optional value, and an extension that is encoded only if it differs from its default.
@@ -22,6 +23,10 @@ enum Encoded<T, E> {
     None,
     Some(T),
     Extended(Option<T>, E),
+    /// Never written. It leaves the type without a [shape](kvs_core::codec::Shapes), which wouldn't match the one in a key where an
+    /// earlier release has stored an application's [`Rules`](super::Rules).
+    #[serde(skip_serializing)]
+    Unknown(IgnoredAny),
 }
 
 impl<T, E: Default> Default for Extended<T, E> {
@@ -47,6 +52,7 @@ impl<'de, T: Deserialize<'de>, E: Deserialize<'de> + Default> Deserialize<'de> f
             Encoded::None => Self::default(),
             Encoded::Some(value) => Self { value: Some(value), ..Self::default() },
             Encoded::Extended(value, extension) => Self { value, extension },
+            Encoded::Unknown(_) => return Err(D::Error::custom("unknown extension")),
         })
     }
 }

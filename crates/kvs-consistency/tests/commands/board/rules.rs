@@ -149,3 +149,26 @@ async fn the_plain_handle_uses_the_first_column() {
         assert_eq!(board.info().await.unwrap().unwrap().rules, rules);
     }
 }
+
+#[tokio::test]
+async fn rules_that_an_earlier_release_stored_as_a_value_are_readable() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    #[serde(rename = "Rules")]
+    struct Released {
+        columns: Vec<Column>,
+        ties: Ties,
+        periods: Vec<Cycle>,
+        zone: String,
+        keep: u32,
+        limit: Option<u64>,
+    }
+
+    let (f, rules) = (Fixture::new(), two_columns().limit(5));
+    let Rules { columns, ties, periods, zone, keep, limit, .. } = rules.clone();
+    f.kvs
+        .register::<Released>("r")
+        .set(&Released { columns, ties, periods, zone, keep, limit })
+        .await
+        .unwrap();
+    assert_eq!(f.kvs.register::<Rules>("r").get().await.unwrap(), Some(rules));
+}

@@ -77,6 +77,13 @@ async fn a_board_with_periods_needs_its_feed_of_closings() {
     let shared = "BOARD.DECLARE app:cup COLUMNS points PERIODS season CLOSINGS";
     assert_eq!(app.run(&format!("{shared} secret")).await, NO_KEY);
     app.prepare(&format!("{shared} app:prizes")).await;
+    app.prepare("COPY app:cup app:copy").await;
+    fixture
+        .admin()
+        .await
+        .prepare("BOARD.DECLARE app:paid COLUMNS points PERIODS season CLOSINGS secret")
+        .await;
+    assert_eq!(app.run("COPY app:paid app:forged").await, NO_KEY);
 }
 
 #[tokio::test]
