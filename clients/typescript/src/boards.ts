@@ -1,0 +1,56 @@
+import type { Attempt } from "./attempt.js";
+import type { CorrectOptions, Mode } from "./board.js";
+import { KvsError } from "./error.js";
+import type { Transport } from "./transport.js";
+import type { CallOptions, Schemas, WriteOptions } from "./types.js";
+
+/** Calls on many boards. Each board applies its entries atomically, and independently of the others. */
+export class Boards {
+  readonly #transport: Transport;
+
+  constructor(transport: Transport) {
+    this.#transport = transport;
+  }
+
+  /** Submits scores, and retries until each board has applied or refused them. `complete` is false if any has refused. */
+  submitMany(
+    mode: Mode,
+    entries: Schemas["BoardSubmission"][],
+    options: WriteOptions & { period?: string | undefined } = {},
+  ): Promise<Schemas["BoardOutcomes"]> {
+    return this.#transport.send(
+      "submit_many",
+      { query: { period: options.period }, json: { mode, entries } },
+      options,
+      finalOutcomes,
+    );
+  }
+
+  /** Like `submitMany`, for corrections. Name the periods by their ids, because `week:-1` may change before a retry. */
+  correctMany(
+    mode: Mode,
+    entries: Schemas["BoardSubmission"][],
+    options: CorrectOptions,
+  ): Promise<Schemas["BoardOutcomes"]> {
+    const json = { mode, entries, periods: options.periods, create: options.create ?? false };
+    return this.#transport.send("correct_many", { json }, options, finalOutcomes);
+  }
+
+  /** Returns the boards under a prefix that have the member. */
+  memberships(prefix: string, member: string, options?: CallOptions): Promise<Schemas["Memberships"]> {
+    return this.#transport.call("list_memberships", { path: [member], query: { prefix } }, options);
+  }
+
+  /** Erases the member from all boards under a prefix. */
+  eraseAll(prefix: string, member: string, options?: WriteOptions): Promise<Schemas["Memberships"]> {
+    return this.#transport.call("erase_all", { json: { prefix, member } }, options);
+  }
+}
+
+/** Reads the boards' outcomes, and asks for a retry if one of them is temporary. */
+async function finalOutcomes(attempt: Attempt, response: Response): Promise<Schemas["BoardOutcomes"]> {
+  const outcomes = (await attempt.json(response)) as Schemas["BoardOutcomes"];
+  const pending = outcomes.boards.find(({ status }) => status === "failed" || status === "unknown");
+  if (pending) throw new KvsError("unavailable", `the board ${JSON.stringify(pending.board)} failed: ${pending.error}`);
+  return outcomes;
+}

@@ -1,0 +1,18 @@
+// The client of kvs for Node and browsers. Start with `Kvs`.
+
+export type * from "./board.js";
+export type * from "./boards.js";
+export type { ChangesOptions, FeedChange, FeedEntry, LiveFeed, LiveFeedOptions } from "./changes.js";
+export { parseJson, stringifyJson } from "./encoding.js";
+export { type ErrorCode, KvsError, type Outcome } from "./error.js";
+export type * from "./feed.js";
+export type * from "./files.js";
+export { Kvs } from "./kvs.js";
+export type { Live, LiveOptions } from "./live.js";
+export type { Pages } from "./pages.js";
+export type { Content } from "./request.js";
+export type * from "./search.js";
+export type * from "./table.js";
+export type * from "./timeline.js";
+export { issueToken, type TokenOptions } from "./token.js";
+export type { CallOptions, KvsOptions, PageOptions, ReadOptions, Schemas, WriteOptions } from "./types.js";

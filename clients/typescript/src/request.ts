@@ -1,0 +1,80 @@
+// Builds a request from the generated route table. All attempts of a call send the same request.
+
+import { randomId, stringifyJson } from "./encoding.js";
+import { invalid, messageOf } from "./error.js";
+import { routes } from "./generated.js";
+import type { Optional, ReadOptions, Schemas, WriteOptions } from "./types.js";
+
+export type OperationId = keyof typeof routes;
+export type Query<Id extends OperationId> = Optional<Schemas["Operations"][Id]["query"]>;
+export type Reply<Id extends OperationId> = Schemas["Operations"][Id]["response"];
+export type Options = ReadOptions & WriteOptions;
+
+/** The content of a file. A Blob can be sent again after a failure, without being in memory. */
+export type Content = string | Uint8Array | ArrayBuffer | Blob;
+
+export interface Arguments<Id extends OperationId> {
+  path?: (string | number)[];
+  query?: Query<Id>;
+  json?: Schemas["Operations"][Id]["json"];
+  content?: Content;
+  headers?: Record<string, string | undefined>;
+}
+
+export interface Request {
+  method: string;
+  path: string;
+  query: URLSearchParams;
+  headers: Headers;
+  body: Blob | null;
+  /** Present in every write, and in no read. */
+  idempotencyKey: string | undefined;
+}
+
+export function buildRequest<Id extends OperationId>(
+  id: Id,
+  args: Arguments<Id>,
+  options: Options,
+  db?: number,
+): Request {
+  const { method, path: template, isWrite, isCacheable } = routes[id];
+  const names = [...(args.path ?? [])];
+  const path = template.replace(/\{(\w+)\}/g, (_, role: string) => segment(role, names.shift()));
+
+  const query = new URLSearchParams();
+  const max_age = isCacheable && options.maxAgeMs ? `${options.maxAgeMs}ms` : undefined;
+  for (const [name, values] of Object.entries({ ...args.query, db, max_age })) {
+    for (const value of [values ?? []].flat()) query.append(name, String(value));
+  }
+
+  const idempotencyKey = isWrite ? (options.idempotencyKey ?? randomId()) : undefined;
+  if (idempotencyKey !== undefined && !/^[ -~]{1,255}$/.test(idempotencyKey)) {
+    throw invalid("an idempotency key must have 1 to 255 printable ASCII characters");
+  }
+  // The quotes preserve spaces at the ends of the key.
+  const headers = new Headers(idempotencyKey === undefined ? {} : { "idempotency-key": `"${idempotencyKey}"` });
+  try {
+    for (const [name, value] of Object.entries(args.headers ?? {})) if (value !== undefined) headers.set(name, value);
+  } catch (error) {
+    throw invalid(messageOf(error));
+  }
+  return { method, path, query, headers, body: body(args), idempotencyKey };
+}
+
+/** Encodes a name. `fetch` resolves `.` and `..` even if they are escaped, which would address another route. */
+function segment(role: string, name: string | number | undefined): string {
+  if (!["string", "number", "bigint"].includes(typeof name) || /^\.{0,2}$|\p{Surrogate}/u.test(String(name))) {
+    throw invalid(`the ${role} must be valid Unicode text other than "", "." and ".."`);
+  }
+  return encodeURIComponent(String(name));
+}
+
+function body(args: { json?: unknown; content?: Content }): Blob | null {
+  if ("json" in args) return new Blob([stringifyJson(args.json)], { type: "application/json" });
+  if (!("content" in args)) return null;
+  const { content } = args;
+  if (content instanceof Blob) return content;
+  if (typeof content === "string" || content instanceof ArrayBuffer || ArrayBuffer.isView(content))
+    return new Blob([content as BlobPart]);
+  throw invalid("the content must be a string, bytes or a Blob, because a stream can't be retried");
+}

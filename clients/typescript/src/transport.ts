@@ -1,0 +1,178 @@
+// Failover and retries.
+
+import { Attempt, Refusal } from "./attempt.js";
+import { Credentials } from "./credentials.js";
+import { invalid, KvsError } from "./error.js";
+import { routes } from "./generated.js";
+import { type Arguments, buildRequest, type OperationId, type Options, type Reply, type Request } from "./request.js";
+import type { KvsOptions } from "./types.js";
+
+const TIMEOUT_MS = 30_000;
+const ATTEMPT_TIMEOUT_MS = 5_000;
+/** A node lets a retry take over the idempotency key of a failed node after this time. */
+const CLAIM_MS = 60_000;
+const UPLOAD_MS_PER_BYTE = 4_000 / 2 ** 20;
+const PAUSE_MS_MAX = 2_000;
+
+export class Transport {
+  readonly credentials: Credentials;
+  readonly #options: KvsOptions;
+  readonly #nodes: string[];
+  #current: number;
+
+  constructor(options: KvsOptions) {
+    if (!Array.isArray(options?.nodes) || options.nodes.length === 0)
+      throw invalid("`nodes` must list at least one address");
+    checkTimeout(options.timeoutMs);
+    checkTimeout(options.attemptTimeoutMs);
+    this.credentials = new Credentials(options);
+    this.#options = { ...options };
+    this.#nodes = options.nodes.map(baseUrl);
+    this.#current = Math.floor(Math.random() * this.#nodes.length);
+  }
+
+  /** Runs an operation, and returns its JSON response. */
+  call<Id extends OperationId>(id: Id, args: Arguments<Id>, options: Options = {}): Promise<Reply<Id>> {
+    return this.send(id, args, options, async (attempt, response) => (await attempt.json(response)) as Reply<Id>);
+  }
+
+  /** Like `call`, but returns undefined if the item doesn't exist. */
+  async find<Id extends OperationId>(id: Id, args: Arguments<Id>, options?: Options): Promise<Reply<Id> | undefined> {
+    try {
+      return await this.call(id, args, options);
+    } catch (error) {
+      if (error instanceof KvsError && error.cause instanceof Refusal && error.cause.isAbsent) return undefined;
+      throw error;
+    }
+  }
+
+  /** Runs a delete, and returns whether the item existed. */
+  async remove<Id extends OperationId>(id: Id, args: Arguments<Id>, options?: Options): Promise<boolean> {
+    return (await this.find(id, args, options)) !== undefined;
+  }
+
+  /** Tries the nodes in turn until `read` accepts a response. `read` or the caller must consume the body. */
+  async send<Id extends OperationId, T>(
+    id: Id,
+    args: Arguments<Id>,
+    options: Options,
+    read: (attempt: Attempt, response: Response) => Promise<T>,
+  ): Promise<T> {
+    // A browser would report the node's refusal as a network failure.
+    if (this.credentials.isToken && !routes[id].takesToken)
+      throw new KvsError("forbidden", `a read token doesn't allow ${id}; call it from your backend`);
+    const { signal, timeoutMs = this.#options.timeoutMs } = options;
+    checkTimeout(timeoutMs);
+    const request = buildRequest(id, args, options, this.#options.db);
+    const uploadMs = (request.body?.size ?? 0) * UPLOAD_MS_PER_BYTE;
+    const attemptMs = (this.#options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS) + uploadMs;
+    const start = performance.now();
+    let claimMs = 0;
+    let timeouts = 0;
+    let mayHaveChanged = false;
+    let hasRenewed = false;
+    const leftMs = (): number =>
+      Math.max(0, start + (timeoutMs ?? TIMEOUT_MS + uploadMs + claimMs) - performance.now());
+    const rounds = (attempts: number): number => Math.floor(attempts / this.#nodes.length);
+
+    for (let failures = 1; !signal?.aborted; failures++) {
+      const node = this.#nodes[this.#current] as string;
+      const attempt = new Attempt(node, () => Math.min(attemptMs * 2 ** rounds(timeouts), leftMs()), signal);
+      try {
+        const response = await this.#fetch(attempt, request);
+        mayHaveChanged = true;
+        return await read(attempt, response);
+      } catch (error) {
+        attempt.close();
+        if (!(error instanceof KvsError)) throw error;
+        mayHaveChanged ||= error.outcome === "unknown";
+        if (signal?.aborted) break;
+        if (error.status === 401 && !hasRenewed && this.credentials.renew()) {
+          hasRenewed = true;
+          continue;
+        }
+        if (!error.retryable) throw finalError(error, request, mayHaveChanged);
+        if (error.status === 409) claimMs = CLAIM_MS;
+        if (attempt.hasTimedOut) timeouts++;
+        this.avoid(node);
+        const pauseMs = failures % this.#nodes.length === 0 ? backoffMs(rounds(failures)) : 0;
+        // A last attempt without time would only turn a known outcome into an unknown one.
+        if (leftMs() < pauseMs + 50) throw finalError(error, request, mayHaveChanged);
+        await pause(pauseMs, signal);
+      }
+    }
+    throw finalError(
+      new KvsError("aborted", "the call was aborted", { cause: signal?.reason }),
+      request,
+      mayHaveChanged,
+    );
+  }
+
+  /** Moves to the next node, unless a concurrent call has already left `node`. */
+  avoid(node: string): void {
+    if (this.#nodes[this.#current] === node) this.#current = (this.#current + 1) % this.#nodes.length;
+  }
+
+  async #fetch(attempt: Attempt, request: Request): Promise<Response> {
+    await attempt.wait(this.credentials.sign(request)).catch((error: unknown) => {
+      this.credentials.renew();
+      throw error;
+    });
+    const { method, path, query, headers, body } = request;
+    // Without `max_age`, a browser must not guess that a file is still fresh.
+    const cache = query.has("max_age") ? "default" : "no-store";
+    const response = await attempt.fetch(String(query) ? `${path}?${query}` : path, { method, headers, body, cache });
+    if (!response.ok) throw await attempt.refusal(response);
+    return response;
+  }
+}
+
+/** Returns the error of a whole call, whose last attempt failed with `cause`. */
+function finalError(cause: KvsError, { idempotencyKey, query }: Request, mayHaveChanged: boolean): KvsError {
+  const { code, retryable, status } = cause;
+  const outcome = mayHaveChanged && idempotencyKey !== undefined ? "unknown" : "not_applied";
+  let { message } = cause;
+  if (outcome === "unknown") message += "; the write may have been applied";
+  if (retryable)
+    message +=
+      outcome === "unknown"
+        ? ", so repeat it with this error's idempotencyKey"
+        : "; the call changed nothing, and can be repeated";
+  if (retryable && status === undefined && "document" in globalThis && !query.has("token"))
+    message += " (a page of another origin needs a read token)";
+  return new KvsError(code, message, { outcome, retryable, status, idempotencyKey, cause });
+}
+
+function baseUrl(node: string, index: number): string {
+  try {
+    const url = new URL(node.includes("://") ? node : `http://${node.trim()}`);
+    if (/^https?:$/.test(url.protocol) && url.href === url.origin + url.pathname && !node.startsWith("/"))
+      return url.href.replace(/(\/v1)?\/*$/, "");
+  } catch {
+    // Reported below, without the address, which may contain a password.
+  }
+  throw invalid(`nodes[${index}] must be an address such as http://127.0.0.1:8343, without credentials or a query`);
+}
+
+function checkTimeout(ms: number | undefined): void {
+  if (ms !== undefined && !(typeof ms === "number" && ms > 0))
+    throw invalid(`a timeout must be a positive number, not ${ms}`);
+}
+
+/** Returns an exponential delay with jitter. */
+export function backoffMs(failures: number): number {
+  return Math.min(25 * 2 ** failures, PAUSE_MS_MAX) * (0.5 + Math.random() / 2);
+}
+
+/** Waits for `ms`, or until `signal` aborts. */
+export function pause(ms: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const finish = (): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", finish);
+      resolve();
+    };
+    const timer = setTimeout(finish, signal?.aborted ? 0 : ms);
+    signal?.addEventListener("abort", finish);
+  });
+}

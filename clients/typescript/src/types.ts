@@ -1,0 +1,53 @@
+// The options that many calls share, and names for the generated types.
+
+import type { components } from "./generated.js";
+
+/** The request and response bodies of the HTTP API, by their names in the OpenAPI document. */
+export type Schemas = components["schemas"];
+
+/** Makes all fields optional, and lets them be undefined. */
+export type Optional<T> = { [K in keyof T]?: T[K] | undefined };
+
+/** `T` with more specific types for some of its fields. */
+export type With<T, Fields> = Omit<T, keyof Fields> & Fields;
+
+/** How to reach a cluster. */
+export interface KvsOptions {
+  /** The HTTP addresses of the nodes, as URLs or `host:port`. The client starts at a random one, and stays until it fails. */
+  nodes: readonly string[];
+  user?: string | undefined;
+  password?: string | undefined;
+  /** A read token, or a function that fetches one. The function is called again when the token expires. */
+  token?: string | (() => string | Promise<string>) | undefined;
+  /** The database, 0 to 15. */
+  db?: number | undefined;
+  /**
+   * The limit for a call with all its retries. The default is 30 s, plus 4 s per MiB sent, plus a minute if the
+   * call must wait for an earlier attempt to release its idempotency key.
+   */
+  timeoutMs?: number | undefined;
+  /** How long a node may be silent before the next is tried: 5 s by default, plus 4 s per MiB sent. Doubles after each round of timeouts. */
+  attemptTimeoutMs?: number | undefined;
+}
+
+export interface CallOptions {
+  /** Cancels the call. A write may still be applied. */
+  signal?: AbortSignal | undefined;
+  /** Overrides the client's `timeoutMs`. An iterator applies it to each page. */
+  timeoutMs?: number | undefined;
+}
+
+export interface ReadOptions extends CallOptions {
+  /** Accepts a cached response of this age, which may miss your own write. */
+  maxAgeMs?: number | undefined;
+}
+
+export interface PageOptions extends ReadOptions {
+  /** The number of items per request; 100 by default. */
+  pageSize?: number | undefined;
+}
+
+export interface WriteOptions extends CallOptions {
+  /** Up to 255 printable ASCII characters; random by default. Set it if your own code may repeat the call. */
+  idempotencyKey?: string | undefined;
+}

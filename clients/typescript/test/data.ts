@@ -1,0 +1,145 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { openAsBlob, writeFileSync } from "node:fs";
+import { test } from "node:test";
+import { Kvs, parseJson, stringifyJson } from "kvs-client";
+import { becomes, client, cluster, declared, fails, kvs, members, same, values } from "./fixture.js";
+
+const scores = ["a", "b", "c", "d"].map((member, at) => ({ member, score: 40 - 10 * at }));
+
+test("boards", async () => {
+  const board = await declared("b/1");
+  same((await board.submitAll("set", scores)).at(-1)?.rank, 4);
+  same((await board.best("a", 1)).changed, false);
+  same((await board.add("d", 10)).score, [20]);
+  same([await board.rank("d"), await board.shared().rank("d"), await board.rank("x")], [4, 3, undefined]);
+  same(members(await board.top(2, { maxAgeMs: 1 })), ["a", "b"]);
+  same(members(await board.around("a", 1, { fill: true })), ["a", "b", "c"]);
+  same(members(await board.among(["c", "a"])), ["a", "c"]);
+  same(members(await board.among([])), []);
+  same(members(await board.among(["b", ...Array.from({ length: 999 }, (_, n) => `${n}`.repeat(50))])), ["b"]);
+  same(members({ entries: await board.entries({ pageSize: 2, max: 30 }).toArray() }), ["b", "c", "d"]);
+  same([await board.len(), await board.count({ min: 30 })], [4, 2]);
+  same([await board.setData("a", "Ann"), await board.setData("x", "")], [["all"], []]);
+  same((await board.get("a"))?.data, "Ann");
+  same([await board.alter({ limit: 9 }), (await board.info()).rules.limit], [true, 9]);
+  same([await board.remove("a"), await board.remove("a"), await board.erase("b")], [true, false, ["all"]]);
+  same((await kvs.boards().memberships("b/", "c")).boards.length, 1);
+  same((await kvs.boards().eraseAll("b/", "c")).boards.length, 1);
+  same(await board.clear(), 1);
+  same(await kvs.names({ prefix: "b/" }).toArray(), [{ name: "b/1", type: "board" }]);
+  same([await kvs.expire("b/1", 3_600_000), await kvs.delete("b/1"), await kvs.delete("b/1")], [true, true, false]);
+  await fails(board.rank("a"), "not_found");
+});
+
+test("leagues, closings and corrections", async () => {
+  const board = await declared("league", { periods: ["season"], cohort: 2, tiers: 2, promote: 1 });
+  await board.submitUnranked("set", scores);
+  same(members(await board.cohort("c")), ["c", "d"]);
+  const entries = [];
+  for await (const entry of board.entries({ pageSize: 1 })) if (entries.push(entry) === 1) await board.closeSeason(1);
+  same(entries.length, 4);
+  same([(await board.result("c"))?.movement, await board.result("x")], ["up", undefined]);
+  await fails(board.period("season:1").add("a", 1), "conflict");
+  await board.correct("add", [{ member: "b", score: 99 }], { periods: ["season:1"] });
+  same((await board.results({ pageSize: 2 }).toArray()).flatMap(members), ["b", "a", "c", "d"]);
+  same((await kvs.boards().submitMany("add", [{ board: "none", member: "a", score: 1 }])).complete, false);
+});
+
+test("64-bit integers stay exact", async ({ signal }) => {
+  const board = await declared("exact", {
+    columns: [
+      { name: "i", type: "i64" },
+      { name: "f", type: "f64" },
+    ],
+  });
+  const live = board.live({ signal });
+  for (const score of [
+    [2n ** 63n - 1n, 0.1 + 0.2],
+    [-(2n ** 63n), 1e20],
+    [2n ** 53n + 1n, 2 ** 53],
+    [2 ** 53 - 1, 1],
+  ]) {
+    same((await board.set("a", score)).score, score);
+    await becomes(() => live.entries[0]?.score, score);
+  }
+  for (const score of [2n ** 63n, 2 ** 60, 0.5, NaN, Infinity]) await fails(board.set("a", [score, 0]), "invalid");
+  const tricky = { '"12345678901234567890': ["\\", 12345678901234567890n, "12345678901234567890", 1e20, -1e-7] };
+  same(parseJson(stringifyJson(tricky)), tricky);
+});
+
+test("feeds and timelines", async () => {
+  const feed = kvs.feed("f/1");
+  same([await feed.add(""), await feed.add("b", { key: "1" }), await feed.add("c", { key: "1" })], [1, 2, 2]);
+  await fails(feed.add("c", { ifHead: 0 }), "conflict");
+  await feed.edit(1, "A");
+  await feed.edit("1", "B");
+  await fails(feed.edit("x", ""), "precondition_failed");
+  same(values(await feed.entries({ pageSize: 1, oldestFirst: true, since: new Date(0) }).toArray()), ["A", "B"]);
+  await fails(feed.json().get(1), "decode");
+  same(await client({ db: 1 }).feed("f/1").get(1), undefined);
+
+  const home = kvs.timeline("home");
+  same([await home.follow(["f/1", "f/2"]), await home.unfollow("f/2"), await home.following()], [2, true, ["f/1"]]);
+  const entries = await home.entries({ pageSize: 1 }).toArray();
+  same(await kvs.merge(["f/1", "f/2"]).entries().toArray(), entries);
+  same(
+    [await home.mark(entries[1]?.cursor ?? ""), (await home.unread()).unread, await home.markAll()],
+    [true, 1, true],
+  );
+  same([await feed.remove("1"), await feed.remove(2), (await feed.info()).len], [true, false, 1]);
+});
+
+test("tables and search", async () => {
+  const table = kvs.table<{ n: number }>("t");
+  await table.create({ indexes: [["n"]] });
+  const keys = [7, "7", "..", 2n ** 60n + 1n, ["a", 1]];
+  for (const [n, key] of keys.entries()) same(await table.put(key, { n }), true);
+  const found = await table.find({ by: ["n"], from: 0, to: 4, pageSize: 2 }).toArray();
+  same(
+    found,
+    keys.map((key, n) => ({ key, record: { n } })),
+  );
+  same([await table.delete(7), await table.get(7), await table.get("7")], [true, undefined, { n: 1 }]);
+  same((await table.info()).indexes.length, 1);
+
+  const index = kvs.index<{ title: string }>("i");
+  await index.create({ text: ["title"] });
+  for (const key of "abcd") await index.put(key, { title: "Salzburg" });
+  await index.delete("d");
+  const hits = await index.hits({ text: "salzbrug", weights: { title: 2 }, fresh: true, pageSize: 2 }).toArray();
+  same([hits.map((it) => it.key).join(), (await index.info()).documents], ["a,b,c", 3]);
+});
+
+test("files", async () => {
+  const [files, bytes, path] = [kvs.files("d"), randomBytes(2 << 20), `${cluster.directory}/upload`];
+  writeFileSync(path, bytes);
+  await files.put("big", await openAsBlob(path));
+  assert(bytes.equals(Buffer.from(await (await files.read("big")).arrayBuffer())));
+  same([await files.put("a/../1", ""), (await files.read("a/../1")).size], [0, 0]);
+  same([await files.append("a/../1", Buffer.from("hello")), await files.copy("a/../1", "a/2")], [5, 5]);
+  same(await (await files.read("a/2", { start: 1, end: 3 })).text(), "el");
+  await fails(files.put("a/2", "", { ifAbsent: true }), "precondition_failed");
+  same((await files.list({ prefix: "a/", pageSize: 1 }).toArray()).length, 2);
+  same([await files.delete("big"), await files.delete("big")], [true, false]);
+  await fails(files.read("big"), "not_found");
+});
+
+test("unusual names work, and bad input is refused", async () => {
+  const name = "a/b ?#%2F&+$&{x}é😀";
+  const board = await declared(name);
+  await board.set(name, 1, { idempotencyKey: "k".repeat(255) });
+  same(members(await board.among([name])), [name]);
+  for (const member of ["", ".", "..", "\ud800", undefined as never]) await fails(board.remove(member), "invalid");
+  for (const idempotencyKey of ["", "é", "a\nb"]) await fails(board.clear({ idempotencyKey }), "invalid");
+  await fails(board.set(name, 2, { idempotencyKey: "k".repeat(255) }), "key_reused");
+  await fails(board.len({ timeoutMs: NaN }), "invalid");
+  await fails(kvs.feed(name).add("x"), "conflict");
+  await fails(kvs.feed("f").add({} as never), "invalid");
+  await fails(kvs.feed("f").add("x".repeat(17 << 20)), "too_large");
+  await fails(kvs.files("d").put("f", new ReadableStream() as never), "invalid");
+  await fails(client({ password: "wröng" }).board(name).len(), "unauthorized");
+  for (const nodes of [[], [""], ["redis://127.0.0.1"], ["http://a:b@127.0.0.1"], "127.0.0.1" as never]) {
+    assert.throws(() => new Kvs({ nodes }), { code: "invalid" });
+  }
+});

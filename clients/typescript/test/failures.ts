@@ -1,0 +1,107 @@
+import { test } from "node:test";
+import { becomes, client, cluster, declared, type Fault, fails, faulty, kvs, same, values } from "./fixture.js";
+
+const lose: Fault = (_, to) => to.destroy();
+const status =
+  (code: number, body: string): Fault =>
+  (_, to) =>
+    to.writeHead(code).end(body);
+/** Breaks the connection after `text`. */
+const cutAfter =
+  (text: string): Fault =>
+  async (from, to) => {
+    let body = "";
+    for await (const chunk of from) {
+      body += chunk;
+      if (body.includes(text)) break;
+    }
+    to.write(body.slice(0, body.indexOf(text) + text.length), () => to.destroy());
+  };
+
+test("a write counts once although its responses are lost", async (t) => {
+  const board = await declared("lost");
+  await kvs.files("lost-files").put("f", "");
+  const faults: Fault[] = [];
+  const flaky = await faulty(t, faults);
+  for (const [write, expected] of [
+    [async () => (await flaky.board("lost").add("a", 1)).score, [1]],
+    [() => flaky.board("lost").remove("a"), true],
+    [() => flaky.feed("lost-feed").add("a"), 1],
+    [() => flaky.files("lost-files").append("f", "abc"), 3],
+  ] as const) {
+    faults.push(lose, status(502, "<h1>Bad Gateway</h1>"));
+    same([await write(), faults.length], [expected, 0]);
+  }
+  faults.push(cutAfter("{"), status(200, '{"complete":false,"boards":[{"board":"lost","status":"unknown"}]}'));
+  same((await flaky.boards().submitMany("add", [{ board: "lost", member: "b", score: 1 }])).complete, true);
+  same((await board.get("b"))?.score, [1]);
+});
+
+test("the outcome covers all attempts", async (t) => {
+  const controller = new AbortController();
+  const feed = (await faulty(t, [lose, status(403, '{"error":"no"}'), () => controller.abort(), status(404, "")])).feed(
+    "outcome",
+  );
+  const { idempotencyKey } = await fails(feed.add("a"), "forbidden", "unknown");
+  await fails(feed.add("b", { signal: controller.signal }), "aborted", "unknown");
+  await fails(feed.add("c", { signal: controller.signal }), "aborted");
+  await fails(feed.get(1), "not_found");
+  same(await feed.add("a", { idempotencyKey }), 1);
+  same(values(await feed.entries().toArray()), ["b", "a"]);
+});
+
+test("downloads and events resume where they broke", async (t) => {
+  await kvs.files("cut").put("f", "0123456789");
+  for (const value of ["one", "two", "three"]) await kvs.feed("cut-feed").add(value);
+  const faults = [cutAfter("2"), cutAfter("6")];
+  const flaky = await faulty(t, faults);
+  same(await (await flaky.files("cut").read("f")).text(), "0123456789");
+  faults.push(cutAfter('"tw'));
+  const seen = [];
+  for await (const change of flaky.feed("cut-feed").changes({ last: 3 }))
+    if (change.event === "add" && seen.push(change) === 3) break;
+  same(values(seen), ["one", "two", "three"]);
+  for await (const change of kvs.feed("cut-feed").changes({ after: seen[1]?.position })) {
+    same(change, seen[2]);
+    break;
+  }
+});
+
+test("writes and live objects survive the kill of their node", async ({ signal }) => {
+  const [board, feed] = [await declared("kill"), kvs.feed("kill-feed")];
+  const [top, newest] = [await board.live({ signal }).ready(), await feed.live({ last: 1000, signal }).ready()];
+  const changes = feed.changes({ signal });
+  same((await changes.next()).value?.event, "ready");
+  const started = Promise.all([changes.next(), changes.next()]);
+  const writers = Array.from({ length: 8 }, async () => {
+    for (let n = 0; n < 25; n++) await Promise.all([board.add("a", 1), feed.add("x")]);
+  });
+  await started;
+  const victim = top.node ?? "";
+  await cluster.without(victim, "SIGKILL", async () => {
+    await Promise.all(writers);
+    await becomes(() => [top.entries[0]?.score, newest.entries.length, top.status], [[200], 200, "live"]);
+    same([(await board.get("a"))?.score, await feed.entries().toArray()], [[200], newest.entries]);
+    for (let eid = 3; eid <= 200; eid++) same(((await changes.next()).value as { eid: number }).eid, eid);
+
+    const dead = client({ nodes: [victim], timeoutMs: 500 }).board("kill");
+    await fails(dead.live().ready(), "unavailable");
+    await becomes(() => dead.add("a", 1).catch((error) => error.outcome), "not_applied");
+  });
+});
+
+test("a call leaves a frozen node", async ({ signal }) => {
+  const feed = client({ attemptTimeoutMs: 500 }).feed("frozen");
+  const { node = "" } = await feed.live({ signal }).ready();
+  await cluster.without(node, "SIGSTOP", async () => {
+    same(await feed.add("a"), 1);
+    await fails(
+      client({ nodes: [node], timeoutMs: 100 })
+        .feed("frozen-2")
+        .add("a"),
+      "unavailable",
+      "unknown",
+    );
+  });
+  same((await feed.info()).len, 1);
+});
