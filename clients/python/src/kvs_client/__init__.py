@@ -1,0 +1,63 @@
+"""The client for kvs. `Kvs` and `AsyncKvs` have the same calls.
+
+Example:
+    with Kvs(["127.0.0.1:8343"]) as kvs:
+        board = kvs.board("quiz")
+        board.declare(columns=[{"name": "points", "type": "i64"}])
+        print(board.add("ann", 25)["rank"])
+"""
+
+from . import types
+from ._async.boards import AsyncBoard, AsyncBoards
+from ._async.client import AsyncKvs
+from ._async.feeds import AsyncFeed, AsyncTimeline
+from ._async.files import AsyncFiles
+from ._async.live import AsyncLive, AsyncLiveBoard
+from ._async.search import AsyncIndex
+from ._async.tables import AsyncTable
+from ._events import Event, LiveBoardEntry, LiveTimelineEntry
+from ._sync.boards import Board, Boards
+from ._sync.client import Kvs
+from ._sync.feeds import Feed, Timeline
+from ._sync.files import Files
+from ._sync.live import Live, LiveBoard
+from ._sync.search import Index
+from ._sync.tables import Table
+from .errors import AuthError, ConflictError, InvalidError, KvsError, NotFoundError, Outcome, UnavailableError
+from .tokens import MemberView, issue_token
+
+__all__ = [
+    "AsyncBoard",
+    "AsyncBoards",
+    "AsyncFeed",
+    "AsyncFiles",
+    "AsyncIndex",
+    "AsyncKvs",
+    "AsyncLive",
+    "AsyncLiveBoard",
+    "AsyncTable",
+    "AsyncTimeline",
+    "AuthError",
+    "Board",
+    "Boards",
+    "ConflictError",
+    "Event",
+    "Feed",
+    "Files",
+    "Index",
+    "InvalidError",
+    "Kvs",
+    "KvsError",
+    "Live",
+    "LiveBoard",
+    "LiveBoardEntry",
+    "LiveTimelineEntry",
+    "MemberView",
+    "NotFoundError",
+    "Outcome",
+    "Table",
+    "Timeline",
+    "UnavailableError",
+    "issue_token",
+    "types",
+]

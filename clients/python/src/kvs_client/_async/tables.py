@@ -1,0 +1,78 @@
+"""Tables of JSON records."""
+
+import re
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from typing import Any, Unpack
+
+from .. import types
+from .._wire import names, segment, to_json
+from .handle import AsyncHandle
+
+Value = str | int | float | bool
+Key = Value | Sequence[Value]
+
+
+class AsyncTable(AsyncHandle):
+    """Records with secondary indexes. A key of several fields is a tuple."""
+
+    _route = "tables"
+
+    async def create(
+        self, *, idempotency_key: str | None = None, **declaration: Unpack[types.TableDeclaration]
+    ) -> None:
+        """Creates the table, or adds its missing indexes."""
+        await self._transport.write(object, "PUT", self._path, idempotency_key, json=declaration)
+
+    async def info(self) -> types.TableInfo:
+        """Returns the indexes and the record counts."""
+        return await self._transport.get(types.TableInfo, self._path)
+
+    async def put(self, key: Key, record: Mapping[str, Any], *, idempotency_key: str | None = None) -> bool:
+        """Writes a record, and returns whether its key is new."""
+        reply = await self._transport.write(
+            types.AddedOne, "PUT", self._record(key), idempotency_key, json=dict(record)
+        )
+        return reply["added"]
+
+    async def get(self, key: Key) -> dict[str, Any] | None:
+        """Returns a record."""
+        return await self._transport.find(dict[str, Any], self._record(key))
+
+    async def delete(self, key: Key, *, idempotency_key: str | None = None) -> bool:
+        """Deletes a record, and returns whether it existed."""
+        return await self._transport.delete(self._record(key), idempotency_key)
+
+    def find(
+        self,
+        by: Iterable[str] = (),
+        *,
+        equal: Key = (),
+        min: Value | None = None,
+        max: Value | None = None,
+        descending: bool = False,
+        page_size: int = 100,
+    ) -> AsyncIterator[types.TableRecord]:
+        """Iterates in the order of the index on the fields `by`, or in key order.
+
+        `equal` fixes the first fields. `min` and `max` are inclusive bounds of the next one.
+        """
+        query = {
+            "by": ",".join(names(by)) or None,
+            "equal": [_word(value) for value in (equal if isinstance(equal, list | tuple) else [equal])],
+            "from": None if min is None else _word(min),
+            "to": None if max is None else _word(max),
+            "descending": descending,
+            "limit": page_size,
+        }
+        return self._transport.items(f"{self._path}/records", query, "records", "after")
+
+    def _record(self, key: Key) -> str:
+        return f"{self._path}/records/{segment(_word(key))}"
+
+
+def _word(value: Key) -> str:
+    """Formats a value as JSON, so that the string "7" doesn't become a number."""
+    if isinstance(value, str) and re.fullmatch(r"\d{4}-\d\d(-.*\S)?", value):
+        # Only without quotes does a month or a day match all the times in it.
+        return value
+    return to_json(value).decode()

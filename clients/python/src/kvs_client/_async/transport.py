@@ -1,0 +1,220 @@
+"""Sends requests and follows streams, with failover."""
+
+import string
+import uuid
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import aclosing
+from typing import IO, Any, Protocol, TypeVar, cast
+from urllib.parse import quote
+
+import httpx
+
+from .._events import Event, Parser
+from .._retry import Nodes, Retry
+from .._runtime import AsyncTokenSource, AsyncWorker
+from .._wire import NoItemError, Query, check_page_size, decode, parameters, response_error, to_json, utf8
+from ..errors import AuthError, InvalidError, KvsError, UnavailableError
+
+T = TypeVar("T")
+
+NO_QUERY: Query = {}
+CHUNK_BYTES = 256 << 10
+SILENCE_MAX = 35.0
+"""A node sends a keep-alive every 15 s, so a stream that misses two is broken."""
+
+
+class Closable(Protocol):
+    """Something that closes together with its client."""
+
+    async def aclose(self) -> None:
+        """Releases the resources."""
+
+
+class AsyncUpload:
+    """The rest of a file, which each attempt reads again."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        if not (hasattr(file, "seekable") and file.seekable() and file.read(0) == b""):
+            raise InvalidError("the content must be bytes or a seekable binary file, to allow a retry")
+        self._file, self._start = file, file.tell()
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        self._file.seek(self._start)
+        while chunk := await AsyncWorker.read_file(self._file, CHUNK_BYTES):
+            yield chunk
+
+
+class AsyncTransport:
+    """The connections of a client. A `reply` argument is the type of the route's response."""
+
+    def __init__(
+        self, http: httpx.AsyncClient, nodes: Nodes, db: int, token: str | AsyncTokenSource | None
+    ) -> None:
+        self._http, self._nodes, self._db, self._token = http, nodes, db, token
+        self.views: set[Closable] = set()
+
+    async def aclose(self) -> None:
+        """Closes the live views and the connections."""
+        for view in list(self.views):
+            await view.aclose()
+        await self._http.aclose()
+
+    async def get(self, reply: type[T], path: str, query: Query = NO_QUERY, *, json: object = None) -> T:
+        """Reads. Arguments that are too long for a URL go into `json`."""
+        method, body = ("GET", None) if json is None else ("POST", to_json(json))
+        return cast(T, await self._call(Retry(self._nodes), method, path, query, {}, body, decode))
+
+    async def find(self, reply: type[T], path: str, query: Query = NO_QUERY) -> T | None:
+        """Reads an item that may be missing."""
+        try:
+            return await self.get(reply, path, query)
+        except NoItemError:
+            return None
+
+    async def items(self, path: str, query: Query, field: str, cursor: str) -> AsyncIterator[Any]:
+        """Yields the items in `field` of each page, passing a page's `next` as the parameter `cursor`."""
+        check_page_size(query["limit"])
+        while True:
+            page = await self.get(dict[str, Any], path, query)
+            for item in page[field]:
+                yield item
+            if page["next"] is None:
+                return
+            query = {**query, cursor: page["next"]}
+            if "period" in page:
+                # `week` may be another week by the next page.
+                query["period"] = page["period"]["id"]
+
+    async def write(
+        self,
+        reply: type[T],
+        method: str,
+        path: str,
+        key: str | None,
+        query: Query = NO_QUERY,
+        *,
+        json: object = None,
+        content: bytes | IO[bytes] = b"",
+        headers: dict[str, str] | None = None,
+        parse: Callable[[httpx.Response], Any] = decode,
+    ) -> T:
+        """Writes, with the same idempotency key in each attempt."""
+        key = uuid.uuid4().hex if key is None else key
+        # A header can't hold every character, and the node strips one pair of quotes.
+        escaped = quote(utf8(key), safe=string.punctuation.replace("%", " "))
+        headers = {**(headers or {}), "Idempotency-Key": f'"{escaped}"'}
+        if json is not None:
+            content, headers["Content-Type"] = to_json(json), "application/json"
+        body = content if isinstance(content, bytes) else AsyncUpload(content)
+        retry = Retry(self._nodes, key, repeatable=method != "POST" or path == "/erase-all")
+        return cast(T, await self._call(retry, method, path, query, headers, body, parse))
+
+    async def delete(self, path: str, key: str | None) -> bool:
+        """Deletes an item, and returns whether it existed."""
+        try:
+            await self.write(object, "DELETE", path, key)
+        except NoItemError:
+            return False
+        return True
+
+    async def download(self, path: str) -> AsyncGenerator[bytes, None]:
+        """Yields a file's bytes, and resumes the same version of the file after a failure."""
+        retry, offset, headers = Retry(self._nodes), 0, {"Accept-Encoding": "identity"}
+        while True:
+            try:
+                async with aclosing(await self._open(retry.node, "GET", path, {}, headers)) as response:
+                    if offset and response.status_code != httpx.codes.PARTIAL_CONTENT:
+                        raise KvsError("the download can't resume, because a proxy ignores Range")
+                    etag = response.headers.get("ETag", '""')
+                    async for chunk in response.aiter_bytes():
+                        offset += len(chunk)
+                        headers |= {"Range": f"bytes={offset}-", "If-Match": etag}
+                        retry.progressed()
+                        yield chunk
+                return
+            except (KvsError, httpx.RequestError) as error:
+                await AsyncWorker.sleep(retry.failed(error))
+
+    async def events(
+        self, query: Query, after: str | None = None, connected: Callable[[bool], None] = lambda _: None
+    ) -> AsyncGenerator[Event, None]:
+        """Yields the events of a stream, and resumes after the last complete one at another node."""
+        retry = Retry(self._nodes)
+        while True:
+            try:
+                async with aclosing(self._connection(retry.node, query, after)) as events:
+                    async for event in events:
+                        retry.progressed()
+                        connected(True)
+                        after = event.id or after
+                        if event.type:
+                            yield event
+            except (KvsError, httpx.RequestError) as error:
+                connected(False)
+                await AsyncWorker.sleep(retry.failed(error))
+
+    async def _connection(self, node: str, query: Query, after: str | None) -> AsyncGenerator[Event, None]:
+        headers, parser = {"Last-Event-ID": after} if after else {}, Parser()
+        response = await self._open(node, "GET", "/events", query, headers)
+        async with aclosing(response):
+            # httpx reads the timeout again for the body, so the head had the usual one.
+            response.request.extensions["timeout"]["read"] = SILENCE_MAX
+            AsyncWorker.reading(response)
+            async for chunk in response.aiter_bytes():
+                for event in parser.feed(chunk):
+                    if event.type == "failed":
+                        raise KvsError(event.data["error"])
+                    if event.type != "expired":
+                        yield event
+                    elif not callable(self._token):
+                        raise AuthError("the token has expired; to renew it, pass a function as `token`")
+        raise UnavailableError(f"{node} has closed the stream")
+
+    async def _call(
+        self,
+        retry: Retry,
+        method: str,
+        path: str,
+        query: Query,
+        headers: dict[str, str],
+        body: bytes | AsyncUpload | None,
+        parse: Callable[[httpx.Response], Any],
+    ) -> Any:
+        while True:
+            try:
+                response = await self._open(retry.node, method, path, query, headers, body)
+                async with aclosing(response):
+                    await response.aread()
+                return parse(response)
+            except (KvsError, httpx.RequestError) as error:
+                await AsyncWorker.sleep(retry.failed(error))
+
+    async def _open(
+        self,
+        node: str,
+        method: str,
+        path: str,
+        query: Query,
+        headers: dict[str, str],
+        body: bytes | AsyncUpload | None = None,
+    ) -> httpx.Response:
+        """Makes one attempt, and returns a successful response with an unread body."""
+        if self._http.is_closed:
+            raise InvalidError("the client is closed")
+        if token := await self._token() if callable(self._token) else self._token:
+            headers = {**headers, "Authorization": f"Bearer {token.strip()}"}
+        params = parameters({**query, "db": self._db or None})
+        try:
+            request = self._http.build_request(
+                method, node + path, params=params, headers=headers, content=body
+            )
+            response = await self._http.send(request, stream=True)
+        except (httpx.InvalidURL, UnicodeError) as error:
+            raise InvalidError(f"the request can't be sent: {error}") from None
+        except httpx.LocalProtocolError:
+            raise InvalidError("the token or the event id has a control character") from None
+        if response.is_success:
+            return response
+        async with aclosing(response):
+            await response.aread()
+        raise response_error(response)

@@ -1,0 +1,2 @@
+# Generated from _async/__init__.py by `./check generate`. Do not edit.
+"""The client and its handles."""

@@ -1,0 +1,116 @@
+# Generated from _async/client.py by `./check generate`. Do not edit.
+"""The entry point."""
+
+import ssl
+from collections.abc import Iterable, Iterator
+from typing import Self
+
+import httpx
+
+from .. import types
+from .._retry import Nodes
+from .._runtime import TokenSource
+from .._wire import names, node_url, segment
+from ..errors import InvalidError
+from .boards import Board, Boards
+from .feeds import Feed, Timeline
+from .files import Files
+from .search import Index
+from .tables import Table
+from .transport import Transport
+
+LIMITS = httpx.Limits(max_connections=1000, max_keepalive_connections=32)
+
+
+class Kvs:
+    """A client of a cluster. Create one and share it: calls may run concurrently.
+
+    Args:
+        nodes: The HTTP addresses, as `host:port` or URLs. Calls use one node until it fails.
+        user: The user that `password` belongs to, if the cluster has users.
+        password: The password of the user or of the nodes.
+        token: A read token in place of a password, or a function that returns one for each request.
+        db: The database, from 0 to 15.
+        timeout: The seconds that a node may stay silent before the call moves to the next one.
+        retry_for: The seconds for which a call retries after its first failure. Each node is tried at
+            least once. Keep it well below the nodes' `--id-window`.
+        verify: The TLS context for `https` nodes, for example with a private CA.
+    """
+
+    def __init__(
+        self,
+        nodes: Iterable[str],
+        *,
+        user: str = "",
+        password: str | None = None,
+        token: str | TokenSource | None = None,
+        db: int = 0,
+        timeout: float = 10,
+        retry_for: float = 30,
+        verify: ssl.SSLContext | None = None,
+    ) -> None:
+        urls = [node_url(node) for node in names(nodes)]
+        if not urls:
+            raise InvalidError("give at least one node")
+        if not (timeout > 0 and retry_for >= 0):
+            raise InvalidError("timeout must be positive, and retry_for must not be negative")
+        auth = (user, password or "") if user or password else None
+        if auth and token:
+            raise InvalidError("give either a password or a token")
+        http = httpx.Client(auth=auth, timeout=timeout, limits=LIMITS, verify=verify or True)
+        self._transport = Transport(http, Nodes(urls, retry_for), db, token)
+
+    def board(self, name: str) -> Board:
+        """Returns a board. Declare it before its first submit."""
+        return Board(self._transport, name)
+
+    def boards(self) -> Boards:
+        """Returns the calls on many boards."""
+        return Boards(self._transport)
+
+    def feed(self, name: str) -> Feed:
+        """Returns a feed."""
+        return Feed(self._transport, name)
+
+    def timeline(self, name: str) -> Timeline:
+        """Returns a timeline."""
+        return Timeline(self._transport, name)
+
+    def table(self, name: str) -> Table:
+        """Returns a table. Create it before its first write."""
+        return Table(self._transport, name)
+
+    def index(self, name: str) -> Index:
+        """Returns a search index. Create it before its first write."""
+        return Index(self._transport, name)
+
+    def files(self, directory: str) -> Files:
+        """Returns a directory of files."""
+        return Files(self._transport, directory)
+
+    def merge(
+        self, feeds: Iterable[str], *, cursor: str | None = None, page_size: int = 100
+    ) -> Iterator[types.TimelineEntry]:
+        """Iterates over several feeds, newest first, without a stored timeline."""
+        query = {"feed": names(feeds), "cursor": cursor, "limit": page_size}
+        return self._transport.items("/merge", query, "entries", "cursor")
+
+    def delete(self, name: str, *, idempotency_key: str | None = None) -> bool:
+        """Deletes a name of any type with its contents, and returns whether it existed."""
+        return self._transport.delete(f"/names/{segment(name)}", idempotency_key)
+
+    def expire(self, name: str, seconds: int, *, idempotency_key: str | None = None) -> None:
+        """Sets the TTL of a name."""
+        self._transport.write(
+            object, "PUT", f"/names/{segment(name)}/ttl", idempotency_key, {"for": f"{seconds}s"}
+        )
+
+    def close(self) -> None:
+        """Closes the live views and the connections."""
+        self._transport.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

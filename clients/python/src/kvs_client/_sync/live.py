@@ -1,0 +1,177 @@
+# Generated from _async/live.py by `./check generate`. Do not edit.
+"""Views of boards, feeds and timelines that keep themselves current."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Any, Generic, Self, TypeVar
+
+from .._events import Event
+from .._retry import PAUSE_MAX
+from .._runtime import Condition, Worker
+from .._wire import Query
+from ..errors import InvalidError, UnavailableError
+from ..types import BoardPeriod
+from .transport import Transport
+
+E = TypeVar("E")
+
+WINDOW_MAX = 1000
+
+
+class Live(ABC, Generic[E]):
+    """Entries that are updated in the background, from `with` or `start` until the view is closed.
+
+    Iterating yields the current entries, and then the newest ones after each change. A slow reader skips
+    states, so nothing queues up. Once started, the view reconnects for as long as it is open.
+    """
+
+    connected = False
+    """False while the view reconnects, and `entries` may be stale."""
+
+    def __init__(self, transport: Transport, query: Query) -> None:
+        self._transport, self._query = transport, query
+        self._entries: list[E] = []
+        self._version = 0
+        self._closed = False
+        self._error: Exception | None = None
+        self._changed = Condition()
+        self._worker: Worker | None = None
+
+    @property
+    def entries(self) -> list[E]:
+        """The current entries. Raises the error that has stopped the view, if any."""
+        if self._error:
+            raise self._error
+        if not self._worker:
+            raise InvalidError("the view has not started: use `with`, or call `start`")
+        return list(self._entries)
+
+    def start(self) -> Self:
+        """Connects, and waits for the first entries."""
+        if self._worker or self._closed:
+            raise InvalidError("a view starts only once; create a new one")
+        self._transport.views.add(self)
+        self._worker = Worker(self._run)
+        try:
+            self._wait(0)
+        except BaseException:
+            self.close()
+            raise
+        return self
+
+    def close(self) -> None:
+        """Disconnects, and ends all iterations."""
+        self._finish(None)
+        if self._worker:
+            self._worker.stop()
+
+    def __enter__(self) -> Self:
+        return self.start()
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __iter__(self) -> Iterator[list[E]]:
+        while self._error or not self._closed:
+            seen = self._version
+            yield self.entries
+            self._wait(seen)
+
+    @abstractmethod
+    def _apply(self, event: Event) -> list[E]:
+        """Returns the entries after `event`."""
+
+    def _wait(self, seen: int) -> None:
+        with self._changed:
+            self._changed.wait_for(lambda: self._closed or self._version > seen)
+        if self._error:
+            raise self._error
+
+    def _run(self) -> None:
+        while not self._closed:
+            try:
+                self._follow()
+            except Exception as error:
+                self.connected = False
+                if self._version and isinstance(error, UnavailableError):
+                    Worker.sleep(PAUSE_MAX)
+                else:
+                    self._finish(error)
+
+    def _follow(self) -> None:
+        with closing(self._transport.events(self._query, connected=self._set_connected)) as events:
+            for event in events:
+                entries = self._apply(event)
+                with self._changed:
+                    self._entries = entries
+                    self._version += 1
+                    self._changed.notify_all()
+
+    def _set_connected(self, connected: bool) -> None:
+        self.connected = connected and not self._closed
+
+    def _finish(self, error: Exception | None) -> None:
+        self._transport.views.discard(self)
+        with self._changed:
+            if not self._closed:
+                self._error, self._closed, self.connected = error, True, False
+            self._changed.notify_all()
+
+
+class LiveBoard(Live[E]):
+    """A live part of a board, best entry first."""
+
+    period: BoardPeriod | None = None
+    """The period of the entries, unless the board doesn't exist yet."""
+    tier: int | None = None
+    """The member's tier, in a view of a cohort."""
+
+    def _apply(self, event: Event) -> list[E]:
+        self.period, self.tier = event.data.get("period"), event.data.get("tier")
+        return list(event.data["entries"])
+
+
+class LiveWindow(Live[Any]):
+    """The newest entries of a feed or a timeline.
+
+    It reads a page after subscribing, so an event may be older than the page, but none is missed.
+    """
+
+    def __init__(self, transport: Transport, query: Query, path: str, cursor: str, size: int) -> None:
+        if not 1 <= size <= WINDOW_MAX:
+            raise InvalidError(f"last={size}: must be from 1 to {WINDOW_MAX}")
+        super().__init__(transport, query)
+        self._path, self._cursor, self._size = path, cursor, size
+
+    def _apply(self, event: Event) -> list[Any]:
+        change, entries = event.data, self._entries
+        if "feed" in self._query:
+            change.pop("feed", None)
+        if event.type in ("add", "edit"):
+            by_revision = sorted([*entries, change], key=lambda entry: entry["revision"])
+            newest = {_position(entry): entry for entry in by_revision}
+            return [newest[position] for position in sorted(newest, reverse=True)[: self._size]]
+        if event.type in ("remove", "trim"):
+            gone = [change["eid"]] if event.type == "remove" else range(change["through"] + 1)
+            kept = [it for it in entries if it.get("feed") != change.get("feed") or it["eid"] not in gone]
+            # Older entries move up into a window that was full.
+            if not len(kept) < len(entries) == self._size:
+                return kept
+        return self._load()
+
+    def _load(self) -> list[Any]:
+        entries = []
+        for entry in self._transport.items(self._path, {"limit": self._size}, "entries", self._cursor):
+            # Events have no cursor, and all entries should look alike.
+            entry.pop("cursor", None)
+            entries.append(entry)
+            if len(entries) == self._size:
+                break
+        return entries
+
+
+def _position(entry: dict[str, Any]) -> tuple[int, str, int]:
+    if "feed" not in entry:
+        return 0, "", entry["eid"]
+    return entry["time_ms"] or 0, str(entry["feed"]), entry["eid"]

@@ -1,0 +1,219 @@
+# Generated from _async/transport.py by `./check generate`. Do not edit.
+"""Sends requests and follows streams, with failover."""
+
+import string
+import uuid
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing
+from typing import IO, Any, Protocol, TypeVar, cast
+from urllib.parse import quote
+
+import httpx
+
+from .._events import Event, Parser
+from .._retry import Nodes, Retry
+from .._runtime import TokenSource, Worker
+from .._wire import NoItemError, Query, check_page_size, decode, parameters, response_error, to_json, utf8
+from ..errors import AuthError, InvalidError, KvsError, UnavailableError
+
+T = TypeVar("T")
+
+NO_QUERY: Query = {}
+CHUNK_BYTES = 256 << 10
+SILENCE_MAX = 35.0
+"""A node sends a keep-alive every 15 s, so a stream that misses two is broken."""
+
+
+class Closable(Protocol):
+    """Something that closes together with its client."""
+
+    def close(self) -> None:
+        """Releases the resources."""
+
+
+class Upload:
+    """The rest of a file, which each attempt reads again."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        if not (hasattr(file, "seekable") and file.seekable() and file.read(0) == b""):
+            raise InvalidError("the content must be bytes or a seekable binary file, to allow a retry")
+        self._file, self._start = file, file.tell()
+
+    def __iter__(self) -> Iterator[bytes]:
+        self._file.seek(self._start)
+        while chunk := Worker.read_file(self._file, CHUNK_BYTES):
+            yield chunk
+
+
+class Transport:
+    """The connections of a client. A `reply` argument is the type of the route's response."""
+
+    def __init__(self, http: httpx.Client, nodes: Nodes, db: int, token: str | TokenSource | None) -> None:
+        self._http, self._nodes, self._db, self._token = http, nodes, db, token
+        self.views: set[Closable] = set()
+
+    def close(self) -> None:
+        """Closes the live views and the connections."""
+        for view in list(self.views):
+            view.close()
+        self._http.close()
+
+    def get(self, reply: type[T], path: str, query: Query = NO_QUERY, *, json: object = None) -> T:
+        """Reads. Arguments that are too long for a URL go into `json`."""
+        method, body = ("GET", None) if json is None else ("POST", to_json(json))
+        return cast(T, self._call(Retry(self._nodes), method, path, query, {}, body, decode))
+
+    def find(self, reply: type[T], path: str, query: Query = NO_QUERY) -> T | None:
+        """Reads an item that may be missing."""
+        try:
+            return self.get(reply, path, query)
+        except NoItemError:
+            return None
+
+    def items(self, path: str, query: Query, field: str, cursor: str) -> Iterator[Any]:
+        """Yields the items in `field` of each page, passing a page's `next` as the parameter `cursor`."""
+        check_page_size(query["limit"])
+        while True:
+            page = self.get(dict[str, Any], path, query)
+            for item in page[field]:
+                yield item
+            if page["next"] is None:
+                return
+            query = {**query, cursor: page["next"]}
+            if "period" in page:
+                # `week` may be another week by the next page.
+                query["period"] = page["period"]["id"]
+
+    def write(
+        self,
+        reply: type[T],
+        method: str,
+        path: str,
+        key: str | None,
+        query: Query = NO_QUERY,
+        *,
+        json: object = None,
+        content: bytes | IO[bytes] = b"",
+        headers: dict[str, str] | None = None,
+        parse: Callable[[httpx.Response], Any] = decode,
+    ) -> T:
+        """Writes, with the same idempotency key in each attempt."""
+        key = uuid.uuid4().hex if key is None else key
+        # A header can't hold every character, and the node strips one pair of quotes.
+        escaped = quote(utf8(key), safe=string.punctuation.replace("%", " "))
+        headers = {**(headers or {}), "Idempotency-Key": f'"{escaped}"'}
+        if json is not None:
+            content, headers["Content-Type"] = to_json(json), "application/json"
+        body = content if isinstance(content, bytes) else Upload(content)
+        retry = Retry(self._nodes, key, repeatable=method != "POST" or path == "/erase-all")
+        return cast(T, self._call(retry, method, path, query, headers, body, parse))
+
+    def delete(self, path: str, key: str | None) -> bool:
+        """Deletes an item, and returns whether it existed."""
+        try:
+            self.write(object, "DELETE", path, key)
+        except NoItemError:
+            return False
+        return True
+
+    def download(self, path: str) -> Generator[bytes, None]:
+        """Yields a file's bytes, and resumes the same version of the file after a failure."""
+        retry, offset, headers = Retry(self._nodes), 0, {"Accept-Encoding": "identity"}
+        while True:
+            try:
+                with closing(self._open(retry.node, "GET", path, {}, headers)) as response:
+                    if offset and response.status_code != httpx.codes.PARTIAL_CONTENT:
+                        raise KvsError("the download can't resume, because a proxy ignores Range")
+                    etag = response.headers.get("ETag", '""')
+                    for chunk in response.iter_bytes():
+                        offset += len(chunk)
+                        headers |= {"Range": f"bytes={offset}-", "If-Match": etag}
+                        retry.progressed()
+                        yield chunk
+                return
+            except (KvsError, httpx.RequestError) as error:
+                Worker.sleep(retry.failed(error))
+
+    def events(
+        self, query: Query, after: str | None = None, connected: Callable[[bool], None] = lambda _: None
+    ) -> Generator[Event, None]:
+        """Yields the events of a stream, and resumes after the last complete one at another node."""
+        retry = Retry(self._nodes)
+        while True:
+            try:
+                with closing(self._connection(retry.node, query, after)) as events:
+                    for event in events:
+                        retry.progressed()
+                        connected(True)
+                        after = event.id or after
+                        if event.type:
+                            yield event
+            except (KvsError, httpx.RequestError) as error:
+                connected(False)
+                Worker.sleep(retry.failed(error))
+
+    def _connection(self, node: str, query: Query, after: str | None) -> Generator[Event, None]:
+        headers, parser = {"Last-Event-ID": after} if after else {}, Parser()
+        response = self._open(node, "GET", "/events", query, headers)
+        with closing(response):
+            # httpx reads the timeout again for the body, so the head had the usual one.
+            response.request.extensions["timeout"]["read"] = SILENCE_MAX
+            Worker.reading(response)
+            for chunk in response.iter_bytes():
+                for event in parser.feed(chunk):
+                    if event.type == "failed":
+                        raise KvsError(event.data["error"])
+                    if event.type != "expired":
+                        yield event
+                    elif not callable(self._token):
+                        raise AuthError("the token has expired; to renew it, pass a function as `token`")
+        raise UnavailableError(f"{node} has closed the stream")
+
+    def _call(
+        self,
+        retry: Retry,
+        method: str,
+        path: str,
+        query: Query,
+        headers: dict[str, str],
+        body: bytes | Upload | None,
+        parse: Callable[[httpx.Response], Any],
+    ) -> Any:
+        while True:
+            try:
+                response = self._open(retry.node, method, path, query, headers, body)
+                with closing(response):
+                    response.read()
+                return parse(response)
+            except (KvsError, httpx.RequestError) as error:
+                Worker.sleep(retry.failed(error))
+
+    def _open(
+        self,
+        node: str,
+        method: str,
+        path: str,
+        query: Query,
+        headers: dict[str, str],
+        body: bytes | Upload | None = None,
+    ) -> httpx.Response:
+        """Makes one attempt, and returns a successful response with an unread body."""
+        if self._http.is_closed:
+            raise InvalidError("the client is closed")
+        if token := self._token() if callable(self._token) else self._token:
+            headers = {**headers, "Authorization": f"Bearer {token.strip()}"}
+        params = parameters({**query, "db": self._db or None})
+        try:
+            request = self._http.build_request(
+                method, node + path, params=params, headers=headers, content=body
+            )
+            response = self._http.send(request, stream=True)
+        except (httpx.InvalidURL, UnicodeError) as error:
+            raise InvalidError(f"the request can't be sent: {error}") from None
+        except httpx.LocalProtocolError:
+            raise InvalidError("the token or the event id has a control character") from None
+        if response.is_success:
+            return response
+        with closing(response):
+            response.read()
+        raise response_error(response)

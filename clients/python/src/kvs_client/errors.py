@@ -1,0 +1,47 @@
+"""The errors of the client."""
+
+from typing import Literal
+
+Outcome = Literal["not_applied", "unknown"]
+
+
+class KvsError(Exception):
+    """A call has failed, after any retries."""
+
+    outcome: Outcome = "not_applied"
+    """`not_applied` if the call changed nothing, and `unknown` if it may have been applied."""
+    retryable: bool = False
+    """Whether the same call may succeed later."""
+    status: int | None = None
+    """The HTTP status, if a node has responded."""
+    idempotency_key: str | None = None
+    """The key of a write. Pass it when you repeat the call, so that the write counts once."""
+
+    def __str__(self) -> str:
+        if self.outcome == "not_applied":
+            return f"{super().__str__()} (nothing changed)"
+        advice = f"repeat it with idempotency_key={self.idempotency_key!r}"
+        advice = advice if self.retryable else "check the data"
+        return f"{super().__str__()} (the write may have been applied; {advice})"
+
+
+class InvalidError(KvsError, ValueError):
+    """An argument is invalid, or exceeds a limit."""
+
+
+class AuthError(KvsError):
+    """The password or the token is wrong or has expired, or doesn't allow the call."""
+
+
+class NotFoundError(KvsError):
+    """Something that the call needs doesn't exist, such as a board, a period, a table or a file."""
+
+
+class ConflictError(KvsError):
+    """The stored data rules the call out: a closed period, another type, or a reused idempotency key."""
+
+
+class UnavailableError(KvsError):
+    """No node could serve the call in time."""
+
+    retryable = True

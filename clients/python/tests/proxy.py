@@ -1,0 +1,36 @@
+"""A TCP proxy that loses responses."""
+
+import select
+import socket
+import sys
+import threading
+from contextlib import suppress
+from socketserver import BaseRequestHandler, ThreadingTCPServer
+from typing import Any
+
+
+class Proxy(ThreadingTCPServer):
+    daemon_threads = True
+    limit = sys.maxsize
+    """Each connection is cut once the node has sent more bytes than this."""
+    cuts = 0
+
+    def __init__(self, node: str) -> None:
+        super().__init__(("127.0.0.1", 0), BaseRequestHandler)
+        self._node = ("127.0.0.1", int(node.rpartition(":")[2]))
+        self.url = f"127.0.0.1:{self.server_address[1]}"
+        threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
+
+    def finish_request(self, request: Any, client_address: object) -> None:
+        sent = 0
+        with socket.create_connection(self._node) as node, suppress(OSError):
+            while data := (source := select.select([request, node], [], [])[0][0]).recv(1 << 16):
+                if source is request:
+                    node.sendall(data)
+                    continue
+                allowed = max(self.limit - sent, 0)
+                request.sendall(data[:allowed])
+                sent += len(data)
+                if len(data) > allowed:
+                    self.cuts += 1
+                    return

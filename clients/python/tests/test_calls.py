@@ -1,0 +1,198 @@
+import io
+from collections.abc import Callable
+from datetime import UTC, datetime
+from typing import Any
+
+import pytest
+
+from kvs_client import (
+    AuthError,
+    Board,
+    ConflictError,
+    InvalidError,
+    Kvs,
+    KvsError,
+    NotFoundError,
+    issue_token,
+)
+
+from .nodes import PASSWORD, TOKEN_KEY
+
+
+def field(items: Any, name: str) -> list[Any]:
+    return [item[name] for item in items]
+
+
+def test_rankings(board: Board) -> None:
+    assert (
+        field(board.submit_all("set", ({"member": f"m{n}", "score": n} for n in range(5))), "rank") == [1] * 5
+    )
+    assert field(board.entries(page_size=2), "member") == ["m4", "m3", "m2", "m1", "m0"]
+    assert field(board.entries(min=0, max=[2], page_size=2), "member") == ["m2", "m1", "m0"]
+    assert field(board.page(2, 1)["entries"], "member") == ["m3"]
+    assert (board.len(), board.count(max=0)) == (5, 1)
+    assert (board.get("x"), board.rank("x"), board.around("x")) == (None, None, None)
+    for count in (0, 2, 1000):
+        assert len(board.among(f"m{n}" for n in range(count))["entries"]) == min(count, 5)
+    assert not board.best("m4", 1)["changed"]
+    assert board.submit_unranked("set", [{"member": "m3", "score": 4}])["changed"] == [True]
+    assert (board.rank("m3"), board.shared().rank("m3")) == (2, 1)
+    assert board.set_data("m4", b"\xff")
+    assert field(board.top(1)["entries"], "data") == [[255]]
+    assert (board.remove("m0"), board.remove("m0")) == (True, False)
+    assert board.alter(keep=3)
+    assert board.info()["rules"]["keep"] == 3
+    assert board.clear() == 4
+
+
+def test_scores_are_exact(board: Board) -> None:
+    for score in (2**53 + 1, 2**63 - 1, -(2**63)):
+        assert board.set("ann", score)["score"] == [score]
+        assert board.count(min=score, max=score) == 1
+        with board.live() as live:
+            assert live.entries[0]["score"] == [score]
+
+
+def test_closed_periods(board: Board) -> None:
+    board.submit_all("set", [{"member": "ann", "score": 2}, {"member": "bob", "score": 1}])
+    entries = board.entries(page_size=1)
+    next(entries)
+    board.close_season(1)
+    assert field(entries, "member") == ["bob"]
+    with pytest.raises(ConflictError):
+        board.period("season:1").add("bob", 5)
+    board.correct("add", [{"member": "bob", "score": 5}], periods="season:1")
+    assert (board.period("season:1").rank("bob"), board.period("all").rank("bob")) == (1, 2)
+    assert sorted(board.erase("bob")) == ["all", "season:1"]
+
+
+def test_many_boards(kvs: Kvs, board: Board, name: str) -> None:
+    boards = kvs.boards()
+    reply = boards.submit_many(
+        "set", ({"board": it, "member": "ann", "score": 1} for it in (board.name, "zz"))
+    )
+    assert field(reply["boards"], "status") == ["applied", "refused"]
+    reply = boards.correct_many("add", [{"board": board.name, "member": "ann", "score": 1}], periods="all")
+    assert reply["complete"]
+    assert field(boards.memberships(name, "ann")["boards"], "board") == [board.name]
+    boards.erase_all(name, "ann")
+    assert board.len() == 0
+
+
+def test_feeds_and_timelines(kvs: Kvs, name: str) -> None:
+    feed, home = kvs.feed(name), kvs.timeline(f"{name}/home")
+    feed.add("a", if_head=0)
+    feed.put("k", "b")
+    assert feed.add("x", key="k") == {"eid": 2, "exists": True}
+    feed.edit(1, "A")
+    feed.edit("k", "B")
+    assert field([feed.get(1), feed.get("k")], "value") == ["A", "B"]
+    assert field(feed.entries(oldest_first=True, page_size=1), "value") == ["A", "B"]
+    assert list(feed.entries(until=datetime(2020, 1, 1, tzinfo=UTC))) == []
+    assert (home.follow(name), home.following()) == (1, [name])
+    entries = list(home.entries(page_size=1))
+    assert entries == list(kvs.merge([name], page_size=1))
+    assert home.mark(entries[1]["cursor"])
+    assert home.unread()["unread"] == 1
+    assert home.mark_all()
+    assert (home.unfollow(name), home.unfollow(name)) == (True, False)
+    assert feed.set_retention(max_entries=1) == 1
+    assert (feed.remove("k"), feed.remove(2), feed.get("k")) == (True, False, None)
+    kvs.expire(home.name, 3600)
+    assert (kvs.delete(home.name), kvs.delete(home.name)) == (True, False)
+
+
+def test_tables(kvs: Kvs, name: str) -> None:
+    table, typed = kvs.table(name), kvs.table(f"{name}/typed")
+    table.create(indexes=[["team", "n"]])
+    keys: list[Any] = [7, "7", ("a", 1)]
+    for n, key in enumerate(keys):
+        assert table.put(key, {"team": "1860", "n": n})
+    assert field(table.find(["team", "n"], equal="1860", min=1, page_size=1), "key") == ["7", ["a", 1]]
+    assert (table.delete(7), table.delete(7), table.get(7)) == (True, False, None)
+    typed.create(key=["id"], indexes=[["day"]], columns={"id": "text", "day": "date"})
+    typed.put("7", {"id": "7", "day": "2026-05-30"})
+    assert field(typed.find("day", equal="2026-05"), "key") == ["7"]
+    assert typed.info()["key"] == ["id"]
+
+
+def test_search(kvs: Kvs, name: str) -> None:
+    index = kvs.index(name)
+    index.create(text=["title"])
+    for key in "abcd":
+        index.put(key, {"title": "Salzburg"})
+    index.delete("d")
+    assert field(index.hits("salzburg", fresh=True, page_size=2), "key") == ["a", "b", "c"]
+    assert index.search(text="salz", weights={"title": 2})["total"] == index.info()["documents"] == 3
+
+
+def test_files(kvs: Kvs, name: str) -> None:
+    files = kvs.files(name)
+    assert (files.put("a/b", b""), files.read("a/b")) == (0, b"")
+    assert files.append("a/b", io.BytesIO(b"xy")) == files.copy("a/b", "c") == 2
+    assert field(files.list(page_size=1), "name") == ["a/b", "c"]
+    with pytest.raises(ConflictError):
+        files.put("c", b"", replace=False)
+    assert (files.delete("c"), files.delete("c")) == (True, False)
+
+
+def test_any_text_is_a_name(kvs: Kvs, board: Board) -> None:
+    for text in (".", "..", "a/../b", " ?#%2F+&", '"é"\r\n\u2028data: ⚽'):
+        board.add(text, 1, idempotency_key=text)
+        assert field([board.get(text)], "member") == [text]
+        with kvs.feed(text).live() as live:
+            kvs.feed(text).add(text)
+            assert next(filter(None, live))[0]["value"] == text
+
+
+def test_databases(kvs: Kvs, urls: list[str], name: str) -> None:
+    with Kvs(urls, password=PASSWORD, db=1) as other:
+        other.feed(name).add("a")
+    with Kvs(urls, token=issue_token(TOKEN_KEY, name, db=1), db=1) as reader:
+        assert (reader.feed(name).info()["len"], kvs.feed(name).get(1)) == (1, None)
+
+
+def test_refusals(kvs: Kvs, urls: list[str], board: Board) -> None:
+    board.add("ann", 1, idempotency_key="k")
+    token = issue_token(TOKEN_KEY, member_view={"member": "ann", "boards": [board.name]})
+    reader, closed = Kvs(urls, token=token).board(board.name), Kvs(urls)
+    closed.close()
+    assert reader.among(["ann"])["total"] == 1
+    wrong: Any = {1}
+    cases: list[tuple[type[KvsError], Callable[[], object]]] = [
+        (InvalidError, lambda: Kvs([])),
+        (InvalidError, lambda: Kvs("redis://127.0.0.1")),
+        (InvalidError, lambda: Kvs("127.0.0.1:port")),
+        (InvalidError, lambda: closed.feed("a").info()),
+        (InvalidError, lambda: issue_token("short")),
+        (InvalidError, lambda: board.remove("")),
+        (InvalidError, lambda: board.get("\ud800")),
+        (InvalidError, lambda: board.get("a" * 100_000)),
+        (InvalidError, lambda: board.add("ann", float("nan"))),
+        (InvalidError, lambda: board.set("ann", 2**63)),
+        (InvalidError, lambda: board.set("ann", -(2**63) - 1)),
+        (InvalidError, lambda: board.add("ann", wrong)),
+        (InvalidError, lambda: board.add("ann", 1, idempotency_key="")),
+        (InvalidError, lambda: board.live().entries),
+        (InvalidError, lambda: board.live(0).start()),
+        (InvalidError, lambda: list(board.entries(page_size=0))),
+        (InvalidError, lambda: kvs.feed("a").add(wrong)),
+        (InvalidError, lambda: kvs.feed("a").add("a" * (32 << 20))),
+        (InvalidError, lambda: kvs.files("a").put("a", wrong)),
+        (InvalidError, lambda: next(kvs.feed("a").changes(after="nonsense"))),
+        (AuthError, lambda: Kvs(urls).feed("a").info()),
+        (AuthError, lambda: reader.get("bob")),
+        (AuthError, lambda: reader.add("ann", 1)),
+        (NotFoundError, lambda: kvs.board("missing").get("ann")),
+        (NotFoundError, lambda: kvs.table("missing").get(1)),
+        (NotFoundError, lambda: kvs.files("missing").read("a")),
+        (NotFoundError, lambda: kvs.feed("missing").edit(1, "a")),
+        (ConflictError, lambda: kvs.feed("missing").edit("k", "a")),
+        (ConflictError, lambda: kvs.feed(board.name).add("a")),
+        (ConflictError, lambda: board.add("ann", 2, idempotency_key="k")),
+    ]
+    for kind, call in cases:
+        with pytest.raises(kind) as caught:
+            call()
+        assert (caught.value.outcome, caught.value.retryable) == ("not_applied", False), caught.value
+    assert field(board.entries(), "score") == [[1]]
