@@ -1,4 +1,4 @@
-# Three nodes on one host. docs/DEPLOYMENT.md explains how to create the secrets and start them.
+# Three nodes on one host. docs/operating/deployment.md explains how to create the secrets and start them.
 
 name: kvs
 

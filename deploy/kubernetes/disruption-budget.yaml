@@ -1,3 +1,6 @@
+# Generated from deploy/helm/kvs by generate.sh. Do not edit.
+---
+# Source: kvs/templates/disruption-budget.yaml
 # The quorum 3,2,2 tolerates one missing node.
 apiVersion: policy/v1
 kind: PodDisruptionBudget

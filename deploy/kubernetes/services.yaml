@@ -1,3 +1,6 @@
+# Generated from deploy/helm/kvs by generate.sh. Do not edit.
+---
+# Source: kvs/templates/services.yaml
 # Gives each pod a DNS name, such as kvs-0.kvs-nodes.
 apiVersion: v1
 kind: Service
@@ -13,6 +16,7 @@ spec:
     - { name: rpc, port: 4343 }
     - { name: gossip, port: 4343, protocol: UDP }
 ---
+# Source: kvs/templates/services.yaml
 # The address for clients. It leads to the pods that pass /servez.
 apiVersion: v1
 kind: Service

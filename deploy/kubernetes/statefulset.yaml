@@ -1,3 +1,6 @@
+# Generated from deploy/helm/kvs by generate.sh. Do not edit.
+---
+# Source: kvs/templates/statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -20,7 +23,6 @@ spec:
       automountServiceAccountToken: false
       # Service links would add variables that start with KVS_, like the node's settings.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 40
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -29,10 +31,10 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+      terminationGracePeriodSeconds: 40
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
-          # DoNotSchedule enforces the spread, but needs machines that have the label.
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
@@ -48,7 +50,11 @@ spec:
                     app.kubernetes.io/name: kvs
       containers:
         - name: kvs
-          image: kvs
+          image: "kvs:0.1.1"
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
           args:
             - serve
             - --node-name=$(POD_NAME)
@@ -64,7 +70,7 @@ spec:
             - --data-dir=/data/kvs
             - --cluster-key-file=/etc/kvs/cluster.key
             - --password-file=/etc/kvs/password
-            - --log-format=json
+            - "--log-format=json"
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -96,20 +102,18 @@ spec:
             # Keeps serving until the service has stopped sending new clients.
             preStop: { sleep: { seconds: 5 } }
           resources:
-            requests: { cpu: "1", memory: 2Gi }
-            # The node sizes its caches and buffers to fit.
-            limits: { memory: 2Gi }
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: "1"
+              memory: 2Gi
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: secrets, mountPath: /etc/kvs, readOnly: true }
             - { name: tmp, mountPath: /tmp }
       volumes:
         - name: secrets
-          secret: { secretName: kvs, defaultMode: 0440 }
+          secret: { secretName: "kvs", defaultMode: 0440 }
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:

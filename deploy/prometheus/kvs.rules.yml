@@ -12,27 +12,27 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} is not responding"
-          manual: docs/OPERATIONS.md#a-node-dies
+          manual: docs/operating/troubleshooting.md#a-node-dies
       - alert: KvsNotReady
         expr: kvs_ready == 0
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} is not ready; /readyz says why"
-          manual: docs/OPERATIONS.md#a-node-is-not-ready
+          manual: docs/operating/troubleshooting.md#a-node-is-not-ready
       - alert: KvsRingNotEffective
         expr: 'max by (job) (kvs_ring_state{state="effective"}) == 0 unless on (job) kvs_ring_writes_blocked == 1'
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "No node can serve all reads and writes"
-          manual: docs/OPERATIONS.md#too-few-nodes-are-up
+          manual: docs/operating/troubleshooting.md#too-few-nodes-are-up
       - alert: KvsWritesBlocked
         expr: max by (job) (kvs_ring_writes_blocked) == 1
         labels: { severity: critical }
         annotations:
           summary: "A backup or a restore is blocking all writes; kvs ring status shows which process started it"
-          manual: docs/OPERATIONS.md#writes-are-blocked
+          manual: docs/operating/troubleshooting.md#writes-are-blocked
       # The timestamp is 0 if there has never been a good scheduled backup, so this also fires then.
       - alert: KvsBackupTooOld
         expr: time() - max by (job) (kvs_backup_last_success_timestamp_seconds) > 2 * max by (job) (kvs_backup_interval_seconds) + 600
@@ -40,177 +40,177 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The cluster has no recent good backup; `kvs dump status` says why"
-          manual: docs/OPERATIONS.md#backups-fail
+          manual: docs/operating/troubleshooting.md#backups-fail
       - alert: KvsBackupFails
         expr: max by (job) (kvs_backup_consecutive_failures) >= 3
         labels: { severity: warning }
         annotations:
           summary: "The last {{ $value }} backups have failed; `kvs dump status` says why"
-          manual: docs/OPERATIONS.md#backups-fail
+          manual: docs/operating/troubleshooting.md#backups-fail
       # The counter also covers rings below feature level 3, and a directory that is local to one node.
       - alert: KvsBackupRetentionFails
         expr: max by (job) (kvs_backup_retention_failing) == 1 or max by (job) (increase(kvs_backup_retention_failures_total[1h])) > 0
         labels: { severity: warning }
         annotations:
           summary: "Old backups can't be deleted and are piling up; `kvs dump status` says why"
-          manual: docs/OPERATIONS.md#backups-fail
+          manual: docs/operating/troubleshooting.md#backups-fail
       - alert: KvsOutOfReach
         expr: max by (job) (kvs_ring_buckets_out_of_reach) > 0
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} buckets have too few live replicas for a quorum"
-          manual: docs/OPERATIONS.md#too-few-nodes-are-up
+          manual: docs/operating/troubleshooting.md#too-few-nodes-are-up
       - alert: KvsEntitiesUnserved
         expr: kvs_entity_buckets_unserved > 0
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} buckets have no owner for their entities, according to {{ $labels.instance }}"
-          manual: docs/OPERATIONS.md#too-few-nodes-are-up
+          manual: docs/operating/troubleshooting.md#too-few-nodes-are-up
       - alert: KvsTooFewMembers
         expr: max by (job) (kvs_ring_replicas_missing) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "The ring has fewer members than N, so every key has too few replicas"
-          manual: docs/OPERATIONS.md#the-ring-has-fewer-members-than-n
+          manual: docs/operating/troubleshooting.md#the-ring-has-fewer-members-than-n
       - alert: KvsMemberDown
         expr: max by (job, name) (kvs_ring_member_up) == 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.name }} is considered down by all nodes"
-          manual: docs/OPERATIONS.md#a-node-dies
+          manual: docs/operating/troubleshooting.md#a-node-dies
       - alert: KvsCutOff
         expr: sum by (instance) (rate(kvs_peer_errors_total[5m])) > 0.1 and min by (instance) (kvs_ring_member_up) == 1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "Connections from {{ $labels.instance }} to other nodes keep breaking"
-          manual: docs/OPERATIONS.md#a-node-hangs-or-is-cut-off
+          manual: docs/operating/troubleshooting.md#a-node-hangs-or-is-cut-off
       - alert: KvsLinkCut
         expr: kvs_peers_relayed > 0
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} reaches {{ $value }} members only through a third node"
-          manual: docs/OPERATIONS.md#a-node-hangs-or-is-cut-off
+          manual: docs/operating/troubleshooting.md#a-node-hangs-or-is-cut-off
       - alert: KvsClockSkew
         expr: abs(kvs_clock_skew_seconds) > 2
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off from the other nodes"
-          manual: docs/OPERATIONS.md#a-clock-is-wrong
+          manual: docs/operating/troubleshooting.md#a-clock-is-wrong
       - alert: KvsClockLead
         expr: kvs_clock_lead_seconds > 60
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The ring's time on {{ $labels.instance }} is {{ $value | humanizeDuration }} ahead of the system clocks"
-          manual: docs/OPERATIONS.md#a-clock-is-wrong
+          manual: docs/operating/troubleshooting.md#a-clock-is-wrong
       - alert: KvsRecovering
         expr: kvs_ring_buckets_recovering > 0 or kvs_entity_logs_in_doubt > 0
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has been recovering for half an hour"
-          manual: docs/OPERATIONS.md#a-node-loses-power
+          manual: docs/operating/troubleshooting.md#a-node-loses-power
       - alert: KvsHintsDropped
         expr: increase(kvs_ring_hints_dropped_total[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is dropping hints for a member that is down"
-          manual: docs/OPERATIONS.md#a-node-dies
+          manual: docs/operating/troubleshooting.md#a-node-dies
       - alert: KvsDiskFull
         expr: kvs_disk_free_bytes < kvs_disk_reserve_bytes
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} is refusing writes: its disk is full"
-          manual: docs/OPERATIONS.md#a-disk-is-full
+          manual: docs/operating/troubleshooting.md#a-disk-is-full
       - alert: KvsDiskFillsUp
         expr: predict_linear(kvs_disk_free_bytes[6h], 86400) < kvs_disk_reserve_bytes
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day"
-          manual: docs/OPERATIONS.md#a-disk-is-full
+          manual: docs/operating/troubleshooting.md#a-disk-is-full
       - alert: KvsEngineFails
         expr: increase(kvs_engine_background_errors_total[10m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "The storage engine of {{ $labels.instance }} is failing to flush or compact"
-          manual: docs/OPERATIONS.md#the-storage-engine-fails
+          manual: docs/operating/troubleshooting.md#the-storage-engine-fails
       - alert: KvsStalled
         expr: rate(kvs_engine_stall_seconds_total[5m]) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "Writes on {{ $labels.instance }} are stalling, because its disk can't keep up"
-          manual: docs/OPERATIONS.md#commands-are-slow
+          manual: docs/operating/troubleshooting.md#commands-are-slow
       - alert: KvsSlow
         expr: 'histogram_quantile(0.99, sum by (instance, le) (rate(kvs_redis_command_duration_seconds_bucket{command!~"feed.watch|entity.wait"}[5m]))) > 0.5'
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "p99 command latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
-          manual: docs/OPERATIONS.md#commands-are-slow
+          manual: docs/operating/troubleshooting.md#commands-are-slow
       - alert: KvsOverloaded
         expr: increase(kvs_redis_commands_shed_total[5m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is overloaded and is shedding commands"
-          manual: docs/OPERATIONS.md#a-node-is-overloaded
+          manual: docs/operating/troubleshooting.md#a-node-is-overloaded
       - alert: KvsHttpErrors
         expr: 'sum by (instance) (rate(kvs_http_request_duration_seconds_count{status=~"5.."}[5m])) / sum by (instance) (rate(kvs_http_request_duration_seconds_count[5m])) > 0.01'
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the HTTP requests to {{ $labels.instance }} fail with a 5xx status"
-          manual: docs/OPERATIONS.md#http-requests-fail
+          manual: docs/operating/troubleshooting.md#http-requests-fail
       - alert: KvsClientsRefused
         expr: 'increase(kvs_redis_connections_total{outcome="refused"}[5m]) > 0'
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is refusing connections: too many clients"
-          manual: docs/OPERATIONS.md#too-many-clients-or-files
+          manual: docs/operating/troubleshooting.md#too-many-clients-or-files
       - alert: KvsOpenFiles
         expr: kvs_process_open_files / kvs_process_open_files_limit > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is using over 80% of its file descriptors"
-          manual: docs/OPERATIONS.md#too-many-clients-or-files
+          manual: docs/operating/troubleshooting.md#too-many-clients-or-files
       - alert: KvsMemory
         expr: kvs_memory_available_bytes / kvs_memory_limit_bytes < 0.05 or kvs_machine_memory_available_bytes / kvs_machine_memory_size_bytes < 0.05
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The container or host of {{ $labels.instance }} has less than 5% of its memory available"
-          manual: docs/OPERATIONS.md#memory-runs-short
+          manual: docs/operating/troubleshooting.md#memory-runs-short
       - alert: KvsReloadFailed
         expr: kvs_reload_failed == 1
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} could not reload its {{ $labels.item }}, and still uses the previous one"
-          manual: docs/OPERATIONS.md#reloading
+          manual: docs/operating/troubleshooting.md#a-reload-fails
       - alert: KvsCertificateExpires
         expr: kvs_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days"
-          manual: docs/OPERATIONS.md#renewing-certificates
+          manual: docs/operating/troubleshooting.md#a-certificate-expires
       - alert: KvsCertificateExpired
         expr: kvs_certificate_expiry_timestamp_seconds < time()
         labels: { severity: critical }
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired"
-          manual: docs/OPERATIONS.md#renewing-certificates
+          manual: docs/operating/troubleshooting.md#a-certificate-expires
       - alert: KvsSearchFails
         expr: 'increase(kvs_search_documents_total{outcome="failed"}[10m]) > 0'
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is failing to index documents"
-          manual: docs/OPERATIONS.md#documents-are-not-found
+          manual: docs/operating/troubleshooting.md#documents-are-not-found

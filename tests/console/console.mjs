@@ -15,8 +15,25 @@ const fits = async () => assert(await page.evaluate(() => document.documentEleme
 const go = (view) => page.getByRole("link", { name: view, exact: true }).click();
 const selected = page.getByRole("region", { name: "Selected key" });
 const find = async (key) => {
-  await page.getByLabel("Key or prefix").fill(key);
+  await page.getByLabel("Key, prefix or pattern").fill(key);
   await page.keyboard.press("Enter");
+};
+const press = (name) => page.getByRole("button", { name, exact: true }).click();
+const fill = async (within, values) => {
+  for (const [label, value] of Object.entries(values)) await within.getByLabel(label, { exact: true }).fill(value);
+};
+/** Opens a section of a board's page, and fills in its fields. */
+const expand = async (name, values) => {
+  const section = page.getByRole("group", { name });
+  await section.getByText(name, { exact: true }).click();
+  await fill(section, values);
+  return section;
+};
+/** Fills in the form for a new key. */
+const draft = async (Name, type, values) => {
+  await press("New key");
+  await selected.getByLabel("Type").selectOption({ label: type });
+  await fill(selected, { Name, ...values });
 };
 
 await page.goto(address);
@@ -75,20 +92,23 @@ await selected.getByRole("cell", { name: "58" }).waitFor();
 // A board shows its columns and periods, and keeps 64-bit integers exact.
 const laps = `${address}v1/boards/laps%2F1`;
 await find("laps/1");
+await selected.getByLabel("Type").selectOption("board");
 await page.getByLabel("Columns").fill("coins, seconds:f64:low");
 await page.getByLabel("Periods", { exact: true }).fill("season, all");
-await page.getByRole("button", { name: "Declare" }).click();
+await press("Create");
 await page.getByRole("heading", { name: "laps/1: a board" }).waitFor();
 await fetch(`${laps}/members/bob`, { method: "POST", body: '{"mode":"set","score":[9007199254740992,1]}' });
 await page.getByRole("row", { name: /^1 bob 9007199254740992/ }).waitFor(); // live
-await page.getByLabel("Member", { exact: true }).fill("ann");
+const top = async (selector) => (await selected.locator(selector).first().boundingBox()).y;
+assert(await top("table") < await top("input:visible"), "the ranking comes before all inputs");
+await expand("Submit a score", { Member: "ann" });
 await page.getByLabel("coins").first().fill("9007199254740993");
 await page.getByLabel("seconds").first().fill("81.5");
 await page.getByLabel("Data", { exact: true }).fill("<b>Ann</b>");
 await page.getByRole("button", { name: "Submit" }).click();
 await page.getByRole("row", { name: /^1 ann 9007199254740993 81.5 <b>Ann<\/b>/ }).waitFor();
 await fits();
-await page.getByLabel("Only these members").fill("bob");
+await expand("Filter the ranking", { "Only these members": "bob" });
 await page.getByRole("button", { name: "Show", exact: true }).click();
 await page.getByRole("row", { name: /^1 2 bob/ }).waitFor();
 await page.getByLabel("Only these members").fill("");
@@ -99,22 +119,11 @@ await page.getByRole("row", { name: /^2 bob 9007199254740992/ }).waitFor();
 await fits();
 
 // A league shows cohorts and pages of results.
-const press = (name) => page.getByRole("button", { name, exact: true }).click();
-const fill = async (within, values) => {
-  for (const [label, value] of Object.entries(values)) await within.getByLabel(label, { exact: true }).fill(value);
-};
-/** Opens a section of a board's page, and fills in its fields. */
-const expand = async (name, values) => {
-  const section = page.getByRole("group", { name });
-  await section.getByText(name, { exact: true }).click();
-  await fill(section, values);
-  return section;
-};
-await find("game/xp");
-await fill(page, {
-  Columns: "xp", Periods: "season, year", Start: "aug,1", "Feed of closings": "<i>prizes</i>", "Cohort size": "30", Tiers: "3", Promote: "1", Relegate: "2",
+await draft("game/xp", "board", { Columns: "xp", Periods: "season, year" });
+await expand("Calendar, limits and leagues", {
+  Start: "aug,1", "Feed of closings": "<i>prizes</i>", "Cohort size": "30", Tiers: "3", Promote: "1", Relegate: "2",
 });
-await press("Declare");
+await press("Create");
 await page.getByText("start at aug,00:00. Keeps 10 closed periods. Closings go to <i>prizes</i>. Cohorts of 30 in 3 tiers").waitFor();
 const ann = "<b>ann</b>";
 const entries = Array.from({ length: 31 }, (_, at) => ({ member: at ? `m${10 + at}` : ann, score: 100 - at }));
@@ -214,13 +223,65 @@ await selected.getByRole("cell", { name: "<b>Goal</b>" }).waitFor({ state: "deta
 
 // Create a record.
 const key = "greeting 1";
-await find(key);
-await page.getByLabel("Value of the record").fill("hello");
-await page.getByRole("button", { name: "Save" }).first().click();
+await draft(key, "record", { Value: "hello" });
+await press("Create");
 await page.getByRole("heading", { name: `${key}: a record` }).waitFor();
 await page.reload();
 await page.getByRole("heading", { name: `${key}: a record` }).waitFor();
 assert.equal(await page.getByLabel("Value of the record").inputValue(), "hello");
+
+// Create a key of each other type. An existing key is never overwritten.
+const first = '<i>"first"';
+for (const [type, values] of Object.entries({
+  string: { Value: first }, feed: { "New entry": first }, hash: { Field: first }, leaderboard: { Member: first, Score: "1" },
+  list: { "New element": first }, rows: { Row: first }, set: { "New member": first }, sorted: { "New element": first }, stream: { Field: first },
+  timeline: { "Feed to follow": first }, zset: { Member: first, Score: "1" }, directory: {}, table: { Indexes: "team" },
+})) {
+  await draft(`new/${type}`, type, values);
+  if (type === "directory") await page.getByLabel("File to upload").setInputFiles({ name: "first", mimeType: "text/plain", buffer: Buffer.from("x") });
+  await press("Create");
+  await page.getByRole("row", { name: `new/${type} ${type} ` }).waitFor();
+  await page.getByRole("heading", { name: `new/${type}: a` }).waitFor();
+  if (!["string", "table"].includes(type)) await selected.getByText(/first/).first().waitFor();
+  await fits();
+}
+await draft("new/string", "string", { Value: "second" });
+await press("Create");
+await page.getByText("new/string already exists").waitFor();
+assert.equal(await (await fetch(`${address}v1/registers/new%2Fstring`)).text(), first);
+
+// A table is a grid, whose editor keeps 64-bit integers exact.
+await page.getByRole("link", { name: "new/table" }).click();
+const record = page.getByLabel("Record as JSON");
+for (const [text, shown] of [
+  ['{"team":"Ants"}', "The record needs its key"], ['{"id":9007199254740993,"team":"<b>Ants"}', "1 record"], ['{"id":"7","team":"Bees","#":1}', "2 records"],
+]) {
+  await press("New record");
+  await record.fill(text);
+  await press("Save");
+  await selected.getByText(shown).waitFor();
+}
+assert.deepEqual(await selected.locator("th").allInnerTexts(), ["id", "team", "#", ""]);
+await press("Edit record 9007199254740993");
+await record.fill((await record.inputValue()).replace("Ants", "Cats"));
+await press("Save");
+await selected.getByRole("row", { name: "9007199254740993 <b>Cats" }).waitFor();
+await page.getByLabel("Order by").selectOption("team");
+await fill(selected, { "First field equals": "Bees" });
+await press("Show");
+await selected.getByRole("cell", { name: "Cats" }).waitFor({ state: "detached" });
+await fits();
+await press('Remove record "7"');
+await selected.getByText("1 record").waitFor();
+
+// Search by pattern. A group whose name has wildcards still opens.
+await find("n?w/s[et]*");
+await page.getByRole("link", { name: "new/stream" }).waitFor();
+assert.deepEqual(await page.locator("a.key").allInnerTexts(), ["new/set", "new/stream", "new/string"]);
+for (const name of ["a[1]:x", "a[1]:y"]) await fetch(`${address}v1/registers/${encodeURIComponent(name)}`, { method: "PUT" });
+await go("All keys");
+await go("a[1]:");
+await page.getByRole("link", { name: "a[1]:y" }).waitFor();
 
 // Binary values are read-only, and editing preserves line endings.
 const register = (name, options) => fetch(`${address}v1/registers/${name}`, options);
@@ -230,7 +291,7 @@ await page.getByText(/256 bytes.* binary/).waitFor();
 assert.equal(await page.getByRole("button", { name: "Save" }).count(), 0);
 await register("lines", { method: "PUT", body: "one\r\ntwo\r\n" });
 await find("lines");
-const value = page.getByLabel("Value of the register");
+const value = page.getByLabel("Value of the string");
 await value.press("Control+End");
 const save = page.getByRole("button", { name: "Save" });
 assert(await save.isDisabled(), "there is nothing to save yet");
@@ -240,18 +301,18 @@ await save.click();
 await saved;
 assert.equal(await (await register("lines")).text(), "one\r\ntwo\r\nthree");
 await page.goBack();
-await page.getByRole("heading", { name: "bytes: a register" }).waitFor();
+await page.getByRole("heading", { name: "bytes: a string" }).waitFor();
 
 // Views opened while the node is unreachable recover when it returns, and keep the user's input.
 await page.context().setOffline(true);
 await page.getByText("This node is not responding").waitFor();
 await go("Jobs");
 await go("Data");
-await page.getByLabel("Key or prefix").fill("typed");
+await page.getByLabel("Key, prefix or pattern").fill("typed");
 await page.getByText("The list of keys could not be loaded").waitFor();
 await page.context().setOffline(false);
 await page.getByRole("link", { name: "match/7", exact: true }).waitFor();
-assert.equal(await page.getByLabel("Key or prefix").inputValue(), "typed");
+assert.equal(await page.getByLabel("Key, prefix or pattern").inputValue(), "typed");
 await page.getByText("This node is not responding").waitFor({ state: "detached" });
 
 // An error replaces the previous search results.
@@ -278,5 +339,15 @@ await page.getByRole("button", { name: "Save" }).click();
 const job = page.getByRole("row", { name: "save first.zip" });
 await job.getByText("done").waitFor();
 await page.getByRole("link", { name: "first.zip" }).waitFor();
+await fits();
+
+// The archives of the schedule are listed, and can be loaded.
+await page.getByRole("button", { name: /^Load kvs-/ }).first().click();
+await page.getByRole("row", { name: /load kvs-.* done/ }).waitFor();
+
+// A fresh page shows the requests from before it was opened.
+await go("Activity");
+await page.reload();
+for (const title of ["Requests", "Latency", "Errors"]) await page.getByRole("img", { name: new RegExp(`^${title} in the last hour, at most [0.]*[1-9]`) }).waitFor();
 await fits();
 await browser.close();

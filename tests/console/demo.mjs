@@ -11,7 +11,17 @@ page.on("pageerror", (error) => assert.fail(error));
 await page.goto(process.env.PAGE);
 await page.waitForFunction(() => {
   const [table, matches] = ["table", "matches"].map((id) => document.querySelectorAll(`#${id} tbody tr`));
-  return table.length === 20 && table[0].innerText === "1\tLeicester City\t81\t32\t68"
-    && matches.length === 20 && matches[0].innerText === "2016-05-15\tWest Bromwich Albion\t1:1\tLiverpool";
+  return table.length === 20 && table[0].innerText === "1\tLeicester City\t68\t+32\t81"
+    && matches.length === 20 && matches[0].innerText === "15 May\tWest Bromwich Albion\t1–1\tLiverpool";
 });
+await page.getByRole("heading", { name: "English Premier League" }).waitFor();
+await page.getByText("Season 2015/16").waitFor();
+
+// The table and the matches share the first screen: side by side on a laptop, and stacked on a phone.
+for (const [width, height] of [[1280, 720], [390, 844]]) {
+  await page.setViewportSize({ width, height });
+  const [table, matches] = await Promise.all(["League table", "Latest matches"].map((name) => page.getByRole("region", { name }).boundingBox()));
+  assert.equal(table.y === matches.y, width === 1280);
+  assert(matches.x + matches.width <= width && matches.y + matches.height <= height, JSON.stringify(matches));
+}
 await browser.close();

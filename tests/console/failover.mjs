@@ -19,13 +19,23 @@ const cell = (id, name) => page.locator(`#${id}`).getByRole("cell", { name, exac
 
 await page.goto(`http://127.0.0.1:${site.address().port}/`);
 await Promise.all([cell("matches", "removed"), cell("table", "Ants")]);
+await page.evaluate(() => {
+  const { animate } = Element.prototype;
+  window.animated = [];
+  Element.prototype.animate = function (frames, options) {
+    window.animated.push(`${options.id} ${this.cells[1].textContent}`);
+    return animate.call(this, frames, options);
+  };
+});
 console.log("streaming");
 
 await Promise.all([cell("matches", "<b>last</b>"), cell("table", "Bees")]);
 assert.deepEqual(await page.locator("#matches tbody tr").allInnerTexts(), [
-  "2016-05-02\t<b>last</b>\t–\tguests",
-  "2016-05-02\tadded\t–\tguests",
-  "2016-05-02\tedited\t2:2\tguests",
+  "2 May\t<b>last</b>\tlive\tguests",
+  "2 May\tadded\tlive\tguests",
+  "2 May\tedited\t2–2\tguests",
 ]);
+const animated = await page.evaluate(() => window.animated);
+assert(animated.includes("light edited") && animated.includes("move edited"), String(animated));
 await browser.close();
 site.close();

@@ -38,7 +38,7 @@ for (const host of ["kvs.test", "127.0.0.1"]) {
   const refuseNothing = (response) => assert.notEqual(response.status(), 403, response.url());
   page.on("response", refuseNothing);
   await page.goto(`${address}#data`);
-  await page.getByLabel("Key or prefix").fill(feed);
+  await page.getByLabel("Key, prefix or pattern").fill(feed);
   await page.keyboard.press("Enter");
   await page.getByText("live", { exact: true }).waitFor();
   await page.getByLabel("New entry").fill("goal");

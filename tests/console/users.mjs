@@ -50,7 +50,7 @@ await command("SET pending 1", 3);
   await link("{s}:1104").waitFor();
   await link("All keys").click();
   await link("app:").click();
-  await page.getByRole("row", { name: /app:greeting register \d+ B (2 h|\d+ min)/ }).waitFor();
+  await page.getByRole("row", { name: /app:greeting string \d+ B (2 h|\d+ min)/ }).waitFor();
   await page.getByRole("row", { name: "app:record record 3 B none" }).waitFor();
 
   // A binary key can be opened, given a TTL and deleted.
@@ -80,6 +80,49 @@ await command("SET pending 1", 3);
 
   await link("Users").click();
   await page.getByRole("row", { name: /^reader enabled 2 .*~app:\*/ }).waitFor();
+
+  // The forms add, change, disable and remove a user.
+  page.on("dialog", (dialog) => dialog.accept());
+  const press = (name) => page.getByRole("button", { name, exact: true }).click();
+  const fill = (label, value) => page.getByLabel(label, { exact: true }).fill(value);
+  const name = '<b>"shop';
+  const whoami = (password) => fetch(`${CONSOLE}v1/whoami`, { headers: { Authorization: `Basic ${btoa(`${name}:${password}`)}` } });
+  const rights = async (password) => {
+    const { admin, write, write_keys, databases } = await (await whoami(password)).json();
+    return [admin, write, write_keys, databases.length];
+  };
+  const save = () => press("Save").then(() => page.getByText(`Saved ${name}.`).waitFor());
+  await press("New user");
+  await fill("Name", "reader");
+  await press("Create");
+  await page.getByText("The user reader already exists").waitFor();
+  await fill("Name", name);
+  await fill("Key patterns", "shop:* %R~catalog:*");
+  await fill("Databases", "99");
+  await press("Create");
+  await page.getByText("A database is a number from 0 to 15").waitFor();
+  await fill("Databases", "0, 2");
+  await press("Create");
+  const generated = await page.locator(".secret").innerText();
+  assert.deepEqual(await rights(generated), [false, false, ["shop:*"], 2]);
+  for (const [before, role, expected] of [["read-only", "read-write", [false, true, ["shop:*"], 2]], ["read-write", "admin", [true, true, ["*"], 16]]]) {
+    await page.reload();
+    await press(`Rights of ${name}`);
+    assert.equal(await page.getByLabel("Role").inputValue(), before);
+    await page.getByLabel("Role").selectOption(role);
+    await save();
+    assert.deepEqual(await rights(generated), expected);
+  }
+  const typed = String.raw`two" nopass \x41`;
+  await press(`Password of ${name}`);
+  await fill("Password", typed);
+  await save();
+  assert.deepEqual([(await whoami(typed)).status, (await whoami(generated)).status], [200, 401]);
+  await press(`Disable ${name}`);
+  await page.getByRole("row", { name: /shop admin disabled/ }).waitFor();
+  await press(`Remove ${name}`);
+  await page.getByRole("row", { name }).waitFor({ state: "detached" });
+
   await link("Activity").click();
   await page.getByRole("heading", { name: "Slow log" }).waitFor();
   await fits();
@@ -104,9 +147,9 @@ await command("SET pending 1", 3);
   await selected.getByText("Cohorts and results").click();
   await selected.getByRole("button", { name: "Show results" }).click();
   await selected.getByRole("row", { name: "1 ann 9 stay 1" }).waitFor();
-  assert.deepEqual(await selected.locator("summary").allInnerTexts(), ["Cohorts and results"]);
+  assert.deepEqual(await selected.locator("summary").allInnerTexts(), ["Filter the ranking", "Cohorts and results"]);
   await link("app:greeting").click();
-  assert(!await selected.getByLabel("Value of the register").isEditable());
+  assert(!await selected.getByLabel("Value of the string").isEditable());
   assert.deepEqual(await buttons(), ["Find", "Refresh"]);
   await link("Command line").click();
   await run("HGET app:cart item", '"scarf"');

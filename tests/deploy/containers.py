@@ -10,17 +10,17 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
 from pathlib import Path
 
 import redis
 import yaml
 
-DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
+sys.path.append(str(Path(__file__).parent))
+from support import DEPLOY, TIMEOUT_S, until
+
 KVS, PLATFORM, *ADDRESSES = sys.argv[1:]
 PASSWORD = "the password"
-TIMEOUT_S = 120
 
 
 def compose():
@@ -94,18 +94,6 @@ class Container:
 
     def client(self):
         return redis.Redis(self.address, 6380, password=PASSWORD, decode_responses=True)
-
-
-def until(what, condition):
-    deadline, error = time.monotonic() + TIMEOUT_S, None
-    while time.monotonic() < deadline:
-        try:
-            if result := condition():
-                return result
-        except (OSError, redis.RedisError) as caught:
-            error = caught
-        time.sleep(0.1)
-    raise TimeoutError(f"{what}: {error}")
 
 
 def cluster_id():

@@ -1,11 +1,11 @@
-//! Build script that extracts the Rust code of `docs/GUIDE.md` for the `guide` test.
+//! Build script that extracts the Rust code of `docs/guide/rust.md` for the `guide` test.
 
 #![expect(clippy::print_stdout, reason = "cargo reads a build script's instructions from stdout")]
 
 use std::path::PathBuf;
 use std::{env, fs, io};
 
-const GUIDE: &str = "../docs/GUIDE.md";
+const GUIDE: &str = "../docs/guide/rust.md";
 
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed={GUIDE}");

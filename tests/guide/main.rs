@@ -1,4 +1,4 @@
-//! Compiles the Rust blocks of `docs/GUIDE.md` as one program, and runs its tests.
+//! Compiles the Rust blocks of `docs/guide/rust.md` as one program, and runs its tests.
 //!
 //! `extract.rs` writes the included file. Its line numbers are those of the guide.
 

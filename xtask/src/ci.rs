@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use crate::cargo::{Metadata, cargo};
 use crate::sh::{self, Error, Result};
-use crate::{setup, test, tidy};
+use crate::{clients, setup, test, tidy};
 
 /// Runs the steps in order until one fails. The tests run last, so that their result stays on screen.
 pub(crate) fn run(no_test: bool) -> Result {
@@ -15,6 +15,7 @@ pub(crate) fn run(no_test: bool) -> Result {
 
     step("format", || sh::run(&mut cargo(["fmt", "--all", "--check"])))?;
     step("tidy", || tidy::run(false))?;
+    step("client lints", || clients::lint(&metadata))?;
     step("setup", || setup::ready(&metadata))?;
     step("lints", lints)?;
     step("build without C++", build_without_cpp)?;

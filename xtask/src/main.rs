@@ -10,6 +10,7 @@
 //! | `sim` | runs deterministic cluster simulations with fault injection |
 //! | `check-model` | model-checks the replication protocols |
 //! | `bench` | builds and runs the benchmarks |
+//! | `dist` | builds the packages of a release |
 //! | `ci` | runs all checks that a change must pass |
 //!
 //! Like cargo, a task prints its own messages to stderr. Stdout belongs to the program that it runs, so you can pipe
@@ -28,8 +29,10 @@ mod bench;
 mod cargo;
 mod checker;
 mod ci;
+mod clients;
 mod cluster;
 mod demo;
+mod dist;
 mod releases;
 mod setup;
 mod sh;
@@ -63,11 +66,11 @@ enum Task {
     /// Run all tests. Takes the arguments of `cargo test`; `--thorough` includes the slow tests.
     ///
     /// Uses cargo-nextest if it is installed. `--expect-skips=root,browser` fails the run if tests are skipped for lack
-    /// of anything else (libraries, redis, seaweedfs, nginx), and `--expect-skips=none` if any are.
+    /// of anything else (libraries, redis, seaweedfs, nginx, packaging), and `--expect-skips=none` if any are.
     Test(PassThrough),
     /// Check the project rules that the compiler can't.
     Tidy {
-        /// Regenerate the generated tables in docs/ARCHITECTURE.md.
+        /// Regenerate the generated tables in docs/internals/architecture.md.
         #[arg(long)]
         write: bool,
     },
@@ -83,6 +86,8 @@ enum Task {
         #[command(flatten)]
         flags: PassThrough,
     },
+    /// Build the archive, the Debian package, the Helm chart and the clients' packages.
+    Dist(dist::Options),
     /// Run all checks that a change must pass, stopping at the first failure.
     Ci {
         /// Skip the last step, the tests.
@@ -109,6 +114,7 @@ fn main() -> ExitCode {
         Task::Sim(PassThrough { args }) => checker::run("kvs-sim", args),
         Task::CheckModel(PassThrough { args }) => checker::run("kvs-model", args),
         Task::Bench { suite, flags } => bench::run(suite, &flags.args),
+        Task::Dist(options) => dist::run(options),
         Task::Ci { no_test } => ci::run(no_test),
     };
     match outcome {

@@ -40,7 +40,8 @@ def own_cluster(tmp_path: Path) -> Iterator[list[Node]]:
 
 @pytest.fixture(scope="session")
 def kvs(urls: list[str]) -> Iterator[Kvs]:
-    with Kvs(urls, password=PASSWORD) as client:
+    # A password file usually ends with a line break.
+    with Kvs(urls, password=f"{PASSWORD}\n") as client:
         yield client
 
 

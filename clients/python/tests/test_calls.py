@@ -184,6 +184,7 @@ def test_refusals(kvs: Kvs, urls: list[str], board: Board) -> None:
         (AuthError, lambda: reader.get("bob")),
         (AuthError, lambda: reader.add("ann", 1)),
         (NotFoundError, lambda: kvs.board("missing").get("ann")),
+        (NotFoundError, lambda: Kvs(f"{urls[0]}/wrong", password=PASSWORD).board(board.name).remove("ann")),
         (NotFoundError, lambda: kvs.table("missing").get(1)),
         (NotFoundError, lambda: kvs.files("missing").read("a")),
         (NotFoundError, lambda: kvs.feed("missing").edit(1, "a")),

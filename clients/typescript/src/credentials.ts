@@ -12,7 +12,9 @@ export class Credentials {
   constructor({ user, password, token }: KvsOptions) {
     const hasLogin = user !== undefined || password !== undefined;
     if (hasLogin && token !== undefined) throw invalid("give either a password or a token");
-    this.#authorization = hasLogin ? `Basic ${base64(utf8(`${user ?? ""}:${password ?? ""}`))}` : undefined;
+    // A password that was read from a file ends with a line break, which the node also drops.
+    const login = `${user ?? ""}:${password ?? ""}`.replace(/[\r\n]+$/, "");
+    this.#authorization = hasLogin ? `Basic ${base64(utf8(login))}` : undefined;
     this.#source = token;
   }
 

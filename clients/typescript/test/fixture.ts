@@ -14,7 +14,8 @@ export const kvs = client({});
 export function client(options: Partial<KvsOptions>): Kvs {
   return new Kvs({
     nodes: cluster.urls,
-    password: options.token ? undefined : PASSWORD,
+    // A password file usually ends with a line break.
+    password: options.token ? undefined : `${PASSWORD}\n`,
     timeoutMs: 120_000,
     ...options,
   });

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use kvs_core::env::Background;
 use kvs_core::{
-    Batch, CommandId, Key, Order, Page, RecordPage, RecordPlace, RecordRow, ResumeToken, Scan,
+    Batch, CommandId, Database, Key, Order, Page, RecordPage, RecordPlace, RecordRow, ResumeToken,
+    Scan,
 };
 use redis::aio::MultiplexedConnection;
 use redis::{
@@ -15,7 +16,7 @@ use redis::{
 };
 use tokio::time::timeout;
 
-use crate::{Address, ClientError, tls};
+use crate::{Address, ClientError};
 
 /// How long a server may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -70,7 +71,7 @@ impl Connection {
                 ));
             };
             let secured = async {
-                let stream = tls::connect(address, authority).await?;
+                let stream = authority.connect(address, None).await?;
                 MultiplexedConnection::new_with_config(&login, stream, config).await
             };
             let (redis, driver) =
@@ -248,6 +249,12 @@ impl Connection {
         self.query(&request, id.is_some()).await
     }
 
+    /// Sends an encoded request of `kvs import --follow`, and returns the encoded reply.
+    #[doc(hidden)]
+    pub async fn replay(&self, request: &[u8]) -> Result<Vec<u8>> {
+        self.query(cmd("ENTITY.REPLAY").arg(request), true).await
+    }
+
     /// Sends an encoded request to the full-text index `name`, and returns the encoded reply.
     ///
     /// # Errors
@@ -396,6 +403,19 @@ impl Connection {
     /// See [`ClientError`].
     pub async fn reset_clock(&self) -> Result<usize> {
         self.query(&cmd("RING.RESETCLOCK"), true).await
+    }
+
+    /// Returns the database that the Redis port serves as database 0, and whether keys are moving there. Sets it first if `wanted`.
+    #[doc(hidden)]
+    pub async fn redis_database(
+        &self,
+        wanted: Option<Database>,
+        moves: bool,
+    ) -> Result<(Database, bool)> {
+        let mut command = cmd("RING.DATABASE");
+        command.arg(wanted.map(Database::number)).arg(moves.then_some("MOVE"));
+        let (number, is_moving): (u8, bool) = self.query(&command, wanted.is_some()).await?;
+        Ok((number.try_into().map_err(|error| self.strange(wanted.is_some(), &error))?, is_moving))
     }
 
     /// Returns the server's Unix time in milliseconds.

@@ -10,7 +10,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
@@ -21,30 +21,43 @@ use tokio_rustls::client::TlsStream;
 
 use crate::{Address, Authority};
 
-/// Connects to a server whose certificate is signed by `authority`, or is one of its certificates.
-pub(crate) async fn connect(
-    address: &Address,
-    Authority(pem): &Authority,
-) -> io::Result<TlsStream<TcpStream>> {
-    let trusted: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let trusted = trusted.map_err(io::Error::other)?;
-    let mut roots = RootCertStore::empty();
-    for certificate in &trusted {
-        roots.add(certificate.clone()).map_err(io::Error::other)?;
+impl Authority {
+    /// Connects to a server whose certificate is signed by this authority, or is one of its certificates. `identity` is the
+    /// client's certificate chain and private key, as PEM.
+    #[doc(hidden)]
+    pub async fn connect(
+        &self,
+        address: &Address,
+        identity: Option<&[u8]>,
+    ) -> io::Result<TlsStream<TcpStream>> {
+        let trusted: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.0).collect();
+        let trusted = trusted.map_err(io::Error::other)?;
+        let mut roots = RootCertStore::empty();
+        for certificate in &trusted {
+            roots.add(certificate.clone()).map_err(io::Error::other)?;
+        }
+        let provider = Arc::new(ring::default_provider());
+        let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
+        let webpki = webpki.build().map_err(io::Error::other)?;
+        let config = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Verifier { webpki, trusted }));
+        let config = match identity {
+            None => config.with_no_client_auth(),
+            Some(pem) => {
+                let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+                let chain = chain.map_err(io::Error::other)?;
+                let key = PrivateKeyDer::from_pem_slice(pem).map_err(io::Error::other)?;
+                config.with_client_auth_cert(chain, key).map_err(io::Error::other)?
+            }
+        };
+        let name = ServerName::try_from(address.host.clone()).map_err(io::Error::other)?;
+        let stream = TcpStream::connect((address.host.as_str(), address.port)).await?;
+        stream.set_nodelay(true)?;
+        TlsConnector::from(Arc::new(config)).connect(name, stream).await
     }
-    let provider = Arc::new(ring::default_provider());
-    let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-    let webpki = webpki.build().map_err(io::Error::other)?;
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(io::Error::other)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Verifier { webpki, trusted }))
-        .with_no_client_auth();
-    let name = ServerName::try_from(address.host.clone()).map_err(io::Error::other)?;
-    let stream = TcpStream::connect((address.host.as_str(), address.port)).await?;
-    stream.set_nodelay(true)?;
-    TlsConnector::from(Arc::new(config)).connect(name, stream).await
 }
 
 /// The standard verifier, except that a trusted CA certificate may also be the server's own.

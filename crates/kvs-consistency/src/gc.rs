@@ -20,10 +20,12 @@ use futures_util::stream::{StreamExt, iter};
 use kvs_core::entity::operation::LifecycleStep;
 use kvs_core::entity::{EntityName, Place, RecentBuilds, Scope, Survey};
 use kvs_core::env::{Background, Env};
+use kvs_core::key_events::Topic;
 use kvs_core::{CallOptions, EntityStore};
 use tokio::task::yield_now;
 
 use crate::execute;
+use crate::expiry_timers;
 use crate::outbox::Courier;
 use crate::registry::{Command, DataType, Failure};
 use crate::scheduler;
@@ -48,17 +50,19 @@ pub(crate) fn start<P>(
     courier: Courier,
     env: &Env,
     pause: fn(Duration) -> P,
-) -> [Background; 3]
+) -> [Background; 4]
 where
     P: Future<Output = io::Result<()>> + Send + 'static,
 {
     let (store, courier) = (Arc::downgrade(store), Arc::new(courier));
     let timers = scheduler::run(store.clone(), courier.clone(), env.clone(), pause);
     let replaced = sweep_replaced(store.clone(), env.clone(), pause);
+    let backfill = backfill_expiry_timers(store.clone(), pause);
     [
         Background::run(run(store, courier, env.clone(), pause)),
         Background::run(replaced),
         Background::run(timers),
+        Background::run(backfill),
     ]
 }
 
@@ -78,6 +82,38 @@ async fn sweep_replaced<P: Future<Output = io::Result<()>>>(
         let sweep =
             |name| async move { drop(execute::sweep(store, &name, || env.clock.now_ms()).await) };
         iter(names).for_each_concurrent(CONCURRENCY, sweep).await;
+    }
+}
+
+/// Adds the missing [expiry timers](expiry_timers) once they are wanted, much sooner than the walk would.
+async fn backfill_expiry_timers<P: Future<Output = io::Result<()>>>(
+    store: Weak<dyn EntityStore>,
+    pause: fn(Duration) -> P,
+) {
+    let events = scheduler::key_events(&store);
+    loop {
+        events.wanted(Topic::Expiries).await;
+        let mut next = Some(Place::default());
+        while let Some((cursor, store)) = next.zip(store.upgrade()) {
+            let _no_restore = store.catalog().block_restores().await;
+            let survey = store.catalog().survey(&cursor, STEP_ENTITIES).await.unwrap_or_default();
+            repair_expiry_timers(&*store, survey.expiring).await;
+            next = survey.next;
+            yield_now().await;
+        }
+        while events.is_wanted(Topic::Expiries) {
+            if pause(BUILDS_INTERVAL).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+async fn repair_expiry_timers(store: &dyn EntityStore, names: Vec<Vec<u8>>) {
+    if expiry_timers::are_kept(store) {
+        let repair =
+            |name: Vec<u8>| async move { drop(expiry_timers::repair(store, name.into()).await) };
+        iter(names).for_each_concurrent(CONCURRENCY, repair).await;
     }
 }
 
@@ -149,16 +185,17 @@ pub(crate) async fn step(
     env: &Env,
 ) -> (bool, Option<Place>) {
     let _no_restore = store.catalog().block_restores().await;
-    let Survey { gone, live, next, .. } = match store.catalog().survey(cursor, STEP_ENTITIES).await
-    {
-        Ok(survey) => survey,
-        // One unreadable bucket must not keep the walk from the others.
-        Err(_) => {
-            let next = cursor.part.saturating_add(1);
-            let parts = store.change_logs().logs().len();
-            return (false, ((next as usize) < parts).then(|| Place::part(next)));
-        }
-    };
+    let Survey { gone, live, expiring, next, .. } =
+        match store.catalog().survey(cursor, STEP_ENTITIES).await {
+            Ok(survey) => survey,
+            // One unreadable bucket must not keep the walk from the others.
+            Err(_) => {
+                let next = cursor.part.saturating_add(1);
+                let parts = store.change_logs().logs().len();
+                return (false, ((next as usize) < parts).then(|| Place::part(next)));
+            }
+        };
+    repair_expiry_timers(store, expiring).await;
     let gone = gone.into_iter().map(|name| (name, None));
     let live = live.into_iter().map(|EntityName { name, kind }| (name, Some(kind)));
     let entities: Vec<_> = gone.chain(live).collect();

@@ -66,6 +66,7 @@ mod changelog;
 mod command;
 mod execute;
 mod executor;
+mod expiry_timers;
 mod gc;
 mod handles;
 mod keyspace;

@@ -2,22 +2,28 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::select;
 use futures_util::stream::{StreamExt, iter};
 use kvs_core::entity::changelog::TIMERS;
 use kvs_core::entity::{Rows, header};
 use kvs_core::env::Env;
+use kvs_core::key_events::{KeyEvents, Topic};
 use kvs_core::{EntityStore, Result, Scan};
 use tokio::sync::Semaphore;
 
+use crate::expiry_timers;
 use crate::outbox::Courier;
 use crate::registry::DataType;
-use crate::timers::{log_of, reset};
+use crate::timers::{KEY_BYTES, log_of, reset};
 
 /// The pause between two checks.
 pub(crate) const PERIOD: Duration = Duration::from_secs(2);
+/// The same while expired keys are reported.
+const EXPIRY_PERIOD: Duration = Duration::from_millis(200);
 /// The number of timers that run concurrently.
 const CONCURRENCY: usize = 32;
 /// The number of timers that are read at once, after the first.
@@ -36,7 +42,8 @@ pub(crate) async fn run<P>(
 {
     // The version of each log, and its first due time in that version. An idle bucket then costs no read.
     let mut known = BTreeMap::<Arc<[u8]>, (u64, u64)>::new();
-    while pause(PERIOD).await.is_ok() {
+    let events = key_events(&store);
+    while next_check(&events, &pause).await.is_ok() {
         let Some(store) = store.upgrade() else { return };
         let _no_restore = store.catalog().block_restores().await;
         let (now_ms, slots) = (env.clock.agreed_ms(), Semaphore::new(CONCURRENCY));
@@ -56,6 +63,22 @@ pub(crate) async fn run<P>(
         let results: Vec<_> = running.buffer_unordered(CONCURRENCY).collect().await;
         known.extend(results.into_iter().flatten());
     }
+}
+
+/// Returns the store's events, without keeping the store open.
+pub(crate) fn key_events(store: &Weak<dyn EntityStore>) -> Arc<KeyEvents> {
+    store.upgrade().and_then(|store| store.change_logs().key_events().cloned()).unwrap_or_default()
+}
+
+async fn next_check<P: Future<Output = io::Result<()>>>(
+    events: &KeyEvents,
+    pause: &impl Fn(Duration) -> P,
+) -> io::Result<()> {
+    let soon = async {
+        events.wanted(Topic::Expiries).await;
+        pause(EXPIRY_PERIOD).await
+    };
+    select(pin!(soon), pin!(pause(PERIOD))).await.factor_first().0
 }
 
 /// One check of all logs. Whatever fails is left to the next one.
@@ -92,6 +115,9 @@ impl Check<'_> {
 
     async fn run_timer(&self, log: &Arc<[u8]>, key: Vec<u8>, name: Arc<[u8]>) -> Result<()> {
         let (_slot, store, mut earliest_ms) = (self.slots.acquire().await, self.store, 0);
+        if key.len() > KEY_BYTES {
+            return expiry_timers::run(store, log, &name, key).await;
+        }
         if log_of(store, &name).as_ref() == Some(log)
             && let Some(kind) = header::type_of(&*store.rows(), &name).await?
             && let Some(data_type) = DataType::named(&kind)

@@ -20,7 +20,13 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::registry::DataType;
 
-fn key(due_ms: u64, name: &[u8]) -> Vec<u8> {
+/// The length of a timer's key. Longer keys belong to [expiry timers](crate::expiry_timers).
+pub(crate) const KEY_BYTES: usize = 1 + size_of::<u64>() + size_of::<u128>();
+
+/// A command's writes to change logs.
+pub(crate) type LogWrites = Vec<(Arc<[u8]>, Batch)>;
+
+pub(crate) fn key(due_ms: u64, name: &[u8]) -> Vec<u8> {
     [&[TIMERS][..], &due_ms.to_be_bytes(), &xxh3_128(name).to_be_bytes()].concat()
 }
 
@@ -47,19 +53,23 @@ pub(crate) async fn set(
     store: &dyn EntityStore,
     name: &[u8],
     due_ms: u64,
-    writes: &mut Vec<(Arc<[u8]>, Batch)>,
+    writes: &mut LogWrites,
 ) -> Result<()> {
     let before = stored_due_ms(store, name).await?;
     if before != Some(due_ms)
         && let Some(log) = log_of(store, name)
     {
         let batch = replace(name, before.map(|before| key(before, name)), Some(due_ms));
-        match writes.iter_mut().find(|(other, _)| *other == log) {
-            Some((_, others)) => others.extend(batch),
-            None => writes.push((log, batch)),
-        }
+        add(writes, log, batch);
     }
     Ok(())
+}
+
+pub(crate) fn add(writes: &mut LogWrites, log: Arc<[u8]>, batch: Batch) {
+    match writes.iter_mut().find(|(other, _)| *other == log) {
+        Some((_, others)) => others.extend(batch),
+        None => writes.push((log, batch)),
+    }
 }
 
 /// Returns the writes that delete the timer `old`, and add one for `due_ms`.

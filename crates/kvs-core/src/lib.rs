@@ -63,6 +63,8 @@ mod error;
 mod heads;
 mod idempotency_key;
 mod key;
+#[doc(hidden)]
+pub mod key_events;
 mod lock;
 mod lock_guard;
 mod notify;

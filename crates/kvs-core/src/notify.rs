@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use quick_cache::DefaultHashBuilder;
 use tokio::sync::Notify;
 
+use crate::key_events::KeyEvents;
 use crate::shards::Shards;
 
 type Name = Arc<[u8]>;
@@ -46,6 +47,7 @@ pub struct Changes {
     len: AtomicUsize,
     next_id: AtomicU64,
     has_new_names: Notify,
+    key_events: Arc<KeyEvents>,
 }
 
 impl UnwindSafe for Changes {}
@@ -90,6 +92,12 @@ impl Subscribers {
 }
 
 impl Changes {
+    /// Returns the events of all keys of the same store.
+    #[doc(hidden)]
+    pub fn key_events(&self) -> &Arc<KeyEvents> {
+        &self.key_events
+    }
+
     /// Subscribes to the entity `name`.
     pub fn of(self: &Arc<Self>, name: &[u8]) -> Changed {
         let changed = self.subscribe();

@@ -44,6 +44,7 @@ struct State {
     may_have_written: bool,
     first_error: Option<Box<DbaError>>,
     is_refused: bool,
+    on_success: Option<Box<dyn FnOnce() + Send>>,
     /// Whether the request is being [polled with a lock](PendingCommits::with_lock), and that lock between two commands.
     keeps_lock: bool,
     lock: Option<Held>,
@@ -71,6 +72,17 @@ impl PendingCommits {
         let mut state = self.0.lock();
         state.commits.push_back((is_write, commit));
         state.is_behind = true;
+    }
+
+    /// Runs `action` if and when [`wait`](Self::wait) succeeds.
+    #[doc(hidden)]
+    pub fn on_success(&self, action: impl FnOnce() + Send + 'static) {
+        let mut state = self.0.lock();
+        let earlier = state.on_success.take();
+        state.on_success = Some(Box::new(|| {
+            earlier.into_iter().for_each(|earlier| earlier());
+            action();
+        }));
     }
 
     /// Calls `poll`, in which the request's commands may use `lock`, and replace it with their own.
@@ -141,13 +153,16 @@ impl PendingCommits {
     /// Polls [`wait`](Self::wait).
     #[doc(hidden)]
     pub fn poll_wait(&self, context: &mut Context<'_>) -> Poll<Result<()>> {
-        let State { commits, may_have_written, first_error, .. } = &mut *self.0.lock();
+        let State { commits, may_have_written, first_error, on_success, .. } = &mut *self.0.lock();
         while let Some((is_write, commit)) = commits.front_mut() {
             let error = task::ready!(commit.as_mut().poll(context)).err();
             *may_have_written |=
                 *is_write && error.as_ref().is_none_or(|it| it.outcome() == Outcome::Unknown);
             *first_error = first_error.take().or_else(|| error.map(Box::new));
             commits.pop_front();
+        }
+        if let Some(action) = on_success.take().filter(|_| first_error.is_none()) {
+            action();
         }
         let outcome = if *may_have_written { Outcome::Unknown } else { Outcome::NotApplied };
         Poll::Ready(match first_error.take().map(|error| *error) {

@@ -10,6 +10,7 @@ use kvs_frontend::parse::id_window::IdWindow;
 use kvs_frontend::port::command_line::CommandLineSlot;
 use kvs_frontend::status::Node;
 use kvs_frontend::status::diagnostics::Diagnostics;
+use kvs_transfer::location::{Location, S3Options};
 use tokio::sync::Semaphore;
 
 use super::events::{STREAMS_DEFAULT, Streams};
@@ -27,6 +28,8 @@ pub(crate) struct App {
     pub(super) jobs: Jobs,
     /// The directory of backup archives.
     pub(super) archives: Arc<Path>,
+    /// The destination of scheduled backups, unless that is a command.
+    pub(super) backups: Option<Arc<(Location, S3Options)>>,
     /// A permit for each [transfer](super::transfer).
     pub(super) transfers: Arc<Semaphore>,
     /// The window of the idempotency keys that clients send.
@@ -50,6 +53,7 @@ impl App {
             diagnostics: Arc::default(),
             jobs: Jobs::new(),
             archives: archives.into(),
+            backups: None,
             transfers: Arc::new(Semaphore::new(transfers_max())),
             id_window: IdWindow::default(),
             admin_keys: MemoryKeys::default(),

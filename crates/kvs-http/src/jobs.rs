@@ -1,12 +1,15 @@
 //! Background jobs. One runs at a time, and it continues after the client that started it disconnects.
 
 use std::collections::VecDeque;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
 use futures_util::future::BoxFuture;
-use kvs::archive::{Progress, RestoredUsers};
+use kvs::Kvs;
+use kvs::archive::{Progress, RestoreOptions, RestoredUsers};
 use kvs::env::{Background, Env};
+use kvs_frontend::access::users::Users;
 use parking_lot::Mutex;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -177,6 +180,24 @@ impl Jobs {
         // Dropped after the lock is released, because the task's `ProgressReporter` may need the lock.
         drop(task);
     }
+}
+
+/// Runs a load job: restores the archive at `path`, and applies its users on this node.
+pub(super) async fn load(
+    kvs: &Kvs,
+    users: &Users,
+    path: PathBuf,
+    options: &RestoreOptions,
+    report: ProgressReporter,
+) -> kvs::Result<()> {
+    let reporter = report.clone();
+    let progress = move |progress| reporter.progress(progress);
+    let restored = kvs.restore_with_report(path, options, progress).await?;
+    if restored.users.is_some() {
+        users.reload(kvs).await;
+    }
+    report.users(restored.users);
+    Ok(())
 }
 
 /// The handle through which a job reports its progress.

@@ -41,7 +41,7 @@
 //! - `port`: the options, and the handle of an open port.
 //! - `router`: paths and middleware. `app`: the state that handlers share.
 //! - `auth`: authentication. `audit`: the audit log. `rights`: what users may do.
-//! - `console`: the web console. `origin`: refuses requests from other sites.
+//! - `console`: the web console. `console_api`: its own routes. `origin`: refuses requests from other sites.
 //! - `route_table`: the `route`s of `/v1`. `api`: their handlers. `openapi`: the document generated from them.
 //! - `operation`: what a handler's signature says about its route. `parameter`: query parameters.
 //! - `request`: extractors. `response`: responses and errors. `cursor`: pagination.
@@ -60,6 +60,7 @@ mod audit;
 mod auth;
 mod connection;
 mod console;
+mod console_api;
 mod cursor;
 mod events;
 mod idempotency;

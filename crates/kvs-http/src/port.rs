@@ -12,6 +12,7 @@ use kvs_frontend::access::tls::Tls;
 use kvs_frontend::port::{Shared, id_window};
 use kvs_frontend::status::Member;
 use kvs_frontend::{Security, ServeError};
+use kvs_transfer::location::{Location, S3Options};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -84,21 +85,24 @@ pub async fn serve(
     let shared = Shared::new(security, &[address], None).await?;
     let tasks = [shared.follow_users(&kvs).await?, shared.run_diagnostics(&kvs)];
     shared.node.set_member(Member::without_schedule(kvs));
-    let mut listening = serve_shared(address, &shared, options)?;
+    let mut listening = serve_shared(address, &shared, options, None)?;
     listening.tasks.extend(tasks);
     Ok(listening)
 }
 
 /// Like [`serve`], but shares its state with a Redis port. It reports that the node is starting until `shared` has a store.
+/// The console lists the archives in `backups`.
 #[doc(hidden)]
 pub fn serve_shared(
     address: SocketAddr,
     shared: &Shared,
     options: Options,
+    backups: Option<(Location, S3Options)>,
 ) -> Result<Listening, ServeError> {
     ServeError::ensure(options.max_connections > 0, "max_connections", "must be at least 1")?;
     let streams_max = share_of_open_files("event streams", options.max_streams, 5);
     let app = App {
+        backups: backups.map(Arc::new),
         id_window: id_window(options.id_window)?,
         diagnostics: shared.diagnostics.clone(),
         command_line: shared.command_line.clone(),

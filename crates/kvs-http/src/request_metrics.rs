@@ -13,6 +13,7 @@ use metrics::histogram;
 use tokio::time::Instant;
 
 use super::auth::Caller;
+use super::origin::CONSOLE_HEADER;
 use super::request::Parameters;
 
 /// The label of all paths that are no `/v1` route, and of all methods that no route has. Clients choose both freely.
@@ -26,6 +27,7 @@ pub(super) async fn record(
 ) -> Response {
     let (began, method) = (Instant::now(), method_label(request.method()));
     let matched = request.extensions().get::<MatchedPath>().cloned();
+    let is_console_read = method == "get" && request.headers().contains_key(CONSOLE_HEADER);
     let response = next.run(request).await;
     let status = response.status().as_u16();
     let route = match matched.as_ref().map(MatchedPath::as_str) {
@@ -35,6 +37,10 @@ pub(super) async fn record(
         _ => OTHER,
     };
     diagnostics.load.count_http_request();
+    // The console's polling would distort the graphs of a quiet cluster. The Redis port records commands.
+    if !is_console_read && route != "/v1/commands" {
+        diagnostics.history.record(began.elapsed(), status >= 400 && status != 404);
+    }
     let (route, status) = (route.to_owned(), status.to_string());
     histogram!("kvs_http_request_duration_seconds", "method" => method, "route" => route, "status" => status)
         .record(began.elapsed());

@@ -15,8 +15,8 @@ use super::memory_budget::MemoryBudget;
 use super::response::ApiError;
 use super::route::Route;
 use super::{
-    audit, auth, console, max_age, memory_budget, openapi, request_metrics, rights, route_table,
-    tokens, validate,
+    audit, auth, console, console_api, max_age, memory_budget, openapi, request_metrics, rights,
+    route_table, tokens, validate,
 };
 
 /// Returns the router. Every route except the health checks requires authentication.
@@ -47,12 +47,13 @@ pub(super) fn router(app: App) -> Router {
         .with_state(app)
 }
 
-/// Returns the routes of `/v1`.
+/// Returns the routes of `/v1` and `/console/api`.
 fn api(app: &App, routes: Vec<Route>) -> Router<App> {
     let (budget, responses) = (MemoryBudget::default(), max_age::Responses::default());
     let document = openapi::document(&routes).to_string();
     let document = move || async { ([(CONTENT_TYPE, "application/json")], document) };
-    let api = routes.into_iter().fold(Router::new(), |api, route| {
+    let routes = routes.into_iter().chain(console_api::routes());
+    let api = routes.fold(Router::new(), |api, route| {
         let (guard, is_audited) = (rights::Guard::of(&route), route.is_audited());
         let (write, is_cacheable) = (WriteRoute::of(&route, app), route.is_cacheable());
         let mut handler = route.handler;

@@ -1,11 +1,12 @@
 //! Opens a Redis port with its options.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::env::Env;
-use kvs::{IdempotencyKey, Kvs};
+use kvs::{Database, IdempotencyKey, Kvs};
 use kvs_frontend::port::{RedisStrings, Shared, id_window};
 use kvs_frontend::status::Member;
 use kvs_frontend::status::diagnostics::slow_log;
@@ -14,6 +15,7 @@ use kvs_frontend::{Security, ServeError};
 use crate::call::Server;
 use crate::command_line::Console;
 use crate::connection::listener::{Listening, listen};
+use crate::state::sentinel::Sentinel;
 use crate::state::{Endpoint, Topology};
 
 /// The options of a Redis port.
@@ -33,7 +35,18 @@ pub struct Options {
     /// Whether the ring appears as a Redis Cluster with one shard, so that cluster clients can connect. The default is
     /// `false`. Only a cluster node can enable it.
     pub cluster: bool,
-    /// The `host:port` at which cluster clients reach this node. The default is the listen address.
+    /// Whether the port also answers as a Redis Sentinel. The services `db0` to `db15` stand for the databases, and
+    /// `mymaster` for database 0. The default is `false`. Only a cluster node can enable it.
+    pub sentinel: bool,
+    /// Up to 64 more service names, each with its database. A name has 1 to 128 printable ASCII characters and no space.
+    ///
+    /// ```
+    /// let sentinel_services = vec![("jobs".to_owned(), "1".parse()?)];
+    /// let options = kvs_redis::Options { sentinel: true, sentinel_services, ..Default::default() };
+    /// # Ok::<(), kvs::DbaError>(())
+    /// ```
+    pub sentinel_services: Vec<(String, Database)>,
+    /// The `host:port` at which cluster and Sentinel clients reach this node. The default is the listen address.
     pub advertised_address: Option<String>,
     /// How long an idempotency key is remembered at least, up to 30 days. The default is one hour.
     pub id_window: Duration,
@@ -50,10 +63,33 @@ impl Default for Options {
             scripts: true,
             script_time_limit: crate::script::TIME_MAX,
             cluster: false,
+            sentinel: false,
+            sentinel_services: Vec::new(),
             advertised_address: None,
             id_window: IdempotencyKey::WINDOW_DEFAULT,
             slow_log_threshold: slow_log::SlowLog::default().threshold(),
             slow_log_max_len: slow_log::LENGTH_DEFAULT,
+        }
+    }
+}
+
+impl Options {
+    /// Returns what is wrong with a value of [`sentinel_services`](Self::sentinel_services), if anything is.
+    #[doc(hidden)]
+    pub fn check_services(services: &[(String, Database)]) -> Result<(), &'static str> {
+        // Events separate their fields with spaces.
+        let is_valid = |name: &str| {
+            (1..=128).contains(&name.len()) && name.bytes().all(|it| it.is_ascii_graphic())
+        };
+        let names = BTreeSet::from_iter(services.iter().map(|(name, _)| name.as_str()));
+        if services.len() > 64 {
+            Err("must have at most 64 names")
+        } else if names.len() < services.len() {
+            Err("must not repeat a name")
+        } else if !names.into_iter().all(is_valid) {
+            Err("must have names of 1 to 128 printable ASCII characters, without spaces")
+        } else {
+            Ok(())
         }
     }
 }
@@ -88,11 +124,11 @@ pub async fn serve_shared(
     options: Options,
 ) -> Result<Listening, ServeError> {
     let (kvs, users) = (member.0.clone(), shared.users.clone());
-    ServeError::ensure(
-        !options.cluster || kvs.node().is_some(),
-        "cluster",
-        "needs a cluster node",
-    )?;
+    for (option, is_set) in [("cluster", options.cluster), ("sentinel", options.sentinel)] {
+        ServeError::ensure(!is_set || kvs.node().is_some(), option, "needs a cluster node")?;
+    }
+    Options::check_services(&options.sentinel_services)
+        .map_err(|problem| ServeError::InvalidOption { option: "sentinel_services", problem })?;
     let advertised = options.advertised_address.as_deref().map(Endpoint::parse);
     ServeError::ensure(advertised != Some(None), "advertised_address", "must be host:port")?;
     let threshold = options.slow_log_threshold;
@@ -106,7 +142,10 @@ pub async fn serve_shared(
     server.diagnostics = shared.diagnostics.clone();
     server.tls = shared.security.tls.clone();
     server.id_window = id_window(options.id_window)?;
-    server.topology = options.cluster.then(|| Arc::new(Topology::new(advertised.flatten())));
+    let advertised = advertised.flatten();
+    server.topology = options.cluster.then(|| Arc::new(Topology::new(advertised.clone())));
+    server.sentinel =
+        options.sentinel.then(|| Sentinel::new(advertised, &options.sentinel_services));
     let server = Arc::new(server);
     let listening = listen(address, server.clone()).await;
     let listening = listening.map_err(|source| ServeError::Bind { address, source })?;

@@ -10,7 +10,7 @@ use crate::source::Moment;
 use crate::spec::{QuerySpec, SearchOptions};
 use crate::wire_error::WireError;
 
-/// A request to an index. `docs/FORMAT.md` describes its encoding.
+/// A request to an index. `docs/internals/format.md` describes its encoding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Request(pub(crate) Task);

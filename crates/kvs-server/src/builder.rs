@@ -96,7 +96,10 @@ impl<Store> Builder<Store> {
             Vec::from_iter(options.redis_address.into_iter().chain(options.http_address));
         let users_dir = options.users_dir.as_deref();
         let shared = Shared::new(options.security.clone(), &addresses, users_dir).await?;
-        let open = |address| kvs_http::serve_shared(address, &shared, options.http.clone());
+        let open = |address| {
+            let backups = options.backups.as_ref().and_then(BackupSchedule::directory);
+            kvs_http::serve_shared(address, &shared, options.http.clone(), backups)
+        };
         let http = options.http_address.map(open).transpose()?;
         Ok(Starting { options, shared, http })
     }

@@ -47,7 +47,9 @@ pub(crate) fn is_drawn(scenario: &Scenario) -> bool {
 impl Plan {
     /// Returns the plan for `world`, if its seed selects the fault and the feed has three running replicas.
     pub(crate) fn draw(world: &World) -> Option<Self> {
-        let layout = world.newest_layout().filter(|_| is_drawn(&world.scenario))?;
+        let layout = world
+            .newest_layout()
+            .filter(|_| is_drawn(&world.scenario) && !world.scenario.has_move())?;
         let replicas = layout.replicas(layout.bucket_of(FEED.as_bytes()));
         let reports = world.reports().into_iter();
         let holders = reports.filter(|(_, report)| replicas.contains(&report.status.node));

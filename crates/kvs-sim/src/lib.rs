@@ -41,7 +41,7 @@
 //!
 //! You can disable a protocol [rule](rules), to show that one of these checks fails without it.
 //!
-//! Faults stay within the failure model of `docs/CONSISTENCY.md`: at most one node loses writes that it has
+//! Faults stay within the failure model of `docs/guide/consistency.md`: at most one node loses writes that it has
 //! acknowledged.
 //!
 //! All randomness is [derived](random) from the seed, so a failing run can be replayed exactly. FoundationDB made this

@@ -59,7 +59,9 @@ fn main() -> ExitCode {
     for seed in seeds {
         let start = clock.monotonic();
         let mut scenario = Scenario::new(seed, cli.nodes.map(usize::from)).without(cli.without);
-        if !cli.workload.is_empty() {
+        if cli.workload.iter().any(|name| name == workloads::MOVE) {
+            scenario = scenario.with_move();
+        } else if !cli.workload.is_empty() {
             let is_named = |name: &&str| cli.workload.iter().any(|named| named == name);
             scenario.workloads = workloads::names().filter(is_named).collect();
         }

@@ -39,6 +39,45 @@ fn many_clusters_are_correct_under_faults() {
     assert_no_violations(6..=60);
 }
 
+#[test]
+fn moving_database_0_loses_no_write() {
+    assert_moves(2..=3);
+}
+
+#[test]
+#[ignore = "takes minutes: cargo xtask test --thorough"]
+fn many_moves_of_database_0_lose_no_write() {
+    assert_moves(4..=30);
+}
+
+fn assert_moves(seeds: RangeInclusive<u64>) {
+    let mut writes = 0;
+    for seed in seeds {
+        let run = run(Scenario::new(seed, Some(3)).with_move());
+        assert!(run.violations.is_empty(), "{} --workload redis-move", report(&run));
+        writes += run.world.workloads.acknowledged().iter().map(|(_, count)| count).sum::<usize>();
+    }
+    assert!(writes > 0);
+}
+
+#[test]
+fn expired_keys_are_reported_while_a_node_restarts() {
+    let run = run(Scenario {
+        nodes: 3,
+        late: 0,
+        level: Level::LATEST,
+        clients: 0,
+        lasts_ms: 10_000,
+        short_logs: false,
+        drill: None,
+        workloads: vec!["redis-expiry"],
+        faults: vec![(3_000, Fault::Kill(0)), (5_000, Fault::Start(0))],
+        ..Scenario::new(1, Some(3))
+    });
+    assert!(run.violations.is_empty(), "{}", report(&run));
+    assert!(run.world.workloads.history().iter().any(|line| line.ends_with("has expired")));
+}
+
 fn needed_level(workload: &str) -> Level {
     if matches!(workload, "rescoring" | "leagues" | "copies") { Level::V3 } else { Level::V2 }
 }
@@ -100,11 +139,15 @@ fn a_rejected_retry_leaves_the_outcome_unknown() {
 #[test]
 fn a_ring_is_saved_under_load_and_restored() {
     let workloads = vec!["transfers", "hash", "redis-pipelines", "list"];
-    let run = run(Scenario { workloads, ..Scenario::new(134, None) });
-    assert_eq!(run.scenario.drill, Some(Drill::Restore));
-    assert!(run.violations.is_empty(), "{}", report(&run));
-    let snapshots = run.world.backups.snapshots();
-    assert!(snapshots.iter().any(|it| !it.blocked_writes), "no engine snapshot was taken");
+    let drills = (134..)
+        .map(|seed| Scenario::new(seed, None))
+        .filter(|it| it.drill == Some(Drill::Restore) && it.level == Level::LATEST);
+    let has_snapshot = drills.take(5).any(|scenario| {
+        let run = run(Scenario { workloads: workloads.clone(), ..scenario });
+        assert!(run.violations.is_empty(), "{}", report(&run));
+        run.world.backups.snapshots().iter().any(|it| !it.blocked_writes)
+    });
+    assert!(has_snapshot, "no engine snapshot was taken");
 }
 
 #[test]
@@ -286,7 +329,7 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
         Rule::SteadyTime => Some(110),
         Rule::LogReserve => Some(29),
         Rule::AbandonedPops => Some(1659),
-        Rule::FreshSharedReads => Some(3),
+        Rule::FreshSharedReads => Some(6),
         _ => None,
     }
 }

@@ -16,6 +16,8 @@ pub enum Need {
     Libraries,
     /// nginx.
     Nginx,
+    /// dpkg-dev, helm and actionlint.
+    Packaging,
     /// A Redis server.
     Redis,
     /// Root's permissions.

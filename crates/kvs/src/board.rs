@@ -1,7 +1,7 @@
 //! Declared boards: leaderboards with columns, tie rules, periods and a size limit.
 //!
 //! [`Kvs::board`](crate::Kvs::board) declares a board with its [`Rules`], and returns a [`Board`].
-//! `docs/LEADERBOARDS.md` in the repository is the manual.
+//! `docs/types/boards.md` in the repository is the manual.
 //!
 //! ```
 //! use kvs::Kvs;

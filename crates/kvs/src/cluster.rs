@@ -7,7 +7,7 @@
 //! - Each entity, such as a feed, leaderboard or table, has one node at a time as its *owner*. The handles send their
 //!   commands to that node ([`kvs_consistency`]).
 //!
-//! `docs/CONSISTENCY.md` describes a cluster's guarantees, and `docs/OPERATIONS.md` how to run one.
+//! `docs/guide/consistency.md` describes a cluster's guarantees, and `docs/operating/cluster.md` how to run one.
 //!
 //! ```
 //! use kvs::{ClusterConfig, Kvs};
@@ -114,7 +114,7 @@ pub use kvs_rng::coordinator::Ring;
 pub use kvs_rng::hash::{Hashing, HashingError, group};
 pub use kvs_rng::identity::{ClusterId, NodeId};
 pub use kvs_rng::layout::{Change, Forecast, Layout, Level, Member, Prospect, Quorum};
-pub use kvs_rng::log::{Logs, OwnerCallError, Owners, RegionHandler};
+pub use kvs_rng::log::{Logs, Owner, OwnerCallError, Owners, RegionHandler};
 pub use kvs_rng::membership::{GossipKey, State};
 pub use kvs_rng::node::{
     ClusterKeyError, Exposed, KeyFingerprint, KeyFingerprints, MemberStatus, Node, NodeConfig,
@@ -186,7 +186,9 @@ impl Kvs {
         limits.held_bytes_max = Pool::Replication.bytes().max(limits.message_bytes_max);
         let sharding = Sharding::new(owners.clone(), env.clone(), limits);
         let entities = start_entities(entities, &owners, &sharding, &env);
-        Self::from_node(node, sharding, entities, copies, env)
+        let kvs = Self::from_node(node, sharding, entities, copies, env);
+        crate::key_events::publisher::serve_peers(kvs.key_events(), &*owners);
+        kvs
     }
 
     /// Returns all concurrent values of the record `key`, and a token for replacing them. Works only on a cluster node,

@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::kvs::Kvs;
 
 /// The servers' own entities, which a flush leaves alone.
-const SPARED: [&[u8]; 2] = [USERS, crate::BACKUP_STATE];
+const SPARED: [&[u8]; 3] = [USERS, crate::BACKUP_STATE, crate::RedisSettings::NAME];
 /// The number of concurrent bucket flushes, and of concurrent chunk deletions.
 const AT_ONCE: usize = 64;
 /// The number of chunks per deletion.

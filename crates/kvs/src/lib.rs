@@ -52,7 +52,7 @@
 //! format, such as `serde_json::Value`. With the feature `cluster`, `Kvs::cluster` runs your process as a cluster node.
 //! With `client`, `Kvs::connect` connects to a running cluster. Both give you the same handles.
 //!
-//! `docs/GUIDE.md` in the repository builds a small backend step by step.
+//! `docs/guide/rust.md` in the repository builds a small backend step by step.
 //!
 //! # Backends
 //! [`Options`] sets the storage backend, write durability and the memory budget. RocksDB is
@@ -105,6 +105,8 @@ pub mod entities {
     #[doc(hidden)]
     pub use kvs_consistency::{Build, Fence, KeyCommand, ReplyCache, Sorted, Sorter, into_waves};
     pub use kvs_core::codec::Bytes;
+    #[doc(hidden)]
+    pub use kvs_core::entity::IMPORT_PREFIX;
     pub use kvs_core::entity::idempotency::IdempotentRequest;
     pub use kvs_core::entity::operation;
     #[doc(hidden)]
@@ -116,11 +118,15 @@ mod database;
 mod error;
 #[cfg(feature = "cluster")]
 mod flush;
+#[cfg(feature = "cluster")]
+#[doc(hidden)]
+pub mod key_events;
 mod kvs;
 pub mod live;
 #[cfg(feature = "cluster")]
 mod nearby;
 mod options;
+mod redis_settings;
 mod remove;
 #[cfg(feature = "search")]
 pub mod search;
@@ -135,6 +141,8 @@ pub use crate::database::USERS;
 pub use crate::error::{Error, Result};
 pub use crate::kvs::Kvs;
 pub use crate::options::{Backend, Options};
+#[doc(hidden)]
+pub use crate::redis_settings::{MovePhase, RedisSettings};
 pub use crate::timeline::Timeline;
 
 /// The commands of the Redis data types, on plain bytes. [`Register`], [`Hash`](struct@Hash), [`List`], [`Set`] and

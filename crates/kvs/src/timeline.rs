@@ -1,7 +1,7 @@
 //! Timelines: the entries of the feeds that a reader follows, merged on read.
 //!
 //! [`Kvs::timeline`] returns a [`Timeline`], which stores a follow set and a read marker. [`Kvs::merge`] returns a
-//! [`Merge`], which reads the feeds named in the call. `docs/FEEDS.md` in the repository is the manual.
+//! [`Merge`], which reads the feeds named in the call. `docs/types/feeds.md` in the repository is the manual.
 //!
 //! ```
 //! use kvs::Kvs;

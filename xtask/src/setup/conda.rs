@@ -10,7 +10,11 @@ use crate::sh::{self, Error, Result};
 /// Installs `package` if needed, and returns the path of its `binary`. The package may have a minimum version: `name>=1.2`.
 pub(crate) fn ready(metadata: &Metadata, package: &str, binary: &str) -> Result<PathBuf> {
     let name = package.split_once(">=").map_or(package, |(name, _)| name);
-    let dir = metadata.target_directory.join(name);
+    ready_in(metadata.target_directory.join(name), package, binary)
+}
+
+/// Like [`ready`], with a directory of the caller's choice.
+pub(crate) fn ready_in(dir: PathBuf, package: &str, binary: &str) -> Result<PathBuf> {
     let path = dir.join("bin").join(binary);
     if !path.is_file() {
         let missing = || Error::Message(format!("missing: micromamba, to install `{binary}`"));

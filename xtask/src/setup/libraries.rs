@@ -64,6 +64,16 @@ fn browser() {
     }
 }
 
+/// Installs Debian's Sidekiq if Ruby has no Sidekiq 6. Without it that test fails.
+pub(crate) fn sidekiq() {
+    let is_there =
+        || sh::ask(Command::new("ruby").args(["-e", "p gem('sidekiq', '~> 6.4.0')"])).is_some();
+    if let Some(apt) = Apt::find().filter(|_| !is_there()) {
+        // apt has already printed any error.
+        let _ = apt.install(&["ruby", "ruby-sidekiq"]);
+    }
+}
+
 fn install(lists: &Path, dir: &Path) -> Result {
     sh::run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(dir))?;
     let program = |name| Command::new(dir.join("bin").join(name));

@@ -1,4 +1,4 @@
-//! `cargo xtask test`: runs all tests of all crates with every backend, and then the doctests and the examples.
+//! `cargo xtask test`: runs all tests of all crates with every backend, and then the doctests, the examples and the clients' tests.
 
 use std::env;
 use std::ffi::OsString;
@@ -6,9 +6,10 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::cargo::{Metadata, cargo};
+use crate::clients;
 use crate::releases::{self, RELEASES};
 use crate::setup::servers::{NGINX, SEAWEEDFS};
-use crate::setup::{self, libraries, redis};
+use crate::setup::{self, libraries, packaging, redis};
 use crate::sh::{self, Error, Result};
 
 mod args;
@@ -55,6 +56,12 @@ pub(crate) fn run(args: &[OsString]) -> Result {
     }
     if args.is_full_run() {
         phases.run("examples", || examples(&metadata));
+        let tools = variables.iter().find(|(name, _)| *name == libraries::DIR_VARIABLE);
+        let skip_log = (skips::LOG_VARIABLE, skips.path().to_owned());
+        phases.run("client tests", || match tools {
+            Some((_, tools)) => clients::test(&metadata, tools, skip_log),
+            None => skips.add("libraries", "clients", "Python or Node.js is missing"),
+        });
     }
     phases.print();
     let skipped = skips.report(args.expected_skips.as_deref());
@@ -72,6 +79,7 @@ fn prepare(metadata: &Metadata, args: &Args) -> Result<Variables> {
         ("Redis", redis::SERVER_VARIABLE, redis::ready(metadata)),
         ("SeaweedFS", SEAWEEDFS.variable, SEAWEEDFS.ready(metadata)),
         ("nginx", NGINX.variable, NGINX.ready(metadata)),
+        ("the packaging tools", packaging::PATH_VARIABLE, packaging::ready(metadata)),
     ] {
         match path {
             Ok(path) => variables.push((variable, path)),
@@ -84,6 +92,8 @@ fn prepare(metadata: &Metadata, args: &Args) -> Result<Variables> {
         for (commit, variable) in RELEASES {
             variables.push((variable, releases::ready(metadata, commit)?));
         }
+        libraries::sidekiq();
+        variables.extend(setup::import_sources::ready(metadata)?);
     }
     Ok(variables)
 }

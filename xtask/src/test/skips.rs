@@ -1,6 +1,7 @@
 //! Lists the tests that passed without running. `kvs_testkit::skip` logs them, one `need<TAB>test<TAB>reason` per line.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::{fs, process};
 
@@ -22,6 +23,13 @@ impl SkipLog {
 
     pub(super) fn path(&self) -> &Path {
         &self.0
+    }
+
+    /// Logs a test that xtask itself skips.
+    pub(super) fn add(&self, need: &str, test: &str, reason: &str) -> Result {
+        let log = fs::File::options().append(true).open(&self.0);
+        let written = log.and_then(|mut log| writeln!(log, "{need}\t{test}\t{reason}"));
+        written.map_err(|e| Error::at(&self.0, e))
     }
 
     /// Prints the skipped tests. If needs are `expected`, fails if any other was missing.

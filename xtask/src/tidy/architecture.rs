@@ -1,4 +1,4 @@
-//! Rule: the tables of crates and modules in `docs/ARCHITECTURE.md` match those that the rules enforce.
+//! Rule: the tables of crates and modules in `docs/internals/architecture.md` match those that the rules enforce.
 //!
 //! Each table is generated between two HTML comments.
 
@@ -13,7 +13,7 @@ use super::modules::{COMMANDS, CORE, MODULES, REDIS, SERVER};
 use super::workspace::Workspace;
 use crate::sh::{Error, Result};
 
-const PATH: &str = "docs/ARCHITECTURE.md";
+const PATH: &str = "docs/internals/architecture.md";
 
 /// A generated table.
 struct Table {

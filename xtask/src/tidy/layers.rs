@@ -103,10 +103,11 @@ pub(super) const LAYERS: &[Layer] = &[
         "the HTTP port: `/v1`, health checks, the console, metrics",
         &["kvs-store", "kvs-frontend", "kvs-transfer"],
     ),
+    row("kvs-version", "a macro that puts the commit into the binary and into no library", &[]),
     row(
         "kvs-server",
         "a builder that starts both ports, users and scheduled backups; the `kvs` binary",
-        &["kvs-store", "kvs-frontend", "kvs-transfer"],
+        &["kvs-store", "kvs-frontend", "kvs-transfer", "kvs-version"],
     )
     .behind(&[("kvs-redis", "server"), ("kvs-http", "server")]),
     row(

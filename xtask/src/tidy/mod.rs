@@ -15,6 +15,7 @@ mod imports;
 mod inheritance;
 mod layers;
 mod manifest;
+mod manual;
 mod modules;
 mod paths;
 mod registry;
@@ -32,6 +33,7 @@ const RULES: &[fn(&Workspace) -> Vec<Violation>] = &[
     data_types::check,
     docs::check,
     inheritance::check,
+    manual::check,
     modules::check,
     paths::check,
     registry::check,

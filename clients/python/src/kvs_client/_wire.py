@@ -107,7 +107,7 @@ def response_error(response: httpx.Response) -> KvsError:
         body = {"changed": "unknown", "retry": True}
     if body.get("retry") or (status == 500 and body.get("changed") == "unknown"):
         kind = UnavailableError
-    elif kind is NotFoundError and "changed" not in body:
+    elif kind is NotFoundError and "changed" not in body and not str(message).startswith("no such route"):
         kind = NoItemError
     error = kind(message)
     error.status = status

@@ -12,6 +12,7 @@ pub(crate) mod entities;
 mod etcd;
 mod growth;
 mod idle;
+mod import_lag;
 pub(crate) mod indexes;
 mod kvs;
 pub(crate) mod live;

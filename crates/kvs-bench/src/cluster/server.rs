@@ -7,7 +7,7 @@ use super::churn::{self, Queue};
 use super::comparison::{self, Column, Options, Row};
 use super::kvs::Processes;
 use super::node::Program;
-use super::{memory_budget, peers, wakeup};
+use super::{import_lag, memory_budget, peers, wakeup};
 use crate::Result;
 use crate::report::Report;
 
@@ -51,6 +51,8 @@ enum Part {
     Group,
     /// The peak memory of a node with ten times its budget in data.
     Memory,
+    /// The lag of `kvs import --follow` at 20,000 writes a second.
+    Import,
 }
 
 const COMMANDS: [Row; 6] =
@@ -82,6 +84,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
             Part::List => churn::measure(Queue::List, settings.jobs, report).await,
             Part::Zset => churn::measure(Queue::SortedSet, settings.jobs, report).await,
             Part::Group => churn::measure(Queue::ConsumerGroup, settings.jobs, report).await,
+            Part::Import => import_lag::measure(report).await,
             Part::Memory => {
                 let program = Program::at(options.kvs()?);
                 memory_budget::measure(&program, settings.memory_mib, report).await

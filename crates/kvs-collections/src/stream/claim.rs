@@ -87,6 +87,7 @@ impl Group<'_> {
                 _ => {}
             }
         }
+        self.touch(&consumer, !claimed.is_empty()).await?;
         Ok(claimed)
     }
 
@@ -160,7 +161,6 @@ impl Group<'_> {
             delivered_ms: options.delivered_ms(self.stream.now_ms),
             deliveries: options.deliveries.unwrap_or(counted),
         };
-        self.put_pending(entry, owner.as_ref()).await?;
-        self.touch(consumer).await
+        self.put_pending(entry, owner.as_ref()).await
     }
 }

@@ -3,7 +3,7 @@
 use kvs_core::codec::Bytes;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
-    Access, Context, LifecycleStep, Operation, OperationError, Output,
+    Access, Context, LifecycleStep, Operation, OperationError, Output, Since,
 };
 use kvs_core::entity::{CollectionState, header};
 use kvs_core::env::Env;
@@ -103,8 +103,7 @@ pub enum StreamCommand {
     Cleanup,
 }
 
-/// A command or query on a consumer group. A consumer is created by the first command that gives it an entry or reads its
-/// pending entries.
+/// A command or query on a consumer group. A consumer is created by its first attempt to read or claim.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum GroupCommand {
@@ -176,6 +175,9 @@ pub enum GroupCommand {
         /// The consumer's name.
         consumer: Bytes,
     },
+    /// Like [`Consumers`](Self::Consumers), but pairs each consumer with the time at which it last got a pending entry
+    /// (`Option<u64>`). Needs feature level 3.
+    Activity,
 }
 
 impl Operation for StreamCommand {
@@ -184,16 +186,24 @@ impl Operation for StreamCommand {
     type Error = OperationError;
 
     fn access(&self) -> Access {
-        use GroupCommand::{Consumers, HasUnread, Pending, PendingSummary};
+        use GroupCommand::{Activity, Consumers, HasUnread, Pending, PendingSummary};
         match self {
             Self::Info => Access::ReadRow,
             Self::Range { .. }
             | Self::Groups
             | Self::Dump(_)
             | Self::Group {
-                command: HasUnread | Consumers | PendingSummary | Pending(_), ..
+                command: HasUnread | Consumers | Activity | PendingSummary | Pending(_),
+                ..
             } => Access::ReadSnapshot,
             _ => Access::Write,
+        }
+    }
+
+    fn since(&self) -> Since {
+        match self {
+            Self::Group { command: GroupCommand::Activity, .. } => Since::Level3,
+            _ => Since::Level2,
         }
     }
 
@@ -370,7 +380,11 @@ impl GroupCommand {
             | Self::AutoClaim { consumer, .. }
             | Self::CreateConsumer { consumer }
             | Self::DeleteConsumer { consumer } => check_name(consumer),
-            Self::HasUnread | Self::Consumers | Self::PendingSummary | Self::Seek { .. } => Ok(()),
+            Self::HasUnread
+            | Self::Consumers
+            | Self::Activity
+            | Self::PendingSummary
+            | Self::Seek { .. } => Ok(()),
         }
     }
 
@@ -379,6 +393,7 @@ impl GroupCommand {
         Ok(match self {
             Self::HasUnread => Output::new(top_id > group.row.last_delivered_id),
             Self::Consumers => Output::new(group.consumers().await?),
+            Self::Activity => Output::new(group.activity().await?),
             Self::PendingSummary => Output::new(group.summary().await?),
             Self::Pending(filter) => Output::new(group.pending_page(*filter).await?),
             Self::Deliver { consumer, limit, needs_ack } => {
@@ -392,7 +407,9 @@ impl GroupCommand {
                 Output::new(group.claim(consumer, ids, *options).await?)
             }
             Self::AutoClaim { consumer, start, limit, options } => {
-                Output::new(group.auto_claim(consumer, start, limit, *options).await?)
+                let claimed = group.auto_claim(consumer.clone(), start, limit, *options).await?;
+                group.touch(&consumer, !claimed.entries.is_empty()).await?;
+                Output::new(claimed)
             }
             Self::Seek { after, entries_read } => {
                 group.row.last_delivered_id = after.unwrap_or(last_id);
@@ -402,7 +419,7 @@ impl GroupCommand {
             Self::CreateConsumer { consumer } => {
                 let is_new = group.stored_consumer(&consumer).await?.is_none();
                 if is_new {
-                    group.touch(&consumer).await?;
+                    group.touch(&consumer, false).await?;
                 }
                 Output::new(is_new)
             }

@@ -7,11 +7,8 @@ use super::group::{Group, GroupRow};
 use super::rows::after;
 use super::{Budget, ENTRIES_AT_ONCE_MAX, Header, PendingEntry, StreamEntry, StreamId};
 
-/// A consumer that finds no pending entries is marked as seen at most this often, so that its polls rarely write.
-const SEEN_INTERVAL_MS: u64 = 1_000;
-
 impl Group<'_> {
-    /// Delivers entries that the group hasn't read. Writes nothing if there are none.
+    /// Delivers entries that the group hasn't read.
     pub(super) async fn deliver(
         &mut self,
         consumer: Bytes,
@@ -22,8 +19,12 @@ impl Group<'_> {
         let unread = after(self.row.last_delivered_id);
         let entries = stream.page(unread, Order::Ascending, limit, consumer.0.len()).await?.entries;
         for &StreamEntry { id, .. } in &entries {
+            // Counting is exact unless the group skips entries that were trimmed or deleted.
+            let position = self.row.last_delivered_id;
+            let may_skip =
+                position < stream.header.state.first_id || has_holes_from(&stream.header, position);
             self.row.entries_read = match self.row.entries_read {
-                Some(read) if !has_holes_from(&stream.header, id) => Some(read.saturating_add(1)),
+                Some(read) if !may_skip => Some(read.saturating_add(1)),
                 _ => entries_through(&stream.header, id),
             };
             self.row.last_delivered_id = id;
@@ -35,9 +36,7 @@ impl Group<'_> {
                 self.put_pending(pending, owner.as_ref()).await?;
             }
         }
-        if !entries.is_empty() {
-            self.touch(&consumer).await?;
-        }
+        self.touch(&consumer, needs_ack && !entries.is_empty()).await?;
         Ok(entries)
     }
 
@@ -50,8 +49,7 @@ impl Group<'_> {
     ) -> Result<Vec<StreamEntry>> {
         let (now_ms, limit) = (self.stream.now_ms, limit.min(ENTRIES_AT_ONCE_MAX as u64));
         let (mut entries, mut budget) = (Vec::new(), Budget::default());
-        let stored = self.stored_consumer(&consumer).await?;
-        if let Some(row) = stored {
+        if let Some(row) = self.stored_consumer(&consumer).await? {
             let mut cursor = self.scan_index(row, after(id), limit);
             while (entries.len() as u64) < limit
                 && let Some((id, _)) = cursor.next_id().await?
@@ -69,11 +67,7 @@ impl Group<'_> {
                 entries.push(entry.unwrap_or(StreamEntry { id, fields: Vec::new() }));
             }
         }
-        let was_just_seen =
-            stored.is_some_and(|row| now_ms.abs_diff(row.seen_ms) < SEEN_INTERVAL_MS);
-        if !entries.is_empty() || !was_just_seen {
-            self.touch(&consumer).await?;
-        }
+        self.touch(&consumer, false).await?;
         Ok(entries)
     }
 
@@ -92,12 +86,15 @@ impl Group<'_> {
 
 /// Returns the number of entries that a group has yet to read, if the counters tell.
 pub(super) fn lag(header: &Header, group: &GroupRow) -> Option<i64> {
-    let added = header.state.entries_added;
+    let Header { len, state, .. } = header;
+    if *len == 0 || group.last_delivered_id.max(state.max_deleted_id) < state.first_id {
+        return Some(len.cast_signed());
+    }
     let read = match group.entries_read {
-        Some(read) if added > 0 && !has_holes_from(header, group.last_delivered_id) => read,
+        Some(read) if !has_holes_from(header, group.last_delivered_id) => read,
         _ => entries_through(header, group.last_delivered_id)?,
     };
-    Some(added.wrapping_sub(read).cast_signed())
+    Some(state.entries_added.wrapping_sub(read).cast_signed())
 }
 
 /// Returns whether an entry at or after `id` may have been deleted from the middle of the stream.

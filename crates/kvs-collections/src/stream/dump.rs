@@ -169,7 +169,7 @@ impl Stream<'_> {
                 }
                 StreamItem::Consumer { group, name, seen_ms } => {
                     let mut group = self.group(group).await?;
-                    group.consumer(&name).await?.seen_ms = seen_ms;
+                    group.set_active(&name, seen_ms).await?;
                     group.commit().await?;
                 }
                 StreamItem::Pending { group, entry } => {

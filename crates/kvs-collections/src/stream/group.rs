@@ -79,7 +79,7 @@ impl Span {
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct GroupRow {
-    number: u64,
+    pub(super) number: u64,
     pub(super) last_delivered_id: StreamId,
     pub(super) entries_read: Option<u64>,
     pub(super) consumers: u64,
@@ -89,7 +89,7 @@ pub(super) struct GroupRow {
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct ConsumerRow {
-    number: u64,
+    pub(super) number: u64,
     pub(super) seen_ms: u64,
     pub(super) pending: Span,
 }
@@ -193,13 +193,6 @@ impl<'a> Group<'a> {
         })
     }
 
-    /// Records that a consumer is active, and creates it if necessary.
-    pub(super) async fn touch(&mut self, name: &Bytes) -> Result<()> {
-        let now_ms = self.stream.now_ms;
-        self.consumer(name).await?.seen_ms = now_ms;
-        Ok(())
-    }
-
     /// Removes some of a consumer's pending entries, and the consumer with the last of them.
     pub(super) async fn delete_consumer(&mut self, name: &Bytes) -> Result<Removed> {
         let Some(consumer) = self.stored_consumer(name).await? else {
@@ -214,6 +207,7 @@ impl<'a> Group<'a> {
         let has_more = entries < consumer.pending.len;
         if !has_more {
             self.changed_consumers.remove(name);
+            self.delete_inactive_row(consumer).await?;
             self.row.consumers = self.row.consumers.saturating_sub(1);
             self.stream.delete(self.consumers_prefix().key(&name.0)).await?;
         }

@@ -36,7 +36,7 @@ pub struct ConsumerInfo {
     pub name: Bytes,
     /// The number of its pending entries.
     pub pending: u64,
-    /// The time of its last delivery, claim or read of pending entries, in milliseconds since 1970 UTC.
+    /// The time of its last attempt to read or claim, in milliseconds since 1970 UTC.
     pub seen_ms: u64,
     /// The milliseconds since then, by the owner's clock.
     pub idle_ms: u64,

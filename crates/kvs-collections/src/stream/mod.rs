@@ -24,6 +24,7 @@
 //! # Ok::<(), kvs_core::entity::operation::OperationError>(()) }).unwrap();
 //! ```
 
+mod activity;
 mod claim;
 mod command;
 mod deliver;

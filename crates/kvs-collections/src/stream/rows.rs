@@ -7,6 +7,7 @@
 //! consumer             02 │ group: u64 │ 00 │ name                number, time, count and bounds of pending ids
 //! pending entry        02 │ group: u64 │ 01 │ id                  consumer's name, time, number of deliveries
 //! index by consumer    02 │ group: u64 │ 02 │ consumer: u64 │ id  empty
+//! inactive consumer    02 │ group: u64 │ 03 │ consumer: u64       the time of its last activity, if any
 //! garbage              03 │ number: u64                           a range of keys
 //! ```
 //!
@@ -28,6 +29,7 @@ const GARBAGE: u8 = 0x03;
 const CONSUMERS: u8 = 0x00;
 const PENDING: u8 = 0x01;
 const PENDING_BY_CONSUMER: u8 = 0x02;
+const INACTIVE: u8 = 0x03;
 
 /// The number of rows in the longest first page of a scan.
 const PAGE_ROWS_MAX: u64 = 1_024;
@@ -63,6 +65,10 @@ impl Prefix {
 
     pub(super) fn pending_of(header: &Header, group: u64, consumer: u64) -> Self {
         Self::group_rows(header, group).then(&[PENDING_BY_CONSUMER]).then(&consumer.to_be_bytes())
+    }
+
+    pub(super) fn inactive(header: &Header, group: u64) -> Self {
+        Self::group_rows(header, group).then(&[INACTIVE])
     }
 
     pub(super) fn garbage(header: &Header) -> Self {

@@ -106,6 +106,33 @@ async fn stored_format_is_stable() {
     assert_eq!(stored[1..], expected);
 }
 
+#[tokio::test]
+async fn a_poll_marks_a_consumer_as_seen_and_a_delivery_as_active() {
+    let (mut f, (env, clock)) = (Fixture::new(), Env::manual(0, 7));
+    f.env = env;
+    f.create_group().await;
+    for (after_ms, has_entry, expected) in [
+        (5, false, (5, None)),
+        (0, true, (5, Some(5))),
+        (99, false, (5, Some(5))),
+        (1, false, (105, Some(5))),
+        (100, false, (205, Some(5))),
+    ] {
+        clock.advance(std::time::Duration::from_millis(after_ms));
+        if has_entry {
+            f.add_entry(1, None).await;
+        }
+        f.deliver(bytes("c"), 1).await;
+        let found: Vec<(ConsumerInfo, Option<u64>)> = f.in_group(GroupCommand::Activity).await;
+        assert_eq!((found[0].0.seen_ms, found[0].1), expected);
+    }
+    let (key, value) = f.stored().await.pop().unwrap();
+    assert_eq!(key[9..], [2, 0, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 0]);
+    assert_eq!(value, [1, 1, 1, 5]);
+    f.in_group::<Removed>(GroupCommand::DeleteConsumer { consumer: bytes("c") }).await;
+    assert_eq!(f.stored().await.len(), 3, "the header, the entry and the group");
+}
+
 /// A stream with one group.
 #[derive(Default)]
 struct Model {
@@ -335,6 +362,8 @@ async fn a_busy_group_never_scans_far_into_its_past() {
     }
     assert_eq!(f.stored().await.len(), 7);
 
+    // The first poll creates the consumer.
+    f.deliver(bytes("idle"), 10).await;
     f.take_rows_written();
     assert_eq!(f.deliver(bytes("idle"), 10).await, []);
     assert_eq!((f.take_rows_written(), f.take_scans()), (0, vec![]));

@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, Either, FutureExt};
 use kvs_core::entity::operation::{PAGE_ITEMS_MAX, Since, page_items};
-use kvs_core::entity::{self, Begun, Scope, Started, Turn, header};
+use kvs_core::entity::{self, Begun, Rows, Scope, Started, Turn, header};
 use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Database, Dba, EntityStore, Result, Value};
 use tokio::task::coop::consume_budget;
 
 use crate::changelog;
+use crate::expiry_timers;
 use crate::protocol::BuildCommand;
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply, digest};
@@ -167,6 +168,7 @@ fn begin<'a>(
     }
     let stored = || store.rows_of(&turn).try_get(name, &header::CLUSTERING)?.ok();
     if command.is_header_only()
+        && (!expiry_timers::are_kept(store) || command.is_query())
         && let Some(header) = store.header_of(&turn).or_else(stored)
         && !header.as_deref().is_some_and(|header| command.needs_rows(header))
     {
@@ -238,6 +240,15 @@ async fn with_rows(
     let writes = if is_invisible { scope.take().invisible() } else { scope.take() };
     if let Some(due_ms) = timers::due_after(&writes) {
         Box::pin(timers::set(store, name, due_ms, &mut log_writes)).await?;
+    }
+    if expiry_timers::are_kept(store) {
+        Box::pin(expiry_timers::update(
+            store,
+            Rows::new(store.rows(), name),
+            &writes,
+            &mut log_writes,
+        ))
+        .await?;
     }
     let reply = StoredReply::new(digest, answer);
     let (reply, submitted) = entity::submit(store, turn, reply, writes, log_writes)?;

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::Changes;
 use kvs_core::entity::typed::Claim;
@@ -202,13 +203,20 @@ impl Entities for Executor {
         self.0.execute(name, command, options).await
     }
 
-    async fn run(
-        &self,
-        name: &Arc<[u8]>,
+    /// Written without `async`, so that passing a command on needs no future of its own.
+    fn run<'a, 'b, 'c, 'f>(
+        &'a self,
+        name: &'b Arc<[u8]>,
         command: Command,
-        options: &CallOptions,
-    ) -> Result<Answer> {
-        self.0.run(name, command, options).await
+        options: &'c CallOptions,
+    ) -> BoxFuture<'f, Result<Answer>>
+    where
+        'a: 'f,
+        'b: 'f,
+        'c: 'f,
+        Self: 'f,
+    {
+        self.0.run(name, command, options)
     }
 
     async fn run_elsewhere(

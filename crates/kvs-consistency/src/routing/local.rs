@@ -28,7 +28,7 @@ pub(crate) struct Local {
     pub(crate) env: Env,
     /// The garbage collector, started once there may be garbage. It stops on drop, so that it doesn't keep the store
     /// open.
-    gc: Mutex<Option<[Background; 3]>>,
+    gc: Mutex<Option<[Background; 4]>>,
 }
 
 impl Local {

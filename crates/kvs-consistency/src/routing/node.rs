@@ -57,7 +57,7 @@ pub struct NodeEntities {
     pub(super) nearby: Option<Box<dyn NearbyReplicas>>,
     shared: Arc<SharedReads>,
     cached: CachedReads,
-    _gc: [Background; 3],
+    _gc: [Background; 4],
 }
 
 impl NodeEntities {

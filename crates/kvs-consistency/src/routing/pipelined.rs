@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use kvs_core::entity::{Changes, PendingCommits};
 use kvs_core::{CallOptions, Result};
 
@@ -38,13 +39,23 @@ impl Entities for Pipelined {
         self.run(name, Command::from_bytes(&command)?, options).await
     }
 
-    async fn run(
-        &self,
-        name: &Arc<[u8]>,
+    /// Written without `async`, so that passing a command on needs no future of its own.
+    fn run<'a, 'b, 'c, 'f>(
+        &'a self,
+        name: &'b Arc<[u8]>,
         command: Command,
-        options: &CallOptions,
-    ) -> Result<Answer> {
-        self.store.run(name, command, &self.options(options)).await
+        options: &'c CallOptions,
+    ) -> BoxFuture<'f, Result<Answer>>
+    where
+        'a: 'f,
+        'b: 'f,
+        'c: 'f,
+        Self: 'f,
+    {
+        if options.pending.is_some() {
+            return self.store.run(name, command, options);
+        }
+        Box::pin(async move { self.store.run(name, command, &self.options(options)).await })
     }
 
     async fn begin(

@@ -15,6 +15,7 @@ use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result};
 use super::growth::Growth;
 use super::{Names, refused};
 use crate::changelog;
+use crate::expiry_timers;
 use crate::protocol::transaction::{Unchanged, Watched};
 use crate::protocol::{BuildCommand, KeyCommand};
 use crate::registry::{Command, DataType, Failure};
@@ -303,6 +304,15 @@ impl Open {
             };
             if let Some(due_ms) = timers::due_after(&batch) {
                 Box::pin(timers::set(store, &name, due_ms, &mut marks)).await?;
+            }
+            if expiry_timers::are_kept(store) {
+                Box::pin(expiry_timers::update(
+                    store,
+                    Rows::new(self.rows.clone(), &name),
+                    &batch,
+                    &mut marks,
+                ))
+                .await?;
             }
             writes.push((name, if self.growth.is_none() { batch.making_room() } else { batch }));
         }

@@ -16,6 +16,7 @@ use crate::error::Result;
 use crate::format::typed;
 use crate::heads::Heads;
 use crate::key::Key;
+use crate::key_events::Topic;
 use crate::lock::{Held, Locks};
 use crate::options::CallOptions;
 use crate::page::Page;
@@ -100,7 +101,7 @@ impl CachedRows {
             (Some(header @ Some(_)), Ok(())) => self.headers.keep(name, header),
             _ => self.headers.forget(name),
         }
-        self.changes.notify(name);
+        self.notify(name);
     }
 
     /// Atomically writes to several entities, whose locks the caller holds.
@@ -112,7 +113,7 @@ impl CachedRows {
         }
         let names: Vec<_> = writes.iter().map(|(name, _)| name.clone()).collect();
         let written = self.rows.write_all_with(writes, &CallOptions::default()).await;
-        names.iter().for_each(|name| self.changes.notify(name));
+        names.iter().for_each(|name| self.notify(name));
         written?;
         countings.into_iter().for_each(CountsUpdate::apply);
         Ok(())
@@ -123,13 +124,19 @@ impl CachedRows {
         self.headers.forget_all();
         self.counts.forget();
         self.changes.notify_all();
+        self.changes.key_events().all_changed();
+    }
+
+    fn notify(&self, name: &[u8]) {
+        self.changes.notify(name);
+        self.changes.key_events().publish(Topic::Commits, name, "");
     }
 
     /// Invalidates the caches of one entity.
     fn forget_one(&self, name: &[u8]) {
         self.headers.forget(name);
         self.counts.forget_one(name);
-        self.changes.notify(name);
+        self.notify(name);
     }
 }
 

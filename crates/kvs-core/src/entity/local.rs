@@ -22,6 +22,7 @@ use crate::database::Database;
 use crate::dba::Dba;
 use crate::env::{Clock, SystemClock, uncancelled};
 use crate::error::{DbaError, Result};
+use crate::key_events::KeyEvents;
 use crate::limits;
 use crate::lock::{Locks, within};
 use crate::notify::Watches;
@@ -285,6 +286,10 @@ impl capability::ChangeLogs for LocalEntities {
         let Subscribers { slot, external_writes } = &*self.subscribers;
         let term = NonZeroU64::MIN.checked_add(external_writes.load(Ordering::SeqCst));
         Some(SubscriberCache::new(slot, term))
+    }
+
+    fn key_events(&self) -> Option<&Arc<KeyEvents>> {
+        self.rows.changes().map(|changes| changes.key_events())
     }
 
     async fn wait_for_locks(&self) {

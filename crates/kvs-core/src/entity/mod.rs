@@ -94,7 +94,7 @@ pub use collection::{Collection, CollectionState};
 pub use history::RESULTS_KEPT;
 pub use hooks::{changes, lock, ranks};
 pub use local::{Loading, LocalEntities};
-pub use names::{EntityName, Gone, KeyCount, Names, Place, Survey};
+pub use names::{EntityName, Gone, IMPORT_PREFIX, KeyCount, Names, Place, Survey};
 pub use ranks::{CountedRows, Counts, CountsUpdate, RankCache, Ranking, Scanned, with_counts};
 #[doc(hidden)]
 pub use ranks::{RankedRows, SortedRanking};

@@ -12,6 +12,10 @@ use crate::heads::Heads;
 /// The delay between an entity's expiry and its garbage collection. It covers a next owner whose clock is behind.
 const GONE_AFTER_MS: u64 = 5 * 60_000;
 
+/// The prefix of the registers in which `kvs import --follow` keeps its position. They are neither listed nor counted.
+#[doc(hidden)]
+pub const IMPORT_PREFIX: &[u8] = b"\xFF\xFFkvs/import/";
+
 /// An entity's name and type.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EntityName {
@@ -71,6 +75,7 @@ impl Names {
                 });
             }
         }
+        names.retain(|found| !found.name.starts_with(IMPORT_PREFIX));
         let after = heads.next.as_deref().map(name).transpose()?;
         Ok(Self { part, names, next: after.map(|after| Place { part, after }) })
     }
@@ -119,8 +124,9 @@ impl KeyCount {
         let mut count = Self { next, ..Self::default() };
         for row in &heads.rows {
             let envelope = Envelope::decode(&row.value)?;
-            if is_live(&envelope, now_ms) && Database::of(&name(&row.key, prefix_len)?) == database
-            {
+            let name = name(&row.key, prefix_len)?;
+            let is_listed = Database::of(&name) == database && !name.starts_with(IMPORT_PREFIX);
+            if is_listed && is_live(&envelope, now_ms) {
                 count.keys += 1;
                 count.expiring += u64::from(expiry::split(envelope.payload).0.is_some());
             }
@@ -140,6 +146,8 @@ fn is_live(header: &Envelope<'_>, now_ms: u64) -> bool {
 pub struct Survey {
     /// Entities that exist.
     pub live: Vec<EntityName>,
+    /// Those of them that have a TTL.
+    pub expiring: Vec<Vec<u8>>,
     /// Deleted or expired entities that may have left rows.
     pub gone: Vec<Vec<u8>>,
     /// The cursor of the next page, or `None` on the last page.
@@ -150,7 +158,13 @@ impl Survey {
     /// Combines [`Names::of`] and [`Names::gone`] for the same head rows.
     pub fn of(heads: &Heads, prefix_len: usize, part: u32, now_ms: u64) -> Result<Self> {
         let (gone, next) = Names::gone(heads, prefix_len, part, now_ms)?;
-        Ok(Self { live: Names::of(heads, prefix_len, part, now_ms)?.names, gone, next })
+        let mut expiring = Vec::new();
+        for row in &heads.rows {
+            if header::expires_at_ms(Envelope::decode(&row.value)?.payload) > Some(now_ms) {
+                expiring.push(name(&row.key, prefix_len)?);
+            }
+        }
+        Ok(Self { live: Names::of(heads, prefix_len, part, now_ms)?.names, expiring, gone, next })
     }
 }
 

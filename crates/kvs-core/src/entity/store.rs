@@ -187,7 +187,7 @@ impl Catalog: catalog, as_catalog {
         -> Result<KeyCount> { Err(DbaError::Unsupported { operation: "counting keys", on: "on this store" }) }
     async fn survey as survey(&self, cursor: &Place, limit: usize) -> Result<Survey> {
         let (gone, next) = self.gone(cursor, limit).await?;
-        Ok(Survey { live: Vec::new(), gone, next })
+        Ok(Survey { gone, next, ..Survey::default() })
     }
     async fn unloaded as block_restores(&self) -> Box<dyn Any + Send> { Box::new(()) }
 }

@@ -22,7 +22,7 @@ use crate::scan::prefix_end;
 /// The maximum number of entries in the reply to a query.
 const LIST_MAX: u32 = 1_024;
 
-/// A directory command or query. Its content is private to [`Files`]; `docs/FORMAT.md` describes the encoding.
+/// A directory command or query. Its content is private to [`Files`]; `docs/internals/format.md` describes the encoding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct DirectoryCommand(pub(super) Step);

@@ -1,6 +1,6 @@
 //! Storage formats shared by every engine and by the ring.
 //!
-//! `docs/FORMAT.md` has the diagrams, and the fixtures in the repository's `tests` directory pin the bytes.
+//! `docs/internals/format.md` has the diagrams, and the fixtures in the repository's `tests` directory pin the bytes.
 
 pub mod envelope;
 pub mod expiry;

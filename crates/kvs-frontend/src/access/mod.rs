@@ -41,8 +41,16 @@ pub fn sees_everything(user: &User) -> bool {
 pub fn check_key(user: &User, right: Right, database: Database, key: &[u8]) -> Result<(), Denied> {
     let (database, key) = if database.is_zero() { Database::split(key) } else { (database, key) };
     user.check_key(right, database, key)?;
-    let is_internal = database.is_zero() && INTERNAL_PREFIXES.iter().any(|it| key.starts_with(it));
-    if is_internal && !sees_everything(user) { Err(Denied::Key) } else { Ok(()) }
+    if database.is_zero() && is_internal(key) && !sees_everything(user) {
+        Err(Denied::Key)
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns whether the store uses this name in database 0 for itself.
+pub fn is_internal(key: &[u8]) -> bool {
+    INTERNAL_PREFIXES.iter().any(|it| key.starts_with(it))
 }
 
 /// Returns whether [`check_key`] lets the user read `key`.

@@ -117,7 +117,13 @@ impl Node for Member {
             let (releases, blockers, problems) =
                 join3(node.releases(), node.stop_blockers(), node.problems()).await;
             let problems = problems.iter().map(ToString::to_string).collect();
-            json!(RingStatus { entities, problems, ..ring(&status, &releases, &blockers) })
+            let join_warning = node.logs().join_warning().map(str::to_owned);
+            json!(RingStatus {
+                entities,
+                join_warning,
+                problems,
+                ..ring(&status, &releases, &blockers)
+            })
         }
         .boxed()
     }
@@ -159,6 +165,7 @@ fn ring(
         saved_by: status.saver.as_ref().filter(|it| !it.is_restore()).map(|it| it.name.clone()),
         restore: status.saver.as_ref().filter(|it| it.is_restore()).map(ToString::to_string),
         warning: status.warning.map(str::to_owned).or_else(|| status.zone_warning.clone()),
+        join_warning: None,
         buckets: Some(status.buckets),
         groups: Some(status.has_groups),
         members: status

@@ -1,10 +1,13 @@
 //! The JSON reply of `RING.PLAN` and `/v1/ring/plan`: how much data a ring change would move.
 
-use kvs::cluster::{Change, Node, ProposeError};
+use kvs::cluster::{Change, Member, Node, NodeId, ProposeError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::usage::data_bytes;
+
+/// The name of the node whose join is planned.
+const NEW_NODE: &str = "(new)";
 
 /// One node's estimate of the rebalance that a change would cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -20,6 +23,9 @@ pub struct RingPlan {
     pub bytes: Option<u64>,
     /// The effect on each member.
     pub members: Vec<MemberPlan>,
+    /// A warning if the reporting node has run transactions that fail on a ring of several nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub join_warning: Option<String>,
 }
 
 /// The effect of a change on one member.
@@ -38,6 +44,18 @@ pub struct MemberPlan {
 }
 
 impl RingPlan {
+    /// Returns the join of an imaginary node.
+    pub fn join(weight: Option<u32>, zone: Option<String>) -> Change {
+        // No member has an address that is reserved for documentation.
+        let member =
+            Member::new(NodeId::from_bytes([0xFF; 16]), NEW_NODE, ([192, 0, 2, 0], 1).into());
+        Change::Join(Member {
+            weight: weight.unwrap_or(member.weight),
+            zone: zone.unwrap_or_default(),
+            ..member
+        })
+    }
+
     /// Computes the plan for `change`, without applying it.
     ///
     /// # Errors
@@ -51,7 +69,7 @@ impl RingPlan {
             stored_bytes.saturating_mul(forecast.copies.into()).checked_div(local_buckets.into())
         });
         let members = forecast.members.iter().map(|(id, member)| MemberPlan {
-            name: name(*id).unwrap_or_default(),
+            name: name(*id).unwrap_or_else(|| NEW_NODE.to_owned()),
             id: id.to_string(),
             buckets: member.buckets,
             then: member.then,
@@ -63,6 +81,7 @@ impl RingPlan {
             copies: forecast.copies,
             bytes,
             members: members.collect(),
+            join_warning: node.logs().join_warning().map(str::to_owned),
         })
     }
 }

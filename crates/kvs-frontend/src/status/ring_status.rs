@@ -59,6 +59,9 @@ pub struct RingStatus {
     /// A warning about the ring's configuration, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// A warning if the reporting node has run transactions that fail on a ring of several nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub join_warning: Option<String>,
     /// The number of buckets that keys are hashed into.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub buckets: Option<u32>,

@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 use super::archives;
 use crate::app::App;
 use crate::archive_dir::path;
-use crate::jobs::{Job, JobKind};
+use crate::jobs::{Job, JobKind, load};
 use crate::request::{JsonBody, Path as InPath, Store};
 use crate::response::{Accepted, ApiError, ApiResult, Json};
 use crate::route::{Needs, Route};
@@ -126,13 +126,7 @@ async fn start(
                 }
                 (JobKind::Load, Some(path)) => {
                     let kvs = kvs.database(db.unwrap_or_default());
-                    let reporter = report.clone();
-                    let progress = move |progress| reporter.progress(progress);
-                    let restored = kvs.restore_with_report(path, &options, progress).await;
-                    if restored.as_ref().is_ok_and(|restored| restored.users.is_some()) {
-                        users.reload(&kvs).await;
-                    }
-                    restored.map(|restored| report.users(restored.users))
+                    load(&kvs, &users, path, &options, report).await
                 }
                 _ => kvs.compact().await,
             };

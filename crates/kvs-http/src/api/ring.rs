@@ -20,7 +20,7 @@ async fn status(State(app): State<App>) -> ApiResult<Json<Shaped<RingView>>> {
     Ok(Json(app.node.ring().await.into()))
 }
 
-/// Reports how much data a leave, a change of weight or zone, or a quorum change would move.
+/// Reports how much data a join, a leave, a change of weight or zone, or a quorum change would move.
 async fn plan(Store(kvs): Store, mut parameters: Parameters) -> ApiResult<Json<RingPlan>> {
     let (leave, quorum) = (parameters.take("leave"), parameters.parse("quorum")?);
     let place = parameters.take("place");
@@ -28,13 +28,14 @@ async fn plan(Store(kvs): Store, mut parameters: Parameters) -> ApiResult<Json<R
     let node = node(&kvs)?;
     let member = |named: String| node.member(&named).map_err(ApiError::bad_request);
     let change = match (leave, quorum, place) {
+        (None, None, None) if parameters.flag("join")? => RingPlan::join(weight, zone),
         (Some(leaving), None, None) => Change::Leave(member(leaving)?),
         (None, Some(quorum), None) => Change::SetQuorum(quorum),
         (None, None, Some(placed)) => {
             node.placing(member(placed)?, weight, zone).map_err(to_api_error)?
         }
         _ => {
-            let what = "leave=NODE, quorum=N,W,R, or place=NODE with weight=N or zone=ZONE";
+            let what = "join, leave=NODE, quorum=N,W,R, or place=NODE with weight=N or zone=ZONE";
             return Err(ApiError::bad_request(format!("specify one change: {what}")));
         }
     };
@@ -168,11 +169,12 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::get(
             "/v1/ring/plan",
             "plan_ring_change",
-            "Dry run: reports how much data a leave, a change of weight or zone, or a quorum change would move",
+            "Dry run: reports how much data a join, a leave, a change of weight or zone, or a quorum change would move",
             plan,
         )
             .needs(Needs::Inspect)
         .with(&[
+            Parameter::flag("join", "plans the join of a new node"),
             Parameter::string("leave", "name or ID of the member to decommission"),
             Parameter::string("quorum", "the new quorum N,W,R, e.g. 3,2,2"),
             Parameter::string("place", "name or ID of the member whose weight or zone changes"),

@@ -1,9 +1,11 @@
-// The Activity view: the hottest and the biggest keys, and the slow log.
+// The Activity view: the last hour's traffic, the hottest and the biggest keys, and the slow log.
 
 import { get } from "./api.js";
 import { bytes, count, duration, make, panel, quiet, short, table, time, update } from "./dom.js";
+import { graphs } from "./graphs.js";
 import { keyHash } from "./key.js";
 import { user } from "./session.js";
+import { typeName } from "./types.js";
 
 const [KEYS, COMMANDS] = [20, 100];
 
@@ -19,7 +21,7 @@ async function hottest() {
 
 async function biggest() {
   const { keys, scanned_keys, complete, age_seconds, error } = await get(`/v1/top/big?limit=${KEYS}`);
-  const row = (it) => [keyLink(it), it.type, String(it.db), bytes(it.size_bytes)];
+  const row = (it) => [keyLink(it), typeName(it.type), String(it.db), bytes(it.size_bytes)];
   // A restricted user doesn't get the number of keys.
   const scanned = scanned_keys === null ? "" : ` (${count(scanned_keys, "key")})`;
   return [keys.length ? table(["Key", "Type", "#Database", "#Size"], keys.map(row)) : null,
@@ -39,6 +41,7 @@ export function show(view) {
   const parts = [["Hottest keys", hottest], ["Biggest keys", biggest], ...(user.inspect ? [["Slow log", slowLog]] : [])]
     .map(([title, read]) => ({ element: panel(title, quiet("…")), title, read }));
   const [hot, big, ...rest] = parts.map(({ element }) => element);
-  view.replaceChildren(make("div", { class: "columns" }, hot, big), ...rest);
-  return { refresh: () => Promise.all(parts.map(async ({ element, title, read }) => update(element, panel(title, await read())))) };
+  const traffic = graphs();
+  view.replaceChildren(traffic.element, make("div", { class: "columns" }, hot, big), ...rest);
+  return { refresh: () => Promise.all([traffic.refresh(), ...parts.map(async ({ element, title, read }) => update(element, panel(title, await read())))]) };
 }

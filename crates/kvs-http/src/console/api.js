@@ -11,7 +11,7 @@ export const DATABASE = Number(new URLSearchParams(location.search).get("db")) |
 
 /** Adds the selected database to the URL of a route that takes one. */
 export function inDatabase(url) {
-  if (!DATABASE || !/^\/v1\/(?!(archives|backups|commands\/usage|jobs|nodes|records|ring|slowlog|top|users|whoami)\b)/.test(url)) return url;
+  if (!DATABASE || !/^\/console\/api\/keys|^\/v1\/(?!(archives|backups|commands\/usage|jobs|nodes|records|ring|slowlog|top|users|whoami)\b)/.test(url)) return url;
   return `${url}${url.includes("?") ? "&" : "?"}db=${DATABASE}`;
 }
 
@@ -68,6 +68,13 @@ export const getText = (path, options) => send("GET", path, (response) => respon
 export const put = (path, body = "") => send("PUT", path, nothing, { body });
 export const post = (path, body, options) => send("POST", path, json, { body, ...options });
 export const remove = (path) => send("DELETE", path, nothing);
+
+/** Runs a command of the Redis port, and throws its error reply. Each word is one argument, whatever it contains. */
+export async function command(...words) {
+  const quote = (word) => `"${word.replace(/["\\\0-\x1f]/g, (it) => `\\x${it.charCodeAt(0).toString(16).padStart(2, "0")}`)}"`;
+  const { output, is_error } = await post("/v1/commands", JSON.stringify({ command: words.map(quote).join(" ") }));
+  if (is_error) throw new Error(output.replace(/^\(error\) (ERR )?/, ""));
+}
 
 /** Returns a value's bytes and its TTL in seconds, or null if it has no TTL. */
 export const getValue = (path) => send("GET", path, async (response) => {

@@ -2,12 +2,12 @@
 
 import { amendments } from "./amend.js";
 import { get, path, post, put, remove } from "./api.js";
-import { button, count, field, form, make, option, quiet, removeButton, short, table, textOrSize, time, update } from "./dom.js";
+import { button, count, disclosure, field, form, make, option, quiet, removeButton, short, table, textOrSize, time, update } from "./dom.js";
 import { escaped, keyHash } from "./key.js";
 import { league } from "./league.js";
 import { live } from "./live.js";
+import { PAGE, pageButton } from "./pages.js";
 
-const PAGE = 50;
 /** The number of neighbours on each side of a single member. */
 const AROUND = 5;
 const TIES = { first: "who got there first", last: "who got there last", name: "name" };
@@ -38,8 +38,8 @@ function describeResult(member, { changed, rank, rank_before }) {
   return `${member} has rank ${rank}${rank_before === null ? "" : `, and had rank ${rank_before}`}.`;
 }
 
-/** Creates a form that declares the board `name`, and then runs `then`. */
-export function declaration(name, then) {
+/** The writer that declares a board. */
+export function declaration() {
   const columns = make("input", { name: "columns", required: true, placeholder: "points:i64:high, seconds:f64:low" });
   const ties = make("select", { name: "ties" }, Object.entries(TIES).map(([rule, label]) => option(rule, label)));
   const periods = make("input", { name: "periods", required: true, value: "all", title: "Any of all, hour, day, week, month, year and season" });
@@ -47,7 +47,7 @@ export function declaration(name, then) {
   const keep = make("input", { name: "keep", type: "number", min: 0, required: true, value: 10 });
   const limit = make("input", { name: "limit", type: "number", min: 1, placeholder: "none" });
   const start = make("input", { name: "start", placeholder: "optional", title: "For example 04:00, fri,18:30 or aug,1" });
-  const closings = make("input", { name: "closings", placeholder: `${name}/closings` });
+  const closings = make("input", { name: "closings", placeholder: "NAME/closings" });
   const [cohort, tiers, promote, relegate] = ["cohort", "tiers", "promote", "relegate"]
     .map((name) => make("input", { name, type: "number", min: 0, placeholder: "none" }));
   const number = (input) => input.value ? input.valueAsNumber : null;
@@ -55,17 +55,15 @@ export function declaration(name, then) {
     const [name, type = "i64", order] = text.split(":");
     return { name, type, order };
   };
-  return form(async () => {
-    await put(path("boards", name), JSON.stringify({
-      columns: items(columns).map(column), ties: ties.value, periods: items(periods), zone: zone.value,
-      keep: keep.valueAsNumber, limit: number(limit), start: start.value || null, closings: closings.value || null,
-      cohort: number(cohort), tiers: number(tiers), promote: number(promote), relegate: number(relegate),
-    }));
-    await then();
-  }, field("Columns", columns), field("Ties go by", ties, false), field("Periods", periods, false), field("Time zone", zone, false),
-    field("Start", start, false), field("Closed periods to keep", keep, false), field("Size limit", limit, false),
-    field("Feed of closings", closings, false), field("Cohort size", cohort, false), field("Tiers", tiers, false),
-    field("Promote", promote, false), field("Relegate", relegate, false), make("button", { class: "main" }, "Declare"));
+  const write = (name) => put(path("boards", name), JSON.stringify({
+    columns: items(columns).map(column), ties: ties.value, periods: items(periods), zone: zone.value,
+    keep: keep.valueAsNumber, limit: number(limit), start: start.value || null, closings: closings.value || null,
+    cohort: number(cohort), tiers: number(tiers), promote: number(promote), relegate: number(relegate),
+  }));
+  const more = disclosure("Calendar, limits and leagues", make("div", { class: "row" },
+    field("Time zone", zone), field("Start", start), field("Closed periods to keep", keep), field("Size limit", limit), field("Feed of closings", closings),
+    field("Cohort size", cohort), field("Tiers", tiers), field("Promote", promote), field("Relegate", relegate)));
+  return { verb: "Declare", fields: [field("Columns", columns), field("Ties go by", ties, false), field("Periods", periods, false), more], write };
 }
 
 export async function board(name, is_writable) {
@@ -73,13 +71,13 @@ export async function board(name, is_writable) {
   const info = await get(url());
   const { columns } = info.rules;
 
-  const period = make("select", { name: "period", onchange: () => filter.requestSubmit() });
+  const period = make("select", { name: "period", "aria-label": "Period", onchange: () => toolbar.requestSubmit() });
   const shared = make("input", { name: "shared", type: "checkbox", onchange: () => filter.requestSubmit() });
   const [from, min, max, percent, near] = ["from", "min", "max", "percent", "near"].map((name) => make("input", { name, size: 8 }));
   const friends = make("input", { name: "friends", placeholder: "names, separated by commas" });
   const ranking = make("div", { tabindex: -1 }, make("div"));
   const seasons = make("div", { class: "row" });
-  const rules = make("span");
+  const [rules, summary] = [quiet(), make("span", { class: "quiet" })];
   const sections = [info.rules.cohort && league(url), is_writable && amendments(name, url, info.rules, refresh)].filter(Boolean);
 
   function show(info) {
@@ -140,21 +138,18 @@ export async function board(name, is_writable) {
     const row = ({ list_rank, rank, member, score, data }) => [
       ...is_among ? [String(list_rank)] : [], String(rank), short(member), ...score, ...has_data ? [textOrSize(data)] : [],
       ...is_open ? [removeButton(member, () => remove(url("members", member)), reload)] : []];
-    const pageButton = (label, position) => button(label, async () => {
-      await load(position);
-      ranking.focus({ preventScroll: true });
-      ranking.scrollIntoView();
-    }, { value: position, class: "reads" });
+    summary.textContent = describePeriod(page.period, page.total);
     update(ranking.firstChild, make("div", {},
-      quiet(describePeriod(page.period, page.total)),
       page.entries.length ? table(titles.flat(), page.entries.map(row)) : quiet("No entries."),
-      make("div", { class: "row" }, position > 1 ? pageButton("First page", 1) : null, page.next ? pageButton("Next page", page.next) : null)));
+      make("div", { class: "row" }, position > 1 ? pageButton(ranking, "First page", 1, load) : null, page.next ? pageButton(ranking, "Next page", page.next, load) : null)));
   }
 
-  const filter = form(() => load(), field("Period", period, false), make("label", {}, shared, "Shared ranks"),
+  const filter = form(() => load(), make("label", {}, shared, "Shared ranks"),
     field("From position", from, false), field("Lowest score", min, false), field("Highest score", max, false), field("Top percent", percent, false),
     field("Around member", near, false), field("Only these members", friends), make("button", { class: "reads" }, "Show"));
   filter.classList.add("reads");
+  const toolbar = form(() => load(), badge, summary, period);
+  toolbar.className = "toolbar reads";
 
   const member = make("input", { name: "member", required: true });
   const score = columns.map((_, at) => make("input", { name: `column-${at}`, size: 8, required: true }));
@@ -171,5 +166,6 @@ export async function board(name, is_writable) {
     field("Mode", mode, false), make("button", { class: "main" }, "Submit"));
 
   await show(info);
-  return [quiet(badge, " ", rules), submit, result, filter, ranking, seasons, sections.map(({ element }) => element)];
+  return [toolbar, ranking, rules, seasons, make("div", {},
+    disclosure("Filter the ranking", filter), is_writable ? disclosure("Submit a score", submit, result) : null, sections.map(({ element }) => element))];
 }

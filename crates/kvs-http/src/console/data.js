@@ -1,32 +1,21 @@
 // The Data view: the key browser, and the entity and record with the selected name.
 
 import { get, orNull } from "./api.js";
-import { declaration } from "./board.js";
 import { browser } from "./browser.js";
+import { creation } from "./create.js";
 import { keyPanel } from "./details.js";
-import { field, form, make, panel, quiet } from "./dom.js";
-import { keyHash, pathName } from "./key.js";
+import { button, field, form, make, quiet } from "./dom.js";
+import { isPattern, keyHash, pathName } from "./key.js";
 import { loader } from "./loader.js";
-import { database, user } from "./session.js";
-import { TYPES } from "./types.js";
-import { editor } from "./value.js";
-
-/** Returns the panel that offers to create the key `name`. */
-function creation(name, then) {
-  const has_records = database() === 0;
-  return panel("This key does not exist",
-    quiet(has_records ? "Create it as a record, which accepts writes while any W replicas are up, or as a register, which is a Redis string (SET and GET)."
-      : "Create it as a register, which is a Redis string (SET and GET)."),
-    has_records ? editor("record", name, null, true, then) : null, editor("register", name, null, true, then),
-    quiet("Or declare it as a board, which ranks members by 1 to 8 columns."), declaration(name, then));
-}
+import { user } from "./session.js";
 
 /** Renders the view. It reloads only on user actions and to retry failed loads. */
 export function show(view) {
-  const input = make("input", { name: "key", autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
-  const keys = browser(Object.keys(TYPES).sort());
+  const input = make("input", { name: "key", autocomplete: "off", autocapitalize: "off", spellcheck: "false", placeholder: "player:*:stats" });
+  const keys = browser();
 
-  const selected = loader("The key", async (wanted) => {
+  const selected = loader("The key", async (wanted, is_new) => {
+    if (is_new) return creation("New key", wanted, go);
     if (!wanted) return null;
     const reload = () => Promise.all([keys.reload(), selected.load(wanted)]);
     // A user may browse a prefix that isn't itself a readable key.
@@ -35,7 +24,7 @@ export function show(view) {
     const { key, found, writable } = entry;
     if (found.length) return Promise.all(found.map((it) => keyPanel(it, writable, reload)));
     const name = pathName(key);
-    return writable && name !== null && !/[:/]$/.test(key) && creation(name, reload);
+    return writable && name !== null && !/[:/]$/.test(key) && !isPattern(key) && creation("This key does not exist", key, go);
   });
   const details = make("section", { class: "details", "aria-label": "Selected key", tabindex: -1 }, selected.element);
 
@@ -46,15 +35,27 @@ export function show(view) {
     await Promise.all([is_picked || keys.open(wanted), selected.load(wanted)]);
     if (is_picked) details.scrollIntoView({ block: "nearest" });
   };
-  const search = form(() => {
-    const hash = keyHash(input.value);
+  function go(wanted) {
+    const hash = keyHash(wanted);
     // Changing the hash opens the key and adds an entry to the browser history.
-    if (location.hash === hash) open(input.value, true); else location.hash = hash;
-  }, field("Key or prefix", input), make("button", { class: "main" }, "Find"));
+    if (location.hash === hash) open(wanted, true); else location.hash = hash;
+  }
+  const search = form(() => go(input.value), field("Key, prefix or pattern", input), make("button", { class: "main" }, "Find"));
+  const add = button("New key", async () => {
+    const prefix = /^[^*?[]*[:/]/.exec(input.value)?.[0] ?? "";
+    // The URL no longer names the previous key, so that its link opens it again.
+    history.pushState(null, "", keyHash(prefix));
+    keys.select("");
+    await selected.load(prefix, true);
+    const name = details.querySelector("input");
+    name?.focus();
+    name?.setSelectionRange(prefix.length, prefix.length);
+  });
 
   const scope = user.read_keys.includes("*") ? "" : ` You can read ${user.read_keys.join(", ") || "no keys"}.`;
   view.replaceChildren(make("div", { class: "split" },
-    panel("Find a key", search, quiet("Write a byte as ", make("code", {}, "\\xff"), " and a backslash as ", make("code", {}, "\\\\"), ".", scope)),
+    make("section", { class: "panel" }, make("div", { class: "toolbar" }, make("h2", {}, "Find a key"), user.write ? add : null), search,
+      quiet("Wildcards: ", make("code", {}, "* ? [a-z]"), ". Escapes: ", make("code", {}, "\\xff \\\\"), ".", scope)),
     details, keys.element));
   return { open, refresh: () => Promise.all([keys.refresh(), selected.refresh()]) };
 }

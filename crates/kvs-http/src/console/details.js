@@ -1,4 +1,4 @@
-// The panel of one key: its size and TTL, the actions on it, and its contents.
+// The panel of one key: its contents, and then its size, its TTL and the actions on it.
 
 import { post, put, remove } from "./api.js";
 import { cliHash } from "./cli.js";
@@ -45,7 +45,7 @@ function summary(details) {
 export async function keyPanel(found, is_writable, then) {
   const { key, type, details } = found;
   const element = panel(`${key}: ${TYPES[type]?.label ?? `type ${type}`}`,
-    summary(details), type === "rows" ? null : actions(found, then), make("hr"), await contents(found, is_writable, then));
+    await contents(found, is_writable, then), type === "rows" ? null : [make("hr"), summary(details), actions(found, then)]);
   element.classList.toggle("read-only", !is_writable);
   return element;
 }

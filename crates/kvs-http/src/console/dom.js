@@ -57,14 +57,15 @@ export const quiet = (...parts) => make("p", { class: "quiet" }, parts);
 export const facts = (pairs) =>
   make("dl", {}, pairs.filter(Boolean).map(([name, value]) => [make("dt", {}, name), make("dd", {}, value)]));
 
-/** Creates a table. A column whose title starts with # is numeric. */
-export function table(columns, rows) {
-  const kind = (column) => ({ class: column.startsWith("#") ? "number" : "text" });
+/** Creates a table. A column is `{ title, is_number }`, or a title, which starts with # if the column is numeric. */
+export function table(titles, rows) {
+  const columns = titles.map((it) => typeof it === "string" ? { title: it.replace(/^#/, ""), is_number: it.startsWith("#") } : it);
+  const kind = (column) => ({ class: column.is_number ? "number" : "text" });
   return make("div", { class: "scroll" }, make("table", {},
     make("thead", {}, make("tr", {}, columns.map((column) =>
-      make("th", { scope: "col", ...kind(column) }, column.replace("#", ""))))),
+      make("th", { scope: "col", ...kind(column) }, column.title)))),
     make("tbody", {}, rows.map((row) => make("tr", {}, row.map((cell, at) =>
-      make("td", kind(columns[at]), cell)))))));
+      make("td", { ...kind(columns[at]), "data-title": columns[at].title }, cell)))))));
 }
 
 export const field = (label, input, wide = true) => make("label", { class: wide ? "wide" : undefined }, label, input);
@@ -91,7 +92,7 @@ export function removeButton(what, work, then) {
 export function form(work, ...children) {
   const element = make("form", { class: "row", onsubmit: (event) => {
     event.preventDefault();
-    guarded(element.querySelector("button"), work);
+    guarded(element.querySelector("button") ?? element, work);
   } }, children);
   return element;
 }

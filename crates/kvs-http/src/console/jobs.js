@@ -2,7 +2,8 @@
 
 import { get, path, post, remove } from "./api.js";
 import { backupDetails } from "./backups.js";
-import { button, bytes, duration, field, form, make, removeButton, panel, table, time, update } from "./dom.js";
+import { button, bytes, duration, field, form, make, removeButton, panel, quiet, table, time, update } from "./dom.js";
+import { loader } from "./loader.js";
 import { user } from "./session.js";
 
 const STATES = { running: "fair", done: "good", failed: "bad", stopped: "quiet" };
@@ -26,6 +27,40 @@ function progress({ id, state, rows, total, users }) {
   ];
 }
 
+const loadButton = (name, start, then) => button("Load", async () => {
+  if (!confirm(`Load ${name} into the cluster? Existing data with the same names will be overwritten. A cluster that has users keeps them.`)) return;
+  await start();
+  await then();
+}, { "aria-label": `Load ${name}` });
+
+/** The panel of the archives at the schedule's destination. S3 charges for listings, so `follow` reads one only after a backup. */
+function storedBackups(then) {
+  const list = loader("The list of archives", async () => {
+    const { archives, total } = await get("/console/api/backups");
+    const clusters = new Set(archives.map((it) => it.cluster_id).filter(Boolean)).size;
+    const row = ({ name, size, time_ms }) => [make("code", {}, name), bytes(size), time(time_ms),
+      make("div", { class: "actions" }, loadButton(name, () => post(`/console/api/backups/${encodeURIComponent(name)}/load`), then))];
+    return [
+      clusters > 1 && make("p", { class: "fair" }, `These backups are from ${clusters} clusters. A cluster that lost its data has a new ID, and its backups may be empty.`),
+      total ? table(["Archive", "#Size", "#Saved", ""], archives.map(row)) : quiet("There are no archives yet."),
+      total > archives.length && quiet(`These are the newest of ${total.toLocaleString()} archives.`)];
+  });
+  const title = make("h2");
+  const element = make("section", { class: "panel cards", hidden: true },
+    make("div", { class: "toolbar" }, title, button("Refresh", () => list.load(), { class: "reads" })), list.element);
+  let listed;
+  function follow({ schedule, last_good, running }) {
+    element.hidden = !schedule?.keep;
+    if (element.hidden) return;
+    title.textContent = `Archives in ${schedule.to}`;
+    const state = `${last_good?.location} ${!running}`;
+    // A slow destination must not delay the rest of the view, so this doesn't wait.
+    if (state === listed) list.refresh(); else list.load();
+    listed = state;
+  }
+  return { element, follow };
+}
+
 export function show(view) {
   const jobs = make("div", {});
   const archives = make("div", {});
@@ -45,16 +80,16 @@ export function show(view) {
     update(archives, make("div", {}, files.length ? table(["Archive", "#Size", "#Saved", ""], files.map((file) => [
       user.admin ? make("a", { href: path("archives", file.name), download: file.name }, file.name) : file.name,
       bytes(file.size), time(file.modified_ms),
-      make("div", { class: "row" }, button("Load", async () => {
-        if (!confirm(`Load ${file.name} into the cluster? Existing data with the same names will be overwritten. A cluster that has users keeps them.`)) return;
-        await start("load", file.name);
-        await refresh();
-      }, { "aria-label": `Load ${file.name}` }), removeButton(file.name, () => remove(path("archives", file.name)), refresh)),
+      make("div", { class: "actions" }, loadButton(file.name, () => start("load", file.name), refresh), removeButton(file.name, () => remove(path("archives", file.name)), refresh)),
     ])) : make("p", { class: "quiet" }, "There are no archives on this node.")));
   };
 
-  const scheduled = make("div", {});
-  const refreshSchedule = async () => update(scheduled, make("div", {}, backupDetails(await get("/v1/backups"))));
+  const [scheduled, stored] = [make("div", {}), storedBackups(refresh)];
+  const refreshSchedule = async () => {
+    const status = await get("/v1/backups");
+    update(scheduled, make("div", {}, backupDetails(status)));
+    stored.follow(status);
+  };
 
   view.replaceChildren(make("div", { class: user.admin ? undefined : "read-only" },
     panel("Scheduled backups", scheduled),
@@ -63,6 +98,6 @@ export function show(view) {
       make("p", { class: "quiet" }, "The backup continues when this page is closed, and is stored on this node. Writes continue too. Only a cluster that can't take snapshots blocks them; if you forbid that, its backup is not point-in-time.")),
     panel("Jobs", jobs, make("div", { class: "row" },
       button("Compact (reclaim disk space)", async () => { await start("compact"); await refresh(); }))),
-    panel("Archives", archives)));
+    stored.element, make("div", { class: "cards" }, panel("Archives on this node", archives))));
   return { refresh: () => Promise.all([refresh(), refreshSchedule()]) };
 }

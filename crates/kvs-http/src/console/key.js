@@ -18,3 +18,9 @@ export function pathName(key) {
 
 /** Quotes a key for the command line. */
 export const quoted = (key) => `"${key.replaceAll('"', '\\"')}"`;
+
+/** Returns whether a search is a glob pattern instead of a prefix. */
+export const isPattern = (search) => /[*?[]/.test(search);
+
+/** Returns the search that lists the keys under `prefix`, even if the prefix contains wildcards. */
+export const searchUnder = (prefix) => isPattern(prefix) ? `${prefix.replace(/[*?[]/g, "\\$&")}*` : prefix;

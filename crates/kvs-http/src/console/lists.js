@@ -1,34 +1,12 @@
-// Paginated views of feeds, timelines, leaderboards, sorted sets, hashes, tables and directories.
+// Paginated views of feeds, timelines, leaderboards, sorted sets, hashes and directories.
 
-import { get, path, post, put, remove, upload } from "./api.js";
-import { button, bytes, duration, field, form, make, removeButton, short, table, time, update } from "./dom.js";
+import { get, path, post, remove } from "./api.js";
+import { button, bytes, duration, make, removeButton, short, table, time, update } from "./dom.js";
 import { live } from "./live.js";
+import { PAGE, pages } from "./pages.js";
+import * as writers from "./writers.js";
 
-const PAGE = 50;
-
-/**
- * Creates a paginated table. `read` returns a page's `items`, and the query string of the `next` page if there is one.
- * `load` opens a page, and `reload` reads the open page again.
- */
-function pages(columns, read, row) {
-  const element = make("div", { tabindex: -1 }, make("div"));
-  let [opened, last_load] = ["", 0];
-  const load = async (query = "") => {
-    const sequence = ++last_load;
-    opened = query;
-    const { items, next } = await read(`?limit=${PAGE}${query}`);
-    if (sequence !== last_load) return;
-    const pageButton = (label, query) => button(label, async () => {
-      await load(query);
-      element.focus({ preventScroll: true });
-      element.scrollIntoView();
-    }, { value: query, class: "reads" });
-    update(element.firstChild, make("div", {},
-      items.length ? table(columns, items.map(row)) : make("p", { class: "quiet" }, "No items."),
-      make("div", { class: "row" }, query ? pageButton("First page", "") : null, next ? pageButton("Next page", next) : null)));
-  };
-  return { element, load, reload: () => load(opened) };
-}
+const { writerForm } = writers;
 
 const binaryPreview = (readable) => make("span", { class: "quiet", title: "The printable parts of a binary value" }, short(readable || "binary"));
 const from = (next) => next && `&from=${encodeURIComponent(next)}`;
@@ -51,15 +29,8 @@ export async function feed(name) {
     String(eid), time_ms ? time(time_ms, "medium") : "", key ?? "", String(revision),
     value === null ? binaryPreview(readable) : short(typeof value === "string" ? value : JSON.stringify(value), url(eid)),
     removeButton(`entry ${eid}`, () => remove(url(eid)), list.reload)]);
-  const entry = make("input", { name: "entry", required: true });
-  const key = make("input", { name: "entry-key", placeholder: "optional", title: "Replaces the entry with this key, if there is one" });
-  const add = form(async () => {
-    await (key.value ? put(url("keys", key.value), entry.value) : post(url(), entry.value));
-    entry.value = key.value = "";
-    await list.load();
-  }, field("New entry", entry), field("Entry key", key, false), make("button", { class: "main" }, "Add"));
   await list.load();
-  return [make("p", {}, live({ feed: name }, list.reload), " ", summary), add, list.element,
+  return [make("p", {}, live({ feed: name }, list.reload), " ", summary), list.element, writerForm(writers.feed, name, list.load),
     make("p", {}, make("a", { href: url("text"), target: "_blank" }, "Show all as text"))];
 }
 
@@ -83,13 +54,10 @@ export async function timeline(name) {
     await load();
   }, { "aria-label": `Unfollow ${feed}` })]);
   const load = () => Promise.all([list.load(), following.reload()]);
-  const input = make("input", { name: "feed", required: true });
-  const follow = form(async () => { await put(url("following", input.value)); input.value = ""; await load(); },
-    field("Feed to follow", input), make("button", { class: "main" }, "Follow"));
   const markAll = button("Mark all as read", async () => { await post(url("mark-all")); await list.reload(); });
   await load();
-  return [make("p", {}, live({ timeline: name }, list.reload), " ", summary), make("div", { class: "row" }, markAll), list.element,
-    follow, following.element];
+  return [make("div", { class: "toolbar" }, live({ timeline: name }, list.reload), summary, markAll), list.element,
+    following.element, writerForm(writers.timeline, name, load)];
 }
 
 export async function leaderboard(name) {
@@ -98,14 +66,8 @@ export async function leaderboard(name) {
     return { items: standings, next: from(next) };
   }, ({ rank, member, score }) => [String(rank), short(member), String(score),
     removeButton(member, () => remove(path("leaderboards", name, member)), () => list.load())]);
-  const member = make("input", { name: "member", required: true });
-  const score = make("input", { name: "score", type: "number", step: "any", required: true });
-  const set = form(async () => {
-    await put(path("leaderboards", name, member.value), JSON.stringify({ score: Number(score.value) }));
-    await list.load();
-  }, field("Member", member), field("Score", score, false), make("button", { class: "main" }, "Set"));
   await list.load();
-  return [make("p", {}, live({ board: name, top: PAGE }, list.reload)), set, list.element];
+  return [make("p", {}, live({ board: name, top: PAGE }, list.reload)), list.element, writerForm(writers.leaderboard, name, list.load)];
 }
 
 export async function sorted(name) {
@@ -113,11 +75,8 @@ export async function sorted(name) {
     const { elements, more } = await get(`${path("sorted", name)}${query}&strings`);
     return { items: elements, next: more && `&after=${encodeURIComponent(elements.at(-1))}` };
   }, (element) => [short(element), removeButton(element, () => remove(path("sorted", name, element)), () => list.load())]);
-  const element = make("input", { name: "element", required: true });
-  const add = form(async () => { await put(path("sorted", name, element.value)); element.value = ""; await list.load(); },
-    field("New element", element), make("button", { class: "main" }, "Add"));
   await list.load();
-  return [add, list.element];
+  return [list.element, writerForm(writers.sorted, name, list.load)];
 }
 
 export async function hash(name) {
@@ -126,12 +85,8 @@ export async function hash(name) {
     return { items: fields, next: from(next) };
   }, (item) => [short(item.field), item.value === null ? binaryPreview() : short(item.value, path("hashes", name, item.field)),
     removeButton(item.field, () => remove(path("hashes", name, item.field)), () => list.load())]);
-  const field_input = make("input", { name: "field", required: true });
-  const value_input = make("input", { name: "value" });
-  const set = form(async () => { await put(path("hashes", name, field_input.value), value_input.value); await list.load(); },
-    field("Field", field_input), field("Value", value_input), make("button", { class: "main" }, "Set"));
   await list.load();
-  return [set, list.element];
+  return [list.element, writerForm(writers.hash, name, list.load)];
 }
 
 export async function redisList(name) {
@@ -140,11 +95,8 @@ export async function redisList(name) {
     return { items: elements, next: from(next) };
   }, ({ index, element }) => [String(index), element === null ? binaryPreview() : short(element),
     element ? removeButton(`${element} (its first occurrence)`, () => remove(path("lists", name, element)), list.reload) : ""]);
-  const element = make("input", { name: "element", required: true });
-  const add = form(async () => { await post(path("lists", name), element.value); element.value = ""; await list.reload(); },
-    field("New element", element), make("button", { class: "main" }, "Append"));
   await list.load();
-  return [add, list.element];
+  return [list.element, writerForm(writers.list, name, list.reload)];
 }
 
 export async function redisSet(name) {
@@ -153,11 +105,8 @@ export async function redisSet(name) {
     return { items: members, next: from(next) };
   }, (member) => [member === null ? binaryPreview() : short(member),
     member ? removeButton(member, () => remove(path("sets", name, member)), () => list.load()) : ""]);
-  const member = make("input", { name: "member", required: true });
-  const add = form(async () => { await put(path("sets", name, member.value)); member.value = ""; await list.load(); },
-    field("New member", member), make("button", { class: "main" }, "Add"));
   await list.load();
-  return [add, list.element];
+  return [list.element, writerForm(writers.set, name, list.load)];
 }
 
 export async function zset(name) {
@@ -166,14 +115,8 @@ export async function zset(name) {
     return { items: members, next: from(next) };
   }, ({ rank, member, score }) => [String(rank), member === null ? binaryPreview() : short(member), String(score),
     member ? removeButton(member, () => remove(path("zsets", name, member)), () => list.load()) : ""]);
-  const member = make("input", { name: "member", required: true });
-  const score = make("input", { name: "score", type: "number", step: "any", required: true });
-  const set = form(async () => {
-    await put(path("zsets", name, member.value), JSON.stringify({ score: Number(score.value) }));
-    await list.load();
-  }, field("Member", member), field("Score", score, false), make("button", { class: "main" }, "Set"));
   await list.load();
-  return [set, list.element];
+  return [list.element, writerForm(writers.zset, name, list.load)];
 }
 
 export async function stream(name) {
@@ -195,26 +138,8 @@ export async function stream(name) {
     return { items: entries, next: from(next) };
   }, ({ id, fields }) => [id, short(fields.map((pair) => pair.map((it) => it ?? "(binary)").join(": ")).join(", ")),
     removeButton(`entry ${id}`, () => remove(url("entries", id)), list.reload)]);
-  const field_input = make("input", { name: "field", required: true });
-  const value_input = make("input", { name: "value" });
-  const add = form(async () => {
-    await post(url(), JSON.stringify({ fields: [[field_input.value, value_input.value]] }));
-    await list.load();
-  }, field("Field", field_input), field("Value", value_input), make("button", { class: "main" }, "Add"));
   await list.load();
-  return [summary, groups, consumers, add, list.element];
-}
-
-export async function records(name) {
-  const list = pages(["Key", "Record"], async (query) => {
-    const { records, more } = await get(`${path("tables", name)}/records${query}`);
-    // `from` is inclusive, so this page's last record is held back to start the next page.
-    const next = more && records.length > 1 ? records.pop().key : undefined;
-    return { items: records, next: next !== undefined && from(JSON.stringify(next)) };
-  }, ({ key, record }) => [typeof key === "string" ? key : JSON.stringify(key),
-    make("pre", {}, short(JSON.stringify(record, null, 1), path("tables", name, "records", JSON.stringify(key))))]);
-  await list.load();
-  return [list.element];
+  return [summary, list.element, writerForm(writers.stream, name, list.load), groups, consumers];
 }
 
 export async function directory(name) {
@@ -225,23 +150,6 @@ export async function directory(name) {
     return { items: files, next: more && `&after=${encodeURIComponent(files.at(-1).name)}` };
   }, (file) => [make("a", { href: path("files", name, file.name), download: file.name }, file.name), bytes(file.size), time(file.modified_ms),
     is_index ? "" : removeButton(file.name, () => remove(path("files", name, file.name)), () => list.load())]);
-  const file = make("input", { type: "file", name: "file", required: true });
-  const sent = make("p", { role: "status" });
-  const add = form(async () => {
-    const [chosen] = file.files;
-    const bar = make("progress", { max: Math.max(chosen.size, 1), value: 0, "aria-label": "Upload progress" });
-    const text = make("span", {}, "Starting");
-    sent.replaceChildren(bar, text);
-    try {
-      await upload(path("files", name, chosen.name), chosen, (count) => {
-        bar.value = count;
-        text.textContent = count < chosen.size ? `${bytes(count)} of ${bytes(chosen.size)} sent` : "Upload complete; saving";
-      });
-    } finally {
-      sent.replaceChildren();
-    }
-    await list.load();
-  }, field("File to upload", file), make("button", { class: "main" }, "Upload"));
   await list.load();
-  return is_index ? [list.element] : [add, sent, list.element];
+  return is_index ? [list.element] : [list.element, writerForm(writers.directory, name, list.load)];
 }

@@ -1,5 +1,5 @@
-//! The web console. Its static files are compiled into the binary, and it uses only the public endpoints `/v1`,
-//! `/readyz` and `/metrics`.
+//! The web console. Its static files are compiled into the binary, and it uses `/v1`, `/readyz`, `/metrics` and
+//! `/console/api`.
 
 use axum::Router;
 use axum::http::header::{
@@ -41,6 +41,12 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/console/session.js", SCRIPT, include_str!("session.js")),
     ("/console/types.js", SCRIPT, include_str!("types.js")),
     ("/console/users.js", SCRIPT, include_str!("users.js")),
+    ("/console/user_forms.js", SCRIPT, include_str!("user_forms.js")),
+    ("/console/create.js", SCRIPT, include_str!("create.js")),
+    ("/console/graphs.js", SCRIPT, include_str!("graphs.js")),
+    ("/console/grid.js", SCRIPT, include_str!("grid.js")),
+    ("/console/pages.js", SCRIPT, include_str!("pages.js")),
+    ("/console/writers.js", SCRIPT, include_str!("writers.js")),
 ];
 
 /// The content security policy: no resources from other origins, and no embedding in frames.

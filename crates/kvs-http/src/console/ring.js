@@ -4,6 +4,7 @@ import { get } from "./api.js";
 import { backupAge } from "./backups.js";
 import { changes } from "./changes.js";
 import { draw, duration, facts, make, panel, update } from "./dom.js";
+import { graphs } from "./graphs.js";
 import { colour, percent, placement, resources, sample } from "./nodes.js";
 import { user } from "./session.js";
 
@@ -61,7 +62,8 @@ function overview(ring, backups) {
 export function show(view) {
   const element = make("div", {}, panel("Ring", "…"));
   const changing = user.admin ? changes() : null;
-  view.replaceChildren(element, changing?.element ?? "");
+  const traffic = graphs();
+  view.replaceChildren(traffic.element, element, changing?.element ?? "");
   /** The last backup status. Reading it needs a quorum, so the view doesn't wait for it. */
   let backups = null;
   let is_reading_backups = false;
@@ -80,6 +82,7 @@ export function show(view) {
     for (const member of ring.members) member.stats = nodes.find(({ id }) => id === member.id)?.stats;
     await sample(ring.members);
     update(element, make("div", {}, panel("Ring", overview(ring, backups)), panel("Nodes", resources(ring)), panel("Placement", placement(ring))));
+    await traffic.refresh();
   };
   return { refresh };
 }

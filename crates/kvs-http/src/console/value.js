@@ -1,4 +1,4 @@
-// The editor for a register or a record. Binary values are shown read-only.
+// The editor for a string or a record. Binary values are shown read-only.
 
 import { getValue, orNull, path, put } from "./api.js";
 import { button, field, make, quiet } from "./dom.js";
@@ -7,6 +7,8 @@ import { button, field, make, quiet } from "./dom.js";
 const EDIT_BYTES_MAX = 1 << 17;
 /** The size of a read-only preview, in bytes. */
 const PREVIEW_BYTES = 512;
+
+const url = (kind, name) => path(kind === "string" ? "registers" : "records", name);
 
 /** Decodes bytes as text, or returns null if they are binary. */
 function decodeText(all) {
@@ -27,30 +29,30 @@ function preview(all, text, is_rendered) {
     make("pre", {}, shown, all.length > PREVIEW_BYTES ? " …" : "")];
 }
 
-/** Creates an editor for a value, or for a new value if `found` is null. `kind` is "register" or "record". */
-export function editor(kind, name, found, is_writable, then) {
-  const at = path(`${kind}s`, name);
-  const expires_at = found?.seconds == null ? null : Date.now() + found.seconds * 1000;
-  const typed = found?.is_typed ? ["typed"] : [];
-  const all = found?.bytes ?? new Uint8Array();
+/** Creates an editor for a value. `kind` is "string" or "record". */
+function editor(kind, name, found, is_writable, then) {
+  const at = url(kind, name);
+  const expires_at = found.seconds == null ? null : Date.now() + found.seconds * 1000;
+  const typed = found.is_typed ? ["typed"] : [];
+  const all = found.bytes;
   const text = decodeText(all);
   const input = make("textarea", { name: "value", spellcheck: "false", readonly: !is_writable });
   input.value = text ?? "";
   // A textarea normalizes line endings to LF, so restore them on save.
   const end = text?.includes("\r\n") ? "\r\n" : "\n";
   const value = () => input.value.replaceAll("\n", end);
-  // The node sends a register as text only if it has rendered a Rust type, which saving the text would replace.
-  const is_rendered = kind === "register" && Boolean(found?.is_text);
+  // The node sends a string as text only if it has rendered a Rust type, which saving the text would replace.
+  const is_rendered = kind === "string" && found.is_text;
   const is_editable = !is_rendered && text !== null && all.length <= EDIT_BYTES_MAX && value() === text;
 
   const save = button("Save", async () => {
     const left = expires_at && Math.round((expires_at - Date.now()) / 1000);
     if (left !== null && left < 1) throw new Error("The value has expired. Look up the key again to create a new one.");
-    const ttl = kind === "register" ? ["keep_expiry"] : left ? [`for=${left}s`] : [];
+    const ttl = kind === "string" ? ["keep_expiry"] : left ? [`for=${left}s`] : [];
     await put(`${at}?${[...typed, ...ttl].join("&")}`, value());
     await then();
-  }, { class: "main", disabled: found !== null, title: expires_at ? "Saving keeps the TTL" : undefined });
-  input.oninput = () => { save.disabled = found !== null && value() === text; };
+  }, { class: "main", disabled: true, title: expires_at ? "Saving keeps the TTL" : undefined });
+  input.oninput = () => { save.disabled = value() === text; };
 
   return [
     is_editable ? field(`Value of the ${kind}`, input) : preview(all, text, is_rendered),
@@ -58,9 +60,9 @@ export function editor(kind, name, found, is_writable, then) {
   ];
 }
 
-/** Reads a register or record, and returns its editor. */
+/** Reads a string or record, and returns its editor. */
 export async function value(kind, name, is_writable, then) {
-  const at = path(`${kind}s`, name);
+  const at = url(kind, name);
   let found;
   if (kind === "record") {
     // Try the typed string encoding that applications use, then fall back to raw bytes.

@@ -1,4 +1,4 @@
-//! The name, type and help text of every metric. A test keeps `docs/METRICS.md` in sync with this list.
+//! The name, type and help text of every metric. `docs/reference/metrics.md` is generated from this file.
 
 use metrics::{counter, describe_counter, describe_gauge, describe_histogram};
 
@@ -330,6 +330,42 @@ const METRICS: &[(&str, Kind, &str)] = &[
     ("kvs_search_query_errors_total", Counter, "Failed full-text queries."),
 ];
 
+/// The labels of the metrics that have any, in Markdown.
+const LABELS: &[(&str, &str)] = &[
+    ("kvs_build_info", "`version`, `engine`"),
+    (
+        "kvs_reload_failed",
+        "`item`: `cluster-key`, `password`, `read-password`, `token-key`, `log-level`, `client-certificate`, `node-certificate`",
+    ),
+    (
+        "kvs_certificate_expiry_timestamp_seconds",
+        "`certificate`: `client`, `node`, `ca`; without TLS `none`, whose value is infinite",
+    ),
+    ("kvs_ring_state", "`state`: `effective`, `readonly`, `unsatisfied`"),
+    ("kvs_ring_member_up", "`peer`, `name`"),
+    ("kvs_ring_member_buckets", "`peer`, `name`"),
+    ("kvs_ring_member_hints", "`peer`, `name`"),
+    ("kvs_ring_operation_duration_seconds", "`operation`: `read`, `write`, `scan`"),
+    ("kvs_ring_operation_errors_total", "`operation`"),
+    ("kvs_ring_repaired_rows_total", "`way`: `read`, `comparison`, `hint`"),
+    ("kvs_ring_received_bytes_total", "`reason`: `move`, `recovery`, `comparison`"),
+    ("kvs_ring_compared_buckets_total", "`outcome`: `equal`, `differing`"),
+    ("kvs_peer_request_duration_seconds", "`peer`; `channel`: `control`, or `bulk` for transfers"),
+    ("kvs_peer_received_bytes_total", "`peer`"),
+    ("kvs_peer_sent_bytes_total", "`peer`"),
+    ("kvs_peer_errors_total", "`peer`"),
+    ("kvs_entity_reads_total", "`by`: `owner`, `replica`"),
+    (
+        "kvs_http_request_duration_seconds",
+        "`method`, `route` as in the OpenAPI document, `status`. A failed request for any other path has the route `other`; `/readyz` and `/servez` are never counted",
+    ),
+    ("kvs_redis_command_duration_seconds", "`command`, as in `feed.add`"),
+    ("kvs_redis_connections_total", "`outcome`: `accepted`, `refused`"),
+    ("kvs_redis_pops_put_back_total", "`outcome`: `ok`, `failed`"),
+    ("kvs_redis_subscribers_dropped_total", "`outcome`: `slow`, `memory`, `missed`, `pattern`"),
+    ("kvs_search_documents_total", "`outcome`: `indexed`, `failed`"),
+];
+
 /// Counters of rare events, with their `outcome` labels. They are exported as 0 from the start, because Prometheus
 /// would otherwise miss their first increase.
 const RARE: &[(&str, &[&str])] = &[
@@ -365,23 +401,27 @@ pub(super) fn describe() {
     }
 }
 
+/// Returns the name, type, labels and help text of every metric, for the manual.
+pub fn reference() -> impl Iterator<Item = [&'static str; 4]> {
+    METRICS.iter().map(|&(name, kind, help)| {
+        let kind = match kind {
+            Counter => "counter",
+            Gauge => "gauge",
+            Histogram => "histogram",
+        };
+        let labels = LABELS.iter().find(|(metric, _)| *metric == name);
+        [name, kind, labels.map_or("", |(_, labels)| *labels), help]
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_manual_lists_the_same_metrics() {
-        let manual = include_str!("../../../../docs/METRICS.md");
-        let mut written: Vec<_> =
-            manual.lines().filter(|line| line.starts_with("| `kvs_")).collect();
-        for (name, kind, help) in METRICS {
-            let kind = format!("{kind:?}").to_lowercase();
-            let (start, end) = (format!("| `{name}` | {kind} | "), format!("| {help} |"));
-            let index =
-                written.iter().position(|row| row.starts_with(&start) && row.ends_with(&end));
-            written.remove(index.unwrap_or_else(|| panic!("no row {start}… {end}")));
-        }
-        assert!(written.is_empty(), "{written:?}");
+    fn labels_belong_to_existing_metrics() {
+        let labelled = reference().filter(|[_, _, labels, _]| !labels.is_empty());
+        assert_eq!(labelled.count(), LABELS.len());
     }
 
     #[test]
@@ -405,8 +445,8 @@ mod tests {
             }
         }
         // The anchors that browsers derive from the manual's headings.
-        let manual = include_str!("../../../../docs/OPERATIONS.md");
-        let headings = manual.lines().filter_map(|line| line.strip_prefix("### "));
+        let manual = include_str!("../../../../docs/operating/troubleshooting.md");
+        let headings = manual.lines().filter_map(|line| line.strip_prefix("## "));
         let anchors: Vec<_> = headings
             .map(|heading| heading.to_lowercase().replace(' ', "-").replace([',', '\''], ""))
             .collect();
@@ -414,7 +454,7 @@ mod tests {
         let named: Vec<_> = named.collect();
         assert_eq!(named.len(), alerts.matches("- alert:").count());
         for anchor in named {
-            let anchor = anchor.strip_prefix("docs/OPERATIONS.md#").unwrap();
+            let anchor = anchor.strip_prefix("docs/operating/troubleshooting.md#").unwrap();
             assert!(anchors.iter().any(|known| known == anchor), "the manual has no {anchor}");
         }
     }

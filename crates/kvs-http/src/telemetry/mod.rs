@@ -23,6 +23,8 @@ use metrics_util::MetricKindMask;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+pub use catalog::reference;
+
 /// How often samples are folded into their histograms. Until then each sample takes 16 bytes, which is a few MiB at
 /// 100,000 commands per second.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);

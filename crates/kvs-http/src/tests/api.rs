@@ -229,7 +229,7 @@ async fn a_ring_of_one_node_has_nothing_to_move() {
         ("get", "/v1/ring/plan?quorum=3,2", "it takes three numbers"),
         ("get", "/v1/ring/plan?quorum=1,1,1", "nothing changed"),
         ("get", "/v1/ring/plan", "specify one change"),
-        ("get", "/v1/ring/plan?join=n2", "unknown parameter"),
+        ("get", "/v1/ring/plan?add=n2", "unknown parameter"),
     ];
     for (method, url, expected) in cases {
         let (status, _, body) = ask(&at, method, url, "", "").await;

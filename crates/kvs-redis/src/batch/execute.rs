@@ -14,10 +14,10 @@ use kvs::{CallOptions, Database, DbaError, Outcome};
 use kvs_frontend::access::users::User;
 use tokio::time::Instant;
 
-use super::result::{BatchResult, counted};
+use super::result::{BatchResult, UNSUPPORTED, counted};
 use super::script_host;
 use crate::call::{Batch, Call, Flag, Handler, Server, Step, check_replies};
-use crate::commands::registry;
+use crate::commands::{events, registry};
 use crate::script::{FIRST_ATTEMPT, Placement};
 use crate::state::pubsub::Deferred;
 use crate::wire::{ErrorReply, Protocol, Reply, Response};
@@ -235,6 +235,7 @@ impl Batch {
             undeclared.extend(locks.names().into_iter().filter(|name| !declared.contains(name)));
             return Ok(Err(error));
         }
+        events::publish(server, deferred.take_events(), options.pending.as_ref());
         // Subscribers must not see the messages of a pipelined script before its commit.
         if let Some(pending) = options.pending.as_ref().filter(|_| !deferred.is_empty())
             && let Err(error) = pending.wait().await
@@ -298,18 +299,14 @@ async fn run_steps(
     reply: &mut Reply,
     (placement, time): (&mut Placement, Duration),
 ) -> Result<(), ErrorReply> {
-    let unsupported = || {
-        ErrorReply::new(
-            "ERR a forwarded transaction contains a command that this node does not support",
-        )
-    };
+    let unsupported = || ErrorReply::new(UNSUPPORTED);
     let (user, steps) = match steps {
         [Step::User(user), steps @ ..] => (user.clone(), steps),
         steps => (User::full(), steps),
     };
     reply.array(steps.iter().filter(|step| !matches!(step, Step::Select(_))).count());
     let (mut database, mut transaction) = (Database::ZERO, transaction.clone());
-    let started = Instant::now();
+    let (started, mut errors) = (Instant::now(), Vec::new());
     for step in steps {
         match step {
             Step::Select(selected) => {
@@ -325,14 +322,20 @@ async fn run_steps(
                 let mut call =
                     Call::new(server, transaction, reply.protocol, database, user.clone());
                 call.deferred = Some(deferred.clone());
-                let result = match command.map(|command| command.handler) {
-                    Some(Handler::Async(handler)) => handler(call, request).await,
-                    Some(Handler::Script) => {
+                let result = match command.map(|command| (command, command.handler)) {
+                    Some((command, Handler::Async(handler))) => {
+                        events::wrap(&call.server, command, handler)(call, request).await
+                    }
+                    Some((_, Handler::Script)) => {
                         Box::pin(script_host::run(call, request, locks, (started, time), placement))
                             .await?
                     }
                     _ => return Err(unsupported()),
                 };
+                // A failed transaction starts again, or its commit reports the cause.
+                if let Some(error) = result.error().filter(|_| !locks.has_failed()) {
+                    errors.push(error.clone());
+                }
                 reply.append_response(result);
             }
             Step::Once(_) | Step::User(_) | Step::Pipelined => return Err(unsupported()),
@@ -342,6 +345,7 @@ async fn run_steps(
             return Err(ErrorReply::unavailable(overflow));
         }
     }
+    errors.iter().for_each(|error| server.stats.count_error(error.text()));
     Ok(())
 }
 

@@ -10,13 +10,19 @@ use crate::wire::{ErrorReply, Response};
 
 /// The reply of an earlier release to a batch with a command that it lacks. It has changed nothing.
 pub(super) const UNKNOWN_TO_OWNER: &[u8] = b"-ERR another node has sent an unknown command\r\n";
+/// The error of later releases for such a batch. Other nodes recognize this exact text.
+pub(super) const UNSUPPORTED: &str =
+    "ERR a forwarded transaction contains a command that this node does not support";
 
 /// The array of a batch's replies, or why there are none. The error's code says whether the batch may have been applied.
 pub(super) type BatchResult = Result<Response, ErrorReply>;
 
-/// Counts the `error` of a batch. That happens on the node where the batch has failed.
+/// Counts the `error` of a batch. That happens on the node where the batch has failed. A script timeout is left to the client's
+/// node, which may give the script a longer attempt.
 pub(super) fn counted(server: &Server, error: ErrorReply) -> ErrorReply {
-    server.stats.count_error(error.text());
+    if !error.is_script_timeout() {
+        server.stats.count_error(error.text());
+    }
     error
 }
 
@@ -29,6 +35,7 @@ pub(super) fn into_response(result: BatchResult) -> Response {
 pub(super) fn decode(reply: Vec<u8>) -> Option<BatchResult> {
     let reply = (reply != UNKNOWN_TO_OWNER).then(|| Response::decode(reply))?;
     Some(match reply.error() {
+        Some(error) if error.text() == UNSUPPORTED => return None,
         Some(error) => Err(error.clone()),
         None => Ok(reply),
     })
@@ -49,5 +56,6 @@ mod tests {
             assert_eq!(into_response(result).into_bytes(), bytes.as_bytes());
         }
         assert!(decode(UNKNOWN_TO_OWNER.to_vec()).is_none());
+        assert!(decode(format!("-{UNSUPPORTED}\r\n").into_bytes()).is_none());
     }
 }

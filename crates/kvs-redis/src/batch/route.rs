@@ -59,6 +59,10 @@ async fn run(mut batch: Batch, server: &Arc<Server>, options: &CallOptions) -> B
             Err(error) if error.is_script_timeout() && options.deadline.is_none() => {
                 options.to_mut().deadline = Some(server.scripts.long_attempt() + COMMIT_TIME);
             }
+            Err(error) if error.is_script_timeout() && may_wait => {
+                server.stats.count_error(error.text());
+                return Err(error);
+            }
             Err(error) if error.is_fenced() && may_wait && fence.pause().await => {}
             result => return result,
         }

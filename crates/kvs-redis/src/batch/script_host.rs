@@ -2,11 +2,11 @@
 
 use std::cell::Cell;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use kvs::Database;
 use kvs::entities::{Executor, LockSet};
+use kvs::{Database, MovePhase};
 use kvs_frontend::access::users::Denied;
 use kvs_frontend::access::users::refusals::{Context, Reason, Refusal};
 use tokio::runtime::Handle;
@@ -15,10 +15,10 @@ use tokio::time::Instant;
 
 use super::listing::Transaction;
 use crate::call::{Call, Client, Command, Flag, Handler, access, database, show_to_monitors};
-use crate::commands::registry;
+use crate::commands::{database_0, events, registry};
 use crate::script::{Host, Invocation, Placement, run_command};
 use crate::state::ClientInfo;
-use crate::wire::{ErrorReply, Protocol, Request, Response};
+use crate::wire::{CommandResult, ErrorReply, Protocol, Request, Response};
 
 /// The commands that read the whole key space. They run outside the transaction.
 const LISTINGS: [&str; 4] = ["DBSIZE", "KEYS", "RANDOMKEY", "SCAN"];
@@ -37,12 +37,14 @@ pub(super) async fn run(
 ) -> Result<Response, ErrorReply> {
     let server = call.server.clone();
     server.scripts.check_enabled()?;
+    let failure = Arc::<OnceLock<ErrorReply>>::default();
     let reply = match Invocation::parse(&server.scripts.cache, &server.kvs, request).await {
         Ok(invocation) => {
             let host = ScriptHost {
                 database: Cell::new(call.database),
                 call,
                 locks: locks.clone(),
+                failure: failure.clone(),
                 runtime: Handle::current(),
                 is_read_only: invocation.is_read_only,
             };
@@ -50,10 +52,13 @@ pub(super) async fn run(
         }
         Err(error) => Err(error),
     };
+    if let Some(error) = failure.get() {
+        return Err(error.clone());
+    }
     match reply {
         // The commit reports the cause, so this error isn't counted.
         Err(error) if locks.has_failed() => Err(error),
-        reply => Ok(reply.unwrap_or_else(|error| server.fail(error))),
+        reply => Ok(reply.unwrap_or_else(Response::from)),
     }
 }
 
@@ -62,6 +67,8 @@ struct ScriptHost {
     /// The context of the command that runs the script.
     call: Call,
     locks: LockSet,
+    /// Why a key could not be [pulled](Self::pull), which fails the transaction.
+    failure: Arc<OnceLock<ErrorReply>>,
     /// The script's thread polls the handlers itself, which saves two context switches per command.
     runtime: Handle,
     is_read_only: bool,
@@ -71,7 +78,7 @@ struct ScriptHost {
 impl Host for ScriptHost {
     fn execute(&self, request: Request, protocol: Protocol) -> Response {
         let _context = self.runtime.enter();
-        self.dispatch(request, protocol).unwrap_or_else(|error| self.call.server.fail(error))
+        self.dispatch(request, protocol).unwrap_or_else(Response::from)
     }
 
     fn has_failed(&self) -> bool {
@@ -101,6 +108,7 @@ impl Host for ScriptHost {
 impl ScriptHost {
     fn dispatch(&self, request: Request, protocol: Protocol) -> Result<Response, ErrorReply> {
         let command = self.check(&request)?;
+        self.pull(command, &request).inspect_err(|error| _ = self.failure.set(error.clone()))?;
         show_to_monitors(&self.call.server, self.database.get(), &"lua", command, &request);
         match command.handler {
             Handler::Async(handler) if LISTINGS.contains(&command.name) => {
@@ -117,7 +125,10 @@ impl ScriptHost {
             }
             Handler::Async(handler) if !command.has(Flag::NoMulti) => Ok(run_command(
                 &self.runtime,
-                handler(self.call(self.transaction(), protocol), request),
+                events::wrap(&self.call.server, command, handler)(
+                    self.call(self.transaction(), protocol),
+                    request,
+                ),
             )),
             Handler::Sync(handler) if !command.has(Flag::NoMulti) => {
                 let mut client = self.client(protocol);
@@ -127,6 +138,29 @@ impl ScriptHost {
             }
             _ => Err(not_allowed()),
         }
+    }
+
+    /// While the keys of database 0 are moving, moves those of `request` that the script hasn't declared.
+    fn pull(&self, command: &Command, request: &Request) -> CommandResult {
+        let (server, database) = (&self.call.server, self.database.get());
+        let settings = server.settings.get();
+        if database.is_zero()
+            || settings.is_some_and(|it| it.phase == MovePhase::Idle || it.database != database)
+        {
+            return Ok(());
+        }
+        server.known_settings()?;
+        if database_0::needs_all_keys(command) {
+            return Err(database_0::still_moving());
+        }
+        let keys = command.keys(request).filter(|key| !self.locks.contains(&database.qualify(key)));
+        let pulling = database_0::pull(server.clone(), database, keys.cloned().collect());
+        // Yielding first interrupts an inline script, which would otherwise cancel the move.
+        let pulling = Box::pin(async move {
+            yield_now().await;
+            pulling.await.map_or_else(Response::from, |()| Response::default())
+        });
+        run_command(&self.runtime, pulling).error().cloned().map_or(Ok(()), Err)
     }
 
     /// Checks that the script may send `request`, and returns its command.

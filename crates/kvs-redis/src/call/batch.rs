@@ -107,7 +107,12 @@ impl Call {
         once: Option<IdempotentRequest>,
     ) -> Response {
         let batch = Batch::single(self, request, once);
-        (self.server.run_batch)(batch, &self.server, &self.options()).await.only_element()
+        let reply =
+            (self.server.run_batch)(batch, &self.server, &self.options()).await.only_element();
+        if reply.error().is_none() {
+            self.silence();
+        }
+        reply
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs::{Database, Session};
+use kvs::{Database, MovePhase, Session};
 use kvs_frontend::access::users::User;
 
 use super::context::Call;
@@ -11,6 +11,7 @@ use super::multi::{Queue, Watching};
 use super::server::Server;
 use super::spec::ReplyFuture;
 use crate::state::pubsub::{Mailbox, Subscriber};
+use crate::state::tracking::Tracker;
 use crate::state::{Blocking, ClientInfo, Monitor};
 use crate::wire::{ErrorReply, Limits, Protocol, Reply};
 
@@ -27,8 +28,8 @@ pub(crate) struct Client {
     pub(crate) user: Arc<User>,
     /// The version of the users that `user` was last compared with.
     pub(crate) users_version: Option<u64>,
-    /// The reply to the next request, if its password [could not be checked](Self::verify_password).
-    pub(crate) login_error: Option<ErrorReply>,
+    /// The reply to the next request, if preparing it has failed, for example because its password could not be checked.
+    pub(crate) next_error: Option<ErrorReply>,
     /// Whether to close the connection once the pending replies are sent.
     pub(crate) closing: bool,
     /// The commands queued since `MULTI`.
@@ -37,6 +38,10 @@ pub(crate) struct Client {
     pub(crate) watching: Watching,
     /// The selected database.
     pub(crate) database: Database,
+    /// The database that the ring serves as database 0, as far as this connection knows. `None` if that setting doesn't apply.
+    pub(crate) database_0: Option<Database>,
+    /// Whether the client has selected a number other than 0.
+    pub(crate) has_selected: bool,
     /// Whether the last `SELECT` named a database that doesn't exist. Some clients ignore that error, and their data
     /// must not end up in another database.
     pub(crate) selected_invalid_db: bool,
@@ -50,11 +55,16 @@ pub(crate) struct Client {
     pub(crate) subscriber: Option<Subscriber>,
     /// Created by `MONITOR`.
     pub(crate) monitor: Option<Monitor>,
+    /// Created by `CLIENT TRACKING ON`.
+    pub(crate) tracker: Option<Tracker>,
 }
 
 impl Client {
     pub(crate) fn new(server: Arc<Server>, info: Arc<ClientInfo>) -> Self {
         let mut client = Self {
+            database_0: Some(Database::ZERO),
+            has_selected: false,
+            tracker: None,
             server,
             info,
             reply: Reply::default(),
@@ -62,7 +72,7 @@ impl Client {
             authenticated: false,
             user: User::nobody(),
             users_version: None,
-            login_error: None,
+            next_error: None,
             closing: false,
             transaction: None,
             watching: Watching::default(),
@@ -93,10 +103,11 @@ impl Client {
         self.set_protocol(Protocol::Resp2);
         self.reply_mode = ReplyMode::On;
         self.log_in_anonymously();
-        self.info.activity().name.clear();
+        self.info.activity().reset();
         self.transaction = None;
         self.watching = Watching::default();
-        self.select(self.user.home());
+        (self.has_selected, self.tracker) = (false, None);
+        self.select(self.home());
         self.session = None;
         self.max_age = None;
         self.blocking = None;
@@ -108,7 +119,11 @@ impl Client {
     pub(crate) fn call(&self) -> Call {
         let (server, user) = (self.server.clone(), self.user.clone());
         Call {
-            session: self.session.clone(),
+            // A replica may lack a write whose invalidation has already been sent, or a key that has just moved.
+            session: self.session.clone().filter(|_| {
+                self.tracker.is_none()
+                    && self.server.settings.get().is_none_or(|it| it.phase == MovePhase::Idle)
+            }),
             blocking: self.blocking.clone(),
             ..Call::new(server, None, self.reply.protocol, self.database, user)
         }
@@ -117,7 +132,50 @@ impl Client {
     /// Selects the database of later commands.
     pub(crate) fn select(&mut self, database: Database) {
         (self.database, self.selected_invalid_db) = (database, false);
-        self.info.activity().database = database;
+        self.show_database();
+    }
+
+    /// Returns the database that this client calls database 0.
+    pub(crate) fn home(&self) -> Database {
+        self.user.home_or(self.database_0.unwrap_or_default())
+    }
+
+    /// Returns whether the ring's setting decides the client's database.
+    pub(crate) fn follows_ring(&self) -> bool {
+        !self.has_selected && self.database_0.is_some() && self.user.home().is_zero()
+    }
+
+    pub(super) fn show_database(&self) {
+        let mut activity = self.info.activity();
+        (activity.database, activity.database_0) = match self.follows_ring() {
+            true => (Database::ZERO, Some(self.database)),
+            false => (self.database, None),
+        };
+    }
+
+    /// Moves the connection, with its open transaction, to the ring's current database 0. No command may be in flight.
+    pub(crate) fn update_database_0(&mut self) {
+        let old = self.home();
+        self.database_0 = self.database_0.map(|_| self.server.database_0());
+        let new = self.home();
+        if !self.follows_ring() || (old, self.database) == (new, new) {
+            return;
+        }
+        let replace = |database| if database == old { new } else { database };
+        let rename = |stored: &[u8]| {
+            let (database, key) = Database::split(stored);
+            replace(database).qualify(key)
+        };
+        if let Some(queue) = &mut self.transaction {
+            queue.database = replace(queue.database);
+            queue.keys = queue.keys.iter().map(|it| rename(it)).collect();
+            queue.commands.iter_mut().for_each(|(_, database, _)| *database = replace(*database));
+        }
+        // The tokens are invalid for the new names, so `EXEC` reports a conflict.
+        self.watching.lock().iter_mut().for_each(|(name, _)| *name = rename(name).into());
+        self.tracker.iter().for_each(Tracker::invalidate_all);
+        self.database = new;
+        self.show_database();
     }
 
     /// Returns whether the connection accepts only the few commands that RESP2 allows to a subscriber.
@@ -126,8 +184,14 @@ impl Client {
             && self.reply.protocol == Protocol::Resp2
     }
 
-    /// Delays the `reply` that confirms a subscription until all nodes send its messages here.
+    /// Delays the `reply` that confirms a subscription or tracking until all nodes send its messages here.
     pub(crate) fn after_announcement(&self, reply: ReplyFuture) -> ReplyFuture {
+        if let Some(starting) = self.tracker.as_ref().and_then(|it| it.table.starting()) {
+            return Box::pin(async move {
+                starting.await;
+                reply.await
+            });
+        }
         if self.subscriber.as_ref().is_none_or(|it| it.mailbox().is_some()) {
             return reply;
         }

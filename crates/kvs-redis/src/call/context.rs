@@ -1,5 +1,6 @@
 //! The context of an asynchronous handler.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ pub(crate) struct Call {
     pub(crate) idempotency_key: Option<IdempotencyKey>,
     /// The buffer for messages that are published inside a transaction or script.
     pub(crate) deferred: Option<Deferred>,
+    /// Exists while the command's keyspace events are published. See [`silence`](Self::silence).
+    pub(crate) is_silent: Option<Arc<AtomicBool>>,
     /// A blocking command's request, which is checked again if the user changes during the wait.
     pub(crate) blocking_request: Option<Box<(&'static Command, Request)>>,
     /// The error that has interrupted the command's wait.
@@ -67,6 +70,7 @@ impl Call {
             transaction,
             idempotency_key: None,
             deferred: None,
+            is_silent: None,
             blocking_request: None,
             interruption: OnceLock::new(),
             is_from_script: false,
@@ -105,6 +109,22 @@ impl Call {
     /// Returns the store in the selected database, for files and search indexes. It is outside any transaction.
     pub(crate) fn kvs(&self) -> Kvs {
         self.server.kvs.database(self.database)
+    }
+
+    /// Returns the reply of a finished handler. A transaction may run its commands again, so it counts their errors itself.
+    pub(crate) fn finish(&mut self, result: CommandResult) -> Response {
+        if self.transaction.is_none() && !self.is_from_script {
+            return finish_reply(&self.server, &mut self.reply, result);
+        }
+        if let Err(error) = result.and_then(|()| Ok(self.reply.check()?)) {
+            self.reply.error(error);
+        }
+        self.reply.finish()
+    }
+
+    /// Suppresses the command's keyspace events, because it has changed nothing or a transaction has published them.
+    pub(crate) fn silence(&self) {
+        self.is_silent.iter().for_each(|it| it.store(true, Ordering::Relaxed));
     }
 
     /// Returns the options for entity operations.

@@ -14,6 +14,9 @@ use crate::wire::{CommandResult, ErrorReply, Request, decimal};
 /// typed clients, which send stored names.
 const ONLY_IN_DATABASE_0: [&str; 2] = ["ENTITY.", "RING."];
 
+/// The prefixes of the commands on files and indexes, which ignore the database that the ring serves as database 0.
+const NEVER_MOVED: [&str; 2] = ["FILE.", "SEARCH."];
+
 pub(crate) fn needs_database_0(command: &Command) -> bool {
     command.accesses_data() && ONLY_IN_DATABASE_0.iter().any(|it| command.name.starts_with(it))
 }
@@ -24,12 +27,12 @@ pub(crate) fn of(client: &Client, command: Option<&Command>) -> Database {
     if let Some(queue) = &client.transaction {
         return queue.database;
     }
-    let is_at_home = !client.database.is_zero() && client.database == client.user.home();
-    if is_at_home && command.is_some_and(needs_database_0) {
-        Database::ZERO
-    } else {
-        client.database
-    }
+    let Some(command) = command.filter(|_| !client.database.is_zero()) else {
+        return client.database;
+    };
+    let is_unmapped = client.database == client.home() && needs_database_0(command)
+        || client.follows_ring() && NEVER_MOVED.iter().any(|it| command.name.starts_with(it));
+    if is_unmapped { Database::ZERO } else { client.database }
 }
 
 /// Parses the number of a database that `server` and `user` can use. The number 0 means the user's home database.
@@ -37,7 +40,7 @@ pub(crate) fn parse(server: &Server, user: &User, word: &[u8]) -> Result<Databas
     let number: i64 = decimal(word).ok_or_else(ErrorReply::integer)?;
     let database = u8::try_from(number).ok().and_then(Database::new);
     let database = database.ok_or_else(|| ErrorReply::new("ERR DB index is out of range"))?;
-    let database = user.resolve(database);
+    let database = if database.is_zero() { user.home_or(server.database_0()) } else { database };
     user.check_database(database)?;
     if database.is_zero() {
         return Ok(database);
@@ -90,4 +93,19 @@ pub(crate) fn check_key(database: Database, key: &[u8]) -> CommandResult {
 pub(crate) fn fits_transaction(command: &Command) -> bool {
     command.accesses_data()
         && ![Flag::Blocking, Flag::NoMulti, Flag::OwnTransactions].iter().any(|it| command.has(*it))
+}
+
+impl Client {
+    /// Returns the commands that `request` will run, each with its database: none if it is queued, and the queued ones for `EXEC`.
+    pub(crate) fn about_to_run<'a>(
+        &'a self,
+        command: &'a Command,
+        request: &'a Request,
+    ) -> Vec<(Database, &'a Command, &'a Request)> {
+        match &self.transaction {
+            Some(queue) if command.name == "EXEC" => Vec::from_iter(queue.commands()),
+            None if self.authenticated => vec![(of(self, Some(command)), command, request)],
+            _ => Vec::new(),
+        }
+    }
 }

@@ -25,7 +25,7 @@ impl Client {
             user: user.to_owned(),
             ..client.refusal(command, Reason::Auth, command.name.to_owned())
         };
-        self.login_error = match users.log_in(from, &credentials, refusal).await {
+        self.next_error = match users.log_in(from, &credentials, refusal).await {
             Ok(_) | Err(LoginError::WrongPassword) => None,
             Err(error) => Some(ErrorReply::new(format!("UNAVAILABLE not applied: {error}"))),
         };
@@ -72,12 +72,13 @@ impl Client {
 
     /// Replaces the user. A connection in the previous user's database 0 moves to that of the new one.
     fn set_user(&mut self, user: Arc<User>) {
-        if self.database == self.user.home() {
-            self.database = user.home();
-        }
-        let mut activity = self.info.activity();
-        (activity.database, activity.user) = (self.database, Some(user.clone()));
+        let is_at_home = self.database == self.user.home() || self.follows_ring();
+        self.info.activity().user = Some(user.clone());
         self.user = user;
+        if is_at_home {
+            self.database = self.home();
+        }
+        self.show_database();
     }
 
     /// Applies changes to the users. If there are none, it costs one atomic load.

@@ -5,6 +5,7 @@
 //! - A synchronous handler gets the [`Client`], and an asynchronous one a [`Call`]. Both lead to the [`Server`].
 //! - [`login`] keeps a client's user current. [`access`], [`database`] and [`ordering`] check what it may send.
 //! - [`multi`] holds the commands before `EXEC`, and [`batch`] is a transaction on its way to the owner of its keys.
+//! - [`settings`] follows the settings of the ring.
 //! - [`blocking`] lets a handler wait, and [`monitor`] shows its request to `MONITOR`.
 
 pub(crate) mod access;
@@ -21,6 +22,7 @@ mod monitor;
 mod multi;
 pub(crate) mod ordering;
 mod server;
+mod settings;
 mod spec;
 pub(crate) mod syntax;
 mod table;

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kvs::entities::operation::Since;
 use kvs::entities::{Executor, Locks, ReplyCache};
 use kvs::env::{Env, open_files_max};
+use kvs::key_events::KeyEvents;
 use kvs::{CallOptions, Database, Kvs};
 use kvs_frontend::access::tls::Tls;
 use kvs_frontend::access::users::Users;
@@ -26,10 +27,12 @@ use super::forwarded::Pipelines;
 use super::table::Table;
 use crate::script::Scripts;
 use crate::state::chunk_hints::Hints;
+use crate::state::disk_sync::DiskSync;
 use crate::state::pubsub::PubSub;
+use crate::state::sentinel::Sentinel;
 use crate::state::{
     Budgets, ClientInfo, ClusterNode, Cursors, KeyCounter, Memory, Monitors, Outage, Records,
-    Stats, Topology,
+    Settings, Stats, Topology, tracking,
 };
 use crate::wire::{ErrorReply, Response};
 
@@ -70,6 +73,7 @@ pub(crate) struct Server {
     pub(crate) cursors: Cursors,
     pub(crate) cached_replies: ReplyCache<Response>,
     pub(crate) chunk_hints: Arc<Hints>,
+    pub(crate) disk_sync: Arc<DiskSync>,
     /// The memory budget for buffered requests and replies.
     pub(crate) memory: Memory,
     /// The admission control budgets.
@@ -85,8 +89,15 @@ pub(crate) struct Server {
     /// The same for pipelines.
     pub(crate) pipelines: OnceLock<Pipelines>,
     pub(crate) pubsub: PubSub,
+    pub(crate) settings: Settings,
+    /// The events of this node's keys and commands.
+    pub(crate) key_events: Arc<KeyEvents>,
+    /// Exists while a client has `CLIENT TRACKING` on.
+    pub(crate) tracking: Mutex<Weak<tracking::Table>>,
     /// The servers that cluster clients see. `None` without `--redis-cluster`.
     pub(crate) topology: Option<Arc<Topology>>,
+    /// The services that Sentinel clients see. `None` without `--redis-sentinel`.
+    pub(crate) sentinel: Option<Sentinel>,
     pub(crate) outage: Outage,
     pub(crate) scripts: Scripts,
     /// For each key, the clients that are blocked in a pop, in order.
@@ -117,6 +128,10 @@ impl Server {
             commands,
             run_batch,
             records: Arc::new(kvs.records()),
+            disk_sync: DiskSync::new(kvs.clone()),
+            settings: Settings::default(),
+            key_events: kvs.key_events(),
+            tracking: Mutex::default(),
             pubsub: PubSub::new(kvs.clone(), env.clone()),
             databases: Database::all().map(|it| kvs.entities().database(it)).collect(),
             kvs,
@@ -143,6 +158,7 @@ impl Server {
             owners: OnceLock::new(),
             pipelines: OnceLock::new(),
             topology: None,
+            sentinel: None,
             outage: Outage::default(),
             scripts: Scripts::default(),
             pop_queues: Arc::default(),

@@ -174,7 +174,7 @@ macro_rules! run {
             Box::pin(async move {
                 let result =
                     $function(&mut call, request).await.and_then(|()| call.check_uninterrupted());
-                $crate::call::finish_reply(&call.server, &mut call.reply, result)
+                call.finish(result)
             })
         })
     };
@@ -190,7 +190,7 @@ macro_rules! run_atomic {
                     return call.run_in_transaction(request, None).await;
                 }
                 let result = $function(&mut call, request).await;
-                $crate::call::finish_reply(&call.server, &mut call.reply, result)
+                call.finish(result)
             })
         })
     };

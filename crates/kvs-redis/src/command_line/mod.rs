@@ -38,7 +38,8 @@ const NEED_CONNECTION: &[&str] = &[
     "UNWATCH", "WATCH",
 ];
 /// The subcommands of `CLIENT` that do so.
-const CLIENT_SETTINGS: &[&str] = &["NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO", "SETNAME"];
+const CLIENT_SETTINGS: &[&str] =
+    &["NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO", "SETNAME", "TRACKING"];
 /// The commands whose string reply is text for people, and is shown without quotes.
 const RETURN_TEXT: &[&str] =
     &["CLIENT", "CLUSTER", "INFO", "RING.BACKUPS", "RING.PLAN", "RING.STATUS", "RING.TOP"];
@@ -87,6 +88,8 @@ async fn run(
     let no_port = SocketAddr::from(([0, 0, 0, 0], 0));
     let (mut client, _registration) =
         server.register(from, no_port).ok_or(CommandLineError::TooManyClients)?;
+    // The console's other views use the real numbers of the databases.
+    client.database_0 = None;
     client.log_in(user);
     let info = client.info.clone();
     info.activity().name = "console".to_owned();

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use kvs_frontend::access::users::refusals::Entry;
+use kvs_frontend::access::users::refusals::{Entry, Reason};
 use kvs_frontend::access::users::{
-    Categories, ChangeError, PASSWORD_BITS, User, generate_password,
+    Categories, ChangeError, Denied, PASSWORD_BITS, User, generate_password,
 };
 
 use crate::call::Flag::*;
-use crate::call::{Audit, Call, Command, Group, Needs, Table, access, run};
+use crate::call::{Audit, Call, Command, Group, Needs, Server, access, run};
 use crate::wire::{CommandResult, ErrorReply, Reply, Request, decimal, is, shown};
 
 const SUBCOMMANDS: &[&str] = &[
@@ -67,7 +67,7 @@ async fn acl(call: &mut Call, request: Request) -> CommandResult {
         [sub, name, command, arguments @ ..] if is(sub, "DRYRUN") => {
             let missing = || ErrorReply::new(format!("ERR User '{}' not found", shown(name)));
             let user = users.get(name).ok_or_else(missing)?;
-            dry_run(call.server.commands, &user, command, arguments, reply)?;
+            dry_run(&call.server, &user, command, arguments, reply)?;
         }
         [sub] if is(sub, "CAT") => reply.strings(Vec::from_iter(Categories::ALL.names())),
         [sub, name] if is(sub, "CAT") => {
@@ -92,8 +92,8 @@ async fn acl(call: &mut Call, request: Request) -> CommandResult {
 /// Writes the reply to `ACL LOG`.
 fn write_log(entries: Vec<Entry>, reply: &mut Reply) {
     reply.array(entries.len());
-    for Entry { refusal, count, at } in entries {
-        reply.map(7);
+    for Entry { refusal, count, at, id, created_ms, updated_ms } in entries {
+        reply.map(10);
         reply.bulk("count");
         reply.count(count);
         for (field, text) in [
@@ -109,12 +109,22 @@ fn write_log(entries: Vec<Entry>, reply: &mut Reply) {
         reply.double(at.elapsed().as_millis() as f64 / 1_000.0);
         reply.bulk("client-info");
         reply.bulk(refusal.client_info);
+        for (field, number) in [
+            ("entry-id", id),
+            ("timestamp-created", created_ms),
+            ("timestamp-last-updated", updated_ms),
+        ] {
+            reply.bulk(field);
+            reply.count(number);
+        }
     }
 }
 
 /// Writes the reply to `ACL GETUSER`. Some clients read Redis' fields by position, so those come first.
 fn describe(user: &User, reply: &mut Reply) {
-    let (flags, databases) = (user.flags(), user.database_rules());
+    let (mut flags, databases) = (user.flags(), user.database_rules());
+    // `RESTORE` checks every payload.
+    flags.push("sanitize-payload");
     reply.map(6 + usize::from(!databases.is_empty()));
     reply.bulk("flags");
     reply.set(flags.len());
@@ -139,21 +149,29 @@ fn describe(user: &User, reply: &mut Reply) {
 
 /// Replies whether `user` may send a command in its home database.
 fn dry_run(
-    table: &Table,
+    server: &Server,
     user: &User,
     name: &[u8],
     arguments: &[Vec<u8>],
     reply: &mut Reply,
 ) -> CommandResult {
-    let command = table
+    let command = server
+        .commands
         .find(name)
         .ok_or_else(|| ErrorReply::new(format!("ERR Command '{}' not found", shown(name))))?;
     let request: Request = [name.to_vec()].into_iter().chain(arguments.iter().cloned()).collect();
     if !command.accepts_arity(request.len()) {
         return Err(ErrorReply::arity(command.name));
     }
-    match access::check(user, user.home(), command, &request) {
+    let home = user.home_or(server.database_0());
+    match access::check(user, home, command, &request) {
         Ok(()) => reply.simple("OK"),
+        Err(denied @ (Denied::Key | Denied::Channel)) => {
+            let reason = Reason::from(&denied);
+            let object = access::refused_object(reason, user, home, command, &request);
+            let (user, kind) = (user.name(), reason.name());
+            reply.bulk(format!("User {user} has no permissions to access the '{object}' {kind}"));
+        }
         Err(denied) => reply.bulk(denied.to_string()),
     }
     Ok(())

@@ -66,7 +66,14 @@ async fn read(call: &mut Call, request: Request) -> CommandResult {
 
 /// `ENTITY.LOAD name command [name command…]`
 async fn load(call: &mut Call, request: Request) -> CommandResult {
-    run_batch(call, &request, "ENTITY.LOAD", ("whole entities", entities::Command::is_load)).await
+    run_batch(call, &request, "ENTITY.LOAD", ("whole entities", entities::Command::is_load))
+        .await?;
+    if request.iter().skip(1).step_by(2).any(|name| name == kvs::RedisSettings::NAME)
+        && call.transaction.is_none()
+    {
+        Box::pin(call.server.refresh_all()).await;
+    }
+    Ok(())
 }
 
 /// `ENTITY.WRITE name command [name command…]`

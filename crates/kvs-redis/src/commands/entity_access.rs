@@ -147,6 +147,11 @@ fn check_part(
     part: &Command,
     indexes: &mut Vec<IndexUse>,
 ) -> CommandResult {
+    // An import reads where database 0 is.
+    if stored == kvs::RedisSettings::NAME && matches!(part, Command::Register(_)) && part.is_query()
+    {
+        return Ok(());
+    }
     let database = Database::of(stored);
     let right = if part.is_query() { Right::Read } else { Right::Write };
     match part {

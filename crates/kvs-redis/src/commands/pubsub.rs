@@ -8,6 +8,7 @@ use crate::call::KeyFlag::NotKey;
 use crate::call::access::first_argument;
 use crate::call::{Call, Client, Command, Group, Handler, Needs, key, run};
 use crate::state::pubsub::{self, Kind, Message, Response, Subscriber, check_name};
+use crate::state::sentinel::SWITCH_MASTER;
 use crate::wire::{CommandResult, ErrorReply, Request, is, shown};
 
 /// `SUBSCRIBE`, `PSUBSCRIBE`, `SSUBSCRIBE`
@@ -50,6 +51,12 @@ pub(crate) fn check_subscriber_mode(command: &Command, request: &Request) -> Com
 async fn publish(call: &mut Call, request: Request) -> CommandResult {
     let [name, channel, payload] = args(request, "publish")?;
     check_name(&channel)?;
+    // Sentinel clients would send their commands and passwords to the address in the message.
+    if call.server.sentinel.is_some() && channel == SWITCH_MASTER.as_bytes() {
+        return Err(ErrorReply::new(
+            "ERR the channel +switch-master is reserved for Sentinel events; nothing was published",
+        ));
+    }
     let kind = if is(&name, "SPUBLISH") { Kind::Shard } else { Kind::Channel };
     let message = Message { kind, channel: Bytes(channel), payload: Bytes(payload) };
     let receivers = match &call.deferred {

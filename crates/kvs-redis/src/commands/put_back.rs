@@ -2,12 +2,14 @@
 //!
 //! The request and its reply say what was removed, however the pop was run: alone, in a batch or at another node.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::entities::Executor;
 use kvs::{CallOptions, Database, DbaError, End, Outcome};
 use tokio::time::Instant;
 
+use super::ring::database::follow;
 use super::util::pop::retry_key;
 use super::util::watch::Watch;
 use crate::call::{Command, Server};
@@ -137,9 +139,14 @@ impl PopRequest {
 }
 
 /// Undoes each pop, given with its reply, and logs those that fail.
-pub(crate) async fn put_back(server: &Server, pops: impl Iterator<Item = (PopRequest, Vec<u8>)>) {
+pub(crate) async fn put_back(
+    server: &Arc<Server>,
+    pops: impl Iterator<Item = (PopRequest, Vec<u8>)>,
+) {
     let deadline = Instant::now() + RETRY_MAX;
-    for (pop, reply) in pops {
+    for (mut pop, reply) in pops {
+        let keys = pop.command.keys(&pop.request).cloned().collect();
+        pop.database = Box::pin(follow(server, pop.database, keys)).await;
         let result = Box::pin(pop.undo(server, &reply, deadline)).await;
         let outcome = if result.is_ok() { "ok" } else { "failed" };
         metrics::counter!("kvs_redis_pops_put_back_total", "outcome" => outcome).increment(1);

@@ -25,6 +25,7 @@ const TYPES: &[(&str, &[Group])] = &[
         &[
             super::string::COMMANDS,
             super::string::bitmap::COMMANDS,
+            super::string::hyperloglog::COMMANDS,
             super::string::lcs::COMMANDS,
             super::string::modify::COMMANDS,
         ],
@@ -48,6 +49,7 @@ const TYPES: &[(&str, &[Group])] = &[
         &[
             super::zset::COMMANDS,
             super::zset::combine::COMMANDS,
+            super::zset::geo::COMMANDS,
             super::zset::pop::COMMANDS,
             super::zset::range::COMMANDS,
         ],
@@ -70,7 +72,9 @@ const GROUPS: &[Group] = &[
     super::keyspace::rename::COMMANDS,
     super::keyspace::scan::COMMANDS,
     super::pubsub::COMMANDS,
+    super::replay::COMMANDS,
     super::ring::COMMANDS,
+    super::ring::database::COMMANDS,
     super::ring::rows::COMMANDS,
     super::script::COMMANDS,
     #[cfg(feature = "search")]
@@ -84,6 +88,7 @@ const GROUPS: &[Group] = &[
     super::server::info::COMMANDS,
     super::server::memory::COMMANDS,
     super::server::replication::COMMANDS,
+    super::server::sentinel::COMMANDS,
     super::sort::COMMANDS,
     super::transaction::COMMANDS,
 ];
@@ -179,7 +184,7 @@ mod tests {
             }
         }
         let expected = "acl|dryrun acl|log acl|users latency|histogram latency|history latency|latest latency|reset \
-                        ring.backups ring.plan|leave ring.plan|place ring.plan|quorum ring.snapshot|keep ring.writes|keep \
+                        ring.backups ring.plan|join ring.plan|leave ring.plan|place ring.plan|quorum ring.snapshot|keep ring.writes|keep \
                         slowlog|get slowlog|len";
         assert_eq!(unaudited.join(" "), expected);
     }
@@ -192,6 +197,8 @@ mod tests {
             ("keys", "keyspace read slow dangerous"),
             ("flushdb", "keyspace write slow dangerous"),
             ("sort", "write set sortedset list slow dangerous"),
+            ("pfadd", "write hyperloglog fast"),
+            ("geosearch", "read geo slow"),
             ("eval_ro", "slow scripting"),
             ("publish", "pubsub fast"),
             ("xinfo|stream", "read stream slow"),
@@ -207,7 +214,10 @@ mod tests {
     fn the_arity_of_each_command_matches_its_syntax() {
         // As in Redis, these have a looser arity than their syntax implies.
         let looser = ["CONFIG", "MEMORY", "QUIT"];
-        for command in all().iter().filter(|command| !looser.contains(&command.name)) {
+        // The notation has no form for a required choice.
+        let stricter = ["GEOSEARCH", "GEOSEARCHSTORE"];
+        let is_exact = |name| !looser.contains(&name) && !stricter.contains(&name);
+        for command in all().iter().filter(|command| is_exact(command.name)) {
             let parts = parts(command.syntax, ' ');
             let needed = parts.iter().filter(|part| optional(part).is_none()).count();
             let (least, more) = match alternatives(command.syntax).len() {

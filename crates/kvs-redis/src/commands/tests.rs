@@ -52,7 +52,11 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
             expected[1] = Value::Int(-1);
         }
         assert_eq!(found[..2], expected[..2], "the name and arity of {name}");
-        if name == "WAIT" {
+        if name == "PFCOUNT" {
+            // Its keys are `RW` in Redis, which caches the estimate in the string.
+            continue;
+        }
+        if name.starts_with("WAIT") {
             // Whether it has the flag `blocking` depends on the version of Redis.
             continue;
         }

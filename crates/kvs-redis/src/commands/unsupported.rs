@@ -2,36 +2,25 @@
 
 use crate::call::Flag::NoScript;
 use crate::call::{Client, Command, Group, Handler, Needs};
-use crate::wire::{CommandResult, ErrorReply, is};
+use crate::wire::{CommandResult, ErrorReply, is, shown};
 
 const FUNCTIONS: &str = "functions (use a script: EVAL)";
 
 /// Each feature with its commands.
 const FEATURES: &[(&str, &[&str])] = &[
-    (
-        "geospatial indexes",
-        &[
-            "GEOADD",
-            "GEODIST",
-            "GEOHASH",
-            "GEOPOS",
-            "GEORADIUS",
-            "GEORADIUSBYMEMBER",
-            "GEORADIUSBYMEMBER_RO",
-            "GEORADIUS_RO",
-            "GEOSEARCH",
-            "GEOSEARCHSTORE",
-        ],
-    ),
-    (
-        "HyperLogLog (a set counts exactly: SADD, SCARD)",
-        &["PFADD", "PFCOUNT", "PFDEBUG", "PFMERGE", "PFSELFTEST"],
-    ),
+    ("commands for debugging HyperLogLogs", &["PFDEBUG", "PFSELFTEST"]),
     (FUNCTIONS, &["FCALL", "FCALL_RO"]),
 ];
 
 /// Returns the error for the command `name` if it is `SWAPDB` or belongs to one of the [`FEATURES`].
 pub(crate) fn command(name: &[u8]) -> Option<ErrorReply> {
+    if let Some(feature) = feature_beyond_7_2(name) {
+        // Libraries look for the words "unknown command" before they fall back to older commands.
+        let name = shown(name);
+        return Some(ErrorReply::new(format!(
+            "ERR unknown command '{name}': kvs has no {feature}; nothing was changed"
+        )));
+    }
     if is(name, "SWAPDB") {
         return Some(ErrorReply::new(
             "ERR SWAPDB is not supported, because it would move every key; nothing was changed",
@@ -42,9 +31,13 @@ pub(crate) fn command(name: &[u8]) -> Option<ErrorReply> {
     })
 }
 
-/// Returns the error for an attempt to enable keyspace notifications.
-pub(super) fn keyspace_notifications() -> ErrorReply {
-    error("notify-keyspace-events", "keyspace notifications (send your own with PUBLISH)")
+/// Names the feature of a command that Redis 7.2 lacks too.
+fn feature_beyond_7_2(name: &[u8]) -> Option<&'static str> {
+    const FIELD_TTLS: &str = "HEXPIRE HEXPIREAT HEXPIRETIME HGETEX HPERSIST HPEXPIRE HPEXPIREAT HPEXPIRETIME HPTTL HSETEX HTTL";
+    if name.get(..5).is_some_and(|prefix| is(prefix, "JSON.")) {
+        return Some("JSON type (use a string or a hash)");
+    }
+    FIELD_TTLS.split(' ').any(|it| is(name, it)).then_some("TTLs on hash fields")
 }
 
 fn error(name: &str, feature: &str) -> ErrorReply {

@@ -13,7 +13,7 @@ use super::outage;
 use super::trace::Trace;
 use crate::batch;
 use crate::call::{
-    AsyncHandler, Call, Client, Command, Flag, Handler, ReplyFuture, access, database,
+    AsyncHandler, Call, Client, Command, Flag, Handler, ReplyFuture, Server, access, database,
     finish_reply, ordering,
 };
 use crate::commands;
@@ -85,7 +85,9 @@ impl Dispatcher {
         let result = match checked {
             Ok(Handler::Async(_) | Handler::Script) => {
                 let call = context(client, command, &request);
-                match command.and_then(|it| async_handler(call.database, it, &request)) {
+                match command
+                    .and_then(|it| async_handler(&call.server, call.database, it, &request))
+                {
                     Some(handler) => return Dispatched::Ready((handler, call, request)),
                     None => Err(ErrorReply::new("ERR the command has no handler")),
                 }
@@ -106,6 +108,7 @@ impl Dispatcher {
         }
         self.trace.finish(client, duration);
         self.audit.finish(client, reply);
+        client.server.diagnostics.history.record(duration, reply.error().is_some());
         self.meter.finish(&client.server.stats, duration, reply);
     }
 }
@@ -121,23 +124,32 @@ fn context(client: &Client, command: Option<&'static Command>, request: &Request
 
 /// Returns the handler that runs `request` in `database` without its connection, if there is one.
 pub(super) fn async_handler(
+    server: &Server,
     database: Database,
     command: &Command,
     request: &Request,
 ) -> Option<AsyncHandler> {
     match command.handler {
-        Handler::Async(handler) => Some(atomic(database, command, request).unwrap_or(handler)),
+        Handler::Async(handler) => Some(
+            atomic(server, database, command, request)
+                .unwrap_or_else(|| commands::events::wrap(server, command, handler)),
+        ),
         Handler::Script => Some(batch::single),
         _ => None,
     }
 }
 
-/// Returns a handler that runs `request` in a transaction, if it needs one to be atomic in a database other than 0.
-fn atomic(database: Database, command: &Command, request: &Request) -> Option<AsyncHandler> {
-    if database.is_zero()
-        || command.keys(request).nth(1).is_none()
-        || !database::fits_transaction(command)
-    {
+/// Returns a handler that runs `request` in a transaction, if it needs one to be atomic in a database other than 0, or for its events.
+fn atomic(
+    server: &Server,
+    database: Database,
+    command: &Command,
+    request: &Request,
+) -> Option<AsyncHandler> {
+    let keys = || command.keys(request).take(2).count();
+    let is_needed = !database.is_zero() && keys() > 1
+        || commands::events::needs_transaction(server, command) && keys() == 1;
+    if !is_needed || !database::fits_transaction(command) {
         return None;
     }
     if !command.pops(request) {
@@ -157,7 +169,7 @@ fn check(
     command: Option<&'static Command>,
     request: &Request,
 ) -> Result<Handler, ErrorReply> {
-    if let Some(error) = client.login_error.take() {
+    if let Some(error) = client.next_error.take() {
         return Err(error);
     }
     if !client.authenticated && !command.is_some_and(|command| command.has(Flag::NoAuth)) {

@@ -13,6 +13,7 @@ use super::serve::serve;
 use super::{outage, undelivered};
 use crate::batch;
 use crate::call::Server;
+use crate::commands::database_0::run_moves;
 
 /// A server whose connections are in-memory streams. It is deterministic if its store and [`Env`] are.
 ///
@@ -20,7 +21,7 @@ use crate::call::Server;
 #[doc(hidden)]
 pub struct InMemoryPort {
     server: Arc<Server>,
-    _outage: Background,
+    _tasks: Vec<Background>,
 }
 
 impl InMemoryPort {
@@ -30,10 +31,12 @@ impl InMemoryPort {
         let mut server = Server::new(kvs, RedisStrings::Entity, node, None, env);
         server.scripts.run_in_lockstep();
         let server = Arc::new(server);
+        let settings = server.follow_settings();
         batch::serve_peers(&server);
         super::pipeline::serve_peers(&server);
         server.pubsub.serve_peers();
-        Self { _outage: outage::watch(server.clone()), server }
+        let tasks = [outage::watch(server.clone()), run_moves(server.clone())];
+        Self { _tasks: tasks.into_iter().chain(settings).collect(), server }
     }
 
     /// Serves one connection, and then puts back the items of its undelivered pops. `is_reset` tells whether the client's

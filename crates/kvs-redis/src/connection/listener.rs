@@ -16,9 +16,10 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{interval, sleep, timeout};
 
 use super::serve::serve;
-use super::{outage, undelivered};
+use super::{outage, sentinel, undelivered};
 use crate::batch;
 use crate::call::Server;
+use crate::commands::database_0::run_moves;
 
 /// The log target, which operators' filters may name.
 const TARGET: &str = "kvs::resp::listener";
@@ -48,10 +49,12 @@ pub struct Listening {
 pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Result<Listening> {
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
+    let settings = server.follow_settings();
     batch::serve_peers(&server);
     super::pipeline::serve_peers(&server);
     server.pubsub.serve_peers();
     server.chunk_hints.serve_peers(&server.kvs);
+    server.disk_sync.serve_peers();
     let _diagnostics = server.diagnostics.serve_peers(&server.kvs);
     let topology = match server.topology.clone() {
         Some(topology) => {
@@ -59,7 +62,13 @@ pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Resu
         }
         None => None,
     };
-    let tasks = topology.into_iter().chain([outage::watch(server.clone())]).collect();
+    let sentinel = sentinel::start(server.clone(), address).await;
+    let tasks = topology
+        .into_iter()
+        .chain(sentinel)
+        .chain([outage::watch(server.clone()), run_moves(server.clone())])
+        .chain(settings)
+        .collect();
     let task = env::spawn(accept(listener, address, server.clone()));
     Ok(Listening { address, server, task, tasks, _diagnostics })
 }
@@ -103,7 +112,7 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
                 }
             }
             Ok(()) = user_changes.changed() => {
-                server.clients().values().for_each(|client| client.users_changed.notify_one());
+                server.clients().values().for_each(|client| client.wake.notify_one());
             }
             _ = gauge_ticks.tick() => {
                 server.stats.tick();

@@ -31,7 +31,7 @@ pub(super) fn accepted(
         );
     // A read after `WATCH` decides what a transaction writes. A `WATCH` that is still running shares the list.
     let is_watching = Arc::strong_count(&client.watching) > 1 || !client.watching.lock().is_empty();
-    (is_cacheable && !is_watching).then_some(max_age)
+    (is_cacheable && !is_watching && client.tracker.is_none()).then_some(max_age)
 }
 
 /// Returns the cached reply to a request that the user may send, or runs its handler.

@@ -35,6 +35,7 @@ impl Lookup {
     fn of(command: &Command) -> Self {
         match command.name {
             _ if !command.has(Flag::ReadOnly) || command.key_specs.is_empty() => Self::None,
+            "PFCOUNT" => Self::Length,
             "MGET" => Self::Values,
             "EXISTS" | "TOUCH" => Self::Count,
             name if name.ends_with("LEN") || name.ends_with("CARD") => Self::Length,

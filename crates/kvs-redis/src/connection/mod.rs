@@ -5,10 +5,13 @@
 //!   limits the commands in flight.
 //! - [`audit`], [`trace`], [`meter`] and [`latency`] report each command to the logs, the statistics and the metrics.
 //! - [`outage`] sends clients to other nodes, and [`undelivered`] finds the pops whose client has left.
+//! - [`sentinel`] tells Sentinel clients of new masters.
+//! - [`database_0`] and [`tracking`] prepare a request while keys are moving, or are cached by the client.
 //! - [`in_memory`] replaces the listener in the simulation.
 
 mod admission;
 mod audit;
+mod database_0;
 mod dispatch;
 mod in_memory;
 mod inbox;
@@ -18,8 +21,10 @@ mod max_age;
 mod meter;
 mod outage;
 pub(crate) mod pipeline;
+mod sentinel;
 pub(crate) mod serve;
 mod trace;
+mod tracking;
 pub(super) mod undelivered;
 
 pub use in_memory::InMemoryPort;

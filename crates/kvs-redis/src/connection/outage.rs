@@ -2,7 +2,8 @@
 //!
 //! Such a node hears of no messages and no writes, so its subscribers and blocked clients would wait forever. It
 //! disconnects them. Cluster clients also get `CLUSTERDOWN`, which makes them reload the
-//! [topology](crate::state::Topology).
+//! [topology](crate::state::Topology). Sentinel clients get `READONLY` and lose their connection, as on a demoted Redis
+//! master, which makes them ask the sentinels again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +30,7 @@ const LEFT: &str = "UNAVAILABLE not applied: this node has left the cluster; use
 const CUT_OFF: &str =
     "UNAVAILABLE not applied: this node is cut off from most of its cluster; use another node";
 const CLUSTER_DOWN: &str = "CLUSTERDOWN The cluster is down: this node is cut off from it, or has left it; nothing was changed";
+const DEMOTED: &str = "READONLY this node is cut off from its cluster, or has left it; nothing was changed; ask a sentinel for the master";
 
 /// Checks the node until the handle is dropped. Does nothing without a cluster.
 pub(super) fn watch(server: Arc<Server>) -> Background {
@@ -74,8 +76,11 @@ pub(super) fn check(client: &mut Client, command: &Command) -> Result<(), ErrorR
         // After `READONLY`, the local replica serves reads.
         && !(client.session.is_some() && command.has(Flag::ReadOnly))
         && !TYPED_CLIENT_PREFIXES.iter().any(|prefix| command.name.starts_with(prefix));
-    if needs_cluster && client.server.topology.is_some() {
-        return Err(ErrorReply::new(CLUSTER_DOWN));
+    let (is_cluster, is_sentinel) =
+        (client.server.topology.is_some(), client.server.sentinel.is_some());
+    if needs_cluster && (is_cluster || is_sentinel) {
+        client.closing |= is_sentinel;
+        return Err(ErrorReply::new(if is_cluster { CLUSTER_DOWN } else { DEMOTED }));
     }
     let needs_events =
         command.is_blocking() || command.has(Flag::PubSub) || command.name == "MONITOR";

@@ -25,9 +25,9 @@ use super::admission::Admission;
 use super::dispatch::{Dispatched, Dispatcher};
 use super::inbox::{AHEAD_BYTES_MAX, Inbox};
 use super::latency::Timer;
-use super::max_age;
 use super::pipeline::{Job, Keys, Pipeline, Work};
 use super::undelivered::{RunningPops, Undelivered, unless_left};
+use super::{database_0, max_age, tracking};
 use crate::call::{Client, Command, database};
 use crate::commands::{self, BlockedPops, registry};
 use crate::state::pubsub::{Mailbox, Subscriber};
@@ -95,7 +95,7 @@ where
             length = connection.read() => Some(length?),
             () = &mut stopped => Some(0),
             () = filled(mailbox) => None,
-            () = info.users_changed.notified() => None,
+            () = info.wake.notified() => None,
             Some(()) = OptionFuture::from(backlog.as_deref().map(Backlog::filled)) => None,
         };
         match length {
@@ -108,6 +108,7 @@ where
             return Err(error);
         }
         connection.client.refresh_user();
+        connection.client.update_database_0();
     }
     connection.writer.shutdown().await
 }
@@ -188,6 +189,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Starts a request of `bytes` once the pipeline accepts it.
     async fn begin(&mut self, request: Request, bytes: usize) -> io::Result<()> {
         let command = request.first().and_then(|name| registry::find(name));
+        if !database_0::is_settled(&self.client) || self.client.tracker.is_some() {
+            Box::pin(self.prepare(command, &request)).await?;
+        }
         let pops = command.and_then(|it| BlockedPops::before(&self.client, it, &request));
         // A command that waits for blocked pops must not start before the push that wakes them is committed.
         let job = command.filter(|it| pops.is_none() && Job::fits(&self.client, it, &request));
@@ -209,9 +213,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
             keys => keys.in_order(),
         };
-        if let Some(blocking) = self.client.blocking.as_ref().filter(|_| self.may_block) {
-            blocking.report(Input::Request);
-        }
+        self.report_request();
         while !self.pipeline.accepts(&keys, bytes) {
             self.advance().await?;
         }
@@ -259,6 +261,44 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Ok(())
     }
 
+    /// Moves the keys of a request to the client's database, and tracks them.
+    async fn prepare(
+        &mut self,
+        command: Option<&'static Command>,
+        request: &Request,
+    ) -> io::Result<()> {
+        if let Some(command) = command.filter(|_| !database_0::is_settled(&self.client)) {
+            self.report_request();
+            self.finish().await?;
+            self.client.next_error =
+                database_0::prepare(&mut self.client, command, request).await.err();
+        }
+        if let Some(tracking) =
+            tracking::begin(&mut self.client, command, request, self.pipeline.next_number())
+        {
+            self.pipeline.run_while(tracking).await;
+        }
+        Ok(())
+    }
+
+    /// Tells the blocked commands that another request has arrived.
+    fn report_request(&self) {
+        if let Some(blocking) = self.client.blocking.as_ref().filter(|_| self.may_block) {
+            blocking.report(Input::Request);
+        }
+    }
+
+    /// Buffers the invalidations whose reads have been answered.
+    fn buffer_invalidations(&mut self) {
+        if let Some(tracker) = &self.client.tracker {
+            self.replies.append(&mut tracker.take(
+                self.pipeline.first_number(),
+                &self.client.user,
+                self.client.reply.protocol,
+            ));
+        }
+    }
+
     /// Verifies a password. A guesser may wait long, so its connection closes if the slot is needed or the server stops.
     async fn verify_password(&mut self, command: &Command, given: Credentials) -> io::Result<()> {
         let mut stop = self.client.server.stop.subscribe();
@@ -283,8 +323,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if !is_done {
             self.send().await?;
         }
-        // Messages come first, so that none follows the reply that ends its subscription.
-        let has_messages = self.client.subscriber.is_some() && self.forward_messages().await?;
+        // No message may follow the reply that ends its subscription. Any other reply precedes the messages of its command.
+        let is_confirming = self.client.subscriber.as_ref().map(Subscriber::is_confirming);
+        let mut has_messages = is_confirming == Some(true) && self.forward_messages().await?;
         if !self.pops.is_empty() {
             // A quick pop may have finished before the socket was read.
             let _ = watch_input(&mut self.inbox, &self.client, self.may_block).now_or_never();
@@ -311,7 +352,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             } else {
                 self.replies.append(&mut reply);
             }
+            self.buffer_invalidations();
         }
+        self.buffer_invalidations();
+        has_messages |= is_confirming == Some(false) && self.forward_messages().await?;
         self.may_block &= !self.pipeline.is_empty();
         if has_messages || self.replies.len() > REPLIES_BYTES_MAX {
             self.send().await?;
@@ -359,6 +403,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 () = self.pipeline.advance() => return,
                 () = watch_input(&mut self.inbox, &self.client, self.may_block) => {}
                 () = filled(self.client.mailbox()) => return,
+                () = self.client.info.wake.notified(), if self.client.tracker.is_some() => return,
             }
         } else if self.client.awaits_replies() {
             tokio::select! {
@@ -391,6 +436,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.advance().await?;
         }
         self.forward_messages().await?;
+        self.buffer_invalidations();
         self.replies.append(&mut self.client.take_monitor_lines());
         self.send().await
     }

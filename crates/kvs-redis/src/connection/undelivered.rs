@@ -173,7 +173,7 @@ pub(super) fn unless_left(client: &Client, pop: ReplyFuture) -> ReplyFuture {
 
 /// Closes a connection whose outcome is `result`, and undoes the pops that its client hasn't received.
 pub(super) async fn close(
-    server: &Server,
+    server: &Arc<Server>,
     stream: Stream,
     result: io::Result<()>,
     undelivered: &Mutex<Undelivered>,
@@ -189,7 +189,7 @@ pub(super) async fn close(
 }
 
 /// Undoes the withheld pops of a closed connection. If it was reset, the unconfirmed ones are undone too.
-pub(super) async fn undo(server: &Server, undelivered: &Mutex<Undelivered>, is_reset: bool) {
+pub(super) async fn undo(server: &Arc<Server>, undelivered: &Mutex<Undelivered>, is_reset: bool) {
     let mut pops = mem::take(&mut undelivered.lock().pops);
     pops.retain(|it| is_reset || it.is_withheld);
     // The reverse order restores a list's order.

@@ -12,13 +12,12 @@ const DEPTH_MAX: usize = 1_000;
 /// The maximum size of a script's reply.
 const REPLY_BYTES_MAX: usize = kvs::limits::VALUE_BYTES_MAX;
 
-/// Formats a number as C's `%.17g` does.
+/// Formats a number as the argument of a command. Unlike in a reply, NaN keeps its sign, and zero doesn't.
 pub(super) fn format(number: f64) -> String {
-    match (number.is_nan(), number.is_sign_negative()) {
-        (true, true) => "-nan".to_owned(),
-        (true, false) => "nan".to_owned(),
-        (false, _) => float::format(number),
+    if number.is_nan() && number.is_sign_negative() {
+        return "-nan".to_owned();
     }
+    float::format(if number == 0.0 { 0.0 } else { number })
 }
 
 /// Creates a table with one field, such as `{ok = "OK"}`.
@@ -155,7 +154,7 @@ impl Encoder<'_> {
         } else if let Some(text) = string_field(table, "ok")? {
             self.line(b'+', &text.as_bytes());
         } else if let Some(number) = as_number(&table.raw_get("double")?) {
-            self.reply.double_text(&format(number));
+            self.reply.double_text(&float::format(number));
         } else if let Some(digits) = string_field(table, "big_number")? {
             match self.is_resp3() {
                 true => self.line(b'(', &digits.as_bytes()),

@@ -1,10 +1,10 @@
 //! What a running script can use of the server.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 
 use mlua::{AppDataRef, Error, Lua};
 
-use crate::wire::{Detail, ErrorReply, Protocol, Request, Response};
+use crate::wire::{Detail, ErrorReply, Protocol, Request, Response, is};
 
 /// The maximum number of messages that one run of a script logs.
 const LOG_MESSAGES_MAX: usize = 100;
@@ -36,6 +36,8 @@ pub(super) struct Context {
     /// The latest error of a command that has a detail. Lua keeps only its text.
     detailed_error: RefCell<Option<ErrorReply>>,
     log_messages: Cell<usize>,
+    /// The first reply to `TIME`.
+    time: OnceCell<Response>,
 }
 
 impl Context {
@@ -45,7 +47,15 @@ impl Context {
             protocol: Cell::default(),
             detailed_error: RefCell::default(),
             log_messages: Cell::default(),
+            time: OnceCell::new(),
         }
+    }
+
+    /// Runs a command. As in Redis, `TIME` stands still during a script.
+    pub(super) fn execute(&self, request: Request) -> Response {
+        let is_time = matches!(request.as_slice(), [name] if is(name, "TIME"));
+        let reply = self.host.execute(request, self.protocol.get());
+        if is_time { self.time.get_or_init(|| reply).clone() } else { reply }
     }
 
     /// Remembers the detail of a command's error, in case the script passes that error on.

@@ -90,7 +90,7 @@ fn execute(arguments: &Arguments<'_>) -> Result<Response> {
         request.push(word);
     }
     let context = Context::of(lua)?;
-    let reply = context.host.execute(request, context.protocol.get());
+    let reply = context.execute(request);
     if context.host.has_failed() {
         return Err(stop::because(lua, "the script's transaction failed"));
     }
@@ -169,7 +169,7 @@ fn setresp(arguments: &Arguments<'_>) -> Result<()> {
 /// Only checks its argument: all writes are replicated.
 fn set_repl(arguments: &Arguments<'_>) -> Result<()> {
     if arguments.values.len() != 1 {
-        return raise("redis.set_repl() requires two arguments.");
+        return raise("redis.set_repl() requires one argument.");
     }
     match arguments.integer_or(1, 0).unwrap_or_default() {
         0..=3 => Ok(()),

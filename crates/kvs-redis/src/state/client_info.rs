@@ -25,8 +25,8 @@ pub(crate) struct ClientInfo {
     pub(crate) connected_at: Duration,
     activity: Mutex<Activity>,
     kill: Notify,
-    /// Wakes an idle connection when the users have changed.
-    pub(crate) users_changed: Notify,
+    /// Wakes an idle connection when the users or the ring's settings have changed, or invalidations are queued.
+    pub(crate) wake: Notify,
 }
 
 /// The mutable part of [`ClientInfo`].
@@ -39,6 +39,8 @@ pub(crate) struct Activity {
     pub(crate) library_version: String,
     pub(crate) protocol: Protocol,
     pub(crate) database: Database,
+    /// The database that the ring serves as database 0, if the client is in it under that number.
+    pub(crate) database_0: Option<Database>,
     /// The client's user.
     pub(crate) user: Option<Arc<User>>,
     /// The latest command.
@@ -50,11 +52,43 @@ pub(crate) struct Activity {
     /// The number of subscriptions.
     pub(crate) subscriptions: PerKind<usize>,
     pub(crate) is_monitor: bool,
+    /// If the client tracks keys: whether it does so in broadcast mode.
+    pub(crate) tracking: Option<bool>,
+    /// `CLIENT NO-EVICT` and `CLIENT NO-TOUCH`, which only show in the flags.
+    pub(crate) is_no_evict: bool,
+    pub(crate) is_no_touch: bool,
     /// The state of the client's blocking commands.
     pub(crate) blocking: Weak<Blocking>,
 }
 
 impl Activity {
+    /// Returns whether the client may be running commands in a former database 0. Those of typed clients don't depend on it.
+    pub(crate) fn uses_other_database_0(&self, current: Database) -> bool {
+        self.database_0.is_some_and(|it| it != current)
+            && !["ENTITY.", "RING."].iter().any(|it| self.command.starts_with(it))
+    }
+
+    /// Clears the settings that `RESET` clears.
+    pub(crate) fn reset(&mut self) {
+        self.name.clear();
+        (self.is_no_evict, self.is_no_touch) = (false, false);
+    }
+
+    /// Returns the letters of the `flags` field.
+    fn flags(&self) -> String {
+        let all = [
+            ('O', self.is_monitor),
+            ('P', self.is_subscriber()),
+            ('b', self.blocking.upgrade().is_some_and(|it| it.is_blocked())),
+            ('t', self.tracking.is_some()),
+            ('B', self.tracking == Some(true)),
+            ('e', self.is_no_evict),
+            ('T', self.is_no_touch),
+        ];
+        let flags: String = all.iter().filter(|(_, is_set)| *is_set).map(|(it, _)| *it).collect();
+        if flags.is_empty() { "N".to_owned() } else { flags }
+    }
+
     pub(crate) fn user_name(&self) -> &str {
         self.user.as_deref().map_or(DEFAULT, User::name)
     }
@@ -74,7 +108,7 @@ impl ClientInfo {
             connected_at: now,
             activity: Mutex::new(activity),
             kill: Notify::new(),
-            users_changed: Notify::new(),
+            wake: Notify::new(),
         }
     }
 
@@ -103,12 +137,7 @@ impl ClientInfo {
         let (protocol, database) = (activity.protocol.number(), activity.database);
         let user = activity.user_name();
         let [channels, patterns, shards] = Kind::ALL.map(|kind| activity.subscriptions[kind]);
-        let flags = match activity.blocking.upgrade() {
-            Some(blocking) if blocking.is_blocked() => 'b',
-            _ if activity.is_monitor => 'O',
-            _ if activity.is_subscriber() => 'P',
-            _ => 'N',
-        };
+        let flags = activity.flags();
         format!(
             "id={id} addr={from} laddr={local_address} name={name} age={age} idle={idle} flags={flags} db={database} \
              sub={channels} psub={patterns} ssub={shards} \

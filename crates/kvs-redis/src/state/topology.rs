@@ -1,10 +1,11 @@
-//! The topology that Redis Cluster clients see.
+//! The Redis servers of the ring, as cluster clients and [Sentinel](super::sentinel) clients discover them.
 //!
-//! Slots don't map to buckets, and every node forwards any command. So the ring appears as one shard with all slots:
-//! the live server with the lowest id is its primary, and the others are replicas. Each server polls the others for their
-//! addresses. Servers that briefly disagree do no harm, because none of them ever redirects a client.
+//! Each server polls the others for their addresses. Servers that briefly disagree do no harm, because every node forwards
+//! any command, and none ever redirects a client.
 //!
-//! During an [outage](super::outage), a server reports its own side as failed and the other side as online.
+//! Slots don't map to buckets, so cluster clients see one shard with all slots: the live server with the lowest id is its
+//! primary, and the others are replicas. During an [outage](super::outage), a server tells them that its own side has failed
+//! and that the other side is online.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -13,9 +14,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use kvs::Kvs;
 use kvs::cluster::{Node, NodeId, OwnerCallError, RegionHandler};
 use kvs::env::Background;
+use kvs::{Database, Kvs};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -23,10 +24,10 @@ use tokio::time::sleep;
 
 use super::outage::Outage;
 
-/// The region that replies with a server's [`Endpoint`], as JSON.
-const REGION: &str = "redis-endpoint";
-/// The interval between polls, and their timeout.
-const PERIOD: Duration = Duration::from_millis(500);
+/// The regions that reply with a server's [`Announcement`], as JSON. A server may have either setting without the other.
+const CLUSTER_REGION: &str = "redis-endpoint";
+const SENTINEL_REGION: &str = "redis-sentinel";
+/// How long a poll waits for a reply.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// A server counts as failed once it has missed this many polls in a row.
 const MISSES_MAX: u8 = 2;
@@ -36,7 +37,7 @@ const MISSES_MAX: u8 = 2;
 pub(crate) struct Endpoint {
     /// `None` if the server listens on all interfaces and its ring is confined to one machine.
     host: Option<String>,
-    port: u16,
+    pub(crate) port: u16,
 }
 
 impl Endpoint {
@@ -49,6 +50,11 @@ impl Endpoint {
         })
     }
 
+    /// Returns the host for a client that has connected to `local_ip`.
+    pub(crate) fn host(&self, local_ip: IpAddr) -> String {
+        self.host.clone().unwrap_or_else(|| local_ip.to_canonical().to_string())
+    }
+
     /// Returns the default for a server that listens at `bound`, on a node that its peers reach at `peer_ip`.
     fn of_listener(bound: SocketAddr, peer_ip: Option<IpAddr>) -> Self {
         let own = Some(bound.ip()).filter(|ip| !ip.is_unspecified());
@@ -57,16 +63,28 @@ impl Endpoint {
     }
 }
 
-/// The servers of the ring that have `--redis-cluster` set.
+/// A server's reply to a poll.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Announcement {
+    #[serde(flatten)]
+    pub(super) endpoint: Endpoint,
+    /// The databases that a sentinel owns, or would take over with their next command.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) owns: Vec<Database>,
+}
+
+/// The servers of the ring that have `--redis-cluster` set, or those that have `--redis-sentinel` set.
 pub(crate) struct Topology {
+    region: &'static str,
     /// This server's configured endpoint.
     advertised: Option<Endpoint>,
-    /// Each server's endpoint, and the polls that it has missed in a row.
-    servers: Mutex<BTreeMap<NodeId, (Endpoint, u8)>>,
+    /// Each server's latest announcement, and the polls that it has missed in a row.
+    servers: Mutex<BTreeMap<NodeId, (Announcement, u8)>>,
 }
 
 /// A server, as one client sees it.
 pub(crate) struct ClusterNode {
+    pub(crate) node: NodeId,
     /// Forty hex digits.
     pub(crate) id: String,
     pub(crate) host: String,
@@ -75,47 +93,29 @@ pub(crate) struct ClusterNode {
     pub(crate) is_myself: bool,
 }
 
+/// The result of polling one member.
+enum Polled {
+    Online(Announcement),
+    /// The node is up, but has no such server. It may be of an older release.
+    NoServer,
+    /// The node is up, but its server is stopping or sends its clients away.
+    Withdrawn,
+    Unreachable,
+}
+
 impl Topology {
+    /// The pause between two polls.
+    pub(crate) const PERIOD: Duration = Duration::from_millis(500);
+
+    /// Creates the topology for cluster clients.
     pub(crate) fn new(advertised: Option<Endpoint>) -> Self {
-        Self { advertised, servers: Mutex::default() }
+        Self { region: CLUSTER_REGION, advertised, servers: Mutex::default() }
     }
 
-    /// Asks the other members for their endpoints.
-    async fn poll(&self, node: &Node) {
-        let Some(layout) = node.layout() else { return };
-        let owners = node.owners();
-        let others: Vec<_> =
-            layout.members().keys().copied().filter(|id| *id != node.id()).collect();
-        let calls = others.iter().map(|id| owners.call(*id, REGION, Vec::new(), TIMEOUT));
-        let replies = join_all(calls).await;
-        let mut servers = self.servers.lock();
-        servers.retain(|id, _| *id == node.id() || others.contains(id));
-        for (id, reply) in others.into_iter().zip(replies) {
-            let has_no_server = matches!(reply, Err(OwnerCallError::NoRegion { .. }));
-            if let Some(endpoint) = reply.ok().and_then(|it| serde_json::from_slice(&it).ok()) {
-                servers.insert(id, (endpoint, 0));
-            } else if has_no_server {
-                servers.remove(&id);
-            } else if let Some((_, misses)) = servers.get_mut(&id) {
-                *misses = misses.saturating_add(1);
-            }
-        }
+    pub(super) fn of_sentinels(advertised: Option<Endpoint>) -> Self {
+        Self { region: SENTINEL_REGION, ..Self::new(advertised) }
     }
-}
 
-/// Replies with this server's endpoint until the server stops.
-struct Announcer(watch::Receiver<bool>, Endpoint);
-
-#[async_trait]
-impl RegionHandler for Announcer {
-    async fn call(&self, _: NodeId, _: Vec<u8>) -> Vec<u8> {
-        // The channel closes when the server is dropped.
-        let is_running = self.0.has_changed().is_ok() && !*self.0.borrow();
-        serde_json::to_vec(&is_running.then_some(&self.1)).unwrap_or_default()
-    }
-}
-
-impl Topology {
     /// Announces this server, which listens at `bound`, and tracks the others until the handle is dropped. Does nothing
     /// without a cluster.
     pub(crate) async fn start(
@@ -125,19 +125,80 @@ impl Topology {
         stop: watch::Receiver<bool>,
     ) -> Option<Background> {
         let node = kvs.node()?;
-        let peer_ip = node.layout().and_then(|it| Some(it.member(node.id())?.address.ip()));
-        let endpoint = self.advertised.clone();
-        let endpoint = endpoint.unwrap_or_else(|| Endpoint::of_listener(bound, peer_ip));
-        self.servers.lock().insert(node.id(), (endpoint.clone(), 0));
-        node.owners().on_call(REGION, Arc::new(Announcer(stop, endpoint)));
+        self.announce(node, bound, stop);
         self.poll(node).await;
         Some(Background::run(async move {
             let Some(node) = kvs.node() else { return };
             loop {
-                sleep(PERIOD).await;
+                sleep(Self::PERIOD).await;
                 self.poll(node).await;
             }
         }))
+    }
+
+    /// Starts answering the polls of other servers. This one listens at `bound`.
+    pub(crate) fn announce(
+        self: &Arc<Self>,
+        node: &Node,
+        bound: SocketAddr,
+        stop: watch::Receiver<bool>,
+    ) {
+        let me = node.id();
+        let peer_ip = node.layout().and_then(|it| Some(it.member(me)?.address.ip()));
+        let endpoint = self.advertised.clone();
+        let endpoint = endpoint.unwrap_or_else(|| Endpoint::of_listener(bound, peer_ip));
+        self.servers.lock().insert(me, (Announcement { endpoint, owns: Vec::new() }, 0));
+        let announcer = Announcer { topology: self.clone(), me, stop };
+        node.owners().on_call(self.region, Arc::new(announcer));
+    }
+
+    /// Changes what the server `me` announces. While it is down, all servers count it as failed.
+    pub(super) fn report(&self, me: NodeId, owns: Vec<Database>, is_down: bool) {
+        if let Some((announcement, misses)) = self.servers.lock().get_mut(&me) {
+            announcement.owns = owns;
+            *misses = if is_down { MISSES_MAX } else { 0 };
+        }
+    }
+
+    /// Asks the other members for their announcements. Returns whether this node has reached a majority of the members.
+    pub(super) async fn poll(&self, node: &Node) -> bool {
+        let Some(layout) = node.layout() else { return false };
+        let others: Vec<_> =
+            layout.members().keys().copied().filter(|id| *id != node.id()).collect();
+        let replies = join_all(others.iter().map(|id| self.ask(node, *id))).await;
+        let unreachable = replies.iter().filter(|it| matches!(it, Polled::Unreachable)).count();
+        let mut servers = self.servers.lock();
+        servers.retain(|id, _| *id == node.id() || others.contains(id));
+        for (id, reply) in others.into_iter().zip(replies) {
+            if let Polled::Online(announcement) = reply {
+                servers.insert(id, (announcement, 0));
+            } else if matches!(reply, Polled::NoServer) {
+                servers.remove(&id);
+            } else if let Some((_, misses)) = servers.get_mut(&id) {
+                *misses = misses.saturating_add(1);
+            }
+        }
+        2 * unreachable < layout.members().len()
+    }
+
+    async fn ask(&self, node: &Node, id: NodeId) -> Polled {
+        match node.owners().call(id, self.region, Vec::new(), TIMEOUT).await {
+            Ok(json) => serde_json::from_slice(&json).map_or(Polled::Withdrawn, Polled::Online),
+            Err(OwnerCallError::NoRegion { .. }) => Polled::NoServer,
+            Err(_) => Polled::Unreachable,
+        }
+    }
+
+    /// Returns whether the server `id` answers a poll right now.
+    pub(crate) async fn responds(&self, node: &Node, id: NodeId) -> bool {
+        matches!(self.ask(node, id).await, Polled::Online(_))
+    }
+
+    /// Returns the servers that haven't failed.
+    pub(super) fn online(&self) -> BTreeMap<NodeId, Announcement> {
+        let servers = self.servers.lock();
+        let online = servers.iter().filter(|(_, (_, misses))| *misses < MISSES_MAX);
+        online.map(|(id, (announcement, _))| (*id, announcement.clone())).collect()
     }
 
     /// Returns the servers for a client that has connected to `local_ip`, the primary first.
@@ -148,10 +209,11 @@ impl Topology {
             false => misses < MISSES_MAX,
             true => *id != me && (has_left || misses >= MISSES_MAX),
         };
-        let describe = |(id, (endpoint, misses)): (&NodeId, &(Endpoint, u8))| ClusterNode {
+        let describe = |(id, (server, misses)): (&NodeId, &(Announcement, u8))| ClusterNode {
+            node: *id,
             id: format!("{:032x}00000000", u128::from_be_bytes(*id.as_bytes())),
-            host: endpoint.host.clone().unwrap_or_else(|| local_ip.to_canonical().to_string()),
-            port: endpoint.port,
+            host: server.endpoint.host(local_ip),
+            port: server.endpoint.port,
             is_online: is_online(id, *misses),
             is_myself: *id == me,
         };
@@ -166,9 +228,35 @@ impl Topology {
     }
 }
 
+/// Replies with this server's announcement until the server stops.
+struct Announcer {
+    topology: Arc<Topology>,
+    me: NodeId,
+    stop: watch::Receiver<bool>,
+}
+
+#[async_trait]
+impl RegionHandler for Announcer {
+    async fn call(&self, _: NodeId, _: Vec<u8>) -> Vec<u8> {
+        // The channel closes when the server is dropped.
+        let is_running = self.stop.has_changed().is_ok() && !*self.stop.borrow();
+        let servers = self.topology.servers.lock();
+        let own = servers.get(&self.me).filter(|(_, misses)| is_running && *misses == 0);
+        serde_json::to_vec(&own.map(|(announcement, _)| announcement)).unwrap_or_default()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_format_of_announcements_is_stable() {
+        for json in [r#"{"host":null,"port":7}"#, r#"{"host":"a","port":7,"owns":[1,15]}"#] {
+            let announcement: Announcement = serde_json::from_str(json).unwrap();
+            assert_eq!(serde_json::to_string(&announcement).unwrap(), json);
+        }
+    }
 
     #[test]
     fn a_wildcard_listener_is_advertised_at_the_address_that_peers_use() {

@@ -26,7 +26,7 @@ async fn a_connection_waits_until_a_new_node_has_read_the_users() {
 async fn users_are_created_described_and_removed() {
     let (_listening, mut raw) = start_connected(server(None)).await;
     let described = format!(
-        "*14 $5 flags *1 $2 on $9 passwords *1 $64 {HASH} $8 commands $18 -@all +@read -keys $4 keys $6 ~app:* \
+        "*14 $5 flags *2 $2 on $16 sanitize-payload $9 passwords *1 $64 {HASH} $8 commands $18 -@all +@read -keys $4 keys $6 ~app:* \
          $8 channels $0  $9 selectors *0 $9 databases $6 home=2"
     );
     let create = format!("ACL SETUSER app on #{HASH} ~app:* home=2 +@read -KEYS");
@@ -44,7 +44,7 @@ async fn users_are_created_described_and_removed() {
         ("ACL USERS", "*2 $3 app $7 default"),
         ("ACL WHOAMI", "$7 default"),
         ("ACL DRYRUN app GET app:1", "+OK"),
-        ("ACL DRYRUN app GET other", "No permissions to access a key"),
+        ("ACL DRYRUN app GET other", "User app has no permissions to access the 'other' key"),
         ("ACL DRYRUN app SET app:1 1", "User app has no permissions to run the 'set' command"),
         ("ACL CAT", "*22 $8 keyspace $4 read $5 write"),
         ("ACL CAT dangerous", " acl|setuser "),
@@ -121,6 +121,13 @@ async fn the_log_has_the_entries_of_redis() {
             entries[1]["client-info"].contains(" addr=127.")
                 && entries[1]["age-seconds"].parse::<f64>().is_ok()
         );
+        let number = |index: usize, field: &str| entries[index][field].parse::<u64>().unwrap();
+        assert_eq!([0, 5, 6].map(|index| number(index, "entry-id")), [6, 1, 0]);
+        assert!(number(5, "timestamp-created") <= number(5, "timestamp-last-updated"));
+        let info = admin.replies_to("INFO stats\r\n").await;
+        for total in ["auth:1", "cmd:2", "key:4", "channel:1"] {
+            assert!(info.contains(&format!("acl_access_denied_{total}\r\n")), "{total}: {info}");
+        }
         assert!(admin.replies_to("ACL LOG 2\r\n").await.starts_with("*2\r\n"));
         let replies =
             admin.replies_to("ACL LOG -1\r\nACL LOG x\r\nACL LOG RESET\r\nACL LOG\r\n").await;

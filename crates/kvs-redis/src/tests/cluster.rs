@@ -69,6 +69,7 @@ async fn servers_agree_on_the_primary_and_on_its_successor() {
         ("HELLO", "$4\r\nmode\r\n$7\r\ncluster\r\n"),
         ("ASKING", "+OK\r\n"),
         ("WAIT 1 0", ":1\r\n"),
+        ("CLUSTER MYSHARDID", "$40\r\n"),
     ] {
         let reply = raw.replies_to(&format!("{request}\r\n")).await;
         assert!(reply.contains(expected), "{request}: {reply}");

@@ -18,7 +18,7 @@ pub(crate) struct Redis {
 }
 
 impl Redis {
-    /// Starts the server. If it isn't installed, reports the skipped test and returns `None`.
+    /// Starts the server. If Redis 7.2 isn't installed, reports the skipped test and returns `None`.
     pub(crate) async fn start() -> Option<Self> {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = free.local_addr().unwrap();
@@ -42,6 +42,11 @@ impl Redis {
             }
         };
         eventually(async || TcpStream::connect(address).await.is_ok()).await;
+        let info = Raw::connect_to(address).await.replies_to("INFO server\r\n").await;
+        if !info.contains("redis_version:7.2.") {
+            skip(Need::Redis, "redis-server 7.2 is required");
+            return None;
+        }
         Some(Self { _process: process, address, _directory: directory })
     }
 }
@@ -94,20 +99,6 @@ impl Servers {
         let ours = Raw::connect(&listening).await;
         let theirs = Raw::connect_to(redis.address).await;
         Some(Self { ours, theirs, _running: (listening, redis) })
-    }
-
-    /// Like [`start`](Self::start), but also skips the test for versions other than 7.0, whose replies differ.
-    pub(super) async fn start_with_redis_7_0(kvs: Kvs) -> Option<Self> {
-        let mut servers = Self::start(kvs).await?;
-        if !servers.has_redis_7_0().await {
-            skip(Need::Redis, "redis-server 7.0 is required");
-            return None;
-        }
-        Some(servers)
-    }
-
-    pub(super) async fn has_redis_7_0(&mut self) -> bool {
-        self.theirs.replies_to("INFO server\r\n").await.contains("redis_version:7.0.")
     }
 
     /// Sends `requests` to both, and returns our replies and those of Redis.

@@ -7,7 +7,8 @@ use super::*;
 
 const MEMBERS: u32 = 51_000;
 
-async fn assert_replies(raw: &mut Raw, cases: &[(&str, &str)]) {
+/// Asserts that the replies to each list of requests, with spaces for line breaks, contain the expected text.
+pub(super) async fn assert_replies(raw: &mut Raw, cases: &[(&str, &str)]) {
     for (requests, expected) in cases {
         let replies = raw.replies_to(&(requests.replace(';', "\r\n") + "\r\n")).await;
         assert!(replies.replace("\r\n", " ").contains(expected), "{requests}: {replies:.300}");
@@ -43,6 +44,17 @@ async fn large_sorted_sets_are_combined() {
         ],
     )
     .await;
+}
+
+#[tokio::test]
+async fn large_geo_results_are_stored() {
+    let (_listening, mut raw) = start_connected(entity_server(store(MEMBERS).await)).await;
+    // Small scores are positions within 100 m of each other.
+    let cases = [
+        ("GEOSEARCH day FROMMEMBER 50999 BYRADIUS 1 km COUNT 1", "*1 $5 50999"),
+        ("GEORADIUSBYMEMBER day 7 1 km STOREDIST near;ZRANGE near 0 0", ":51000 *1 $1 7"),
+    ];
+    assert_replies(&mut raw, &cases).await;
 }
 
 #[tokio::test]

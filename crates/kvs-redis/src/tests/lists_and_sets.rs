@@ -45,7 +45,8 @@ impl Requests {
             "LPOP|RPOP list |||0|2|-1|x",
             "LINDEX list int",
             "LRANGE list int int",
-            "LSET list int item",
+            // Redis 7.2 truncates this index to 32 bits.
+            "LSET list 0|1|2|7|-1|-2|100|-100|x item",
             "LINSERT list BEFORE|after|x item item",
             "LREM list int item",
             "LTRIM list 0|1|-3|x -1|-2|7",

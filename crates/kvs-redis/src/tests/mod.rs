@@ -1,6 +1,7 @@
 //! Tests of the server over real sockets, and their helpers.
 
 mod acl;
+mod announced_version;
 mod backpressure;
 mod bitmaps;
 mod blocking;
@@ -8,6 +9,7 @@ mod boards;
 mod clients;
 mod cluster;
 mod comparison;
+mod database_0;
 mod databases;
 mod diagnostics;
 mod differential;
@@ -19,7 +21,9 @@ mod files;
 mod ft;
 #[cfg(feature = "search")]
 mod ft_grammar;
+mod geo;
 mod hot_keys;
+mod hyperloglog;
 mod idempotency;
 mod keyspace;
 mod large_keys;
@@ -29,6 +33,7 @@ mod limits;
 mod lists_and_sets;
 mod multi_key;
 mod nodes;
+mod notifications;
 mod permissions;
 mod pipelines;
 mod pubsub;
@@ -37,11 +42,13 @@ mod remote_transactions;
 mod scripts;
 #[cfg(feature = "search")]
 mod search;
+mod sentinel;
 mod shapes;
 mod shutdown;
 mod stream;
 mod timelines;
 mod tools;
+mod tracking;
 mod transactions;
 mod wire;
 mod zset;
@@ -227,6 +234,40 @@ impl Raw {
     async fn assert_reply(&mut self, bytes: impl AsRef<[u8]>, expected: impl AsRef<[u8]>) {
         self.send(bytes).await;
         self.expect(expected).await;
+    }
+
+    /// Sends requests that semicolons separate, as one pipeline, and returns their replies.
+    async fn run(&mut self, requests: &str) -> String {
+        self.replies_to(&format!("{}\r\n", requests.replace("; ", "\r\n"))).await
+    }
+
+    /// Sends requests that must all succeed.
+    async fn prepare(&mut self, requests: &str) {
+        let replies = self.run(requests).await;
+        assert!(!replies.lines().any(|line| line.starts_with('-')), "{requests}: {replies}");
+    }
+
+    async fn line(&mut self) -> String {
+        let mut line = Vec::new();
+        while !line.ends_with(b"\r\n") {
+            line.push(timeout(SOON, self.0.read_u8()).await.unwrap().unwrap());
+        }
+        String::from_utf8_lossy(&line).trim_end().to_owned()
+    }
+
+    /// Reads one reply or push, and flattens it. Elements other than bulk strings keep their type's prefix.
+    async fn words(&mut self) -> Vec<String> {
+        let (mut words, mut left) = (Vec::new(), 1);
+        while left > 0 {
+            let line = self.line().await;
+            match (line.as_bytes()[0], line[1..].parse::<usize>()) {
+                (b'*' | b'>', Ok(length)) => left += length,
+                (b'$', Ok(_)) => words.push(self.line().await),
+                _ => words.push(line),
+            }
+            left -= 1;
+        }
+        words
     }
 
     /// Sends requests and returns all their replies.

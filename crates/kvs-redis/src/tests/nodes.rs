@@ -1,7 +1,8 @@
 //! Keys that other nodes own.
 
 use futures_util::future::join_all;
-use kvs::cluster::Quorum;
+use kvs::Database;
+use kvs::cluster::{Owner, Quorum};
 
 use super::*;
 
@@ -42,6 +43,39 @@ pub(super) async fn start_in_zones<const N: usize>(
         .await;
     }
     std::array::from_fn(|n| nodes[n].clone())
+}
+
+/// Nodes that each have a Redis port.
+pub(super) struct Ring {
+    pub(super) nodes: Vec<Kvs>,
+    pub(super) ports: Vec<Listening>,
+    _directory: tempfile::TempDir,
+}
+
+impl Ring {
+    /// Starts one node or three. The last one owns database 1.
+    pub(super) async fn start<const N: usize>() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let quorum = if N == 1 { Quorum { n: 1, w: 1, r: 1 } } else { Quorum { n: 3, w: 2, r: 2 } };
+        let mut nodes = Vec::from(start_nodes::<N>(directory.path(), quorum).await);
+        let name = Database::new(1).unwrap().qualify(b"k");
+        nodes.sort_by_cached_key(|it| it.node().unwrap().owners().owner(&name) == Owner::Here);
+        let ports = join_all(nodes.iter().map(|it| start(entity_server(it.clone())))).await;
+        for port in &ports {
+            wait_for_owners(&mut Raw::connect(port).await).await;
+        }
+        Self { nodes, ports, _directory: directory }
+    }
+
+    pub(super) async fn stop_last(&mut self) {
+        self.ports.pop().unwrap().stop().await;
+        self.nodes.pop().unwrap().shutdown().await;
+    }
+
+    pub(super) async fn stop(self) {
+        join_all(self.ports.into_iter().map(Listening::stop)).await;
+        join_all(self.nodes.iter().map(Kvs::shutdown)).await;
+    }
 }
 
 /// Waits until the bucket of every hash tag has an owner.

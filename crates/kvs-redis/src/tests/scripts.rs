@@ -92,6 +92,11 @@ return {redis.sha1hex(''), redis.sha1hex(1), redis.replicate_commands(), redis.L
 redis.log(9, 'x')
 redis.setresp(4)
 redis.set_repl(9)
+redis.set_repl()
+local zero = tonumber('-0') return {redis.call('ECHO', zero), {double = zero}, {double = 0/0}, {double = 0.1}, {double = 1e30}}
+return {redis.call('BLPOP', 'none', 0), redis.call('BZPOPMIN', 'none', 0), redis.call('BRPOPLPUSH', 'none', 'l', 0), redis.call('WAIT', 1, 0)}
+return redis.call('WAITAOF', 0, 0, 0)
+local before = redis.call('TIME') for i = 1, 1e6 do end return redis.call('TIME')[2] == before[2]
 math.randomseed(10) return {math.random(1000000), math.random(5, 10), tostring(math.random())}
 return math.random(0)
 local t = {3, 1, 2} table.sort(t) table.insert(t, 1, 0) table.insert(t, 9) table.remove(t, 2) return {t, ('ab'):rep(2)}
@@ -108,7 +113,7 @@ return string.match('a', '(a')
 
 #[tokio::test]
 async fn results_and_errors_match_redis() {
-    let Some(mut servers) = Servers::start_with_redis_7_0(Kvs::memory()).await else { return };
+    let Some(mut servers) = Servers::start(Kvs::memory()).await else { return };
     let shebangs =
         ["#!lua", "#!js\n", "#!lua x=1\n", "#!lua flags=x\n", "#!lua flags=\n\nerror('x')"];
     let scripts = SCRIPTS.lines().chain(shebangs);
@@ -258,10 +263,33 @@ async fn a_pipelined_script_that_is_killed_does_not_run_again() {
         .await;
 }
 
+#[test]
+fn only_the_reply_of_a_script_counts_as_an_error() {
+    with_inline_scripts(async {
+        let directory = tempfile::tempdir().unwrap();
+        let node = node_in(directory.path()).await;
+        let (_listening, mut raw) = serve(entity_server(node.clone())).await;
+        // The first two scripts start again: one for its undeclared key, and one on a thread of its own.
+        for (script, expected) in [
+            ("return redis.call('SET', 's', 'x')", ""),
+            ("redis.pcall('LLEN', 's') return redis.call('KEYS', '*')", ""),
+            ("return redis.call('LLEN', 's')", "errorstat_WRONGTYPE:count=1"),
+            ("return redis.error_reply('MY own')", "errorstat_MY:count=1"),
+        ] {
+            let requests = format!("CONFIG RESETSTAT\r\n{}INFO errorstats\r\n", eval(script, &[]));
+            let replies = raw.replies_to(&requests).await;
+            let counts: String =
+                replies.lines().filter(|it| it.starts_with("errorstat_")).collect();
+            assert_eq!(counts, expected, "{script}");
+        }
+        node.shutdown().await;
+    });
+}
+
 #[tokio::test]
 async fn slow_pipelined_scripts_each_take_effect_once() {
     let (_listening, mut raw) = serve(server(None)).await;
-    let slow = "local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end \
+    let slow = "local function now() return redis.call('INFO', 'server'):match('time_usec:(%d+)') / 1e6 end \
         local finish = now() + 0.11 while now() < finish do end return redis.call('INCR', KEYS[1])";
     let requests = format!("SELECT 1\r\n{}INCR k\r\n", eval(slow, &["k"]).repeat(2));
     assert_eq!(raw.replies_to(&requests).await, "+OK\r\n:1\r\n:2\r\n:3\r\n");

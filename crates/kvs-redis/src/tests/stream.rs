@@ -123,8 +123,10 @@ fn comparable(request: &str, replies: String) -> Vec<String> {
     let mut lines: Vec<_> = as_in_redis(replies).lines().map(str::to_owned).collect();
     for index in 1..lines.len() {
         let is_integer = |index: usize| lines.get(index).is_some_and(|line| line.starts_with(':'));
-        let is_named = ["idle", "seen-time", "radix-tree-keys", "radix-tree-nodes"]
-            .contains(&&*lines[index - 1]);
+        let is_named =
+            ["idle", "inactive", "seen-time", "active-time", "radix-tree-keys", "radix-tree-nodes"]
+                .contains(&&*lines[index - 1])
+                && lines[index] != ":-1";
         // The time of a pending entry precedes its number of deliveries.
         let lists_pending = request.starts_with("XPENDING") || request.contains("FULL");
         if is_integer(index) && (is_named || (lists_pending && is_integer(index + 1))) {
@@ -134,9 +136,9 @@ fn comparable(request: &str, replies: String) -> Vec<String> {
     lines
 }
 
-/// Sends the same random requests to `kvs` and to Redis 7.0.
+/// Sends the same random requests to `kvs` and to Redis.
 async fn compare_with_redis(kvs: Kvs, rounds: usize) {
-    let Some(mut servers) = Servers::start_with_redis_7_0(kvs).await else { return };
+    let Some(mut servers) = Servers::start(kvs).await else { return };
     let requests = Requests { choices: Choices::new() };
     let seed = requests.choices.seed;
     for round in 0..rounds {
@@ -169,6 +171,17 @@ async fn streams_on_a_cluster_node_match_redis() {
     let directory = tempfile::tempdir().unwrap();
     let node = node_in(directory.path()).await;
     compare_with_redis(node.clone(), 2).await;
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumers_are_listed_at_level_2() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_at(directory.path(), kvs::cluster::Level::V2).await;
+    let (_listening, mut raw) = start_connected(entity_server(node.clone())).await;
+    raw.replies_to("XGROUP CREATE s g $ MKSTREAM\r\nXREADGROUP GROUP g c STREAMS s >\r\n").await;
+    let reply = raw.replies_to("XINFO CONSUMERS s g\r\n").await;
+    assert!(reply.starts_with("*1\r\n*8\r\n") && !reply.contains(":-1"), "{reply}");
     node.shutdown().await;
 }
 
@@ -209,15 +222,11 @@ async fn an_entry_reaches_every_reader_and_one_connected_consumer_of_each_group(
 async fn consumers_are_unblocked_when_their_group_goes_away_and_readers_keep_waiting() {
     let (server, listening) = listening(server(None)).await;
     let mut writer = Raw::connect(&listening).await;
-    let key_is_gone = "-UNBLOCKED the stream key no longer exists\r\n";
-    for (change, expected) in [
-        (
-            "XGROUP DESTROY s g",
-            "-NOGROUP the consumer group this client was blocked on no longer exists\r\n",
-        ),
-        ("DEL s", key_is_gone),
-        ("SET s 1", key_is_gone),
-    ] {
+    let no_group =
+        "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option\r\n";
+    for (change, expected) in
+        [("XGROUP DESTROY s g", no_group), ("DEL s", no_group), ("SET s 1", "-WRONGTYPE ")]
+    {
         writer.replies_to("DEL s\r\nXGROUP CREATE s g $ MKSTREAM\r\n").await;
         let consumer = "XREADGROUP GROUP g c BLOCK 0 STREAMS s >";
         let mut blocked =
@@ -243,6 +252,8 @@ async fn an_add_on_another_node_wakes_a_blocked_consumer() {
         writer.assert_reply(format!("XGROUP CREATE {key} g $ MKSTREAM\r\n"), "+OK\r\n").await;
         blocked.send(format!("XREADGROUP GROUP g c BLOCK 0 STREAMS {key} >\r\n")).await;
         until_blocked(&server, 1).await;
+        let consumers = writer.replies_to(&format!("XINFO CONSUMERS {key} g\r\n")).await;
+        assert!(consumers.ends_with("inactive\r\n:-1\r\n"), "{consumers}");
         writer.assert_reply(format!("XADD {key} 1 f v\r\n"), "$3\r\n1-0\r\n").await;
         blocked.expect(found(&key, 1)).await;
         writer

@@ -95,12 +95,12 @@ async fn client_kill_closes_the_selected_connections() {
 async fn missing_features_are_refused_by_name() {
     let (_listening, mut raw) = start_connected(server(None)).await;
     for (request, expected) in [
-        ("geoadd k 1 2 m", "-ERR GEOADD is not supported: kvs has no geospatial indexes"),
-        ("PFADD k a", "-ERR PFADD is not supported: kvs has no HyperLogLog"),
+        ("pfdebug getreg k", "-ERR PFDEBUG is not supported: kvs has no commands for debugging"),
+        ("JSON.GET k", "-ERR unknown command 'JSON.GET': kvs has no JSON type"),
+        ("HTTL k FIELDS 1 f", "-ERR unknown command 'HTTL': kvs has no TTLs on hash fields"),
         ("FCALL f 0", "-ERR FCALL is not supported: kvs has no functions"),
         ("FUNCTION LOAD x", "-ERR FUNCTION is not supported: kvs has no functions"),
-        ("CONFIG SET notify-keyspace-events Ex", "-ERR notify-keyspace-events is not supported"),
-        ("CONFIG SET notify-keyspace-events ''", "+OK"),
+        ("CLIENT TRACKING ON REDIRECT 1", "-ERR CLIENT TRACKING with REDIRECT is not supported"),
     ] {
         let reply = raw.replies_to(&format!("{request}\r\n")).await;
         assert!(reply.starts_with(expected), "{request}: {reply}");

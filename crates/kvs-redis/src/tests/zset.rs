@@ -12,8 +12,6 @@ const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 /// Builds random requests. The keys `a` to `d` have any scores, all scores of `lex` are 0, and `text` is a string.
 struct Requests {
     choices: Choices,
-    /// Whether Redis formats scores as version 7.0 does. Otherwise only scores with a short exact form are used.
-    has_17_digits: bool,
 }
 
 impl Requests {
@@ -38,9 +36,7 @@ impl Requests {
     fn score(&self) -> String {
         match self.choices.below(40) {
             0 => self.choices.one_of("nan|x|1e400|''|' 1'"),
-            1..5 if self.has_17_digits => {
-                self.choices.one_of("0.1|-1e-7|1e17|3.3e200|9007199254740993")
-            }
+            1..5 => self.choices.one_of("0.1|-1e-7|1e17|3.3e200|9007199254740993"),
             _ => self.choices.one_of("0|0|1|1|1|2|-1|2.5|-0.25|+3|1e2|inf|-inf"),
         }
     }
@@ -110,7 +106,10 @@ impl Requests {
             13 => format!("ZINCRBY {key} {} {member}", self.score()),
             14 => format!("ZREM {key} {member} {} {member}", self.quoted()),
             15 => format!("ZSCORE {key} {member}\r\nZMSCORE {key} {member} {}", self.quoted()),
-            16 => format!("Z{rev}RANK {key} {member}"),
+            16 => format!(
+                "Z{rev}RANK {key} {member} {}",
+                self.choices.one_of("||WITHSCORE|withscore|x|x x")
+            ),
             17 => format!("ZCARD {key}\r\nTYPE {key}\r\nZRANDMEMBER {key} 0"),
             18 => format!("ZCOUNT {key} {}", self.score_range()),
             19 => format!("ZLEXCOUNT lex {}", self.lex_range()),
@@ -151,11 +150,20 @@ impl Requests {
     }
 }
 
+/// Normalizes scores and drops the lengths of strings, because Redis prints a few scores with more digits than they need.
+fn comparable(replies: String) -> Vec<String> {
+    let normalize = |line: &str| {
+        let (kind, text) = line.split_at(usize::from(line.starts_with(',')));
+        text.parse::<f64>().map_or_else(|_| line.to_owned(), |score| format!("{kind}{score:e}"))
+    };
+    let replies = as_in_redis(replies);
+    replies.lines().filter(|line| !line.starts_with('$') || *line == "$-1").map(normalize).collect()
+}
+
 /// Sends the same random requests to `kvs` and to Redis.
 async fn compare_with_redis(kvs: Kvs, count: usize) {
     let Some(mut servers) = Servers::start(kvs).await else { return };
-    let requests =
-        Requests { choices: Choices::new(), has_17_digits: servers.has_redis_7_0().await };
+    let requests = Requests { choices: Choices::new() };
     let seed = requests.choices.seed;
     for protocol in [2, 3] {
         servers.send(&format!("HELLO {protocol}\r\nSET text 1\r\n")).await;
@@ -164,7 +172,11 @@ async fn compare_with_redis(kvs: Kvs, count: usize) {
             let key = KEYS[step % KEYS.len()];
             let all = format!("{request}\r\nZRANGE {key} 0 -1 WITHSCORES\r\nEXISTS {key}\r\n");
             let (found, expected) = servers.send(&all).await;
-            assert_eq!(as_in_redis(found), expected, "seed {seed}, step {step}: {request}");
+            assert_eq!(
+                comparable(found),
+                comparable(expected),
+                "seed {seed}, step {step}: {request}"
+            );
         }
     }
 }

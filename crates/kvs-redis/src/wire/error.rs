@@ -203,7 +203,8 @@ impl From<DbaError> for ErrorReply {
             }
             DbaError::Apart { .. } => Self::new(format!(
                 "CROSSSLOT Keys in request don't hash to the same slot: {error}; add /1 to the Redis URL to use database 1, \
-                 where any keys can be used together, or give the keys the same {{hash tag}}"
+                 where any keys can be used together, or give the keys the same {{hash tag}}; to keep the URL and the existing keys, run \
+                 `kvs ring redis-database 1 --move`"
             )),
             _ => {
                 let reply = Self::with_outcome(&error, error.outcome(), error.is_retryable());

@@ -24,9 +24,9 @@ pub struct Level(u16);
 impl Level {
     /// The level of rings that were bootstrapped by a release without feature levels.
     pub const BASE: Self = Self(1);
-    /// The first level above [`BASE`](Self::BASE). `docs/FORMAT.md` lists what it adds.
+    /// The first level above [`BASE`](Self::BASE). `docs/internals/format.md` lists what it adds.
     pub const V2: Self = Self(2);
-    /// The level after [`V2`](Self::V2). `docs/FORMAT.md` lists what it adds.
+    /// The level after [`V2`](Self::V2). `docs/internals/format.md` lists what it adds.
     pub const V3: Self = Self(3);
     /// The highest level that this release supports. New rings start here.
     pub const LATEST: Self = Self::V3;

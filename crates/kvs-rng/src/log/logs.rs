@@ -129,6 +129,24 @@ impl Logs {
         self.driver.buckets.ranks.bytes()
     }
 
+    /// Returns whether gossip reports `node` as up.
+    #[doc(hidden)]
+    pub fn is_up(&self, node: NodeId) -> bool {
+        self.driver.peers.is_up(node)
+    }
+
+    /// Returns a warning if this node has recently run a transaction that would fail on a larger ring.
+    #[doc(hidden)]
+    pub fn join_warning(&self) -> Option<&'static str> {
+        self.entities.join_warning.get()
+    }
+
+    /// Forgets those transactions, because their clients now use another database.
+    #[doc(hidden)]
+    pub fn clear_join_warning(&self) {
+        self.entities.join_warning.clear();
+    }
+
     /// Returns this node's entity store.
     pub fn entities(&self) -> Arc<dyn EntityStore> {
         Arc::new(self.entities.clone())

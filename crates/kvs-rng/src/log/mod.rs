@@ -52,7 +52,7 @@
 //! Promises, and adopting the most up-to-date log of a majority, are Paxos (Lamport, *The Part-Time Parliament*, 1998)
 //! applied to a whole log. Letting any replica take over and fetch the entries that it lacks is from Viewstamped
 //! Replication (Liskov and Cowling, 2012). `prev`, the commit index, the no-op entry, joint majorities and the safety
-//! argument are from Raft (Ongaro, *Consensus: Bridging Theory and Practice*, 2014). `docs/PROTOCOL.md` has the proof.
+//! argument are from Raft (Ongaro, *Consensus: Bridging Theory and Practice*, 2014). `docs/internals/protocol.md` has the proof.
 //!
 //! # Implementation
 //! - [`Entities`] implements [`EntityStore`](kvs_core::EntityStore) on top of the logs. Commands are pipelined: each

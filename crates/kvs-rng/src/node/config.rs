@@ -43,6 +43,9 @@ pub struct NodeConfig {
     pub env: Env,
     /// The node's display name.
     pub name: String,
+    /// The version that [`Node::releases`](super::Node::releases) reports for this node. It is only displayed. Default:
+    /// that of this crate.
+    pub version: String,
     /// The cluster's name. Nodes with a different one are rejected. Default `kvs`.
     pub cluster_name: String,
     /// The address for traffic between nodes: TCP, and UDP on the same port.
@@ -127,6 +130,7 @@ impl NodeConfig {
             network: Arc::new(Sockets),
             env: Env::system(),
             name: name.into(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_name: "kvs".to_owned(),
             listen,
             advertise: None,

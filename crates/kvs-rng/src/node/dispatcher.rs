@@ -21,6 +21,8 @@ use crate::transport::Fault;
 /// The components that handle requests. The transport starts before they do, so an early request gets `NOT_READY`.
 #[derive(Default)]
 pub(super) struct Dispatcher {
+    /// The version that the node reports.
+    pub(super) version: String,
     pub(super) consensus: OnceLock<Arc<Consensus>>,
     pub(super) clock: OnceLock<Arc<RingClock>>,
     pub(super) keys: Arc<KeysInUse>,

@@ -131,6 +131,7 @@ pub struct Node {
     health: health::Health,
     clocks: clock_monitor::ClockMonitor,
     keys: Arc<cluster_keys::KeysInUse>,
+    version: String,
     releases: upgrade::KnownReleases,
     _closing: start::CloseOnDrop,
     _background: Vec<Background>,

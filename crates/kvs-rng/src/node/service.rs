@@ -21,7 +21,7 @@ impl Service for Dispatcher {
             methods::ARRIVALS => methods::encode(&Arrivals::of(self).await?),
             methods::COLLECTION => gc_messages::serve(self, &body).await,
             methods::STOPPED => read_only::serve(self).await,
-            methods::RELEASE => methods::encode(&Release::current()),
+            methods::RELEASE => methods::encode(&Release::current(&self.version)),
             methods::CLOCK => methods::encode(&started(&self.clock)?.system_ms()),
             methods::TIME => super::clock_monitor::serve(started(&self.clock)?, &body),
             methods::RELAY => started(&self.relay)?.forward(from, body).await,

@@ -94,7 +94,8 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
 
     let incarnations = PeerIncarnations::open(store, &replica).await?;
 
-    let dispatcher = Arc::new(Dispatcher::default());
+    let version = config.version.clone();
+    let dispatcher = Arc::new(Dispatcher { version: version.clone(), ..Dispatcher::default() });
     let keys = dispatcher.keys.clone();
     keys.set(&config.gossip_keys);
     let mut transport_config = transport_config(&config, &identity);
@@ -323,6 +324,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         health,
         clocks,
         keys,
+        version,
         releases: upgrade::KnownReleases::default(),
         _closing: closing,
         _background: background,

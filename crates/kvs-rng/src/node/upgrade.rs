@@ -28,15 +28,15 @@ const CHECK_PERIOD: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Release {
-    /// The version of its crates.
+    /// Its version. The `kvs` binary appends its commit, as in `0.1.1+1a2b3c4`.
     pub version: String,
     /// The highest feature level that it supports.
     pub level: Level,
 }
 
 impl Release {
-    pub(super) fn current() -> Self {
-        Self { version: env!("CARGO_PKG_VERSION").to_owned(), level: Level::LATEST }
+    pub(super) fn current(version: &str) -> Self {
+        Self { version: version.to_owned(), level: Level::LATEST }
     }
 
     /// Describes the releases without the `RELEASE` method. They all have the same version.
@@ -122,7 +122,7 @@ impl Node {
         let known: BTreeMap<_, _> = join_all(answers).await.into_iter().flatten().collect();
         self.releases.0.lock().clone_from(&known);
         let others = known.into_iter().map(|(id, (_, release))| (id, release));
-        others.chain([(self.id, Release::current())]).collect()
+        others.chain([(self.id, Release::current(&self.version))]).collect()
     }
 }
 

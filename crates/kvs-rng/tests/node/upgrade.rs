@@ -16,6 +16,17 @@ async fn a_new_ring_starts_at_the_latest_level() {
 }
 
 #[tokio::test]
+async fn each_member_reports_its_own_version() {
+    let machines =
+        cluster_with(2, (2, 2, 1), |index, config| config.version = format!("1.0.0+{index}")).await;
+    until("both have answered", async || machines[0].node().releases().await.len() == 2).await;
+    let releases = machines[0].node().releases().await;
+    for (index, machine) in machines.iter().enumerate() {
+        assert_eq!(releases[&machine.node().id()].version, format!("1.0.0+{index}"));
+    }
+}
+
+#[tokio::test]
 async fn a_member_that_is_down_blocks_the_upgrade() {
     let mut machines = cluster_with(3, (3, 2, 2), |_, config| config.level = Level::BASE).await;
     machines[2].kill().await;

@@ -156,6 +156,12 @@ impl BackupSchedule {
         backups::BackupSchedule { to, every_ms: self.every_ms, keep }
     }
 
+    /// Returns where the archives are, unless a command receives them.
+    pub(crate) fn directory(&self) -> Option<(Location, S3Options)> {
+        let Destination::Directory { location, .. } = &self.to else { return None };
+        Some((location.clone(), self.s3.clone()))
+    }
+
     /// Checks the S3 settings and the presence of credentials. An unreachable server doesn't stop a node from starting.
     pub(crate) fn check_destination(&self) -> Result<(), ServeError> {
         let Destination::Directory { location, .. } = &self.to else { return Ok(()) };

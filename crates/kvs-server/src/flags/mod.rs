@@ -7,3 +7,6 @@ pub(crate) mod paths;
 pub(crate) mod s3;
 pub(crate) mod store;
 pub(crate) mod usage;
+
+/// What `--version` prints, and a node reports to the ring: the version and the commit.
+pub(crate) const VERSION: &str = kvs_version::version!();

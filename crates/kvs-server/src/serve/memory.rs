@@ -162,12 +162,12 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_pool() {
-        let manual = include_str!("../../../../docs/MEMORY.md");
+        let manual = include_str!("../../../../docs/operating/memory.md");
         for pool in Pool::ALL {
             let mib = |budget: u64| MemoryBudget::new(budget << 20).unwrap().size_of(*pool) >> 20;
             let sizes = [256, 1024, 4096, 16_384].map(|budget| mib(budget).to_string());
             let row = format!("| {} | {} |", pool.description(), sizes.join(" | "));
-            assert!(manual.contains(&row), "docs/MEMORY.md lacks {row}");
+            assert!(manual.contains(&row), "docs/operating/memory.md lacks {row}");
         }
     }
 }

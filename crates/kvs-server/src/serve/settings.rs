@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};
-use kvs::ClusterConfig;
 use kvs::cluster::{CLUSTER_NAME_MAX, Exposed, Hashing, Quorum};
+use kvs::{ClusterConfig, Database};
 use kvs_frontend::access::auth::Passwords;
 use kvs_frontend::access::token::TokenKeys;
 use kvs_frontend::error::{Failure, Result};
@@ -219,8 +219,23 @@ pub(super) struct Settings {
     #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[arg(action = ArgAction::Set, default_value = "false")]
     pub(super) redis_cluster: bool,
-    /// Address that Redis Cluster clients use to reach this node [default: the Redis address; for 0.0.0.0, the IP address
-    /// that other nodes use]
+    /// Answer as a Redis Sentinel, so that Sentinel clients find a database's owner and fail over [default: false]
+    #[arg(long, env = "KVS_REDIS_SENTINEL", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(action = ArgAction::Set, default_value = "false")]
+    pub(super) redis_sentinel: bool,
+    /// Additional Sentinel service name and its database, e.g. jobs=1; repeatable [default: only db0 to db15 and mymaster]
+    #[arg(
+        long,
+        env = "KVS_REDIS_SENTINEL_SERVICE",
+        hide_env_values = true,
+        value_name = "NAME=DB"
+    )]
+    #[arg(value_delimiter = ',', action = ArgAction::Append, value_parser = sentinel_service)]
+    pub(super) redis_sentinel_service: Vec<(String, Database)>,
+    /// Address that Redis Cluster and Sentinel clients use to reach this node [default: the Redis address; for 0.0.0.0, the
+    /// IP address that other nodes use]
     #[arg(long, env = "KVS_ADVERTISE_RESP_ADDR", hide_env_values = true, value_name = "HOST:PORT")]
     pub(super) advertise_resp_addr: Option<String>,
     /// Run Lua scripts (EVAL) on the Redis port [default: true]
@@ -301,6 +316,8 @@ impl Settings {
         if let Some(name) = &self.advertise_resp_addr {
             host_and_port("--advertise-resp-addr", name)?;
         }
+        RedisOptions::check_services(&self.redis_sentinel_service)
+            .map_err(|problem| format!("--redis-sentinel-service {problem}"))?;
         self.join.iter().try_for_each(|member| host_and_port("--join", member))?;
         let tls = [&self.tls_cert, &self.tls_key, &self.tls_ca];
         let given = tls.iter().filter(|file| file.is_some()).count();
@@ -364,6 +381,7 @@ impl Settings {
         cluster.storage = self.store().options().counts(true);
         let node = &mut cluster.node;
         node.name = self.node_name.clone();
+        node.version = crate::flags::VERSION.to_owned();
         node.cluster_name = self.cluster_name.clone();
         node.advertise = self.advertise_addr.as_deref().map(resolve_advertised).transpose()?;
         node.join = self.join.clone();
@@ -398,6 +416,8 @@ impl Settings {
             scripts: self.scripts,
             script_time_limit: self.script_time_limit.0,
             cluster: self.redis_cluster,
+            sentinel: self.redis_sentinel,
+            sentinel_services: self.redis_sentinel_service.clone(),
             advertised_address: self.advertise_resp_addr.clone(),
             id_window: self.id_window.0,
             slow_log_threshold: threshold_us.map(Duration::from_micros),
@@ -479,6 +499,12 @@ fn host_and_port(flag: &str, text: &str) -> Result<(), String> {
         Some((host, Ok(_))) if !host.is_empty() && !host.contains([' ', ',', ';', '/']) => Ok(()),
         _ => Err(format!("{flag}: {text:?} is not of the form host:port")),
     }
+}
+
+fn sentinel_service(text: &str) -> Result<(String, Database), &'static str> {
+    let parts = text.rsplit_once('=');
+    let service = parts.and_then(|(name, number)| Some((name.to_owned(), number.parse().ok()?)));
+    service.ok_or("expected a name and a database from 0 to 15, such as jobs=1")
 }
 
 fn resolve_advertised(name: &str) -> Result<SocketAddr> {

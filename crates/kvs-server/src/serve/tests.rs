@@ -47,6 +47,15 @@ fn defaults_apply_without_options() {
 }
 
 #[test]
+fn sentinel_services_are_checked() {
+    let with = |services: &str| settings(&["--redis-sentinel-service", services], None);
+    assert_eq!(with("jobs=1,mymaster=15").unwrap().redis_sentinel_service.len(), 2);
+    for services in ["jobs", "jobs=16", "=1", "my jobs=1", "jobs=1,jobs=2"] {
+        assert!(with(services).unwrap_err().contains("--redis-sentinel-service"), "{services}");
+    }
+}
+
+#[test]
 fn flags_override_the_file() {
     let file = r#"
         data-dir = "elsewhere"

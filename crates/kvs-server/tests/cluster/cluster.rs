@@ -30,6 +30,14 @@ impl Cluster {
         Self::start_in(TempDir::new().unwrap(), count, flags)
     }
 
+    /// Starts one node with the default quorum, which needs no other.
+    pub(crate) fn start_single() -> Self {
+        let directory = TempDir::new().unwrap();
+        let mut node = Node::new(directory.path(), "n0", &[]);
+        node.buckets = Some(BUCKETS);
+        Self::bootstrap(directory, vec![node])
+    }
+
     /// Starts a cluster in an existing directory.
     pub(crate) fn start_in(directory: TempDir, count: usize, flags: &[&str]) -> Self {
         Self::start_with(directory, count, |_, _| flags.iter().map(ToString::to_string).collect())

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use tempfile::TempDir;
+
 use crate::browser::browser;
 use crate::cluster::Cluster;
 use crate::node::Node;
@@ -18,8 +20,11 @@ fn run_script(mut program: Command, node: &Node) {
 #[test]
 fn the_data_pages_work_in_a_browser() {
     let Some(program) = browser("console.mjs") else { return };
-    let node = Node::started(&[]);
+    let backups = TempDir::new().unwrap();
+    let node = Node::started(&["--backup-to", backups.path().to_str().unwrap()]);
+    node.wait_for_http("/console/api/backups", ".zip");
     node.run(&["feed", "add", "match/7", "12' Saka"]);
+    node.redis("NO-SUCH-COMMAND");
     run_script(program, &node);
 }
 

@@ -1,7 +1,8 @@
-//! The routes of the console's key browser and command line.
+//! The routes of the console's key browser, command line and graphs.
 
 use serde_json::{Value, json};
 
+use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::support::basic_auth;
 
@@ -41,12 +42,15 @@ impl Server {
         assert!(output == "OK" || output.starts_with("(integer)"), "{command}: {output}");
     }
 
-    /// Reads all pages of a listing. Returns the prefix of each group, and the name and type of each key, sorted.
     fn list(&self, login: &str, query: &str) -> Vec<String> {
+        self.read(login, &format!("/v1/keys?{query}"))
+    }
+
+    /// Reads all pages of a listing. Returns the prefix of each group, and the name and type of each key, sorted.
+    fn read(&self, login: &str, url: &str) -> Vec<String> {
         let (mut items, mut after) = (Vec::new(), String::new());
         loop {
-            let (status, page) =
-                self.ask(login, &format!("GET /v1/keys?{query}&after={after}"), "");
+            let (status, page) = self.ask(login, &format!("GET {url}&after={after}"), "");
             assert_eq!(status, 200, "{page}");
             let text = |value: &Value| value.as_str().unwrap().to_owned();
             items.extend(page["groups"].as_array().unwrap().iter().map(|it| text(&it["prefix"])));
@@ -107,6 +111,14 @@ fn keys_are_grouped_paged_and_filtered() {
     expected.retain(|key| key.starts_with("app:1"));
     assert_eq!(server.list(APP, "prefix=app&flat&limit=4"), expected);
 
+    let search = |login: &str, pattern: &str| {
+        server.read(login, &format!("/console/api/keys?pattern={pattern}"))
+    };
+    assert_eq!(search(ADMIN, "*:%3F599"), ["{big}:a599 register", "{big}:b599 register"]);
+    assert_eq!(search(ADMIN, "a*%5Cxff%5C%5C*"), [r"app\xff\\ hash"]);
+    assert_eq!(search(ADMIN, "b*&type=record"), ["both record"]);
+    assert_eq!(search(APP, "app:%5B12%5D9"), ["app:19 register"]);
+
     let (_, page) = server.ask(ADMIN, "GET /v1/keys?prefix=app&limit=1", "");
     assert_eq!(page["groups"], json!([{ "prefix": "app:", "keys": 40, "more": false }]));
     let (_, both) = server.ask(APP, "GET /v1/keys/entry?key=both", "");
@@ -121,6 +133,10 @@ fn keys_are_grouped_paged_and_filtered() {
     for (login, request, status) in [
         (APP, "GET /v1/keys/entry?key=app:2", 403),
         (APP, "GET /v1/keys?db=3", 403),
+        (APP, "GET /console/api/keys?pattern=*&db=3", 403),
+        (APP, "GET /console/api/backups", 403),
+        (READ_ONLY, "POST /console/api/backups/a.zip/load", 403),
+        (ADMIN, "GET /console/api/backups", 404),
         (ADMIN, "GET /v1/commands/usage?db=x", 400),
         (APP, "DELETE /v1/keys/entry?key=app:2", 403),
         (APP, "PUT /v1/keys/entry/ttl?key=photos&for=1s", 403),
@@ -178,4 +194,17 @@ fn commands_run_with_the_callers_rights() {
     assert!(log.contains(r#"command="RPUSH" key="app:list""#), "{log}");
     assert!(!log.contains("path=/v1/commands") && !log.contains(r#"command="GET""#), "{log}");
     assert!(!log.contains("-secret") && !log.contains("private-value"), "{log}");
+}
+
+#[test]
+fn the_graphs_include_the_commands_of_other_nodes() {
+    let cluster = Cluster::start(3, &["--buckets", "8"]);
+    assert!(cluster[1].redis("NO-SUCH-COMMAND").contains("unknown command"));
+    crate::until_true("the error is not in the history", || {
+        let response = cluster[0].get("/console/api/traffic");
+        let body: Value = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
+        let has_error = |point: &Value| point["errors"] != 0 && point["p99_us"].is_u64();
+        body["missing_nodes"] == json!([])
+            && body["points"].as_array().unwrap().iter().any(has_error)
+    });
 }

@@ -12,7 +12,7 @@ use crate::node::Node;
 use crate::script::Script;
 use crate::support::stdout_of;
 
-const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/libraries");
+pub(crate) const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/libraries");
 
 /// Returns the directory of the installed libraries, or reports that the test is skipped.
 pub(crate) fn libraries() -> Option<PathBuf> {
@@ -77,7 +77,7 @@ fn run_all(directory: &Path, libraries: &Path, urls: &[String]) -> usize {
     count
 }
 
-/// Returns the command that runs a Python or JavaScript program with the installed libraries, or `None` for other
+/// Returns the command that runs a Python, JavaScript or Ruby program with the installed libraries, or `None` for other
 /// files.
 pub(crate) fn command(program: &Path, libraries: &Path) -> Option<Command> {
     let extension = program.extension().and_then(OsStr::to_str)?;
@@ -94,6 +94,10 @@ pub(crate) fn command(program: &Path, libraries: &Path) -> Option<Command> {
             // Read the program from stdin, so that its imports resolve from the library directory.
             command.arg("--input-type=module").current_dir(libraries);
             command.stdin(File::open(program).unwrap());
+        }
+        "rb" => {
+            command = Command::new("ruby");
+            command.arg(program);
         }
         _ => return None,
     }

@@ -41,6 +41,7 @@ mod file_modes;
 mod football;
 mod history;
 mod idempotency;
+mod import;
 mod interrupted;
 mod job_queue;
 mod join_errors;
@@ -55,9 +56,13 @@ mod manual;
 mod membership;
 mod memory;
 mod open_files;
+#[cfg(target_os = "linux")]
+mod packages;
 mod partitions;
 mod pops;
 mod prizes;
+#[cfg(feature = "search")]
+mod reference;
 mod rejoin;
 mod reload;
 #[cfg(target_os = "linux")]
@@ -68,6 +73,7 @@ mod script;
 #[cfg(feature = "search")]
 mod search;
 mod seaweedfs;
+mod sentinel;
 mod startup;
 #[path = "../support/mod.rs"]
 mod support;

@@ -1,13 +1,14 @@
 //! Runs the shell blocks of the manual, as if they were pasted in order.
 //!
 //! Every command must succeed, and every `curl` must get status 2xx. A comment after a command can state its
-//! result: in `HTTP.md` the status, and on the task pages text that `kvs` or `curl` prints.
+//! result: in `http.md` the status, and on the task pages text that `kvs` or `curl` prints.
 
 use std::fs;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use kvs_testkit::{Need, skip};
 use tempfile::TempDir;
 
 use crate::node::{Node, own_address};
@@ -43,12 +44,13 @@ fn the_task_pages_work_in_reverse_order() {
 #[cfg(feature = "search")]
 fn the_http_examples_succeed() {
     let node = Node::started(&[]);
-    let script = script("HTTP.md", |command, comment| match comment.split([' ', ':']).next() {
-        Some(status) if status.len() == 3 && status.parse::<u16>().is_ok() => {
-            format!("expected={status} {command}")
-        }
-        _ => command.to_owned(),
-    });
+    let script =
+        script("guide/http.md", |command, comment| match comment.split([' ', ':']).next() {
+            Some(status) if status.len() == 3 && status.parse::<u16>().is_ok() => {
+                format!("expected={status} {command}")
+            }
+            _ => command.to_owned(),
+        });
     let all_jobs_succeeded =
         r#"curl $kvs/jobs | jq -e '.jobs | length > 1 and all(.state == "done")'"#;
     let script = script.replace("127.0.0.1:8343", &node.addresses().http.to_string());
@@ -57,12 +59,21 @@ fn the_http_examples_succeed() {
 
 /// Returns the pages that the first task page lists, which must be all the others.
 fn task_pages() -> Vec<String> {
-    let directory = Path::new(DOCS).join("tasks");
+    let directory = Path::new(DOCS).join("operating/tasks");
     let text = fs::read_to_string(directory.join("cluster.md")).unwrap();
     let links = text.lines().filter_map(|line| line.strip_prefix("- [")?.split_once("]("));
-    let pages: Vec<_> = links.map(|(_, page)| page.trim_end_matches(')').to_owned()).collect();
+    let mut pages: Vec<_> = links.map(|(_, page)| page.trim_end_matches(')').to_owned()).collect();
     assert_eq!(pages.len() + 1, fs::read_dir(directory).unwrap().count(), "{pages:?}");
+    if redis_directory().is_none() {
+        skip(Need::Redis, "TEST_REDIS_SERVER is not set");
+        pages.retain(|page| page != "move-from-redis.md");
+    }
     pages
+}
+
+/// Returns the directory with `redis-server` and `redis-cli`.
+fn redis_directory() -> Option<PathBuf> {
+    Some(Path::new(&std::env::var_os("TEST_REDIS_SERVER")?).parent()?.to_owned())
 }
 
 /// Runs task pages in one shell, on a new practice cluster.
@@ -73,7 +84,8 @@ fn run_tasks(pages: Vec<String>) {
         false => command.to_owned(),
     };
     let pages = ["cluster.md".to_owned()].into_iter().chain(pages);
-    let script: String = pages.map(|page| script(&format!("tasks/{page}"), check)).collect();
+    let script: String =
+        pages.map(|page| script(&format!("operating/tasks/{page}"), check)).collect();
     run(&script.replace("127.0.0.1", &own_address().ip().to_string()));
 }
 
@@ -96,8 +108,9 @@ fn run(script: &str) {
     let binaries = Path::new(env!("CARGO_BIN_EXE_kvs")).parent().unwrap();
     let mut bash = Command::new("bash");
     bash.args(["-c", &format!("{PRELUDE}{script}")]).current_dir(&directory).process_group(0);
+    let redis = redis_directory().map(|it| format!(":{}", it.display())).unwrap_or_default();
     bash.env_clear()
-        .env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()));
+        .env("PATH", format!("{}:{}{redis}", binaries.display(), std::env::var("PATH").unwrap()));
     let shell = Script::start(bash.stdin(Stdio::null()));
     let _nodes = ProcessGroup(shell.process.id());
     shell.finish();

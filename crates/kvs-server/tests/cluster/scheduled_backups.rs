@@ -125,6 +125,16 @@ fn a_cluster_that_restarts_empty_keeps_its_predecessors_backups() {
     run(&node, &["dump", "load", before.last().unwrap()]);
     assert_eq!(run(&node, &["get", "greeting"]), "hello\n");
 
+    // The console lists and loads the same archive.
+    let name = before.last().unwrap().rsplit('/').next().unwrap();
+    node.wait_for_http("/console/api/backups", name);
+    run(&node, &["delete", "greeting"]);
+    let post = |name: &str| node.request(&format!("POST /console/api/backups/{name}/load"), "", "");
+    assert!(post("..%2Fother.zip").contains("invalid archive name"));
+    assert!(post(name).contains(r#""job":"load""#));
+    node.wait_for_http("/v1/jobs/1", r#""state":"done""#);
+    assert_eq!(run(&node, &["get", "greeting"]), "hello\n");
+
     let load = ["dump", "load", "s3://backups/none.zip"];
     assert_fails(&output(&node, &load), "does not exist");
     node.variables.push(("AWS_SECRET_ACCESS_KEY", "wrong".to_owned()));

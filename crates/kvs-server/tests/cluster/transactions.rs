@@ -5,6 +5,7 @@ use redis::{Connection, FromRedisValue, Pipeline, Value, cmd, pipe};
 use crate::client::connect;
 use crate::cluster::Cluster;
 use crate::retry;
+use crate::support::assert_contains;
 
 /// Executes a transaction, with retries: a node that has just started may not be connected to its peers yet.
 fn execute<T: FromRedisValue>(step: &Pipeline, connection: &mut Connection) -> T {
@@ -60,4 +61,28 @@ fn a_cluster_rejects_keys_with_different_hash_tags() {
     assert_eq!(execute::<(u64,)>(&step, &mut connection), (1,));
     let refused = set(|n| format!("match {n}")).query::<u64>(&mut connection).unwrap_err();
     assert_eq!(refused.code(), Some("CROSSSLOT"), "{refused}");
+}
+
+#[test]
+fn moving_database_0_keeps_transactions_working_after_a_join() {
+    let mut cluster = Cluster::start_single();
+    let mut step = pipe();
+    step.atomic();
+    for key in ["a", "b", "c", "d"] {
+        step.cmd("INCR").arg(key);
+    }
+    let mut connection = connect(cluster.resp_addrs()[0], 0).unwrap();
+    assert_eq!(execute::<Vec<u64>>(&step, &mut connection), [1; 4]);
+    let advice = "kvs ring redis-database 1 --move";
+    assert_contains(&cluster.run(&["ring", "plan", "join"]), &[advice, "(new)"]);
+    assert_contains(&cluster.run(&["ring", "status"]), &[advice]);
+    cluster[0].wait_for_log(advice);
+
+    assert_contains(&cluster.run(&["ring", "redis-database", "1", "--move"]), &["have moved"]);
+    assert_contains(&cluster.run(&["ring", "redis-database"]), &["database 1 as database 0"]);
+    assert!(!cluster.run(&["ring", "plan", "join"]).contains(advice));
+    cluster.join("n1");
+    cluster.wait_for_rebalance();
+    let mut connection = connect(cluster.resp_addrs()[1], 0).unwrap();
+    assert_eq!(execute::<Vec<u64>>(&step, &mut connection), [2; 4]);
 }

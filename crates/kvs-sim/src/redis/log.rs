@@ -90,7 +90,7 @@ impl<'a> Call<'a> {
         self.requests.iter().flatten().map(String::as_str).collect()
     }
 
-    /// Interprets the reply as `docs/REDIS.md` does. After `PARTIAL`, the outcome for each key is unknown.
+    /// Interprets the reply as `docs/redis/compatibility.md` does. After `PARTIAL`, the outcome for each key is unknown.
     pub(super) fn outcome(&self) -> Outcome<&'a Reply> {
         let Some(reply) = self.reply else { return Outcome::Unknown };
         match reply.error_code() {

@@ -1,7 +1,7 @@
 //! Job queues with blocking pops.
 //!
 //! Every node pushes and pops jobs, and drains the queues after the faults. Each acknowledged job must then have been
-//! delivered once. As `docs/QUEUES.md` states, a pop may lose its job only if it replies `UNKNOWN`, or if its node's process
+//! delivered once. As `docs/types/queues.md` states, a pop may lose its job only if it replies `UNKNOWN`, or if its node's process
 //! exits first. A move and a consumer group lose none. A job that is being put back may be repeated only if the ring's
 //! time jumps past the window of that write's idempotency key.
 

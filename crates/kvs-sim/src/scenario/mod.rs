@@ -164,6 +164,17 @@ impl Scenario {
         }
     }
 
+    /// Returns this scenario with the workload that moves database 0, and without the other users of that database.
+    #[must_use]
+    pub fn with_move(mut self) -> Self {
+        self.faults.retain(|(_, fault)| !matches!(fault, Fault::Compact(_) | Fault::Save(_)));
+        Self { workloads: vec![workloads::MOVE], clients: 0, drill: None, ..self }
+    }
+
+    pub(crate) fn has_move(&self) -> bool {
+        self.workloads.contains(&workloads::MOVE)
+    }
+
     /// Returns whether any of the faults `matches`.
     pub fn has(&self, matches: impl Fn(&Fault) -> bool) -> bool {
         self.faults.iter().any(|(_, fault)| matches(fault))

@@ -14,6 +14,7 @@
 //! | `leagues` | cohorts keep their size, tiers follow the moves, and each submit, correction and closing counts once |
 //! | `copies` | a swap loses no concurrent write, even after its fence expires |
 //! | `redis-pipelines`, `redis-transfers`, `redis-queues` | pipelines, transactions, scripts and blocking pops keep their guarantees through real Redis servers |
+//! | `redis-expiry`, `redis-move` | no `expired` event is false, and moving database 0 loses no write |
 
 mod copies;
 mod hot_reads;
@@ -68,7 +69,14 @@ const ALL: &[Row] = &[
     ("redis-pipelines", new::<redis::Pipelines>),
     ("redis-transfers", new::<redis::Transfers>),
     ("redis-queues", new::<redis::Queues>),
+    (EXPIRY, new::<redis::Expiry>),
+    (MOVE, new::<redis::Move>),
 ];
+
+/// Runs in the seeds of `redis-pipelines`.
+const EXPIRY: &str = "redis-expiry";
+/// Moves the keys of all other clients too, so no seed selects it. See [`Scenario::with_move`](crate::Scenario::with_move).
+pub const MOVE: &str = "redis-move";
 
 fn new<W: Workload + Default + 'static>() -> Arc<dyn Workload> {
     Arc::new(W::default())
@@ -78,7 +86,7 @@ const fn of_type<T: DataType>() -> Row {
     (T::NAME, new::<TypeWorkload<T>>)
 }
 
-/// Seeds 1 to `CYCLE` together run every workload once, and so does each following group of as many seeds.
+/// Seeds 1 to `CYCLE` together run every workload but [`MOVE`] once, and so does each following group of as many seeds.
 pub const CYCLE: u64 = 5;
 
 /// Returns the names of all workloads.
@@ -89,10 +97,15 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// Returns the names of the workloads that `seed` selects.
 pub fn of_seed(seed: u64) -> Vec<&'static str> {
     let index = seed.wrapping_sub(1);
-    let mut shuffled: Vec<_> = names().collect();
+    let mut shuffled: Vec<_> = names().filter(|it| ![EXPIRY, MOVE].contains(it)).collect();
     shuffled.sort_by_key(|name| Draw::new(index / CYCLE, name).number());
     let dealt = (0..CYCLE).cycle().zip(shuffled);
-    dealt.filter(|(slot, _)| *slot == index % CYCLE).map(|(_, name)| name).collect()
+    let mut selected: Vec<_> =
+        dealt.filter(|(slot, _)| *slot == index % CYCLE).map(|(_, name)| name).collect();
+    if selected.contains(&"redis-pipelines") {
+        selected.push(EXPIRY);
+    }
+    selected
 }
 
 /// The workloads of one run. Clones share them.
@@ -182,7 +195,7 @@ mod tests {
     #[test]
     fn each_cycle_of_seeds_runs_every_workload_once() {
         for first in [1, CYCLE + 1] {
-            let selected: Vec<_> = (first..first + CYCLE).flat_map(of_seed).collect();
+            let selected: Vec<_> = (first..first + CYCLE).flat_map(of_seed).chain([MOVE]).collect();
             assert_eq!(selected.len(), ALL.len());
             assert_eq!(BTreeSet::from_iter(selected).len(), ALL.len());
         }

@@ -1,7 +1,7 @@
 //! Declared boards: leaderboards with columns, tie rules, periods and a size limit.
 //!
 //! A board is declared with its [`Rules`], and then keeps one ranking for each open [`Period`]. This module has the
-//! rules, the commands and their replies. Applications use the handle `kvs::Board`; `docs/LEADERBOARDS.md` is its manual.
+//! rules, the commands and their replies. Applications use the handle `kvs::Board`; `docs/types/boards.md` is its manual.
 //!
 //! ```
 //! use std::sync::Arc;

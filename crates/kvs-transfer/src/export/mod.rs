@@ -1,4 +1,4 @@
-//! Exports any data type as CSV or JSON Lines, and imports such files. `docs/IMPORT.md` describes them.
+//! Exports any data type as CSV or JSON Lines, and imports such files. `docs/guide/import.md` describes them.
 //!
 //! ```
 //! use futures_util::TryStreamExt;

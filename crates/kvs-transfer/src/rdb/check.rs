@@ -30,7 +30,7 @@ pub struct Examples {
 }
 
 impl Examples {
-    fn add(&mut self, name: &[u8]) {
+    pub(super) fn add(&mut self, name: &[u8]) {
         self.count += 1;
         if self.examples.len() < EXAMPLES_MAX {
             self.examples.push(match name.split_at_checked(NAME_BYTES_MAX) {

@@ -29,6 +29,26 @@ pub(super) fn version(start: &[u8]) -> Option<u16> {
     str::from_utf8(digits).ok()?.parse().ok()
 }
 
+/// What a file says about itself before its first key.
+pub(super) struct Preamble {
+    pub(super) version: u16,
+    /// The database that the replication stream after this snapshot has selected.
+    pub(super) stream_database: u64,
+}
+
+pub(super) fn preamble(input: &mut Input<'_>) -> Result<Preamble> {
+    let version = version(&input.array::<HEADER_BYTES>()?).unwrap_or_default();
+    let mut stream_database = 0;
+    while input.byte()? == opcodes::AUX {
+        let (name, value) =
+            (input.string()?.unwrap_or_default(), input.string()?.unwrap_or_default());
+        if name == b"repl-stream-db" {
+            stream_database = String::from_utf8_lossy(&value).parse().unwrap_or_default();
+        }
+    }
+    Ok(Preamble { version, stream_database })
+}
+
 /// Passes the file's records to `sink`. They can be trusted only once this has succeeded, because the checksum comes last.
 pub(super) fn read(input: &mut Input<'_>, now_ms: u64, sink: Sink<'_>) -> Result {
     let version = version(&input.array::<HEADER_BYTES>()?);

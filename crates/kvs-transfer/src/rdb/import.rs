@@ -1,11 +1,13 @@
 //! An import from start to finish: checks the file, decides whether to import it, and loads it.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::future::pending;
 use std::path::Path;
 
-use kvs::Kvs;
-use kvs::env::{Env, blocking};
+use kvs::entities::Executor;
+use kvs::env::blocking;
+use kvs::{Database, Kvs};
 use kvs_frontend::error::{Failure, Result};
 
 use super::check::{Report, check, grouped};
@@ -60,8 +62,6 @@ impl<'a> Checked<'a> {
         names: &'static OptionNames,
         progress: &Progress,
     ) -> Result<Self> {
-        let now_ms = kvs.map_or_else(|| Env::system().clock.now_ms(), Kvs::now_ms);
-        let plan = Plan { options, now_ms, names };
         let store = kvs.map(Kvs::entities);
         if let Some(store) = store
             && !store.is_upgraded("import").await?
@@ -70,6 +70,15 @@ impl<'a> Checked<'a> {
                 "an RDB file needs feature level 2; run `kvs ring upgrade` first".to_owned(),
             ));
         }
+        Self::of(source, Plan::new(kvs, options, names).await?, store, progress).await
+    }
+
+    pub(super) async fn of(
+        source: &'a Source,
+        plan: Plan,
+        store: Option<&Executor>,
+        progress: &Progress,
+    ) -> Result<Self> {
         match check(source, &plan, store, progress).await {
             Ok(report) => Ok(Self { source, plan, report }),
             Err(Failure::Refused(problem)) => {
@@ -77,6 +86,13 @@ impl<'a> Checked<'a> {
             }
             Err(failure) => Err(failure),
         }
+    }
+
+    /// Returns the databases to import into, each with its number in the file.
+    pub(super) fn databases(&self) -> BTreeMap<Database, u64> {
+        let sources = self.report.sources.keys().copied().chain(self.plan.options.source_database);
+        let selected = sources.filter(|source| self.plan.selects(*source));
+        selected.filter_map(|source| Some((self.plan.destination(source)?, source))).collect()
     }
 
     /// Describes what the import leaves out or changes.
@@ -109,7 +125,17 @@ impl<'a> Checked<'a> {
         let OptionNames { source, target, replace, keep, skip } = self.plan.names;
         let sizes = report.sources.iter();
         let databases = list(sizes.map(|(number, keys)| format!("{number} ({})", count(*keys))));
+        let zero = u64::from(self.plan.zero.number());
         match (options.source_database, options.database) {
+            // A running server may fill the database later.
+            (Some(_), _) if self.plan.is_live => {}
+            (None, None)
+                if zero > 0 && [0, zero].iter().all(|it| report.sources.contains_key(it)) =>
+            {
+                return vec![format!(
+                    "it has the databases 0 and {zero}, which are the same one on this ring's Redis port; import them one at a time, with {source} and {target}"
+                )];
+            }
             (Some(source), _) if !report.sources.contains_key(&source) && !databases.is_empty() => {
                 return vec![format!("it has no keys in database {source}, only in {databases}")];
             }

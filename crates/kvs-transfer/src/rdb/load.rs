@@ -22,6 +22,7 @@ use tokio::task::JoinHandle;
 use super::plan::{Existing, Plan, Route, existing_types};
 use super::record::{Key, Part, Record};
 use super::source::Source;
+use super::ttl;
 use super::write::write;
 use crate::progress::Progress;
 
@@ -52,6 +53,9 @@ pub(super) async fn load(
         scratch.kvs.shutdown().await;
     }
     loaded.map(|()| loader.written).map_err(|failure| {
+        if plan.is_live {
+            return failure;
+        }
         // Resuming would keep the old keys that haven't been replaced yet.
         let option = match plan.options.existing {
             Existing::Replace => plan.names.replace,
@@ -93,7 +97,10 @@ impl Loader<'_> {
             check(&mut self.stop)?;
             let mut small = BTreeMap::<Database, Vec<Part>>::new();
             for record in batch {
-                let Record::Part(part) = record else { continue };
+                let Record::Part(mut part) = record else { continue };
+                if self.plan.is_live {
+                    part.key.expires_at_ms = part.key.expires_at_ms.map(ttl::suspended);
+                }
                 match self.plan.route(&part) {
                     Route::Into(database) if part.is_first && part.is_last => {
                         small.entry(database).or_default().push(part);

@@ -23,10 +23,6 @@ pub enum Loss {
     ProducerIds,
     /// Data that a module has attached to a key.
     KeyMetadata,
-    /// A string that holds a HyperLogLog.
-    HyperLogLog,
-    /// A sorted set whose scores look like geohashes. Timestamps in microseconds do too.
-    MaybeGeo,
     /// The stored length of a stream, which differs from the number of its entries. Redis loads such a stream too.
     StreamLength,
     /// A stream whose last id is ahead of the clock, which is harmless if its ids aren't times.
@@ -54,7 +50,7 @@ impl Loss {
 
     /// Returns whether all data is kept, so that the loss needs a note but no consent.
     pub fn is_harmless(&self) -> bool {
-        matches!(self, Self::MaybeGeo | Self::StreamLength | Self::FutureIds)
+        matches!(self, Self::StreamLength | Self::FutureIds)
     }
 
     /// Returns what an import does about the loss.
@@ -63,8 +59,6 @@ impl Loss {
             Self::FieldTtl => "the fields are kept, and never expire",
             Self::ProducerIds => "the entries and groups are kept",
             Self::KeyMetadata => "the values are kept",
-            Self::HyperLogLog => "kept as strings; there are no PF commands",
-            Self::MaybeGeo => "kept as sorted sets; there are no GEO commands",
             Self::StreamLength => "all entries are kept, and the length is corrected",
             Self::FutureIds => "kept; as in Redis, new ids continue from there, not from the clock",
             Self::LaterWrites => "left out; import a file that SAVE wrote to get them",
@@ -84,8 +78,6 @@ impl fmt::Display for Loss {
             Self::FieldTtl => f.write_str("TTLs of hash fields"),
             Self::ProducerIds => f.write_str("ids of idempotent stream producers"),
             Self::KeyMetadata => f.write_str("module metadata of keys"),
-            Self::HyperLogLog => f.write_str("HyperLogLogs"),
-            Self::MaybeGeo => f.write_str("sorted sets that may be geo indexes"),
             Self::StreamLength => f.write_str("streams with a wrong stored length"),
             Self::FutureIds => f.write_str("streams with ids in the future"),
             Self::Functions => f.write_str("function libraries"),

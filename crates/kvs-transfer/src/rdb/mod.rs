@@ -17,6 +17,7 @@
 // | values | `value` and `stream` decode every encoding into the `record`s, in parts of about 1 MiB |
 // | framing | `file` reads a file, `payload` the argument of `RESTORE`, and `encode` writes the reply of `DUMP` |
 // | store | `write` stores a part. An `import` runs `check` and then `load`, each over one `source` |
+// | replication | `follow` imports from a running server, and `ttl` suspends expiry during that |
 //
 // The input is untrusted. No buffer is sized by an announced length, and the reader's memory doesn't grow with a value,
 // except for the hashes in `duplicates` and the pending entries of one consumer group.
@@ -27,6 +28,8 @@ mod duplicates;
 pub mod encode;
 mod error;
 mod file;
+#[doc(hidden)]
+pub mod follow;
 mod format;
 mod import;
 mod input;
@@ -41,6 +44,8 @@ mod source;
 mod stream;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod ttl;
 mod value;
 mod write;
 

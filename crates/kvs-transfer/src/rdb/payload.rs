@@ -70,9 +70,8 @@ impl Payload {
             Err(RdbError::Stopped) => return Err(PayloadError::TooLarge),
             Err(_) => return Err(PayloadError::Format),
         };
-        // The bytes of a HyperLogLog or a geo index are kept, so `DUMP` can move them back.
         let mut losses = parts.iter().flat_map(|part| &part.losses);
-        if let Some(loss) = losses.find(|loss| !loss.is_harmless() && **loss != Loss::HyperLogLog) {
+        if let Some(loss) = losses.find(|loss| !loss.is_harmless()) {
             return Err(PayloadError::Loss(loss.clone()));
         }
         // Redis has no empty collections, but all fields of a hash may have expired.

@@ -2,8 +2,10 @@
 
 use futures_util::TryStreamExt;
 use kvs::entities::{Command, Executor};
+use kvs::env::Env;
 use kvs::limits::PARTITION_BYTES_MAX;
-use kvs::{Database, DbaError};
+use kvs::{Database, DbaError, Kvs, MovePhase};
+use kvs_frontend::error::{Failure, Result};
 
 use super::loss::Loss;
 use super::record::{Key, Part};
@@ -24,7 +26,7 @@ const LOADING: &str = "loading";
 pub struct Options {
     /// The only database of the file to import.
     pub source_database: Option<u64>,
-    /// The database to import into. By default, each one keeps its number.
+    /// The database to import into. By default, each one keeps its number, and database 0 goes where the Redis port serves it.
     pub database: Option<Database>,
     /// What to do with keys that exist already.
     pub existing: Existing,
@@ -72,6 +74,10 @@ pub(super) struct Plan {
     /// Keys that have expired by this time are dropped.
     pub(super) now_ms: u64,
     pub(super) names: &'static OptionNames,
+    /// The database that the Redis port serves as database 0.
+    pub(super) zero: Database,
+    /// Whether a replication stream follows the file. Expiry is then [suspended](super::ttl).
+    pub(super) is_live: bool,
 }
 
 /// The fate of a key.
@@ -84,13 +90,51 @@ pub(super) enum Route {
 }
 
 impl Plan {
+    /// `kvs` is `None` if the store doesn't exist yet.
+    pub(super) async fn new(
+        kvs: Option<&Kvs>,
+        options: Options,
+        names: &'static OptionNames,
+    ) -> Result<Self> {
+        let now_ms = kvs.map_or_else(|| Env::system().clock.now_ms(), Kvs::now_ms);
+        let zero = match kvs {
+            Some(kvs) if options.database.is_none() => {
+                let settings = kvs.redis_settings().await?;
+                if settings.phase != MovePhase::Idle {
+                    let problem = "`kvs ring redis-database` is moving keys; import when it is done. Nothing was changed";
+                    return Err(Failure::Refused(problem.to_owned()));
+                }
+                settings.database
+            }
+            _ => Database::ZERO,
+        };
+        Ok(Self { options, now_ms, names, zero, is_live: false })
+    }
+
+    pub(super) fn live(self) -> Self {
+        Self { is_live: true, ..self }
+    }
+
+    /// Returns whether the source's `database` is imported.
+    pub(super) fn selects(&self, database: u64) -> bool {
+        self.options.source_database.is_none_or(|source| source == database)
+    }
+
+    /// Returns where the source's `database` goes, unless its number is too high.
+    pub(super) fn destination(&self, database: u64) -> Option<Database> {
+        self.options.database.or_else(|| match database {
+            0 => Some(self.zero),
+            _ => Database::new(u8::try_from(database).ok()?),
+        })
+    }
+
     /// Routes a key by one of its parts. Only the last part shows whether the value can be kept.
     pub(super) fn route(&self, part: &Part) -> Route {
         let Key { database, name, expires_at_ms } = &part.key;
-        if self.options.source_database.is_some_and(|source| source != *database) {
+        if !self.selects(*database) {
             return Route::OtherDatabase;
         }
-        if expires_at_ms.is_some_and(|at_ms| at_ms <= self.now_ms) {
+        if !self.is_live && expires_at_ms.is_some_and(|at_ms| at_ms <= self.now_ms) {
             return Route::Expired;
         }
         if let Some(loss) = part.losses.iter().find(|loss| loss.drops_key()) {
@@ -99,7 +143,7 @@ impl Plan {
         if part.elements.is_empty() {
             return Route::Expired;
         }
-        match self.options.database.or_else(|| Database::new(u8::try_from(*database).ok()?)) {
+        match self.destination(*database) {
             None => Route::Dropped(Loss::Database),
             Some(target) if is_valid_name(target, name) => Route::Into(target),
             Some(_) => Route::Dropped(Loss::KeyName),

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::mem;
-use std::ops::Range;
 
 use kvs::collections::stream::{self, StreamItem};
 use kvs::collections::{list, set, zset};
@@ -22,8 +21,6 @@ const STRING_BYTES_MAX: usize = VALUE_BYTES_MAX - 32;
 pub(super) const FIELD_BYTES_MAX: usize = 1_013;
 /// The longest field value, which leaves space for the field name and the hash's header.
 const FIELD_VALUE_BYTES_MAX: usize = VALUE_BYTES_MAX - 4_096;
-/// The scores of a geo index have 52 bits. Smaller integers are more likely counts, or times in milliseconds.
-const GEOHASHES: Range<f64> = (1_u64 << 44) as f64..(1_u64 << 52) as f64;
 
 /// The consumer of the records. Its error stops the reader.
 pub(super) type Sink<'a> = &'a mut dyn FnMut(Record) -> Result;
@@ -120,8 +117,6 @@ pub(super) struct Parts<'a> {
     is_first: bool,
     losses: BTreeSet<Loss>,
     members: Duplicates,
-    /// Whether all scores so far look like geohashes; `None` before the first.
-    is_geo: Option<bool>,
 }
 
 impl<'a> Parts<'a> {
@@ -134,7 +129,6 @@ impl<'a> Parts<'a> {
             is_first: true,
             losses: BTreeSet::new(),
             members: Duplicates::default(),
-            is_geo: None,
         }
     }
 
@@ -156,13 +150,10 @@ impl<'a> Parts<'a> {
             return Ok(());
         }
         match &element {
-            Element::String(bytes) if is_hyperloglog(bytes) => self.lose(Loss::HyperLogLog),
             Element::Set(member) | Element::Hash(member, _) => self.members.add(member),
             Element::ZSet(member, score) => {
                 ensure(!score.is_nan(), "a score is not a number")?;
                 self.members.add(member);
-                let is_geohash = GEOHASHES.contains(score) && score.fract() == 0.0;
-                self.is_geo = Some(is_geohash && self.is_geo != Some(false));
             }
             _ => {}
         }
@@ -179,9 +170,6 @@ impl<'a> Parts<'a> {
 
     pub(super) fn finish(mut self) -> Result {
         mem::take(&mut self.members).check("a member or field occurs twice")?;
-        if self.is_geo == Some(true) {
-            self.lose(Loss::MaybeGeo);
-        }
         self.flush(true)
     }
 
@@ -194,9 +182,4 @@ impl<'a> Parts<'a> {
         let is_first = mem::take(&mut self.is_first);
         (self.sink)(Record::Part(Part { key, elements, bytes, is_first, is_last, losses }))
     }
-}
-
-/// Recognizes the 16-byte header of a HyperLogLog: a magic, the encoding, three zeros and a cached count.
-fn is_hyperloglog(bytes: &[u8]) -> bool {
-    bytes.len() >= 16 && matches!(bytes, [b'H', b'Y', b'L', b'L', 0 | 1, 0, 0, 0, ..])
 }

@@ -1,8 +1,9 @@
 //! Opens an RDB file, and reads it on a thread of its own.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek};
+use std::io::{self, BufReader, Read};
 use std::mem;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use kvs_frontend::error::{Failure, Result};
 use tokio::sync::mpsc;
 
 use super::error::RdbError;
-use super::file::{self, HEADER_BYTES};
+use super::file::{self, HEADER_BYTES, Preamble};
 use super::input::Input;
 use super::record::Record;
 use crate::progress::Progress;
@@ -64,12 +65,25 @@ impl Source {
         Ok(Self { name, bytes, file: Arc::new(file) })
     }
 
+    pub(super) fn of_file(name: String, bytes: u64, file: Arc<File>) -> Self {
+        Self { name, bytes, file }
+    }
+
+    fn reader(&self) -> Reader {
+        Reader { file: self.file.clone(), offset: 0 }
+    }
+
+    pub(super) fn preamble(&self) -> Result<Preamble> {
+        let mut reader = BufReader::new(self.reader());
+        let mut input = Input::new(&mut reader);
+        file::preamble(&mut input).map_err(|error| failure(&self.name, error, input.offset))
+    }
+
     /// Starts reading from the beginning. `progress` counts bytes.
     pub(super) fn batches(&self, now_ms: u64, progress: &Progress) -> Batches {
         let (sender, receiver) = mpsc::channel(2);
-        let (name, mut file, progress) = (self.name.clone(), self.file.clone(), progress.clone());
+        let (name, file, progress) = (self.name.clone(), self.reader(), progress.clone());
         in_background(move || {
-            let rewound = file.rewind().map_err(RdbError::from);
             let mut reader = BufReader::with_capacity(BUFFER_BYTES, progress.reader(file));
             let mut input = Input::new(&mut reader);
             let (mut batch, mut elements, mut bytes) = (Vec::new(), 0, 0);
@@ -90,12 +104,26 @@ impl Source {
                 (elements, bytes) = (0, 0);
                 sender.blocking_send(Ok((mem::take(&mut batch), false))).or(Err(RdbError::Stopped))
             };
-            let read = rewound.and_then(|()| file::read(&mut input, now_ms, &mut sink));
+            let read = file::read(&mut input, now_ms, &mut sink);
             let last = read.map(|()| (batch, true));
             // The receiver may have stopped.
             let _ = sender.blocking_send(last.map_err(|error| failure(&name, error, input.offset)));
         });
         Batches { receiver, is_done: false }
+    }
+}
+
+/// Reads at its own offset, so that the thread of an abandoned pass can't disturb the next one.
+struct Reader {
+    file: Arc<File>,
+    offset: u64,
+}
+
+impl Read for Reader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.file.read_at(buffer, self.offset)?;
+        self.offset += length as u64;
+        Ok(length)
     }
 }
 

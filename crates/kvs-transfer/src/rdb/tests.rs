@@ -128,7 +128,7 @@ fn valid_values() -> Vec<(Vec<u8>, &'static str)> {
         (b"\x02\x02\x01a\x01b".into(), "a b"),
         (b"\x03\x02\x01a\x031.5\x01b\xFF".into(), "a=1.5 b=-inf"),
         (b"\x04\x01\x01a\x01b".into(), "a=b"),
-        (value(&[b"\x05\x01\x01a", &3.5e15_f64.to_le_bytes()]), "a=3500000000000000 !MaybeGeo"),
+        (value(&[b"\x05\x01\x01a", &3.5e15_f64.to_le_bytes()]), "a=3500000000000000"),
         (
             b"\x07\x81\xBD\xE7\x2D\xA2\xBB\x1E\xB4\x00\x02\x07\x03four\x05\x01a\0".into(),
             "!ModuleType(\"vectorset\")",

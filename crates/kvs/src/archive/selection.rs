@@ -74,10 +74,11 @@ impl Selection {
     }
 
     /// Returns whether the entity with this stored name is selected. The empty names, under which a cluster keeps its users
-    /// and the state of its backups, never are.
+    /// and the state of its backups, never are. A full restore includes the Redis settings, which say where the keys of database 0 are.
     pub(super) fn has_entity(&self, stored: &[u8]) -> bool {
         let (database, name) = Database::split(stored);
-        !name.is_empty() && self.has(database, name)
+        (!name.is_empty() || stored == crate::RedisSettings::NAME && !self.is_partial())
+            && self.has(database, name)
     }
 
     /// Returns whether this row of a record's partition is selected.

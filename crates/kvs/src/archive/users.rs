@@ -60,9 +60,10 @@ fn has_users(list: &[u8]) -> bool {
 impl Kvs {
     /// Returns whether all nodes can decode the users `list`. Its version 2, with salted passwords, needs feature level 3.
     pub(super) async fn can_decode_users(&self, list: &[u8]) -> Result<bool> {
-        if list.first() != Some(&2) {
-            return Ok(true);
-        }
+        Ok(list.first() != Some(&2) || self.has_level_3().await?)
+    }
+
+    pub(crate) async fn has_level_3(&self) -> Result<bool> {
         match &self.mode {
             Mode::Embedded { .. } => Ok(true),
             #[cfg(feature = "cluster")]

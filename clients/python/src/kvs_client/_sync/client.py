@@ -28,7 +28,7 @@ class Kvs:
     Args:
         nodes: The HTTP addresses, as `host:port` or URLs. Calls use one node until it fails.
         user: The user that `password` belongs to, if the cluster has users.
-        password: The password of the user or of the nodes.
+        password: The password of the user or of the nodes. The line break at the end of a file is ignored.
         token: A read token in place of a password, or a function that returns one for each request.
         db: The database, from 0 to 15.
         timeout: The seconds that a node may stay silent before the call moves to the next one.
@@ -54,7 +54,7 @@ class Kvs:
             raise InvalidError("give at least one node")
         if not (timeout > 0 and retry_for >= 0):
             raise InvalidError("timeout must be positive, and retry_for must not be negative")
-        auth = (user, password or "") if user or password else None
+        auth = (user, (password or "").rstrip("\r\n")) if user or password else None
         if auth and token:
             raise InvalidError("give either a password or a token")
         http = httpx.Client(auth=auth, timeout=timeout, limits=LIMITS, verify=verify or True)

@@ -499,7 +499,7 @@ fn timeline_fixture() -> [(Command, Vec<u8>); 5] {
     commands.map(|(command, bytes)| (Command::Timeline(command), [&[1, 24], bytes].concat()))
 }
 
-fn stream_fixture() -> [(Command, Vec<u8>); 24] {
+fn stream_fixture() -> [(Command, Vec<u8>); 25] {
     use kvs_collections::stream::{GroupCommand as G, StreamCommand as S, *};
 
     let (id, text) = (StreamId::new(4, 5), || Bytes(vec![b't']));
@@ -512,7 +512,7 @@ fn stream_fixture() -> [(Command, Vec<u8>); 24] {
     };
     let filter = Box::new(PendingFilter { end: id, limit: 9, ..PendingFilter::default() });
     let entry = PendingEntry { id, consumer: text(), delivered_ms: 3, deliveries: 2 };
-    let commands: [(_, &[u8]); 24] = [
+    let commands: [(_, &[u8]); 25] = [
         (S::Info, &[0]),
         (S::Range { start: id, end: id, is_reversed: true, limit: 9 }, &[1, 4, 5, 4, 5, 1, 9]),
         (
@@ -533,6 +533,7 @@ fn stream_fixture() -> [(Command, Vec<u8>); 24] {
         (S::DestroyGroup { name: text() }, &[8, 1, b't']),
         (group(G::HasUnread), &[9, 1, b't', 0]),
         (group(G::Consumers), &[9, 1, b't', 1]),
+        (group(G::Activity), &[9, 1, b't', 12]),
         (group(G::PendingSummary), &[9, 1, b't', 2]),
         (group(G::Pending(filter)), &[9, 1, b't', 3, 0, 0, 4, 5, 0, 0, 9]),
         (

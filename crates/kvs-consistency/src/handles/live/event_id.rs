@@ -1,4 +1,4 @@
-//! Event ids: the positions of all feeds of a subscription, as text. `docs/FORMAT.md` describes the bytes.
+//! Event ids: the positions of all feeds of a subscription, as text. `docs/internals/format.md` describes the bytes.
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt;

@@ -32,6 +32,7 @@ use crate::registry::Failure;
 /// let workers = jobs.group("workers");
 /// workers.create(Some(StreamId::MIN)).await?;
 /// assert_eq!(workers.read("one", 10).await?[0].id, id);
+/// assert!(workers.activity().await?.iter().all(|(_, active_ms)| active_ms.is_some()));
 ///
 /// // The first worker has crashed, and the second one takes over.
 /// let claimed = workers.auto_claim("two", StreamId::MIN, 10, ClaimOptions::default()).await?;
@@ -165,7 +166,17 @@ impl<V: TryFrom<Vec<u8>, Error: Display>> ConsumerGroup<V> {
         self.run(GroupCommand::Consumers).await
     }
 
-    /// Creates a consumer, and returns whether it is new. A consumer's first delivery also creates it.
+    /// Returns the consumers, each with the time at which it last got a pending entry, in milliseconds since 1970 UTC. Below
+    /// feature level 3, that is the time at which it was last seen.
+    pub async fn activity(&self) -> Result<Vec<(ConsumerInfo, Option<u64>)>, Failure> {
+        match self.run(GroupCommand::Activity).await {
+            Err(failure) if failure.may_be_unsupported() => {}
+            result => return result,
+        }
+        Ok(self.consumers().await?.iter().map(|it| (it.clone(), Some(it.seen_ms))).collect())
+    }
+
+    /// Creates a consumer, and returns whether it is new. A consumer's first read or claim also creates it.
     pub async fn create_consumer(&self, consumer: impl Into<Vec<u8>>) -> Result<bool, Failure> {
         self.run(GroupCommand::CreateConsumer { consumer: bytes(consumer) }).await
     }

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 
 use crate::entity::changelog::SubscriberCache;
 use crate::error::Result;
+use crate::key_events::KeyEvents;
 
 /// Names the [change log](crate::entity::changelog) of each part of the store. Without it, no change is recorded.
 #[async_trait]
@@ -30,6 +31,12 @@ pub trait ChangeLogs: Send + Sync {
     /// Prepares the store's rows for reading the timers of `log`. Returns `false` if it is known to have none.
     async fn open_timers(&self, _log: &[u8]) -> Result<bool> {
         Ok(true)
+    }
+
+    /// Returns the store's events, which decide whether it keeps expiry timers.
+    #[doc(hidden)]
+    fn key_events(&self) -> Option<&Arc<KeyEvents>> {
+        None
     }
 
     /// Waits until every entity lock that is currently held has been released.

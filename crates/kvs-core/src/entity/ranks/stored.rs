@@ -2,7 +2,7 @@
 //!
 //! One row, the *checkpoint*, holds the start key and key count of blocks of a few thousand keys. It is too large to
 //! rewrite on every change, so a second row, the *journal*, lists the keys inserted and removed since. See
-//! `docs/FORMAT.md` for the bytes.
+//! `docs/internals/format.md` for the bytes.
 //!
 //! The counts cost a sixth of the update rate. Without them, the first rank among a million rows takes 1.7 s.
 

@@ -2,19 +2,18 @@
 
 /// Each command without subcommands.
 const COMMANDS: &str = "\
-    bgrewriteaof bgsave debug delex digest failover fcall fcall_ro geoadd geodist geohash geopos georadius georadius_ro \
-    georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire hexpireat hexpiretime hgetdel hgetex hpersist \
-    hpexpire hpexpireat hpexpiretime hpttl hsetex httl lastsave lolwut migrate module msetex pfadd pfcount pfdebug pfmerge \
-    pfselftest psync replconf replicaof restore-asking save shutdown slaveof swapdb sync waitaof xackdel xdelex";
+    bgrewriteaof bgsave debug delex digest failover fcall fcall_ro hexpire hexpireat hexpiretime hgetdel hgetex hpersist \
+    hpexpire hpexpireat hpexpiretime hpttl hsetex httl lastsave lolwut migrate module msetex pfdebug pfselftest psync \
+    replconf replicaof restore-asking save shutdown slaveof swapdb sync xackdel xdelex";
 
 /// Each command with the subcommands that its row in the command table doesn't list.
 const SUBCOMMANDS: &[(&str, &str)] = &[
     ("acl", "load save"),
-    ("client", "caching getredir pause tracking trackinginfo unpause"),
+    ("client", "pause unpause"),
     (
         "cluster",
         "addslots addslotsrange bumpepoch count-failure-reports countkeysinslot delslots delslotsrange failover flushslots \
-         forget getkeysinslot links meet myshardid replicate reset saveconfig set-config-epoch setslot slaves slot-stats",
+         forget getkeysinslot links meet replicate reset saveconfig set-config-epoch setslot slaves slot-stats",
     ),
     ("config", "rewrite"),
     ("function", "delete dump kill load restore stats"),

@@ -46,6 +46,8 @@ impl Categories {
     pub const HASH: Self = Self(1 << 6);
     pub const STRING: Self = Self(1 << 7);
     pub const BITMAP: Self = Self(1 << 8);
+    pub const HYPERLOGLOG: Self = Self(1 << 9);
+    pub const GEO: Self = Self(1 << 10);
     pub const STREAM: Self = Self(1 << 11);
     pub const PUBSUB: Self = Self(1 << 12);
     pub const ADMIN: Self = Self(1 << 13);
@@ -59,7 +61,8 @@ impl Categories {
     pub const SEARCH: Self = Self(1 << 21);
     pub const ALL: Self = Self((1 << NAMES.len()) - 1);
 
-    /// The categories that share commands with both `@read` and `@write`, apart from `@dangerous`.
+    /// The categories that share commands with both `@read` and `@write`, apart from `@dangerous`. `@geo` and
+    /// `@hyperloglog` are left out, so that users from a release without those commands keep their rights over HTTP.
     const DATA: Self = Self::KEYSPACE
         .with(Self::SET)
         .with(Self::SORTEDSET)

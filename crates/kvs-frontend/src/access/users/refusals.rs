@@ -1,9 +1,11 @@
 //! The requests that a node has refused on either port: its log lines, and the entries of `ACL LOG`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kvs::env::{Clock, SystemClock};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -24,7 +26,7 @@ const LINES_PER_MINUTE: u32 = 100;
 pub const NO_USER: &str = "(none)";
 
 /// What the user lacked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
     Auth,
     Command,
@@ -100,12 +102,20 @@ pub struct Entry {
     pub refusal: Refusal,
     pub count: u64,
     pub at: Instant,
+    /// The number of entries that the node had created before this one.
+    pub id: u64,
+    /// The times of the first and the latest refusal, in milliseconds since 1970 UTC.
+    pub created_ms: u64,
+    pub updated_ms: u64,
 }
 
 /// The refusals of a node.
 pub struct Refusals {
     /// Newest first.
     entries: Mutex<VecDeque<Entry>>,
+    next_id: AtomicU64,
+    /// The number of refusals for each [`Reason`].
+    totals: Mutex<BTreeMap<Reason, u64>>,
     login_lines: Throttle,
     no_user_lines: Throttle,
     other_lines: Throttle,
@@ -115,6 +125,8 @@ impl Default for Refusals {
     fn default() -> Self {
         Self {
             entries: Mutex::default(),
+            next_id: AtomicU64::new(0),
+            totals: Mutex::default(),
             login_lines: Throttle::per_minute(LINES_PER_MINUTE),
             no_user_lines: Throttle::per_minute(LINES_PER_MINUTE),
             other_lines: Throttle::per_minute(LINES_PER_MINUTE),
@@ -169,14 +181,24 @@ impl Refusals {
         };
         let mut entries = self.entries.lock();
         let earlier = entries.iter().position(is_repeated).and_then(|index| entries.remove(index));
-        let count = earlier.map_or(0, |entry| entry.count) + 1;
-        entries.push_front(Entry { refusal, count, at: Instant::now() });
+        let (at, updated_ms) = (Instant::now(), SystemClock::default().now_ms());
+        let (id, created_ms, count) = match earlier {
+            Some(entry) => (entry.id, entry.created_ms, entry.count + 1),
+            None => (self.next_id.fetch_add(1, Ordering::Relaxed), updated_ms, 1),
+        };
+        *self.totals.lock().entry(refusal.reason).or_default() += 1;
+        entries.push_front(Entry { refusal, count, at, id, created_ms, updated_ms });
         entries.truncate(ACL_LOG_ENTRIES_MAX);
     }
 
     /// Returns up to `count` entries, newest first.
     pub fn newest(&self, count: usize) -> Vec<Entry> {
         self.entries.lock().iter().take(count).cloned().collect()
+    }
+
+    /// Returns the number of refusals for `reason` since the node started.
+    pub fn total(&self, reason: Reason) -> u64 {
+        self.totals.lock().get(&reason).copied().unwrap_or(0)
     }
 
     pub fn clear(&self) {

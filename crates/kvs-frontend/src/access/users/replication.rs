@@ -12,9 +12,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures_util::stream::FuturesUnordered;
-use futures_util::{Stream, StreamExt};
-use kvs::cluster::{NodeId, OwnerCallError, RegionHandler};
+use futures_util::StreamExt;
+use kvs::cluster::{NodeId, RegionHandler};
 use kvs::env::{Background, blocking};
 use kvs::{DbaError, Kvs, Raw, Register, USERS};
 use tokio::time::{sleep, timeout};
@@ -25,8 +24,7 @@ use super::list::{BLANK, ChangeError, PASSWORD_RULES_MAX, UserList};
 use super::password::{Digest, PasswordHash};
 use super::rules::names_password;
 use crate::access::auth::Passwords;
-use crate::cluster::has_level_3;
-use crate::cluster::may_exist;
+use crate::cluster::{call_others, has_level_3, may_exist};
 use crate::log_throttle::Throttle;
 
 const TARGET: &str = "kvs::frontend::users::replication";
@@ -186,7 +184,7 @@ impl Users {
                 self.set_list(Some(list));
                 self.install(&mut copy, new.0).await?;
                 drop(copy);
-                call_others(kvs, REFRESH).count().await;
+                call_others(kvs, REGION, REFRESH, CALL_TIMEOUT).count().await;
                 return Ok(result);
             }
         }
@@ -196,7 +194,7 @@ impl Users {
     /// Makes all reachable nodes serve the users that a restore has written. If that fails, their next poll does it.
     pub async fn reload(&self, kvs: &Kvs) {
         let _ = self.refresh(kvs).await;
-        call_others(kvs, REFRESH).count().await;
+        call_others(kvs, REGION, REFRESH, CALL_TIMEOUT).count().await;
     }
 
     /// Reads the users from the ring, and serves them.
@@ -232,23 +230,6 @@ fn register(kvs: &Kvs) -> Register<Raw> {
     kvs.entities().all_databases().register(USERS)
 }
 
-/// Sends `request` to all other members, and returns their replies as they arrive.
-fn call_others(
-    kvs: &Kvs,
-    request: u8,
-) -> impl Stream<Item = Result<Vec<u8>, OwnerCallError>> + Send + Unpin + use<> {
-    let calls = FuturesUnordered::new();
-    if let Some(node) = kvs.node()
-        && let Some(layout) = node.layout()
-    {
-        for peer in layout.members().keys().copied().filter(|peer| *peer != node.id()) {
-            let owners = node.owners();
-            calls.push(async move { owners.call(peer, REGION, vec![request], CALL_TIMEOUT).await });
-        }
-    }
-    calls
-}
-
 /// The users of a running node.
 struct Follower {
     users: Users,
@@ -273,8 +254,8 @@ impl Follower {
 
     /// Takes the copy of another node if this one has none. Returns whether it has one now.
     async fn fetch(&self) -> bool {
-        let mut replies = call_others(&self.kvs, FETCH);
-        while let Some(reply) = replies.next().await {
+        let mut replies = call_others(&self.kvs, REGION, FETCH, CALL_TIMEOUT);
+        while let Some((_, reply)) = replies.next().await {
             let Ok(bytes) = reply else { continue };
             let mut copy = self.users.0.copy.lock().await;
             if copy.bytes.is_some() || self.users.install(&mut copy, bytes).await.is_ok() {

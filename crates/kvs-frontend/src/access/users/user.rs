@@ -170,6 +170,11 @@ impl User {
         self.home.unwrap_or_default()
     }
 
+    /// Like [`home`](Self::home), on a Redis port that serves `database_0` as database 0.
+    pub fn home_or(&self, database_0: Database) -> Database {
+        self.home.filter(|home| !home.is_zero()).unwrap_or(database_0)
+    }
+
     /// Returns the database that the user means by `database`.
     pub fn resolve(&self, database: Database) -> Database {
         if database.is_zero() { self.home() } else { database }

@@ -1,10 +1,11 @@
 //! What operators use to find slow commands, hot keys, big keys and busy nodes.
 //!
-//! - [`slow_log`] and `hot_keys` record the requests of this node's clients, and `load` its resource usage.
+//! - [`slow_log`], `history` and `hot_keys` record the requests of this node's clients, and `load` its resource usage.
 //! - `peers` collects those from all nodes.
 //! - `big_keys` caches a scan of the whole cluster.
 
 mod big_keys;
+mod history;
 mod hot_keys;
 mod load;
 mod peers;
@@ -20,11 +21,13 @@ use crate::access::users::User;
 use crate::access::{may_read, sees_everything};
 use crate::status::top::{BigKeys, HotKey, HotKeys, NodeReport, NodeState, NodeStats, Top};
 use big_keys::ScanCache;
+use history::{History, Interval};
 use hot_keys::{KeyRates, Sampler};
 use load::Load;
 use peers::Question;
 use slow_log::{SlowCommand, SlowCommands, SlowLog};
 
+pub use history::Traffic;
 pub use peers::PeerService;
 
 /// The diagnostics of one node, which both ports share.
@@ -33,6 +36,7 @@ pub struct Diagnostics {
     pub slow_log: SlowLog,
     pub key_sampler: Sampler,
     pub load: Load,
+    pub history: History,
     scans: ScanCache,
 }
 
@@ -40,6 +44,7 @@ impl Diagnostics {
     /// Updates the rates. Call it once a second, with the Redis port's command rate and connection count.
     pub fn tick(&self, commands_per_second: u64, connections: usize) {
         self.key_sampler.tick();
+        self.history.tick();
         self.load.tick(commands_per_second, connections);
     }
 
@@ -92,6 +97,12 @@ impl Diagnostics {
             report.scanned_keys = None;
         }
         report
+    }
+
+    /// Returns the rate, latency and errors of all nodes in the last hour.
+    pub async fn traffic(&self, kvs: &Kvs) -> Traffic {
+        let (nodes, missing_nodes) = self.collect::<Vec<Interval>>(kvs, Question::History).await;
+        Traffic::of(&nodes, missing_nodes)
     }
 
     /// Returns the `limit` newest entries in the slow logs of all nodes.

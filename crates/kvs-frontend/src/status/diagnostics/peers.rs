@@ -26,6 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) enum Question {
     Stats,
     HotKeys,
+    History,
     SlowLog { limit: usize },
 }
 
@@ -89,6 +90,7 @@ impl Diagnostics {
     fn reply(&self, kvs: &Kvs, question: Question) -> Vec<u8> {
         match question {
             Question::Stats => encode(&self.load.stats(kvs)),
+            Question::History => encode(&self.history.intervals()),
             Question::HotKeys => encode(&self.key_sampler.rates()),
             Question::SlowLog { limit } => encode(&self.slow_log.report(&name(kvs), limit)),
         }
@@ -148,5 +150,6 @@ mod tests {
     fn the_encoding_of_questions_is_stable() {
         let questions = [Question::Stats, Question::HotKeys, Question::SlowLog { limit: 3 }];
         assert_eq!(encode(&questions), br#"["stats","hot_keys",{"slow_log":{"limit":3}}]"#);
+        assert_eq!(encode(&Question::History), br#""history""#);
     }
 }

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use kvs::Kvs;
-use kvs_frontend::access;
 use kvs_frontend::access::users::User;
+use kvs_frontend::access::{self, glob};
 use kvs_frontend::status::printable::printable;
 use serde::Serialize;
 use tokio::time::Instant;
@@ -21,6 +21,8 @@ const DELIMITERS: &[u8] = b":/";
 const SCANS_MAX: usize = 64;
 /// A page that has made progress starts no further scan after this time.
 const SCAN_TIME: Duration = Duration::from_secs(1);
+/// The maximum work of matching a pattern against the keys of one scan, in bytes of the pattern.
+const MATCH_STEPS_MAX: usize = 50_000_000;
 
 /// The keys that share a prefix up to a delimiter.
 #[derive(Serialize, ToSchema)]
@@ -50,9 +52,17 @@ pub(super) struct Listing<'a> {
     pub(super) kind: Option<String>,
     /// Whether to list every key instead of groups.
     pub(super) is_flat: bool,
+    /// A glob pattern that keys must match.
+    pub(super) pattern: Option<Vec<u8>>,
 }
 
 impl Listing<'_> {
+    /// Selects the keys that match `pattern`, without groups. Only those under its literal prefix are scanned.
+    pub(super) fn search(&mut self, pattern: Vec<u8>) {
+        self.prefix = glob::literal_prefix(&pattern).to_vec();
+        (self.pattern, self.is_flat) = (Some(pattern), true);
+    }
+
     /// Returns about `limit` groups and keys that sort after `after`.
     pub(super) async fn page(&self, mut after: Vec<u8>, limit: usize) -> ApiResult<Page> {
         let database = self.kvs.entities().selected();
@@ -71,6 +81,7 @@ impl Listing<'_> {
             let Scanned { mut found, end } =
                 scan(self.kvs, prefix, &after, self.kind.as_deref()).await?;
             found.retain(|it| may_read(&it.name));
+            self.keep_matches(&mut found)?;
             for keys in found.chunk_by(|one, next| self.item(one) == self.item(next)) {
                 if is_full(&page) {
                     return Ok(page);
@@ -90,6 +101,20 @@ impl Listing<'_> {
             None => Err(ApiError::bad_request(
                 "too few keys with this prefix match the user's key patterns; use a longer prefix",
             )),
+        }
+    }
+
+    fn keep_matches(&self, found: &mut Vec<Found>) -> ApiResult<()> {
+        let Some(pattern) = &self.pattern else { return Ok(()) };
+        let (mut steps, mut is_complete) = (MATCH_STEPS_MAX, true);
+        found.retain(|key| {
+            let is_match = glob::matches_within(pattern, &key.name, false, &mut steps);
+            is_complete &= is_match.is_some();
+            is_match == Some(true)
+        });
+        match is_complete {
+            true => Ok(()),
+            false => Err(ApiError::bad_request("the pattern is too slow to match; shorten it")),
         }
     }
 

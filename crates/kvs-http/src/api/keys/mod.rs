@@ -42,7 +42,7 @@ const EXACT_ROWS: u32 = 1_000;
 
 /// A page of keys and groups, each sorted by name.
 #[derive(Serialize, ToSchema)]
-struct KeyPage {
+pub(crate) struct KeyPage {
     groups: Vec<KeyGroup>,
     keys: Vec<KeyInfo>,
     /// The `after` of the next page. A page may be short or empty without being the last.
@@ -172,7 +172,8 @@ fn no_record(name: &[u8]) -> ApiError {
     ApiError::not_found(format!("there is no record \"{}\"", printable(name)))
 }
 
-async fn list(
+/// Lists keys. Only the console's route accepts `pattern`.
+pub(crate) async fn list(
     Store(kvs): Store,
     Caller(user): Caller,
     mut parameters: Parameters,
@@ -184,7 +185,11 @@ async fn list(
         return Err(ApiError::bad_request(format!("limit={limit}: must be from 1 to {LIMIT_MAX}")));
     }
     let (kind, is_flat) = (parameters.take("type"), parameters.flag("flat")?);
-    let listing = Listing { kvs: &kvs, user: &user, prefix, kind, is_flat };
+    let mut listing = Listing { kvs: &kvs, user: &user, prefix, kind, is_flat, pattern: None };
+    if let Some(pattern) = parameters.take("pattern") {
+        // An escaped backslash stays escaped for the glob.
+        listing.search(check_length("pattern", unescape(&pattern.replace(r"\\", r"\\\\")))?);
+    }
     let page = listing.page(check_length("after", after)?, limit).await?;
 
     let (kvs, deadline) = (&kvs, Instant::now() + DETAILS_TIME);

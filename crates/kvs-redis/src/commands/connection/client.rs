@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::filter;
+use super::{filter, tracking};
 use crate::call::Flag::*;
 use crate::call::{Client, Command, Group, Handler, Needs, ReplyMode};
 use crate::commands::util::args::at_least;
@@ -12,8 +12,21 @@ use crate::wire::{CommandResult, ErrorReply, is, shown};
 const NAME_BYTES_MAX: usize = 256;
 
 const SUBCOMMANDS: &[&str] = &[
-    "GETNAME", "ID", "INFO", "KILL", "MAXAGE", "NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO",
-    "SETNAME", "UNBLOCK",
+    "CACHING",
+    "GETNAME",
+    "GETREDIR",
+    "ID",
+    "INFO",
+    "KILL",
+    "MAXAGE",
+    "NO-EVICT",
+    "NO-TOUCH",
+    "REPLY",
+    "SETINFO",
+    "SETNAME",
+    "TRACKING",
+    "TRACKINGINFO",
+    "UNBLOCK",
 ];
 
 /// `CLIENT subcommand [argument …]`
@@ -51,11 +64,21 @@ fn client(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
             client.max_age = (ms > 0).then(|| Duration::from_millis(ms));
             client.reply.simple("OK");
         }
+        [_, sub, switch, options @ ..] if is(sub, "TRACKING") => {
+            tracking::set(client, switch, options)?
+        }
+        [_, sub, answer] if is(sub, "CACHING") => tracking::caching(client, answer)?,
+        [_, sub] if is(sub, "GETREDIR") => tracking::redirection(client),
+        [_, sub] if is(sub, "TRACKINGINFO") => tracking::info(client),
         [_, sub, mode] if is(sub, "REPLY") => set_reply_mode(client, mode)?,
         // Nothing is evicted, and access times aren't recorded.
         [_, sub, mode] if is(sub, "NO-EVICT") || is(sub, "NO-TOUCH") => {
             if !is(mode, "ON") && !is(mode, "OFF") {
                 return Err(ErrorReply::syntax());
+            }
+            match is(sub, "NO-EVICT") {
+                true => client.info.activity().is_no_evict = is(mode, "ON"),
+                false => client.info.activity().is_no_touch = is(mode, "ON"),
             }
             client.reply.simple("OK");
         }
@@ -107,7 +130,9 @@ pub(crate) fn validate_name(what: &str, text: &[u8]) -> Result<String, ErrorRepl
 
 /// `KILL` and `UNBLOCK` need an admin.
 const NEEDS: Needs = Needs::Subcommands(&[
+    ("CACHING", Needs::Login),
     ("GETNAME", Needs::Login),
+    ("GETREDIR", Needs::Login),
     ("ID", Needs::Login),
     ("INFO", Needs::Login),
     ("LIST", Needs::Login),
@@ -117,13 +142,16 @@ const NEEDS: Needs = Needs::Subcommands(&[
     ("REPLY", Needs::Login),
     ("SETINFO", Needs::Login),
     ("SETNAME", Needs::Login),
+    ("TRACKING", Needs::Login),
+    ("TRACKINGINFO", Needs::Login),
 ]);
 
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "connection",
     commands: &[
-        Command::new("CLIENT", -2, "GETNAME|ID|INFO|KILL filter…|LIST [TYPE type] [ID id…]|MAXAGE milliseconds|NO-EVICT mode|NO-TOUCH mode|REPLY mode|SETINFO attribute value|SETNAME name|UNBLOCK id [reason]",
+        Command::new("CLIENT", -2, "CACHING answer|GETNAME|GETREDIR|ID|INFO|KILL filter…|LIST [TYPE type] [ID id…]|MAXAGE milliseconds|NO-EVICT mode|NO-TOUCH mode|REPLY mode|SETINFO attribute value|SETNAME name|\
+             TRACKING switch [BCAST] [PREFIX prefix…] [OPTIN] [OPTOUT] [NOLOOP]|TRACKINGINFO|UNBLOCK id [reason]",
             "Configures this connection, or lists, unblocks or closes the node's connections.",
             &[NoScript, Loading, Stale], &[], Handler::Sync(client)).needs(NEEDS),
     ],

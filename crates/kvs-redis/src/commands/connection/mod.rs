@@ -2,6 +2,7 @@
 
 pub(super) mod client;
 mod filter;
+mod tracking;
 
 use kvs_frontend::access::users::{Credentials, DEFAULT};
 
@@ -34,7 +35,9 @@ fn echo(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
 fn select(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     let selected = database::selected_by(&client.server, &client.user, request);
     client.selected_invalid_db = selected.is_err();
-    client.select(selected?);
+    let selected = selected?;
+    client.has_selected = request.get(1).is_some_and(|number| number != b"0");
+    client.select(selected);
     client.reply.simple("OK");
     Ok(())
 }

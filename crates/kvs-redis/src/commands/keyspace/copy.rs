@@ -58,6 +58,11 @@ async fn move_key(call: &mut Call, request: Request) -> CommandResult {
     Transfer { is_moved: true, ..Transfer::new(call, &key, target, &key).await? }.run(call).await
 }
 
+/// Moves a key between two stored names, unless the target exists.
+pub(crate) async fn move_stored(call: &Call, from: &[u8], to: Vec<u8>) -> Result<bool, ErrorReply> {
+    Transfer { from: from.to_vec(), to, replaces: false, is_moved: true }.apply(call).await
+}
+
 /// A copy or a move between two stored names.
 struct Transfer {
     from: Vec<u8>,
@@ -86,17 +91,20 @@ impl Transfer {
     }
 
     async fn run(self, call: &mut Call) -> CommandResult {
-        let entities = call.entities().all_databases();
-        let is_done = if call.transaction.is_some() {
-            self.within(&entities).await?
-        } else {
-            match self.small(call, &entities).await {
-                Err(error) if error.is_limit() => Box::pin(self.large(call)).await?,
-                done => done?,
-            }
-        };
+        let is_done = self.apply(call).await?;
         call.reply.integer(is_done.into());
         Ok(())
+    }
+
+    async fn apply(self, call: &Call) -> Result<bool, ErrorReply> {
+        let entities = call.entities().all_databases();
+        if call.transaction.is_some() {
+            return Ok(self.within(&entities).await?);
+        }
+        match self.small(call, &entities).await {
+            Err(error) if error.is_limit() => Box::pin(self.large(call)).await,
+            done => done,
+        }
     }
 
     async fn small(&self, call: &Call, entities: &Executor) -> Result<bool, ErrorReply> {

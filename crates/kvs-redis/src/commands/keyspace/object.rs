@@ -1,6 +1,6 @@
 //! `OBJECT`.
 //!
-//! `ENCODING` names the encoding that Redis 7.0 would choose for the current value with its default settings, not the
+//! `ENCODING` names the encoding that Redis 7.2 would choose for the current value with its default settings, not the
 //! stored form.
 
 use std::future::ready;
@@ -22,6 +22,10 @@ const LISTPACK_VALUE_BYTES_MAX: usize = 64;
 const HASH_LISTPACK_ENTRIES_MAX: u64 = 512;
 const ZSET_LISTPACK_ENTRIES_MAX: u64 = 128;
 const INTSET_ENTRIES_MAX: u64 = 512;
+const SET_LISTPACK_ENTRIES_MAX: u64 = 128;
+const LIST_LISTPACK_BYTES_MAX: usize = 8 << 10;
+/// The fewest bytes that a listpack adds to a string.
+const LISTPACK_ENTRY_OVERHEAD: usize = 2;
 
 const SUBCOMMANDS: [&str; 4] = ["ENCODING", "FREQ", "IDLETIME", "REFCOUNT"];
 
@@ -77,11 +81,22 @@ async fn encoding(call: &Call, key: Vec<u8>, kind: &str) -> Result<&'static str,
         }
         Some(RedisType::Set) => {
             let set = entities.set::<Vec<u8>>(key).with(options);
-            let is_compact = set.len().await? <= INTSET_ENTRIES_MAX
-                && all(set.all(), |member| decimal(&member).is_some()).await?;
-            if is_compact { "intset" } else { "hashtable" }
+            let len = set.len().await?;
+            if len <= INTSET_ENTRIES_MAX && all(set.all(), |it| decimal(&it).is_some()).await? {
+                return Ok("intset");
+            }
+            let is_compact =
+                len <= SET_LISTPACK_ENTRIES_MAX && all(set.all(), |it| is_short(&it)).await?;
+            if is_compact { "listpack" } else { "hashtable" }
         }
-        Some(RedisType::List) => "quicklist",
+        Some(RedisType::List) => {
+            let (list, mut bytes) = (entities.list::<Vec<u8>>(key).with(options), 0);
+            let fits = |element: Vec<u8>| {
+                bytes += element.len() + LISTPACK_ENTRY_OVERHEAD;
+                bytes <= LIST_LISTPACK_BYTES_MAX
+            };
+            if all(list.all(), fits).await? { "listpack" } else { "quicklist" }
+        }
         Some(RedisType::Stream) => "stream",
         // Redis says this for the types of modules.
         None => "raw",
@@ -90,7 +105,7 @@ async fn encoding(call: &Call, key: Vec<u8>, kind: &str) -> Result<&'static str,
 
 async fn all<T>(
     items: impl Stream<Item = Result<T, DbaError>>,
-    predicate: impl Fn(T) -> bool,
+    mut predicate: impl FnMut(T) -> bool,
 ) -> Result<bool, DbaError> {
     items.try_all(|item| ready(predicate(item))).await
 }

@@ -6,7 +6,7 @@ use kvs::collections::list::{IndexError, Inserted, Search};
 use kvs::entities::Failure;
 use kvs::{DbaError, End, List};
 
-use super::util::args::{args, args_and_options, args_and_values, at_least, integer};
+use super::util::args::{args, args_and_options, args_and_values, at_least, integer, out_of_range};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::{Call, Command, Group, key, run};
@@ -140,6 +140,9 @@ async fn lpos(call: &mut Call, request: Request) -> CommandResult {
     while !options.is_empty() {
         if options.next_is("RANK") {
             let rank = integer(&options.value()?)?;
+            if rank == i64::MIN {
+                return Err(out_of_range(-i64::MAX, i64::MAX));
+            }
             search.from = end_by_sign(rank);
             search.skip = rank.unsigned_abs().checked_sub(1).ok_or_else(|| {
                 ErrorReply::new(

@@ -1,5 +1,6 @@
 //! Ring administration: status, membership and placement changes, upgrades, compaction, and the steps of a backup.
 
+pub(crate) mod database;
 pub(super) mod rows;
 
 use std::sync::Arc;
@@ -125,12 +126,20 @@ async fn snapshot(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// `RING.PLAN LEAVE node`, `RING.PLAN QUORUM N,W,R`, `RING.PLAN PLACE node [WEIGHT n] [ZONE zone]`: the same JSON as
+/// `RING.PLAN JOIN`, `RING.PLAN LEAVE node`, `RING.PLAN QUORUM N,W,R`, `RING.PLAN PLACE node [WEIGHT n] [ZONE zone]`: the same JSON as
 /// `GET /v1/ring/plan` on the HTTP port.
 async fn plan(call: &mut Call, request: Request) -> CommandResult {
     let node = node(call)?;
-    let ([_, change, target], options) = args_and_options(request, "ring.plan")?;
-    let change = if is(&change, "PLACE") {
+    let ([_, change], mut options) = args_and_options(request, "ring.plan")?;
+    let target = if is(&change, "JOIN") {
+        Vec::new()
+    } else {
+        options.value().or(Err(ErrorReply::arity("ring.plan")))?
+    };
+    let change = if is(&change, "JOIN") {
+        let (weight, zone) = placement_options(options)?;
+        RingPlan::join(weight, zone)
+    } else if is(&change, "PLACE") {
         let (weight, zone) = placement_options(options)?;
         node.placing(find_member(node, &target)?, weight, zone).map_err(propose_error)?
     } else {
@@ -141,7 +150,7 @@ async fn plan(call: &mut Call, request: Request) -> CommandResult {
             Change::SetQuorum(parse_quorum(&target)?)
         } else {
             return Err(ErrorReply::new(
-                "ERR syntax error: LEAVE node, QUORUM n,w,r, or PLACE node [WEIGHT n] [ZONE zone]",
+                "ERR syntax error: JOIN, LEAVE node, QUORUM n,w,r, or PLACE node [WEIGHT n] [ZONE zone]",
             ));
         }
     };
@@ -250,7 +259,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("RING.PLACE", -2, "node [WEIGHT n] [ZONE zone]",
             "Changes a node's weight or zone, and starts a rebalance.",
             &[Admin, NoScript, NoMulti], &[], run!(place)),
-        Command::new("RING.PLAN", -2, "LEAVE node|QUORUM n,w,r|PLACE node [WEIGHT n] [ZONE zone]",
+        Command::new("RING.PLAN", -2, "JOIN [WEIGHT n] [ZONE zone]|LEAVE node|QUORUM n,w,r|PLACE node [WEIGHT n] [ZONE zone]",
             "Returns the data that a change would move, as JSON, without applying it.",
             &[ReadOnly, NoMulti], &[], run!(plan)).needs(Needs::Admin).audit(|_| Audit::Never),
         Command::new("RING.QUORUM", 2, "n,w,r", "Changes the replication factor and quorums, and starts a rebalance.",

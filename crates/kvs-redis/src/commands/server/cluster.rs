@@ -10,14 +10,17 @@ use crate::wire::{CommandResult, ErrorReply, Reply, is, shown};
 
 const SLOTS: u16 = 16_384;
 const LAST_SLOT: u16 = SLOTS - 1;
+/// The ring is one shard, whose id outlasts any change of the members.
+const SHARD_ID: &str = "0000000000000000000000000000000000000001";
 const CRC: Crc<u16> = Crc::<u16>::new(&CRC_16_XMODEM);
 
 /// The subcommands, with their numbers of arguments.
-const SUBCOMMANDS: [(&str, usize); 9] = [
+const SUBCOMMANDS: [(&str, usize); 10] = [
     ("HELP", 0),
     ("INFO", 0),
     ("KEYSLOT", 1),
     ("MYID", 0),
+    ("MYSHARDID", 0),
     ("NODES", 0),
     ("REPLICAS", 1),
     ("SHARDS", 0),
@@ -29,7 +32,7 @@ fn disabled() -> ErrorReply {
     ErrorReply::new("ERR This instance has cluster support disabled")
 }
 
-/// `CLUSTER INFO|KEYSLOT|MYID|NODES|REPLICAS|SHARDS|SLOTS …`
+/// `CLUSTER INFO|KEYSLOT|MYID|MYSHARDID|NODES|REPLICAS|SHARDS|SLOTS …`
 fn cluster(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     let [_, sub, arguments @ ..] = request else { return Err(ErrorReply::arity("cluster")) };
     let known = SUBCOMMANDS.into_iter().find(|(name, _)| is(sub, name));
@@ -43,6 +46,7 @@ fn cluster(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
         ("INFO", _) => reply.verbatim(&info(&nodes, client.server.outage.is_down())),
         ("KEYSLOT", [key]) => reply.count(slot(key).into()),
         ("MYID", _) => reply.bulk_or_null(nodes.iter().find(|it| it.is_myself).map(|it| &it.id)),
+        ("MYSHARDID", _) => reply.bulk(SHARD_ID),
         ("NODES", _) => reply.verbatim(&lines(&nodes).map(|line| line + "\n").collect::<String>()),
         ("REPLICAS" | "SLAVES", [id]) => write_replicas(&nodes, id, reply)?,
         ("SHARDS", _) => write_shards(&nodes, reply),
@@ -70,7 +74,7 @@ fn info(nodes: &[ClusterNode], is_down: bool) -> String {
 /// Iterates over the lines of `CLUSTER NODES`. There is no cluster bus, so its port is 0.
 fn lines(nodes: &[ClusterNode]) -> impl Iterator<Item = String> {
     let primary = nodes.first().map_or("", |node| node.id.as_str());
-    nodes.iter().map(move |ClusterNode { id, host, port, is_online, is_myself }| {
+    nodes.iter().map(move |ClusterNode { id, host, port, is_online, is_myself, .. }| {
         let myself = if *is_myself { "myself," } else { "" };
         let state = match (id == primary, is_online) {
             (true, true) => format!("master - 0 0 1 connected 0-{LAST_SLOT}"),
@@ -148,7 +152,7 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("ASKING", 1, "", "Has no effect, because no command is redirected.",
             &[Fast], &[], Handler::Sync(asking)).needs(Needs::Login),
-        Command::new("CLUSTER", -2, "INFO|KEYSLOT key|MYID|NODES|REPLICAS id|SHARDS|SLOTS",
+        Command::new("CLUSTER", -2, "INFO|KEYSLOT key|MYID|MYSHARDID|NODES|REPLICAS id|SHARDS|SLOTS",
             "Describes the ring to Redis Cluster clients.",
             &[Stale], &[], Handler::Sync(cluster)).needs(Needs::Login),
     ],

@@ -1,6 +1,8 @@
 //! `INFO` and `TIME`.
 
+use kvs::Database;
 use kvs::memory::MemoryBudget;
+use kvs_frontend::access::users::refusals::Reason;
 use kvs_frontend::access::users::{Categories, Right, User};
 use kvs_frontend::port::RedisStrings;
 use kvs_frontend::status::ring_status::EntityStatus;
@@ -99,10 +101,12 @@ fn general(client: &Client) -> Lines {
 
 fn clients(server: &Server) -> Lines {
     let connected = server.clients().len();
+    let [tracking_clients, ..] = tracking(server);
     lines![
         "connected_clients": connected,
         "maxclients": server.clients_max,
         "blocked_clients": server.blocked_clients(),
+        "tracking_clients": tracking_clients,
         "pubsub_clients": server.pubsub.broker.subscribers(),
     ]
 }
@@ -136,6 +140,8 @@ fn human(bytes: u64) -> String {
 /// There is no `expired_keys`, because a key expires without any event that could be counted.
 fn stats(server: &Server) -> Lines {
     let (stats, broker) = (&server.stats, &server.pubsub.broker);
+    let [_, tracked_keys, tracked_prefixes] = tracking(server);
+    let denied = |reason| server.users.refusals().total(reason);
     lines![
         "total_connections_received": stats.connections.get(),
         "total_commands_processed": stats.commands.get(),
@@ -149,8 +155,18 @@ fn stats(server: &Server) -> Lines {
         "pubsub_channels": broker.names(Kind::Channel),
         "pubsub_patterns": broker.names(Kind::Pattern),
         "pubsubshard_channels": broker.names(Kind::Shard),
+        "tracking_total_keys": tracked_keys,
+        "tracking_total_prefixes": tracked_prefixes,
         "total_error_replies": stats.errors.get(),
+        "acl_access_denied_auth": denied(Reason::Auth),
+        "acl_access_denied_cmd": denied(Reason::Command),
+        "acl_access_denied_key": denied(Reason::Key) + denied(Reason::Database),
+        "acl_access_denied_channel": denied(Reason::Channel),
     ]
+}
+
+fn tracking(server: &Server) -> [usize; 3] {
+    server.tracking.lock().upgrade().map(|table| table.counts()).unwrap_or_default()
 }
 
 fn cpu() -> Lines {
@@ -167,9 +183,12 @@ fn keyspace(server: &Server, user: &User) -> Lines {
         RedisStrings::Entity => server.keys.counts(&server.kvs, &server.env),
         RedisStrings::Ring => Vec::new(),
     };
-    let counts = counts.into_iter().filter(|(database, _)| user.may_all(Right::Read, *database));
+    let home = user.home_or(server.database_0());
+    let is_hidden = |database: Database| database.is_zero() && database != home;
+    let counts =
+        counts.into_iter().filter(|(it, _)| user.may_all(Right::Read, *it) && !is_hidden(*it));
     let lines = counts.map(|(database, count)| {
-        let database = if database == user.home() { 0 } else { database.number() };
+        let database = if database == home { 0 } else { database.number() };
         let expires = count.expiring.map(|it| format!(",expires={it}")).unwrap_or_default();
         // In Redis an average TTL of 0 means that it is unknown.
         (format!("db{database}"), format!("keys={}{expires},avg_ttl=0", count.keys))

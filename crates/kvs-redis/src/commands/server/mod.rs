@@ -8,3 +8,4 @@ pub(super) mod diagnostics;
 pub(super) mod info;
 pub(super) mod memory;
 pub(super) mod replication;
+pub(super) mod sentinel;

@@ -85,7 +85,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, Ordered], &[key(1, &[RO, Access]).range(-1, 1)], run_atomic!(combine)),
         Command::new("SINTERCARD", -3, "numkeys key… [LIMIT limit]", "Counts the intersection of sets.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(sintercard)),
-        // Redis 7.0 describes this destination as `RW`, unlike the others.
+        // Redis 7.2 describes this destination as `RW`, unlike the others.
         Command::new("SINTERSTORE", -3, "destination key…", "Stores the intersection of sets.",
             &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[RW, Update]), key(2, &[RO, Access]).range(-1, 1)],
             run_any_size!(combine_and_store, combine_large)),

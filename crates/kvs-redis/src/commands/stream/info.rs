@@ -24,6 +24,12 @@ fn count_field(reply: &mut Reply, name: &str, count: u64) {
     reply.count(count);
 }
 
+/// Writes milliseconds, or -1 for never.
+fn time_field(reply: &mut Reply, name: &str, ms: Option<u64>) {
+    reply.bulk(name);
+    reply.integer(ms.map_or(-1, u64::cast_signed));
+}
+
 fn id_field(reply: &mut Reply, name: &str, id: StreamId) {
     reply.bulk(name);
     write_id(reply, id);
@@ -100,13 +106,14 @@ async fn write_full_groups(
         name_field(reply, &info.name.0);
         position_fields(reply, &info);
         pending_fields(reply, &group, info.pending, filter(None)).await?;
-        let consumers = refusal(group.consumers().await)??;
+        let consumers = refusal(group.activity().await)??;
         reply.bulk("consumers");
         reply.array(consumers.len());
-        for consumer in consumers {
-            reply.map(4);
+        for (consumer, active_ms) in consumers {
+            reply.map(5);
             name_field(reply, &consumer.name.0);
             count_field(reply, "seen-time", consumer.seen_ms);
+            time_field(reply, "active-time", active_ms);
             pending_fields(reply, &group, consumer.pending, filter(Some(consumer.name))).await?;
         }
     }
@@ -172,16 +179,18 @@ async fn xinfo(call: &mut Call, request: Request) -> CommandResult {
         }
         ("groups", [_]) => write_groups(reply, &stream).await?,
         ("consumers", [key, name]) => {
-            let consumers = match refusal(stream.group(name.clone()).consumers().await)? {
+            let consumers = match refusal(stream.group(name.clone()).activity().await)? {
                 Err(StreamError::NoGroup) => return Err(no_group(key, name)),
                 consumers => consumers?,
             };
             reply.array(consumers.len());
-            for consumer in consumers {
-                reply.map(3);
+            for (consumer, active_ms) in consumers {
+                reply.map(4);
                 name_field(reply, &consumer.name.0);
                 count_field(reply, "pending", consumer.pending);
                 count_field(reply, "idle", consumer.idle_ms);
+                let now_ms = consumer.seen_ms.saturating_add(consumer.idle_ms);
+                time_field(reply, "inactive", active_ms.map(|ms| now_ms.saturating_sub(ms)));
             }
         }
         ("help", []) => call.server.commands.help("XINFO", reply),

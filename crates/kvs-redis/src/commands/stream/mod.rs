@@ -300,7 +300,13 @@ async fn xsetid(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let max_deleted_id = Some(max_deleted_id).filter(|id| *id != StreamId::MIN);
-    refusal(stream(call, key).set_last_id(last_id, entries_added, max_deleted_id).await)??;
+    let stream = stream(call, key);
+    if stream.info().await?.is_some_and(|info| last_id < info.max_deleted_id) {
+        return Err(ErrorReply::new(
+            "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
+        ));
+    }
+    refusal(stream.set_last_id(last_id, entries_added, max_deleted_id).await)??;
     call.reply.simple("OK");
     Ok(())
 }

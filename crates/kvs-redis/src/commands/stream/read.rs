@@ -11,12 +11,10 @@ use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::access::check_read_write;
 use crate::call::{Call, Command, Group, KeySpec, Needs, run};
+use crate::commands::util::args::timeout_ms;
 use crate::commands::util::pop;
 use crate::commands::util::watch::Watch;
-use crate::wire::{CommandResult, ErrorReply, Protocol, Reply, Request, decimal, is};
-
-/// The default `COUNT` of a command that has had to wait.
-const WOKEN_COUNT: u64 = 1_000;
+use crate::wire::{CommandResult, ErrorReply, Protocol, Reply, Request, is};
 
 /// The entries that were found, by key.
 type Found<'a> = Vec<(&'a [u8], Vec<Entry>)>;
@@ -45,7 +43,7 @@ impl<'a> Arguments<'a> {
         let streams = loop {
             words = match words {
                 [name, ms, rest @ ..] if is(name, "BLOCK") => {
-                    this.timeout = Some(timeout(ms)?);
+                    this.timeout = Some(timeout_ms(ms)?);
                     rest
                 }
                 [name, count, rest @ ..] if is(name, "COUNT") => {
@@ -68,9 +66,10 @@ impl<'a> Arguments<'a> {
         };
         let (keys, ids) = streams.split_at(streams.len() / 2);
         if keys.len() != ids.len() {
-            return Err(ErrorReply::new(
-                "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
-            ));
+            let (name, id) = if has_group { ("xreadgroup", '>') } else { ("xread", '$') };
+            return Err(ErrorReply::new(format!(
+                "ERR Unbalanced '{name}' list of streams: for each stream key an ID or '{id}' must be specified."
+            )));
         }
         this.streams =
             keys.iter().zip(ids).map(|(key, id)| (key.as_slice(), id.as_slice())).collect();
@@ -81,16 +80,6 @@ impl<'a> Arguments<'a> {
     fn watch(&self, call: &Call) -> Result<Option<Watch>, DbaError> {
         let timeout = self.timeout.filter(|_| call.blocking.is_some());
         timeout.map(|timeout| Watch::new(self.streams.len(), timeout)).transpose()
-    }
-}
-
-/// Parses a timeout in milliseconds, where 0 means forever.
-fn timeout(word: &[u8]) -> Result<Duration, ErrorReply> {
-    match decimal(word) {
-        None => Err(ErrorReply::new("ERR timeout is not an integer or out of range")),
-        Some(..0) => Err(ErrorReply::new("ERR timeout is negative")),
-        Some(0) => Ok(Duration::MAX),
-        Some(ms) => Ok(Duration::from_millis(ms.unsigned_abs())),
     }
 }
 
@@ -147,7 +136,7 @@ async fn xread(call: &mut Call, request: Request) -> CommandResult {
             && let Some(&(key, after)) =
                 watch.next(call).await.and_then(|index| positions.get(index))
         {
-            match entries_after(call, key, after, arguments.count.unwrap_or(WOKEN_COUNT)).await {
+            match entries_after(call, key, after, arguments.count.unwrap_or(u64::MAX)).await {
                 Ok(entries) => found.extend((!entries.is_empty()).then_some((key, entries))),
                 Err(DbaError::WrongType { .. }) => {}
                 Err(error) if error.is_retryable() => Watch::back_off().await,
@@ -244,12 +233,20 @@ impl Consumer<'_> {
         // A delivery with an idempotency key writes its reply, and polling an idle group shouldn't.
         let checks_first =
             arguments.streams.len() > 1 || pop::options(self.call)?.idempotency_key.is_some();
-        let (mut reads, started) = (Vec::new(), Instant::now());
+        let (mut reads, mut idle, started) = (Vec::new(), Vec::new(), Instant::now());
         for &(key, word) in &arguments.streams {
             let after = history_start(word);
             let is_idle = (checks_first || after.is_err()) && !self.has_unread(key).await?;
-            let after = after?;
-            reads.extend((after.is_some() || !is_idle).then_some((key, after)));
+            match after? {
+                None if is_idle => idle.push(key),
+                after => reads.push((key, after)),
+            }
+        }
+        for key in idle {
+            // This only marks the consumer as seen, which is no reason to fail the command.
+            if stream(self.call, key).group(self.group).read(self.name, 0).await.is_err() {
+                break;
+            }
         }
         // Those checks may have waited for a failover.
         self.call.check_not_abandoned(started)?;
@@ -296,18 +293,11 @@ impl Consumer<'_> {
             watch.next(self.call).await.and_then(|index| arguments.streams.get(index))
         {
             // A delivery is never cancelled, because it may already have been applied.
-            let limit = arguments.count.unwrap_or(WOKEN_COUNT);
+            let limit = arguments.count.unwrap_or(u64::MAX);
             match self.deliver(key, limit, pop::BLOCKED_RETRY_MAX).await {
                 Ok(Ok(entries)) if entries.is_empty() => {}
                 Ok(Ok(entries)) => return Ok(vec![(key, entries)]),
-                Ok(Err(StreamError::NoGroup)) => {
-                    return Err(ErrorReply::new(
-                        "NOGROUP the consumer group this client was blocked on no longer exists",
-                    ));
-                }
-                Ok(Err(_)) | Err(DbaError::WrongType { .. }) => {
-                    return Err(ErrorReply::new("UNBLOCKED the stream key no longer exists"));
-                }
+                Ok(Err(_)) => return Err(self.missing(key)),
                 Err(error) if error.is_retryable() && error.outcome() == Outcome::NotApplied => {
                     Watch::back_off().await
                 }

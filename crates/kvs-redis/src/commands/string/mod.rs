@@ -5,6 +5,7 @@
 
 pub(super) mod batch;
 pub(super) mod bitmap;
+pub(super) mod hyperloglog;
 pub(super) mod lcs;
 pub(super) mod modify;
 mod records;

@@ -12,13 +12,13 @@ use kvs::limits::{TRANSACTION_OPS_MAX, VALUE_BYTES_MAX, at_most};
 use kvs::{DbaError, Order, Set, ZSet};
 
 /// The number of members in a page of a source.
-const PAGE_MEMBERS: u64 = 1_024;
+pub(crate) const PAGE_MEMBERS: u64 = 1_024;
 /// The maximum number of members that one command reads or looks up while it holds its locks.
 const READS_MAX: usize = 1_000_000;
 /// The maximum size of those members.
 const READ_BYTES_MAX: usize = 256 << 20;
 /// The memory that a member of the result needs in addition to its bytes.
-const OVERHEAD_BYTES: usize = 64;
+pub(crate) const OVERHEAD_BYTES: usize = 64;
 
 const READS: &str = "number of members that the command reads";
 const STORED: &str = "number of members to store";
@@ -69,7 +69,7 @@ fn zero_if_nan(score: f64) -> f64 {
 
 /// Counts the members that a command has read.
 #[derive(Default)]
-struct Work {
+pub(crate) struct Work {
     members: usize,
     bytes: usize,
     /// Whether the command holds no locks, and has no limit.
@@ -77,7 +77,12 @@ struct Work {
 }
 
 impl Work {
-    fn add(&mut self, members: &Members) -> Result<(), DbaError> {
+    /// Returns the counter of a large command.
+    pub(crate) fn unlimited() -> Self {
+        Self { is_large: true, ..Self::default() }
+    }
+
+    pub(crate) fn add(&mut self, members: &Members) -> Result<(), DbaError> {
         if self.is_large {
             return Ok(());
         }
@@ -255,7 +260,7 @@ impl Combination {
 
     /// Returns the result in pages, whatever its size.
     pub(crate) async fn pages(mut self) -> Result<Pages, DbaError> {
-        let (mut work, mut merged) = (Work { is_large: true, ..Work::default() }, None);
+        let (mut work, mut merged) = (Work::unlimited(), None);
         if self.operator == Operator::Union && self.sources.len() > 1 {
             let mut by_member = Sorter::default();
             while let Some(page) = self.next_page(&mut work).await? {

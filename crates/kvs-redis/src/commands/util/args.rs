@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::str::FromStr;
+use std::time::Duration;
 
 use kvs::entities::PAGE_ITEMS_MAX;
 
@@ -120,6 +121,21 @@ pub(crate) fn integer(word: &[u8]) -> Result<i64, ErrorReply> {
 pub(crate) fn at_least(min: u64, word: &[u8], error: &str) -> Result<u64, ErrorReply> {
     let number = decimal(word).and_then(|number| u64::try_from(number).ok());
     number.filter(|number| *number >= min).ok_or_else(|| ErrorReply::new(error))
+}
+
+/// Returns Redis' error for an integer that is not between `min` and `max`.
+pub(crate) fn out_of_range(min: i64, max: i64) -> ErrorReply {
+    ErrorReply::new(format!("ERR value is out of range, value must between {min} and {max}"))
+}
+
+/// Parses a timeout in milliseconds. 0 means forever, which is [`Duration::MAX`].
+pub(crate) fn timeout_ms(word: &[u8]) -> Result<Duration, ErrorReply> {
+    match decimal(word) {
+        None => Err(ErrorReply::new("ERR timeout is not an integer or out of range")),
+        Some(..0) => Err(ErrorReply::new("ERR timeout is negative")),
+        Some(0) => Ok(Duration::MAX),
+        Some(ms) => Ok(Duration::from_millis(ms.unsigned_abs())),
+    }
 }
 
 /// Parses an unsigned integer.

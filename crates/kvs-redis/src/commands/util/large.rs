@@ -32,7 +32,7 @@ macro_rules! run_any_size {
                     let build: large::Builder = |call, request| Box::pin($large(call, request));
                     Box::pin(large::run(&mut call, request, build)).await
                 };
-                $crate::call::finish_reply(&call.server, &mut call.reply, result)
+                call.finish(result)
             })
         })
     };

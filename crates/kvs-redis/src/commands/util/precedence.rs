@@ -33,7 +33,7 @@ impl BlockedPops {
     pub(crate) fn before(client: &Client, command: &Command, request: &Request) -> Option<Self> {
         let types: &[&'static str] = match command.group {
             "list" => &[LIST],
-            "sorted-set" => &[ZSET],
+            "sorted-set" | "geo" => &[ZSET],
             "generic" => &[LIST, ZSET],
             _ => return None,
         };

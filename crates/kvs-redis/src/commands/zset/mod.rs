@@ -1,6 +1,7 @@
 //! Redis sorted sets: the `Z*` commands. Those on single members are in this file.
 
 pub(super) mod combine;
+pub(super) mod geo;
 pub(super) mod pop;
 pub(super) mod range;
 
@@ -13,7 +14,7 @@ use super::util::scan::{self, ScanOptions};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::{Call, Command, Group, key, run};
-use crate::wire::{CommandResult, ErrorReply, Protocol, Reply, Request, float};
+use crate::wire::{CommandResult, ErrorReply, Protocol, Reply, Request, float, is};
 
 /// The group name in `COMMAND DOCS`.
 const GROUP: &str = "sorted-set";
@@ -136,6 +137,9 @@ async fn add(call: &mut Call, request: Request, mut options: AddOptions) -> Comm
         write_score(&mut call.reply, sum);
     } else {
         let added = set.add_if(members, condition).await?;
+        if added.new + added.updated == 0 {
+            call.silence();
+        }
         call.reply.count(added.new + if options.ch { added.updated } else { 0 });
     }
     Ok(())
@@ -174,22 +178,49 @@ async fn zmscore(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// `ZRANK key member`
+/// `ZRANK key member [WITHSCORE]`
 async fn zrank(call: &mut Call, request: Request) -> CommandResult {
     rank(call, request, Order::Ascending).await
 }
 
-/// `ZREVRANK key member`
+/// `ZREVRANK key member [WITHSCORE]`
 async fn zrevrank(call: &mut Call, request: Request) -> CommandResult {
     rank(call, request, Order::Descending).await
 }
 
 async fn rank(call: &mut Call, request: Request, order: Order) -> CommandResult {
-    let [_, key, member] = args(request, "zrank")?;
+    if request.len() == 4 {
+        return Box::pin(rank_with_score(call, request, order)).await;
+    }
+    let name = if order == Order::Ascending { "zrank" } else { "zrevrank" };
+    let [_, key, member] = args(request, name)?;
     match zset(call, key).rank(member, order).await? {
         Some(rank) => call.reply.count(rank),
         None => call.reply.null(),
     }
+    Ok(())
+}
+
+/// Reads a rank and a score in one transaction, so that they belong together.
+async fn rank_with_score(call: &mut Call, request: Request, order: Order) -> CommandResult {
+    if !request.last().is_some_and(|option| is(option, "WITHSCORE")) {
+        return Err(ErrorReply::syntax());
+    }
+    if call.transaction.is_none() {
+        let response = call.run_in_transaction(request, None).await;
+        call.reply.append_response(response);
+        return Ok(());
+    }
+    let [_, key, member, _] = args(request, "zrank")?;
+    let set = zset(call, key);
+    let Some(rank) = set.rank(member.clone(), order).await? else {
+        call.reply.null_array();
+        return Ok(());
+    };
+    let score = set.score(member).await?;
+    call.reply.array(2);
+    call.reply.count(rank);
+    write_score(&mut call.reply, score);
     Ok(())
 }
 
@@ -243,11 +274,11 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(zmscore)),
         Command::new("ZRANDMEMBER", -2, "key [count [WITHSCORES]]", "Returns random members.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(zrandmember)),
-        Command::new("ZRANK", 3, "key member", "Returns a member's rank, from the lowest score.",
+        Command::new("ZRANK", -3, "key member [WITHSCORE]", "Returns a member's rank, from the lowest score.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(zrank)),
         Command::new("ZREM", -3, "key member…", "Removes members and returns how many existed.",
             &[Write, Fast, Ordered], &[key(1, &[RW, Delete])], run!(zrem)),
-        Command::new("ZREVRANK", 3, "key member", "Returns a member's rank, from the highest score.",
+        Command::new("ZREVRANK", -3, "key member [WITHSCORE]", "Returns a member's rank, from the highest score.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(zrevrank)),
         Command::new("ZSCAN", -3, "key cursor [MATCH pattern] [COUNT count]",
             "Returns a page of members and the next cursor.",

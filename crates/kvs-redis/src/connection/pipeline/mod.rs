@@ -83,6 +83,16 @@ impl Pipeline {
         self.commands.is_empty()
     }
 
+    /// Returns the number of the oldest command in flight, which is how many have been answered.
+    pub(super) fn first_number(&self) -> usize {
+        self.first
+    }
+
+    /// Returns the number that the next command gets.
+    pub(super) fn next_number(&self) -> usize {
+        self.first + self.commands.len()
+    }
+
     /// Returns whether a command can be added now, or must wait for others to finish.
     pub(super) fn accepts(&self, keys: &Keys, request_bytes: usize) -> bool {
         let count = self.commands.len() + 1;

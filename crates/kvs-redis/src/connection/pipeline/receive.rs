@@ -85,7 +85,7 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
         let request: Request = request.into_iter().map(|Bytes(argument)| argument).collect();
         let command = request.first().and_then(|name| registry::find(name));
         let Some(command) = command.filter(|it| it.accepts_arity(request.len())) else { break };
-        let Some(handler) = async_handler(database, command, &request) else { break };
+        let Some(handler) = async_handler(server, database, command, &request) else { break };
         let keys =
             if database.is_zero() { Keys::of(Some(command), &request) } else { Keys::Ordered };
         let mut call = Call::new(server.clone(), None, protocol, database, user.clone());

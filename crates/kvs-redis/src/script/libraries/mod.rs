@@ -1,6 +1,6 @@
 //! The libraries that Redis gives its scripts: `bit`, `cjson`, `cmsgpack` and `struct`, and parts of `string` and `math`.
 //!
-//! They are written in safe Rust, and have the results and error messages of Redis 7.0. The interpreter's limits don't
+//! They are written in safe Rust, and have the results and error messages of Redis 7.2. The interpreter's limits don't
 //! reach into them, so each call has [limits](function) of its own.
 
 mod bit;

@@ -16,6 +16,7 @@ use super::filter::{self, Filter};
 use super::mailbox::{Delivery, Mailbox, Shared};
 use super::wire::{Message, Request, Response, encode};
 use super::{Kind, Name, PerKind};
+use crate::state::client_info::ClientInfo;
 
 /// Maximum number of distinct patterns.
 pub(super) const PATTERNS_MAX: usize = 100_000;
@@ -32,6 +33,8 @@ pub(crate) struct Broker {
     state: RwLock<Subscriptions>,
     /// The total size of the undelivered messages.
     backlog: Arc<AtomicUsize>,
+    /// A channel on which requests publish nothing, whichever node they come from.
+    pub(crate) reserved_channel: OnceLock<Bytes>,
 }
 
 /// The subscriptions of this node's clients.
@@ -138,6 +141,9 @@ impl Broker {
     pub(super) fn handle(&self, request: &Request) -> Response {
         let state = self.state.read();
         match request {
+            Request::Publish(message) if self.reserved_channel.get() == Some(&message.channel) => {
+                Response::Count(0)
+            }
             Request::Publish(message) => Response::Count(self.deliver(&state, message)),
             Request::Receivers { kind, channel } => {
                 Response::Count(state.receivers(*kind, &channel.0).len() as u64)
@@ -153,8 +159,47 @@ impl Broker {
         }
     }
 
+    /// Delivers a message of the server itself, which may use the reserved channel.
+    pub(super) fn deliver_own(&self, message: &Message) {
+        self.deliver(&self.state.read(), message);
+    }
+
     fn deliver(&self, state: &Subscriptions, message: &Message) -> u64 {
-        let receivers = state.receivers(message.kind, &message.channel.0);
+        self.send(state, message, state.receivers(message.kind, &message.channel.0))
+    }
+
+    /// Gives each subscription the first of `messages` that it matches, and whose index its client `may_receive`.
+    pub(crate) fn deliver_first(
+        &self,
+        messages: &[Message],
+        may_receive: impl Fn(usize, &ClientInfo) -> bool,
+    ) {
+        let (state, mut served) = (self.state.read(), BTreeSet::new());
+        for (index, message) in messages.iter().enumerate() {
+            let mut receivers = state.receivers(message.kind, &message.channel.0);
+            receivers.retain(|(mailbox, pattern)| {
+                may_receive(index, &mailbox.client)
+                    && pattern.is_none_or(|it| served.insert((mailbox.client.id, it)))
+            });
+            self.send(&state, message, receivers);
+        }
+    }
+
+    /// Disconnects the subscribers of the channels and patterns that start with `prefix`.
+    pub(crate) fn disconnect_subscribers_of(&self, prefix: &[u8]) {
+        let state = self.state.read();
+        let names = state.names[Kind::Channel].iter().chain(&state.names[Kind::Pattern]);
+        for (_, subscribers) in names.filter(|(name, _)| name.starts_with(prefix)) {
+            subscribers.values().for_each(|mailbox| mailbox.disconnect("missed"));
+        }
+    }
+
+    fn send(
+        &self,
+        state: &Subscriptions,
+        message: &Message,
+        receivers: Vec<(&Mailbox, Option<&Name>)>,
+    ) -> u64 {
         let count = receivers.len();
         if count == 0 {
             return 0;

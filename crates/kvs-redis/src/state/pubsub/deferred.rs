@@ -20,6 +20,8 @@ pub(crate) struct Deferred(Arc<Mutex<Buffer>>);
 #[derive(Default)]
 struct Buffer {
     messages: Vec<Message>,
+    /// The keyspace events, each after the stored name of its key.
+    events: Vec<(Vec<u8>, &'static str)>,
     bytes: usize,
     /// The number of receivers of each channel. The other nodes are asked once per channel.
     receivers: BTreeMap<(Kind, Bytes), u64>,
@@ -46,6 +48,20 @@ impl Deferred {
         let count = pubsub.broadcast(Request::Receivers { kind, channel }).response().await.count();
         self.0.lock().receivers.insert(key, count);
         Ok(count)
+    }
+
+    /// Buffers keyspace events, as far as they fit.
+    pub(crate) fn add_events(&self, events: Vec<(Vec<u8>, &'static str)>) {
+        let mut buffer = self.0.lock();
+        let bytes: usize = events.iter().map(|event| size_of_val(event) + event.0.len()).sum();
+        if buffer.bytes + bytes <= BYTES_MAX {
+            buffer.bytes += bytes;
+            buffer.events.extend(events);
+        }
+    }
+
+    pub(crate) fn take_events(&self) -> Vec<(Vec<u8>, &'static str)> {
+        mem::take(&mut self.0.lock().events)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

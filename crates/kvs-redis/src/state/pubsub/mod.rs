@@ -33,10 +33,11 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::wire::ErrorReply;
-use broker::Broker;
+
 use interest::Interests;
 use link::{Inbound, Link, REGION, Receipt};
 
+pub(crate) use broker::Broker;
 pub(crate) use deferred::Deferred;
 pub(crate) use mailbox::Mailbox;
 pub(crate) use subscriber::Subscriber;
@@ -165,6 +166,11 @@ impl PubSub {
             remote: self.send_to_peers(request),
             deadline: Instant::now() + WAIT_MAX,
         }
+    }
+
+    /// Delivers `message` only to the subscribers of this node.
+    pub(crate) fn publish_locally(&self, message: &Message) {
+        self.broker.deliver_own(message);
     }
 
     fn send_to_peers(&self, request: Request) -> Vec<Receipt> {

@@ -112,6 +112,11 @@ impl Subscriber {
         (!self.is_unconfirmed).then_some(&self.mailbox)
     }
 
+    /// Returns whether the next reply consists of confirmations.
+    pub(crate) fn is_confirming(&self) -> bool {
+        self.has_confirmations
+    }
+
     /// Records that a reply has been buffered. A subscription starts in an empty pipeline, so the next reply confirms it.
     /// Returns whether the reply consists of confirmations.
     pub(crate) fn finish_reply(&mut self) -> bool {

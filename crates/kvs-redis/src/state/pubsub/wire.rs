@@ -1,4 +1,4 @@
-//! The pub/sub requests between nodes. `docs/FORMAT.md` describes their encoding.
+//! The pub/sub requests between nodes. `docs/internals/format.md` describes their encoding.
 //!
 //! A variant's position is its number on the wire, so add new variants at the end.
 

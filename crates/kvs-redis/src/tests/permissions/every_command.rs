@@ -29,6 +29,7 @@ const KEYLESS: &[(&str, bool)] = &[
     ("PSUBSCRIBE *", true),
     ("PUBLISH secret message", true),
     ("RANDOMKEY", false),
+    ("RING.DATABASE 1", true),
     ("RING.KEYS ''", false),
     ("SCAN 0", false),
     ("SEARCH.CREATE secret-new TEXT name", true),

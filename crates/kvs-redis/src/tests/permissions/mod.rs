@@ -59,16 +59,3 @@ impl Fixture {
         self.log_in(name).await
     }
 }
-
-impl Raw {
-    /// Sends requests that semicolons separate, as one pipeline, and returns their replies.
-    async fn run(&mut self, requests: &str) -> String {
-        self.replies_to(&format!("{}\r\n", requests.replace("; ", "\r\n"))).await
-    }
-
-    /// Sends requests that must all succeed.
-    async fn prepare(&mut self, requests: &str) {
-        let replies = self.run(requests).await;
-        assert!(!replies.lines().any(|line| line.starts_with('-')), "{requests}: {replies}");
-    }
-}

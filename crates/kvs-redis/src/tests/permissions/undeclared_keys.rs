@@ -176,3 +176,19 @@ async fn scripts_and_listings_are_restricted_on_three_nodes() {
     let random: String = redis::cmd("RANDOMKEY").query_async(redis).await.unwrap();
     assert!(readable.contains(&random), "{random}");
 }
+
+#[tokio::test]
+async fn a_geo_search_stores_only_in_a_key_that_was_checked() {
+    let fixture = Fixture::start().await;
+    let mut app = fixture.user("app", APP).await;
+    app.prepare("GEOADD app:places 1 2 home").await;
+    for (options, expected) in [
+        ("STORE app:near", ":1\r\n"),
+        ("STORE secret", NO_KEY),
+        ("STORE app:near STOREDIST secret", NO_KEY),
+        ("STORE app:near STORE secret", "-ERR syntax error\r\n"),
+    ] {
+        assert_eq!(app.run(&format!("GEORADIUS app:places 1 2 1 km {options}")).await, expected);
+    }
+    assert_eq!(fixture.admin().await.run("EXISTS secret").await, ":0\r\n");
+}

@@ -44,7 +44,7 @@ struct Schedule {
     commands: usize,
     /// The first entity of the last of those commands.
     entity: Option<Arc<[u8]>>,
-    /// How many seals in a row had only one command, on that entity.
+    /// How many seals in a row had only one command.
     streak: u32,
 }
 
@@ -58,16 +58,13 @@ impl Schedules {
 }
 
 impl Schedule {
-    /// Counts a command on `entity`. Returns whether a single client seems to be sending sequential commands to it, so that
-    /// waiting won't help.
+    /// Counts a command on `entity`. Returns whether a single client seems to be sending sequential commands, so that
+    /// waiting won't help. On different entities they may be concurrent, so that takes a long streak.
     fn add_command(&mut self, entity: &Arc<[u8]>) -> bool {
         self.commands += 1;
-        if self.commands > 1 || self.entity.as_ref() != Some(entity) {
-            (self.entity, self.streak) = (Some(entity.clone()), 0);
-            return false;
-        }
-        self.streak = self.streak.wrapping_add(1);
-        !self.streak.is_multiple_of(PROBE_EVERY)
+        let is_same = self.entity.replace(entity.clone()).as_ref() == Some(entity);
+        self.streak = if self.commands > 1 { 0 } else { self.streak.wrapping_add(1) };
+        (is_same || self.streak > PROBE_EVERY) && !self.streak.is_multiple_of(PROBE_EVERY)
     }
 
     fn take(&mut self) -> Vec<Arc<BucketLog>> {

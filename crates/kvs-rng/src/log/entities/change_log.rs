@@ -9,6 +9,7 @@ use kvs_core::Result;
 use kvs_core::entity::capability::ChangeLogs;
 use kvs_core::entity::changelog::SubscriberCache;
 use kvs_core::entity::ledger;
+use kvs_core::key_events::KeyEvents;
 
 use super::Entities;
 use crate::hash::{Bucket, Hashing};
@@ -44,6 +45,10 @@ impl ChangeLogs for Entities {
 
     async fn open_timers(&self, log: &[u8]) -> Result<bool> {
         self.driver.open_timers(log).await
+    }
+
+    fn key_events(&self) -> Option<&Arc<KeyEvents>> {
+        Some(self.driver.notifier.key_events())
     }
 
     async fn wait_for_locks(&self) {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
-use kvs_core::{Batch, DbaError, Outcome, Result};
+use kvs_core::{Batch, Database, DbaError, Outcome, Result};
 use tokio::time::Instant;
 
 use super::commit::{await_outcome, check_capacity, finish};
@@ -57,6 +57,10 @@ impl Entities {
             Some(other) if !is_alone(bucket.id) || !other_buckets.keys().copied().all(is_alone) => {
                 let [name, other] = [&first, other].map(|name| name.escape_ascii().to_string());
                 Err(DbaError::Apart { name, other })
+            }
+            Some(_) if !names.iter().any(|name| Database::is_reserved(name)) => {
+                self.join_warning.raise();
+                Ok(other_buckets)
             }
             _ => Ok(other_buckets),
         }

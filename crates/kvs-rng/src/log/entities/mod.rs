@@ -7,6 +7,7 @@ mod cross_bucket;
 mod deposed;
 mod flush;
 mod gc_scan;
+mod join_warning;
 mod mirror;
 mod names;
 mod snapshot;
@@ -58,6 +59,7 @@ pub const UNCOMMITTED_BYTES_MAX: usize = 64 << 20;
 pub struct Entities {
     driver: Arc<Driver>,
     change_logs: Arc<ChangeLogNames>,
+    pub(super) join_warning: Arc<join_warning::JoinWarning>,
 }
 
 /// The locks and state of an executing command.
@@ -139,7 +141,7 @@ fn timed_out() -> DbaError {
 
 impl Entities {
     pub(crate) fn new(driver: Arc<Driver>) -> Self {
-        Self { driver, change_logs: Arc::default() }
+        Self { driver, change_logs: Arc::default(), join_warning: Arc::default() }
     }
 
     fn tail(&self) -> TailRows {

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use kvs_core::Result;
 use kvs_core::entity::Changes;
 use kvs_core::env::{Background, Random};
+use kvs_core::key_events::{KeyEvents, Topic};
 use parking_lot::Mutex;
 
 use super::disk::format;
@@ -67,6 +68,10 @@ impl Notifier {
         (self.layouts.current()?.level() >= Level::V2).then(|| self.readers.clone())
     }
 
+    pub(crate) fn key_events(&self) -> &Arc<KeyEvents> {
+        self.readers.key_events()
+    }
+
     fn tables(&self) -> [&Changes; 2] {
         [&self.readers, self.publisher.changes()]
     }
@@ -74,6 +79,7 @@ impl Notifier {
     /// Reports that this node has committed a write to the entity `name`.
     pub(crate) fn committed(&self, name: &[u8]) {
         self.tables().iter().for_each(|table| table.notify(name));
+        self.key_events().publish(Topic::Commits, name, "");
     }
 
     /// Reports that this node has committed these log entries of `bucket`.
@@ -82,7 +88,9 @@ impl Notifier {
         bucket: Bucket,
         entries: impl Iterator<Item = &'a Writes>,
     ) {
-        if !self.tables().iter().any(|table| table.has_subscribers()) {
+        if !self.tables().iter().any(|table| table.has_subscribers())
+            && !self.key_events().is_wanted(Topic::Commits)
+        {
             return;
         }
         for writes in entries {
@@ -90,6 +98,7 @@ impl Notifier {
                 let names = writes.parts().filter_map(|part| part.entity().ok());
                 names.for_each(|name| self.committed(name));
             } else if let Some(layout) = self.layouts.current() {
+                self.key_events().all_changed();
                 for table in self.tables() {
                     table.notify_if(|name| layout.bucket_of(name) == bucket);
                 }

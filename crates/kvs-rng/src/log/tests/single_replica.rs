@@ -187,3 +187,16 @@ async fn a_node_recovers_from_its_rows_after_a_crash() {
         assert_eq!(checkpoint::stored(&cluster, "a").await, expected);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_sole_client_that_changes_keys_is_not_kept_waiting() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    for name in ["a", "b"].repeat(20) {
+        cluster.add(0, name).await;
+    }
+    let entities = cluster.logs(0).unwrap().entities();
+    let turn = entities.try_begin(&Arc::from(*b"a"), &CallOptions::default()).unwrap();
+    assert!(
+        entities.submit(turn, Batch::new().put([0x11], []), Vec::new()).now_or_never().is_some()
+    );
+}

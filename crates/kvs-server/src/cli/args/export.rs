@@ -50,9 +50,10 @@ pub(crate) struct ExportArgs {
     "types", "date_order", "decimal", "nulls", "records",
 ]))]
 pub(crate) struct ImportArgs {
-    /// Name to import into; it is created if it doesn't exist. Without PATH: an RDB file, or - for stdin
-    #[arg(value_name = "NAME|RDB_FILE")]
-    pub(crate) name: String,
+    /// Name to import into; it is created if it doesn't exist. Without PATH: an RDB file, - for stdin, or the URL of a
+    /// running Redis, as in `redis://HOST:PORT`
+    #[arg(value_name = "NAME|RDB_FILE|URL", required_unless_present = "finish")]
+    pub(crate) name: Option<String>,
     /// An export, or any CSV, JSON or JSON Lines file; - for stdin
     #[arg(value_parser = paths::parser())]
     pub(crate) path: Option<PathBuf>,
@@ -93,10 +94,41 @@ pub(crate) struct ImportArgs {
     pub(crate) read: ReadArgs,
     #[command(flatten)]
     pub(crate) rdb: RdbArgs,
+    #[command(flatten)]
+    pub(crate) live: Box<LiveArgs>,
 }
 
 fn type_help() -> String {
     format!("Type to create: {} [default: the export's, or that of NAME]", type_choices())
+}
+
+/// How to import from a running Redis.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("of_server").multiple(true).args(["follow", "verify", "finish"])
+    .conflicts_with_all(["path", "keep_existing", "dry_run"]))]
+pub(crate) struct LiveArgs {
+    /// URL: load the server's snapshot, and apply its writes until Ctrl-C or SIGTERM. Takes --source-db, --db, --replace and
+    /// --skip-unsupported
+    #[arg(long)]
+    pub(crate) follow: bool,
+    /// URL: compare all keys, values and TTLs with the server's; with --follow, once the import has finished
+    #[arg(long)]
+    pub(crate) verify: bool,
+    /// End an interrupted --follow without its source, so that the imported keys expire again
+    #[arg(long, conflicts_with_all = ["follow", "verify"])]
+    pub(crate) finish: bool,
+    /// URL: file that contains the source's password
+    #[arg(long, value_name = "FILE", value_parser = paths::parser(), requires = "of_server")]
+    pub(crate) source_password_file: Option<PathBuf>,
+    /// URL with TLS (rediss): trust the CA certificates in this PEM file
+    #[arg(long, value_name = "FILE", value_parser = paths::parser(), requires = "of_server")]
+    pub(crate) source_ca: Option<PathBuf>,
+    /// URL with TLS: present the client certificate in this PEM file
+    #[arg(long, value_name = "FILE", value_parser = paths::parser(), requires_all = ["source_ca", "source_key"])]
+    pub(crate) source_cert: Option<PathBuf>,
+    /// URL with TLS: PEM file with the private key of --source-cert
+    #[arg(long, value_name = "FILE", value_parser = paths::parser(), requires = "source_cert")]
+    pub(crate) source_key: Option<PathBuf>,
 }
 
 /// How to import an RDB file.
@@ -106,7 +138,7 @@ pub(crate) struct RdbArgs {
     #[arg(long, value_name = "N", conflicts_with = "path")]
     pub(crate) source_db: Option<u64>,
     /// Replace all entries of a leaderboard, a zset or a board's period in one step. RDB file: replace keys that exist already
-    /// [default: import nothing if any key exists]
+    /// [default: import nothing if any key exists]. With --follow: delete all keys of Redis' types in the destination databases
     #[arg(long)]
     pub(crate) replace: bool,
     /// RDB file: leave existing keys as they are, e.g. to resume an interrupted import

@@ -44,7 +44,7 @@ use ring::RingCommand;
 pub(crate) use backups::{ArchiveArgs, ListBackupsArgs, SaveArgs};
 pub(crate) use demo::DemoArgs;
 pub(crate) use dump::DumpCommand;
-pub(crate) use export::{ExportArgs, ImportArgs, RdbArgs};
+pub(crate) use export::{ExportArgs, ImportArgs, LiveArgs, RdbArgs};
 pub(crate) use feed::FeedCommand;
 pub(crate) use file::FileCommand;
 pub(crate) use idempotency::IdArgs;
@@ -64,7 +64,7 @@ pub(crate) use top::TopArgs;
 #[derive(Debug, Parser)]
 #[command(
     name = "kvs",
-    version,
+    version = crate::flags::VERSION,
     after_help = "Commands run against the embedded store in --data-dir, or against a server with --connect.\n\
                   Values are UTF-8. `-` as a value or path means stdin or stdout, byte for byte.\n\
                   Exit codes: 0 success, 1 failure, 2 usage error, 3 not found."
@@ -180,7 +180,8 @@ pub(crate) enum Command {
     /// Import an export, any CSV, JSON or JSON Lines file, or an RDB file of Redis or Valkey
     ///
     /// `kvs import NAME PATH` loads records into NAME, and prints their number. `kvs import dump.rdb` loads all keys of a Redis
-    /// snapshot with their TTLs; add --connect to load them into a server.
+    /// snapshot with their TTLs; add --connect to load them into a server. `kvs import --follow redis://HOST:PORT` copies a
+    /// running Redis, and applies its writes until you stop it.
     ///
     /// The whole file is parsed before anything is written. A record replaces the one with the same key or member. To
     /// restore a backup, use `kvs dump load`.

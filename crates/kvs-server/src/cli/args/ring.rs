@@ -1,6 +1,7 @@
 //! Arguments of `kvs ring`.
 
 use clap::{ArgGroup, Args, Subcommand};
+use kvs::Database;
 use kvs::cluster::Quorum;
 
 #[derive(Debug, Subcommand)]
@@ -55,6 +56,19 @@ pub(crate) enum RingCommand {
     /// Until then, new inter-node features stay off and any node can be rolled back to the previous release.
     /// Afterwards, nodes of older releases are refused. Every member must be up.
     Upgrade,
+    /// Show or set the database that the Redis port serves as database 0
+    ///
+    /// Databases 1 to 15 allow transactions and scripts on any keys, also on several nodes, but each must fit on one node. Rust,
+    /// HTTP and this command line keep the real numbers.
+    RedisDatabase {
+        /// The database, from 1 to 15; 0 restores the default
+        // The id `database` would also set the global `--db`.
+        #[arg(id = "served", value_name = "N")]
+        database: Option<Database>,
+        /// Also move the keys of database 0 there while the ring keeps serving, and wait for that
+        #[arg(long = "move", requires = "served")]
+        moves: bool,
+    },
     /// Let the ring's time go back to that of the system clocks
     ///
     /// The ring's time never goes back on its own. Run this after clocks that were far ahead have been corrected. Keys
@@ -90,6 +104,15 @@ pub(crate) struct PlaceArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PlanCommand {
+    /// Plan the join of a new node, and warn about transactions that it would break
+    Join {
+        /// The new node's relative share of the data, from 1 to 1000
+        #[arg(long, value_name = "N")]
+        weight: Option<u32>,
+        /// The new node's failure domain
+        #[arg(long, value_name = "ZONE")]
+        zone: Option<String>,
+    },
     /// Plan a change of a node's weight or zone
     Place(PlaceArgs),
     /// Plan the decommissioning of a node

@@ -15,7 +15,7 @@ use kvs_transfer::rdb::is_rdb_file;
 use serde::Serialize;
 use serde_json::json;
 
-use super::import_rdb;
+use super::{import_live, import_rdb};
 use crate::cli::args::{ExportArgs, ImportArgs};
 use crate::cli::input;
 use crate::cli::progress::{self, Unit};
@@ -106,8 +106,15 @@ async fn write(mut chunks: Chunks, mut file: &File, path: &Path, no_progress: bo
 }
 
 pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) -> Result {
+    if args.live.follow || args.live.verify || args.live.finish {
+        return Box::pin(import_live::run(&args, target, out)).await;
+    }
+    let name = args.name.unwrap_or_default();
     let Some(path) = args.path else {
-        let path = paths::expand_tilde(Path::new(&args.name));
+        if name.starts_with("redis://") || name.starts_with("rediss://") {
+            return Err(Failure::Usage("a running Redis needs --follow or --verify".to_owned()));
+        }
+        let path = paths::expand_tilde(Path::new(&name));
         return import_rdb::run(&path, &args.rdb, target, out).await;
     };
     if is_rdb_file(&path) {
@@ -135,7 +142,7 @@ pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) 
     let source = input::source(&path)?;
     let kvs = target.open_or_create().await?;
     let bar = progress::bar(out.is_json(), "importing", Unit::Records, None);
-    let imported = export::import(&kvs, &args.name, source, options, progress::callback(bar)).await;
+    let imported = export::import(&kvs, &name, source, options, progress::callback(bar)).await;
     kvs.shutdown().await;
     let imported = imported?;
     imported.notes.iter().for_each(|note| error::note(note, out.is_json()));

@@ -15,7 +15,7 @@ use crate::cli::target::Target;
 use crate::output::Output;
 use crate::signals::Signals;
 
-const FLAGS: OptionNames = OptionNames {
+pub(super) const FLAGS: OptionNames = OptionNames {
     source: "--source-db",
     target: "--db",
     replace: "--replace",
@@ -35,13 +35,7 @@ pub(crate) async fn run(path: &Path, args: &RdbArgs, target: &Target, out: &mut 
     imported
 }
 
-async fn import(
-    source: &Source,
-    args: &RdbArgs,
-    target: &Target,
-    kvs: &mut Option<Kvs>,
-    out: &mut Output,
-) -> Result {
+pub(super) fn options(args: &RdbArgs, target: &Target) -> rdb::Options {
     let existing = match (args.replace, args.keep_existing) {
         (true, _) => Existing::Replace,
         (_, true) => Existing::Keep,
@@ -52,6 +46,17 @@ async fn import(
     options.database = target.database;
     options.existing = existing;
     options.skip_unsupported = args.skip_unsupported;
+    options
+}
+
+async fn import(
+    source: &Source,
+    args: &RdbArgs,
+    target: &Target,
+    kvs: &mut Option<Kvs>,
+    out: &mut Output,
+) -> Result {
+    let options = options(args, target);
     let is_json = out.is_json();
     let bar =
         |label| progress::callback(progress::bar(is_json, label, Unit::Bytes, Some(source.bytes)));
@@ -60,7 +65,7 @@ async fn import(
     checked.verdict()?;
 
     let report = &checked.report;
-    let kept = if existing == Existing::Keep { report.existing.count } else { 0 };
+    let kept = if options.existing == Existing::Keep { report.existing.count } else { 0 };
     if args.dry_run {
         return summarize(report, report.types.values().sum::<u64>() - kept, kept, true, out);
     }

@@ -6,6 +6,7 @@ use clap_mangen::Man;
 use kvs_frontend::error::{Failure, Result};
 
 use crate::cli::args::Cli;
+use crate::flags::VERSION;
 use crate::output::Output;
 
 /// Prints the completion script for `shell`.
@@ -24,7 +25,7 @@ pub(crate) fn page(words: &[String], out: &mut Output) -> Result {
         command = found.ok_or_else(|| Failure::Usage(format!("unknown command {word}")))?;
     }
     let mut page = Vec::new();
-    let rendered = Man::new(command).render(&mut page);
+    let rendered = Man::new(command).source(format!("kvs {VERSION}")).render(&mut page);
     rendered.map_err(|source| Failure::input("cannot render the man page", source))?;
     out.bytes(&page)
 }

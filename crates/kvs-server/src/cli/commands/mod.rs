@@ -6,6 +6,7 @@ mod dump;
 mod export;
 mod feed;
 mod file;
+mod import_live;
 mod import_rdb;
 #[cfg(feature = "search")]
 mod index;

@@ -1,6 +1,9 @@
 //! `kvs ring`: cluster status, membership changes, upgrades, and recovery from the loss of a voter majority.
 
+use std::time::Duration;
+
 use comfy_table::CellAlignment::{Left, Right};
+use kvs::Database;
 use kvs::client::Connection;
 use kvs::cluster::{self, Quorum};
 use kvs_frontend::error::{Failure, Result};
@@ -10,6 +13,7 @@ use kvs_frontend::status::ring_status::{
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use crate::cli::args::ring::{PlaceArgs, PlanCommand, RingCommand};
 use crate::cli::connect::ConnectArgs;
@@ -27,6 +31,9 @@ pub(crate) async fn run(command: RingCommand, target: &Target, out: &mut Output)
             remove(&target.connect, &node, accept_loss, out).await
         }
         RingCommand::Place(change) => set_place(&target.connect, change, out).await,
+        RingCommand::RedisDatabase { database, moves } => {
+            redis_database(&target.connect, database, moves, out).await
+        }
         RingCommand::Cancel => cancel(&target.connect, out).await,
         RingCommand::Upgrade => upgrade(&target.connect, out).await,
         RingCommand::ResetClock => reset_clock(&target.connect, out).await,
@@ -71,11 +78,11 @@ async fn plan(connect: &ConnectArgs, change: PlanCommand, out: &mut Output) -> R
     let change = match change {
         PlanCommand::Leave { node } => vec!["LEAVE".to_owned(), node],
         PlanCommand::Quorum { quorum } => vec!["QUORUM".to_owned(), quorum.to_string()],
+        PlanCommand::Join { weight, zone } => {
+            [vec!["JOIN".to_owned()], placement(weight, zone)].concat()
+        }
         PlanCommand::Place(PlaceArgs { node, weight, zone }) => {
-            let weight = weight.map(|weight| ["WEIGHT".to_owned(), weight.to_string()]);
-            let zone = zone.map(|zone| ["ZONE".to_owned(), zone]);
-            let options = weight.into_iter().chain(zone).flatten();
-            ["PLACE".to_owned(), node].into_iter().chain(options).collect()
+            [vec!["PLACE".to_owned(), node], placement(weight, zone)].concat()
         }
     };
     let server = connect.open_one().await?;
@@ -84,7 +91,11 @@ async fn plan(connect: &ConnectArgs, change: PlanCommand, out: &mut Output) -> R
     if out.is_json() {
         return out.json(&json);
     }
-    let RingPlan { moving, buckets, copies, bytes, mut members } = decode(&json, &server)?;
+    let RingPlan { moving, buckets, copies, bytes, mut members, join_warning } =
+        decode(&json, &server)?;
+    if let Some(warning) = join_warning {
+        out.plain(format!("WARNING: {warning}.\n"))?;
+    }
     let mib = bytes
         .filter(|_| copies > 0)
         .map(|bytes| format!(", about {} MiB in total", bytes.div_ceil(1 << 20)));
@@ -100,6 +111,44 @@ async fn plan(connect: &ConnectArgs, change: PlanCommand, out: &mut Output) -> R
     };
     let header = ["NAME", "BUCKETS", "AFTER", "TO RECEIVE"];
     out.columns(Some(header), [Left, Right, Right, Right], members.iter().map(row))
+}
+
+fn placement(weight: Option<u32>, zone: Option<String>) -> Vec<String> {
+    let weight = weight.map(|weight| ["WEIGHT".to_owned(), weight.to_string()]);
+    weight.into_iter().chain(zone.map(|zone| ["ZONE".to_owned(), zone])).flatten().collect()
+}
+
+async fn redis_database(
+    connect: &ConnectArgs,
+    wanted: Option<Database>,
+    moves: bool,
+    out: &mut Output,
+) -> Result {
+    let server = connect.open_one().await?;
+    let (mut database, mut is_moving) = server.redis_database(wanted, moves).await?;
+    if moves && is_moving && !out.is_json() {
+        out.plain("moving the keys; the ring continues if this command is interrupted, and logs any key that can't move")?;
+        out.flush()?;
+    }
+    while moves && is_moving {
+        sleep(Duration::from_millis(200)).await;
+        (database, is_moving) = server.redis_database(None, false).await?;
+    }
+    if wanted.is_some_and(|wanted| wanted != database) {
+        return Err(Failure::Refused("the move was cancelled because a member didn't respond; nothing was changed. Try again once `kvs ring status` shows all members up".to_owned()));
+    }
+    let detail = match (is_moving, wanted) {
+        (true, _) => "; keys are still moving there".to_owned(),
+        _ if moves => format!(
+            "; the keys have moved, and other clients reach them with --db {database} or db={database}"
+        ),
+        (_, Some(_)) => "; existing keys were not moved".to_owned(),
+        (_, None) => String::new(),
+    };
+    out.line(
+        format!("the Redis port serves database {database} as database 0{detail}"),
+        &json!({ "database": database, "moving": is_moving }),
+    )
 }
 
 async fn set_quorum(connect: &ConnectArgs, quorum: Quorum, out: &mut Output) -> Result {
@@ -236,6 +285,7 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
         ),
         ("restore", status.restore.clone()),
         ("WARNING", status.warning.clone()),
+        ("WARNING", status.join_warning.clone()),
     ];
     lines.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?])).collect()
 }

@@ -23,6 +23,7 @@ use crate::serve;
 /// The names that the page reads.
 const FEED: &str = "live/matches";
 const TABLE: &str = "live/table";
+const SEASON: &str = "live/season";
 
 const PACE: Duration = Duration::from_millis(400);
 /// How long the final table stays before the season starts again.
@@ -40,9 +41,19 @@ struct Fixture {
     score: Option<(u16, u16)>,
 }
 
+/// The only entry of the feed [`SEASON`]. It is edited after each result.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Progress {
+    league: String,
+    season: String,
+    played: u64,
+    matches: u64,
+}
+
 /// The played matches of one season, oldest first.
 struct Replay {
-    title: String,
+    league: String,
+    season: String,
     matches: Vec<Match>,
     pace: Duration,
 }
@@ -71,11 +82,11 @@ impl Replay {
         let (division, season) = selection::table_in_file(args, tables)?;
         matches.retain(|game| game.division == division && season_of(game) == season);
         let pace = args.pace.map_or(PACE, |pace| pace.0);
-        Ok(Self { title: format!("{division} {season}"), matches, pace })
+        Ok(Self { league: division, season: season.to_string(), matches, pace })
     }
 
     async fn repeat(&self, kvs: &Kvs, page: &str, out: &mut Output) -> Result {
-        let title = &self.title;
+        let title = format!("{} {}", self.league, self.season);
         let line = format!("Replaying {title}. Open {page}, and press Ctrl-C to stop.");
         out.line(line, &json!({ "replaying": title, "page": page }))?;
         out.flush()?;
@@ -94,6 +105,8 @@ impl Replay {
         retry(async || Ok(feed.clear().await?)).await?;
         retry(async || Ok(entities.leaderboard::<String>(TABLE).clear().await?)).await?;
         retry(async || board.write(&table).await).await?;
+        let mut played = 0;
+        self.publish_progress(entities, played).await?;
         for day in self.matches.chunk_by(|one, next| one.date == next.date) {
             for game in day {
                 publish(&feed, game, None).await?;
@@ -103,9 +116,18 @@ impl Replay {
                 publish(&feed, game, game.score.map(|score| (score.home, score.away))).await?;
                 standings::count(&mut table, game);
                 retry(async || board.write(&table).await).await?;
+                played += 1;
+                self.publish_progress(entities, played).await?;
             }
         }
         Ok(())
+    }
+
+    async fn publish_progress(&self, entities: &Executor, played: u64) -> kvs::Result<()> {
+        let feed = entities.feed::<Progress>(SEASON);
+        let (league, season) = (self.league.clone(), self.season.clone());
+        let progress = Progress { league, season, played, matches: self.matches.len() as u64 };
+        retry(async || Ok(feed.put("current", &progress).await?)).await.map(drop)
     }
 }
 

@@ -1,0 +1,252 @@
+//! Changes the ring's [`RedisSettings`], and keeps each node's copy up to date.
+//!
+//! The node that changes them asks all others to read them again. Each node also polls them, for requests that it has missed.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::StreamExt;
+use kvs::cluster::{NodeId, OwnerCallError, RegionHandler};
+use kvs::env::Background;
+use kvs::key_events::{Subscription, Topic};
+use kvs::{CallOptions, Consistency, Database, DbaError, MovePhase, Raw, RedisSettings};
+use kvs_frontend::cluster::{call_others, may_exist};
+use kvs_frontend::port::RedisStrings;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::ordering;
+use super::server::Server;
+use crate::state::notifications::{self, Flags};
+use crate::wire::{CommandResult, ErrorReply};
+
+const REGION: &str = "redis/settings";
+/// The request to read the ring and apply the result. The reply to either request is the node's copy, or empty.
+const REFRESH: u8 = 0;
+/// The request for that copy alone.
+const FETCH: u8 = 1;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a starting node waits for each source of the settings.
+const FETCH_TIMEOUT: Duration = Duration::from_millis(500);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a connection may take to finish its commands in database 0 before it is closed.
+const DRAIN_MAX: Duration = Duration::from_secs(3);
+const DRAIN_INTERVAL: Duration = Duration::from_millis(5);
+/// How often a change is tried when other nodes make changes concurrently.
+const ATTEMPTS_MAX: usize = 10;
+
+impl Server {
+    /// Returns the database that the ring serves as database 0.
+    pub(crate) fn database_0(&self) -> Database {
+        self.settings.get().unwrap_or_default().database
+    }
+
+    /// Keeps the settings up to date until the result is dropped. Call this before clients can connect.
+    pub(crate) fn follow_settings(self: &Arc<Self>) -> Option<Background> {
+        if self.strings == RedisStrings::Ring {
+            return None;
+        }
+        if let Some(node) = self.kvs.node() {
+            node.owners().on_call(REGION, Arc::new(Handler(Arc::downgrade(self))));
+        }
+        if self.has_level_3() {
+            self.settings.set(None);
+        }
+        let server = self.clone();
+        Some(Background::run(async move {
+            let _may_time_out = timeout(FETCH_TIMEOUT, server.refresh_settings()).await;
+            loop {
+                if server.settings.get().is_none() {
+                    server.fetch_settings().await;
+                }
+                sleep(POLL_INTERVAL).await;
+                if let Err(error) = server.refresh_settings().await {
+                    tracing::debug!(%error, "cannot read the Redis settings");
+                }
+            }
+        }))
+    }
+
+    /// Applies `edit` to the stored settings atomically. Returns once the reachable nodes use the result.
+    pub(crate) async fn change_settings(
+        self: &Arc<Self>,
+        operation: &'static str,
+        edit: impl Fn(&mut RedisSettings) -> CommandResult + Sync,
+    ) -> CommandResult {
+        if self.strings == RedisStrings::Ring {
+            return Err(ordering::unavailable(operation));
+        }
+        if !self.has_level_3() {
+            return Err(DbaError::Unsupported { operation, on: "before `kvs ring upgrade`" }.into());
+        }
+        for attempt in 1.. {
+            match self.store_settings(&edit).await {
+                Err(error) if error.is_conflict() && attempt < ATTEMPTS_MAX => {}
+                stored => {
+                    stored??;
+                    break;
+                }
+            }
+        }
+        self.refresh_all().await;
+        Ok(())
+    }
+
+    async fn store_settings(
+        &self,
+        edit: &(impl Fn(&mut RedisSettings) -> CommandResult + Sync),
+    ) -> Result<CommandResult, DbaError> {
+        let transaction = self
+            .kvs
+            .entities()
+            .transaction([RedisSettings::NAME.to_vec()], &CallOptions::default())
+            .await?;
+        let register = transaction.register::<Raw>(RedisSettings::NAME);
+        let mut settings = RedisSettings::decode(register.get().await?.as_ref())?;
+        if let Err(refusal) = edit(&mut settings) {
+            return Ok(Err(refusal));
+        }
+        register.set(&settings.encode()?).await?;
+        transaction.commit().await.map(Ok)
+    }
+
+    /// Makes all nodes apply the stored settings, and returns whether they have. A port that opens later reads them first.
+    pub(crate) async fn refresh_all(self: &Arc<Self>) -> bool {
+        let others = call_others(&self.kvs, REGION, REFRESH, REFRESH_TIMEOUT).collect::<Vec<_>>();
+        let (own, others) = futures_util::future::join(self.refresh_settings(), others).await;
+        own.is_ok()
+            && others.iter().all(|(_, reply)| {
+                matches!(reply.as_deref(), Ok([_, ..]) | Err(OwnerCallError::NoRegion { .. }))
+            })
+    }
+
+    /// Returns whether this node has the lowest id of those whose Redis ports respond.
+    pub(crate) async fn is_first_port(&self) -> bool {
+        let replies: Vec<_> = call_others(&self.kvs, REGION, FETCH, FETCH_TIMEOUT).collect().await;
+        let own = self.kvs.node().map(|node| node.id());
+        !replies
+            .iter()
+            .any(|(peer, reply)| Some(*peer) < own && matches!(reply.as_deref(), Ok([_, ..])))
+    }
+
+    async fn refresh_settings(self: &Arc<Self>) -> Result<(), DbaError> {
+        let mut delivery = self.settings.delivery.lock().await;
+        let is_default = self.settings.get().unwrap_or_default() == RedisSettings::default();
+        let settings = match !is_default
+            || self.has_level_3() && may_exist(&self.kvs, RedisSettings::NAME).await?
+        {
+            true => self.kvs.redis_settings().await?,
+            false => RedisSettings::default(),
+        };
+        self.install(&mut delivery, settings).await;
+        Ok(())
+    }
+
+    /// Takes the settings from another node or from the local replica, because their bucket has no quorum.
+    async fn fetch_settings(self: &Arc<Self>) -> Option<()> {
+        let replies: Vec<_> = call_others(&self.kvs, REGION, FETCH, FETCH_TIMEOUT).collect().await;
+        let mut stored = replies
+            .into_iter()
+            .find_map(|(_, reply)| reply.ok().filter(|it| !it.is_empty()))
+            .map(Raw);
+        if stored.is_none() {
+            let options =
+                CallOptions::default().consistency(Consistency::Eventual).deadline(FETCH_TIMEOUT);
+            stored =
+                self.kvs.entities().register(RedisSettings::NAME).with(options).get().await.ok()?;
+        }
+        let mut delivery = self.settings.delivery.lock().await;
+        if self.settings.get().is_none() {
+            self.install(&mut delivery, RedisSettings::decode(stored.as_ref()).ok()?).await;
+        }
+        Some(())
+    }
+
+    async fn install(
+        self: &Arc<Self>,
+        delivery: &mut (Vec<Topic>, Vec<Background>),
+        settings: RedisSettings,
+    ) {
+        let has_new_database = self.database_0() != settings.database;
+        if self.settings.get() != Some(settings) {
+            self.settings.set(Some(settings));
+        }
+        if has_new_database || settings.phase == MovePhase::Draining {
+            self.drain(settings.database).await;
+            self.kvs.node().inspect(|node| node.logs().clear_join_warning());
+        }
+        let flags = Flags(settings.notifications);
+        let topics = [(Topic::Commands, notifications::LETTERS), (Topic::Expiries, "x")];
+        let topics =
+            Vec::from_iter(topics.into_iter().filter(|it| flags.publishes(it.1)).map(|it| it.0));
+        if topics.is_empty() {
+            *delivery = Default::default();
+        } else if topics != delivery.0 {
+            // Stop the delivery first. The old subscription keeps the expiry timers until the new one exists.
+            delivery.0.clear();
+            delivery.1.truncate(1);
+            let (events, following) = self.kvs.follow_keys(&topics).await;
+            *delivery =
+                (topics, vec![following, Background::run(deliver(Arc::downgrade(self), events))]);
+        }
+    }
+
+    /// Waits until all connections use `database` as their database 0. Their blocked commands time out.
+    async fn drain(&self, database: Database) {
+        let started = Instant::now();
+        loop {
+            let mut clients = Vec::from_iter(self.clients().values().cloned());
+            clients.retain(|client| client.activity().uses_other_database_0(database));
+            if clients.is_empty() || started.elapsed() > DRAIN_MAX {
+                return clients.iter().for_each(|client| client.kill());
+            }
+            for client in clients {
+                client.wake.notify_one();
+                client
+                    .activity()
+                    .blocking
+                    .upgrade()
+                    .inspect(|blocking| _ = blocking.unblock(false));
+            }
+            sleep(DRAIN_INTERVAL).await;
+        }
+    }
+
+    /// Returns the settings, or the error of a command that needs them.
+    pub(crate) fn known_settings(&self) -> Result<RedisSettings, ErrorReply> {
+        self.settings.get().ok_or_else(|| {
+            ErrorReply::unavailable("this node hasn't read the ring's settings yet; retry")
+        })
+    }
+}
+
+async fn deliver(server: Weak<Server>, events: Arc<Subscription>) {
+    while let (page, Some(server)) = (events.next().await, server.upgrade()) {
+        notifications::deliver(
+            page,
+            server.settings.notifications(),
+            server.database_0(),
+            &server.pubsub.broker,
+            &server.users,
+        );
+    }
+}
+
+/// Answers other nodes. The reference is weak, because the node owns its handlers.
+struct Handler(Weak<Server>);
+
+#[async_trait]
+impl RegionHandler for Handler {
+    async fn call(&self, _: NodeId, request: Vec<u8>) -> Vec<u8> {
+        let Some(server) = self.0.upgrade() else { return Vec::new() };
+        if request == [REFRESH] && server.refresh_settings().await.is_err() {
+            return Vec::new();
+        }
+        server
+            .settings
+            .get()
+            .and_then(|it| it.encode().ok())
+            .map(|Raw(bytes)| bytes)
+            .unwrap_or_default()
+    }
+}

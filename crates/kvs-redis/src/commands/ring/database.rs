@@ -1,0 +1,242 @@
+//! `RING.DATABASE`, which serves another database as database 0, and moves the existing keys there.
+//!
+//! First all nodes stop using database 0. From then on a key is [pulled](pull) into the new database before any command uses it,
+//! while one node moves the others. So a key never changes in its new database while the old copy exists, and every step can be
+//! repeated after a failure.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use kvs::env::{Background, Backoff};
+use kvs::limits::{PARTITION_BYTES_MAX, check_partition};
+use kvs::{Database, DbaError, Files, MovePhase, RedisSettings};
+use kvs_frontend::access::is_internal;
+use kvs_frontend::access::users::{Denied, User};
+use tokio::time::{Instant, sleep};
+
+use crate::call::Flag::*;
+use crate::call::{Audit, Call, Command, Group, Needs, Server, run};
+use crate::commands::keyspace::copy::move_stored;
+use crate::wire::{CommandResult, ErrorReply, Protocol, Request, is, shown};
+
+const OPERATION: &str = "serving another database as database 0";
+/// The prefix of the keys that are [set aside](displace). Such names are internal, so they never move.
+const DISPLACED: &[u8] = b"\xffkvs/displaced/";
+/// The number of keys that move concurrently.
+const CONCURRENCY: usize = 32;
+/// How long the move of one key is retried.
+const RETRY_MAX: Duration = Duration::from_secs(3);
+/// The pause after a failed step, and between checks whether this node has to continue a move.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// `RING.DATABASE [index [MOVE]]`. Replies with the database, and with 1 while keys are moving.
+async fn database(call: &mut Call, request: Request) -> CommandResult {
+    match request.as_slice() {
+        [_] => {}
+        [_, index] => set(&call.server, shown(index).parse()?, false).await?,
+        [_, index, word] if is(word, "MOVE") => {
+            set(&call.server, shown(index).parse()?, true).await?
+        }
+        _ => return Err(ErrorReply::syntax()),
+    }
+    let settings = call.server.known_settings()?;
+    call.reply.array(2);
+    call.reply.integer(settings.database.number().into());
+    call.reply.integer((settings.phase != MovePhase::Idle).into());
+    Ok(())
+}
+
+async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandResult {
+    let refuse = |problem: &str, advice: &str| {
+        Err(ErrorReply::new(format!("ERR {problem}; nothing was changed. {advice}")))
+    };
+    let loses_access = |user: &Arc<User>| {
+        user.home().is_zero() && user.may_use(server.database_0()) && !user.may_use(database)
+    };
+    if let Some(user) = server.users.all().into_iter().find(loses_access) {
+        return refuse(
+            &format!("the user {} may not use database {database}", user.name()),
+            "Grant it that database first",
+        );
+    }
+    let has_keys = moves
+        && server.has_level_3()
+        && server.database(database).names(b"").try_next().await?.is_some();
+    let edit = |settings: &mut RedisSettings| {
+        if settings.phase != MovePhase::Idle {
+            let is_same = settings.database == database;
+            return if is_same {
+                Ok(())
+            } else {
+                refuse("keys are still moving", "Wait until that has finished")
+            };
+        }
+        if moves && (database.is_zero() || !settings.database.is_zero()) {
+            let problem = format!("the port serves database {} as database 0", settings.database);
+            return refuse(
+                &problem,
+                "Keys can only move from database 0, while it is served, to another one",
+            );
+        }
+        if has_keys {
+            return refuse(&format!("database {database} is not empty"), "Choose another one");
+        }
+        settings.database = database;
+        settings.phase = if moves { MovePhase::Draining } else { MovePhase::Idle };
+        Ok(())
+    };
+    server.change_settings(OPERATION, edit).await
+}
+
+/// Returns whether `command` uses keys that it doesn't name, and so has to wait until all keys have moved.
+pub(crate) fn needs_all_keys(command: &Command) -> bool {
+    command.has(ReadsOtherKeys)
+        || ["DBSIZE", "FLUSH", "KEYS", "RANDOMKEY", "SCAN", "TIMELINE."]
+            .iter()
+            .any(|it| command.name.starts_with(it))
+}
+
+/// Returns the error of a command that can't wait for that.
+pub(crate) fn still_moving() -> ErrorReply {
+    ErrorReply::unavailable(
+        "the keys of database 0 are moving; retry when `kvs ring redis-database` shows that they have moved",
+    )
+}
+
+/// Moves those of `keys` that are still in database 0 to `target`.
+pub(crate) async fn pull(
+    server: Arc<Server>,
+    target: Database,
+    keys: Vec<Vec<u8>>,
+) -> CommandResult {
+    move_all(&server, target, stream::iter(keys).map(Ok)).await
+}
+
+/// Returns the database that now has `keys`, which a command used in `database` before any move.
+pub(crate) async fn follow(
+    server: &Arc<Server>,
+    database: Database,
+    keys: Vec<Vec<u8>>,
+) -> Database {
+    if !database.is_zero() || server.database_0().is_zero() {
+        return database;
+    }
+    server.settings.until(|it| it.phase != MovePhase::Draining).await;
+    let RedisSettings { database: target, phase, .. } = server.settings.get().unwrap_or_default();
+    let has_failed =
+        phase == MovePhase::Moving && pull(server.clone(), target, keys).await.is_err();
+    if has_failed { database } else { target }
+}
+
+async fn move_all(
+    server: &Arc<Server>,
+    target: Database,
+    keys: impl Stream<Item = Result<Vec<u8>, DbaError>>,
+) -> CommandResult {
+    let moving = keys.map(|key| async move {
+        let (key, started, mut backoff) = (key?, Instant::now(), Backoff::from_millis(1, 100));
+        // Several nodes may move the same key, and all but one get a conflict.
+        while let Err(error) = Box::pin(move_key(server, target, &key)).await {
+            if started.elapsed() > RETRY_MAX {
+                let (key, error) = (shown(&key), error.text());
+                return Err(ErrorReply::unavailable(format!(
+                    "cannot move the key '{key}' to database {target}: {error}"
+                )));
+            }
+            backoff.wait().await;
+        }
+        Ok(())
+    });
+    // A few failing keys must not hold up the others.
+    let failures = moving.buffer_unordered(CONCURRENCY).filter(|moved| ready(moved.is_err()));
+    failures.take(CONCURRENCY).fold(Ok(()), |all, moved| ready(all.and(moved))).await
+}
+
+async fn move_key(server: &Arc<Server>, target: Database, key: &[u8]) -> CommandResult {
+    let can_move = !key.is_empty()
+        && !is_internal(key)
+        && !Database::is_reserved(key)
+        && check_partition(&target.qualify(key)).is_ok();
+    if can_move && server.kvs.entities().type_of(key).await?.is_some_and(|kind| kind != Files::TYPE)
+    {
+        let call = Call::new(server.clone(), None, Protocol::Resp2, target, User::full());
+        if !move_stored(&call, key, target.qualify(key)).await? {
+            displace(&call, key).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Sets aside a key that is in both databases. Usually an interrupted move has left it, but another front end may have written it.
+async fn displace(call: &Call, key: &[u8]) -> CommandResult {
+    let unique = format!("{:016x}/", call.server.env.random.next_u64());
+    let mut name = [DISPLACED, unique.as_bytes(), key].concat();
+    name.truncate(PARTITION_BYTES_MAX);
+    if move_stored(call, key, name.clone()).await? {
+        tracing::warn!(name = %name.escape_ascii(), "a moving key was in both databases; its copy in database 0 was renamed");
+    }
+    Ok(())
+}
+
+/// Runs the steps of any move while this node is the [first port](Server::is_first_port), until the result is dropped.
+pub(crate) fn run_moves(server: Arc<Server>) -> Background {
+    Background::run(async move {
+        loop {
+            server.settings.until(|it| it.phase != MovePhase::Idle).await;
+            if server.is_first_port().await {
+                let Err(error) = step(&server).await else { continue };
+                tracing::warn!(
+                    error = error.text(),
+                    "cannot move the keys of database 0; retrying"
+                );
+            }
+            sleep(PAUSE).await;
+        }
+    })
+}
+
+/// Completes the current phase of a move.
+async fn step(server: &Arc<Server>) -> CommandResult {
+    let RedisSettings { database, phase, .. } = server.kvs.redis_settings().await?;
+    let next = match phase {
+        MovePhase::Idle => (database, phase),
+        MovePhase::Draining if server.refresh_all().await => (database, MovePhase::Moving),
+        MovePhase::Draining => {
+            tracing::warn!("a member doesn't respond, so the keys of database 0 are not moved");
+            (Database::ZERO, MovePhase::Idle)
+        }
+        MovePhase::Moving => {
+            let keys = server.database(Database::ZERO).names(b"").map_ok(|found| found.name);
+            move_all(server, database, keys.boxed()).await?;
+            tracing::info!(%database, "moved the keys of database 0");
+            (database, MovePhase::Idle)
+        }
+    };
+    let advance = |settings: &mut RedisSettings| {
+        if (settings.database, settings.phase) == (database, phase) {
+            (settings.database, settings.phase) = next;
+        }
+        Ok(())
+    };
+    server.change_settings(OPERATION, advance).await
+}
+
+fn is_query(request: &Request) -> bool {
+    request.len() == 1
+}
+
+fn check_rights(user: &User, _: Database, request: &Request) -> Result<(), Denied> {
+    if is_query(request) || user.has_admin_right() { Ok(()) } else { Err(Denied::Admin) }
+}
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "ring",
+    commands: &[
+        Command::new("RING.DATABASE", -1, "[index [MOVE]]", "Returns or sets the database that is served as database 0.",
+            &[Write, NoScript, NoMulti], &[], run!(database)).read_only_if(is_query).needs(Needs::Custom(check_rights))
+            .audit(|request| if is_query(request) { Audit::Never } else { Audit::Always }),
+    ],
+};

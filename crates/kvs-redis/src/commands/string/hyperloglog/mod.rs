@@ -1,0 +1,104 @@
+//! HyperLogLog: `PFADD`, `PFCOUNT` and `PFMERGE`, on strings in Redis' [format](sketch).
+//!
+//! A write is a transaction on the key's owner, so concurrent writers queue for a lock and don't retry. Most elements of a
+//! large set raise no register, and `PFADD` then writes nothing. `PFCOUNT` never writes, although Redis caches its result in
+//! the string: a replicated write costs more than the estimate.
+
+mod estimator;
+mod sketch;
+mod sparse;
+
+use std::collections::BTreeSet;
+
+use kvs::{Condition, Expiry, Raw};
+
+use self::sketch::{DecodeError, Sketch, Union};
+use super::register;
+use crate::call::Flag::*;
+use crate::call::KeyFlag::*;
+use crate::call::{Call, Command, Group, Handler, ReplyFuture, key, run_atomic};
+use crate::commands::util::args::args_and_values;
+use crate::wire::{CommandResult, ErrorReply, Request};
+
+impl From<DecodeError> for ErrorReply {
+    fn from(error: DecodeError) -> Self {
+        Self::new(match error {
+            DecodeError::OtherString => "WRONGTYPE Key is not a valid HyperLogLog string value.",
+            DecodeError::Corrupt => "INVALIDOBJ Corrupted HLL object detected",
+        })
+    }
+}
+
+async fn read(call: &Call, key: &[u8]) -> Result<Option<Sketch>, ErrorReply> {
+    let value = register(call, key.to_vec()).get().await?;
+    Ok(value.map(|Raw(bytes)| Sketch::decode(&bytes)).transpose()?)
+}
+
+async fn write(call: &Call, key: Vec<u8>, sketch: Sketch) -> CommandResult {
+    register(call, key).set_until(&Raw(sketch.encode()), Condition::Always, Expiry::Kept).await?;
+    Ok(())
+}
+
+/// Returns the union of `keys`, reading each once. A missing key counts as empty.
+async fn read_union(call: &Call, keys: &[Vec<u8>]) -> Result<Union, ErrorReply> {
+    let (mut union, mut seen) = (Union::default(), BTreeSet::new());
+    for key in keys {
+        if seen.insert(key)
+            && let Some(sketch) = read(call, key).await?
+        {
+            union.add(&sketch);
+        }
+    }
+    Ok(union)
+}
+
+/// `PFADD key [element …]`
+async fn pfadd(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], elements) = args_and_values(request, "pfadd")?;
+    let stored = read(call, &key).await?;
+    let mut is_changed = stored.is_none();
+    let mut sketch = stored.unwrap_or_default();
+    for element in elements {
+        is_changed |= sketch.add(&element);
+    }
+    if is_changed {
+        write(call, key, sketch).await?;
+    }
+    call.reply.integer(is_changed.into());
+    Ok(())
+}
+
+/// `PFCOUNT key [key …]`. Only several keys need a transaction.
+fn pfcount(mut call: Call, request: Request) -> ReplyFuture {
+    Box::pin(async move {
+        if request.len() > 2 && call.transaction.is_none() {
+            return call.run_in_transaction(request, None).await;
+        }
+        let union = read_union(&call, request.get(1..).unwrap_or_default()).await;
+        let result = union.map(|union| call.reply.integer(union.estimate()));
+        call.finish(result)
+    })
+}
+
+/// `PFMERGE destination [source …]`
+async fn pfmerge(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, destination], sources) = args_and_values(request, "pfmerge")?;
+    let mut sketch = read(call, &destination).await?.unwrap_or_default();
+    sketch.merge(read_union(call, &sources).await?);
+    write(call, destination, sketch).await?;
+    call.reply.simple("OK");
+    Ok(())
+}
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "hyperloglog",
+    commands: &[
+        Command::new("PFADD", -2, "key [element…]", "Adds elements to a HyperLogLog, and returns whether it changed.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Insert])], run_atomic!(pfadd)),
+        Command::new("PFCOUNT", -2, "key…", "Estimates the number of distinct elements in the union of HyperLogLogs.",
+            &[ReadOnly, Ordered], &[key(1, &[RO, Access]).range(-1, 1)], Handler::Async(pfcount)),
+        Command::new("PFMERGE", -2, "destination [source…]", "Adds the elements of other HyperLogLogs to the first.",
+            &[Write, DenyOom, Ordered], &[key(1, &[RW, Access, Insert]), key(2, &[RO, Access]).range(-1, 1)], run_atomic!(pfmerge)),
+    ],
+};

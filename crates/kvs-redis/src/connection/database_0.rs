@@ -1,0 +1,61 @@
+//! Prepares a request while the keys of database 0 [are moving](crate::commands::database_0).
+
+use std::time::Duration;
+
+use kvs::{Database, MovePhase, RedisSettings};
+use tokio::time::timeout;
+
+use crate::call::{Client, Command, database};
+use crate::commands::database_0::{needs_all_keys, pull, still_moving};
+use crate::wire::{CommandResult, Request};
+
+/// How long a request waits for the settings, or for a phase of the move.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Returns whether the client's requests need no preparation.
+pub(super) fn is_settled(client: &Client) -> bool {
+    client.server.settings.get().is_some_and(|it| {
+        it.phase == MovePhase::Idle && client.database_0.is_none_or(|known| known == it.database)
+    })
+}
+
+/// Waits until the keys of `request` are in the client's database. No command may be in flight.
+pub(super) async fn prepare(
+    client: &mut Client,
+    command: &Command,
+    request: &Request,
+) -> CommandResult {
+    let server = client.server.clone();
+    loop {
+        client.update_database_0();
+        let mut commands = client.about_to_run(command, request);
+        commands.retain(|(_, it, _)| {
+            (it.accesses_data() || it.has_keys()) && !database::needs_database_0(it)
+        });
+        let settings = server.settings.get();
+        if let Some(RedisSettings { database, phase, .. }) = settings {
+            if client.database_0.is_some_and(|known| known != database) {
+                continue;
+            }
+            // `COPY` and `MOVE` can reach that database from any other.
+            let reaches = |from: Database, it: &Command| {
+                from == database || matches!(it.name, "COPY" | "MOVE" | "FLUSHALL")
+            };
+            commands.retain(|(from, it, _)| phase != MovePhase::Idle && reaches(*from, it));
+            if phase == MovePhase::Moving && !commands.iter().any(|(_, it, _)| needs_all_keys(it)) {
+                let keys = commands
+                    .iter()
+                    .flat_map(|(_, it, request)| it.keys(request))
+                    .cloned()
+                    .collect();
+                return pull(server, database, keys).await;
+            }
+        }
+        if commands.is_empty() {
+            return Ok(());
+        }
+        if timeout(WAIT_MAX, server.settings.until(|it| Some(it) != settings)).await.is_err() {
+            return server.known_settings().and(Err(still_moving()));
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Enters the keys of a client's requests in the [tracking table](crate::state::tracking).
+
+use kvs_frontend::access::may_read;
+
+use crate::call::{Client, Command, Flag};
+use crate::wire::Request;
+
+/// Handles the request with this `number` if the client tracks keys. The request must wait for the returned future.
+pub(super) fn begin(
+    client: &mut Client,
+    command: Option<&Command>,
+    request: &Request,
+    number: usize,
+) -> Option<impl Future<Output = ()> + use<>> {
+    let (command, tracker) = command.zip(client.tracker.as_ref())?;
+    let (mut read, mut written) = (Vec::new(), Vec::new());
+    for (database, command, request) in client.about_to_run(command, request) {
+        let keys = command.keys(request).filter(|key| may_read(&client.user, database, key));
+        let names = keys.map(|key| database.qualify(key));
+        if command.has(Flag::Write) {
+            written.extend(names.filter(|_| !command.is_blocking()));
+        } else if command.accesses_data() && !command.is_blocking() && tracker.tracks_next() {
+            read.extend(names);
+        }
+    }
+    // `CLIENT CACHING` applies to the next command, or to a whole transaction.
+    let keeps_caching = match client.transaction {
+        Some(_) => !matches!(command.name, "EXEC" | "DISCARD"),
+        None => matches!(command.name, "CLIENT" | "MULTI"),
+    };
+    let tracker = client.tracker.as_mut()?;
+    tracker.is_exception &= keeps_caching;
+    Some(tracker.begin(number, read, written))
+}

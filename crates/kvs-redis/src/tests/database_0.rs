@@ -1,0 +1,205 @@
+//! Serving another database as database 0, and moving the keys there.
+
+use std::cell::Cell;
+
+use futures_util::future::join_all;
+use kvs::Database;
+
+use super::nodes::{GROUPS, Ring};
+use super::*;
+
+/// The reply of `RING.DATABASE` once database 1 is served.
+const MOVED: &str = "*2\r\n:1\r\n:0\r\n";
+const UNRELATED_KEYS: &str = "MULTI; INCR a; INCR b; INCR c; INCR d; EXEC";
+
+/// Moves the keys to database 1. A move is cancelled if a node is too slow, so this starts it again.
+async fn move_keys(listening: &Listening) {
+    let mut raw = Raw::connect(listening).await;
+    eventually(async || {
+        let state = raw.run("RING.DATABASE").await;
+        if state == "*2\r\n:0\r\n:0\r\n" {
+            raw.prepare("RING.DATABASE 1 MOVE").await;
+        }
+        state == MOVED
+    })
+    .await;
+}
+
+/// Moves counters while a command, a transaction and a script with an undeclared key increment them.
+async fn assert_no_increment_is_lost(ring: Ring) {
+    let forms = [
+        "INCR @",
+        "MULTI; INCR @; EXEC",
+        r#"EVAL "return redis.call('INCR', ARGV[1])" 1 @declared @"#,
+    ];
+    let (sent, is_done) = (&Cell::new(0), &Cell::new(false));
+    let clients = forms.into_iter().zip(ring.ports.iter().cycle()).map(|(form, port)| async move {
+        // The lowest and the highest possible number of increments of each key.
+        let (mut raw, mut counts) = (Raw::connect(port).await, [(0_u64, 0_u64); GROUPS]);
+        while !is_done.get() {
+            for (n, (least, most)) in counts.iter_mut().enumerate() {
+                let replies = raw.run(&form.replace('@', &format!("{{{n}}}"))).await;
+                if let Some(value) = replies.lines().find_map(|it| it.strip_prefix(':')) {
+                    (*least, *most) = (*least + 1, *most + 1);
+                    assert!(value.parse::<u64>().unwrap() >= *least, "{form}: {replies}");
+                } else if replies.contains("UNKNOWN") {
+                    *most += 1;
+                } else {
+                    assert!(replies.contains("UNAVAILABLE"), "{form}: {replies}");
+                }
+                sent.set(sent.get() + 1);
+            }
+        }
+        counts
+    });
+    let moving = async {
+        eventually(async || sent.get() > 3 * GROUPS).await;
+        move_keys(&ring.ports[0]).await;
+        is_done.set(true);
+    };
+    let (counts, ()) = tokio::join!(join_all(clients), moving);
+    for port in &ring.ports {
+        let mut redis = resp2(port.address()).await;
+        for n in 0..GROUPS {
+            let (least, most) =
+                counts.iter().fold((0, 0), |sum, it| (sum.0 + it[n].0, sum.1 + it[n].1));
+            let found: u64 = query(&mut redis, &format!("GET {{{n}}}")).await;
+            assert!((least..=most).contains(&found), "key {n} is {found}, not {least} to {most}");
+        }
+        Raw::connect(port).await.prepare(UNRELATED_KEYS).await;
+    }
+    assert_eq!(ring.nodes[0].database(Database::ZERO).entities().count().await.unwrap().keys, 0);
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_on_one_node_loses_no_write() {
+    assert_no_increment_is_lost(Ring::start::<1>().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_on_three_nodes_loses_no_write() {
+    assert_no_increment_is_lost(Ring::start::<3>().await).await;
+}
+
+/// Moves keys of several types, while clients have an open transaction, a watched key and a blocked pop.
+async fn assert_keys_and_connections_move(ring: Ring) {
+    let port = &ring.ports[0];
+    let (mut raw, mut queued) = (Raw::connect(port).await, Raw::connect(port).await);
+    let (mut watching, mut blocked) = (Raw::connect(port).await, Raw::connect(port).await);
+    raw.prepare("SET n 1 EXAT 9000000000; HSET h f v; SADD s m; ZADD z 1 m; FEED.ADD f v").await;
+    raw.prepare("XADD x 1 f v; XGROUP CREATE x g 0; XREADGROUP GROUP g c STREAMS x >").await;
+    raw.prepare(&format!("FILE.PUT photos cat v; RPUSH long{}", " v".repeat(6_000))).await;
+    let reads = "EXPIRETIME n; HGETALL h; SMEMBERS s; ZSCORE z m; TYPE f; XPENDING x g; LLEN long; FILE.GET photos cat";
+    let before = raw.run(reads).await;
+    queued.assert_reply("MULTI\r\nINCR n\r\n", "+OK\r\n+QUEUED\r\n").await;
+    watching.prepare("WATCH n").await;
+    blocked.send("BLPOP jobs 0\r\n").await;
+    eventually(async || raw.run("INFO clients").await.contains("blocked_clients:1\r\n")).await;
+
+    move_keys(ring.ports.last().unwrap()).await;
+    assert_eq!(raw.run(reads).await, before);
+    assert_eq!(queued.run("INCR n; EXEC").await, "+QUEUED\r\n*2\r\n:2\r\n:3\r\n");
+    assert_eq!(watching.run("MULTI; SET n 0; EXEC").await, "+OK\r\n+QUEUED\r\n*-1\r\n");
+    blocked.expect("*-1\r\n").await;
+    blocked.send("BLPOP jobs 0\r\n").await;
+    raw.prepare("RPUSH jobs job").await;
+    blocked.expect(array(&["jobs", "job"])).await;
+    assert_eq!(raw.run("DBSIZE; SELECT 1; INCR n").await, ":7\r\n+OK\r\n:4\r\n");
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_and_connections_move_on_one_node() {
+    assert_keys_and_connections_move(Ring::start::<1>().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_and_connections_move_on_three_nodes() {
+    assert_keys_and_connections_move(Ring::start::<3>().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_continues_after_a_restart_and_a_flush_keeps_the_settings() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_in(directory.path()).await;
+    let (mut listening, mut raw) = start_connected(entity_server(node.clone())).await;
+    raw.prepare("SET k v; CONFIG SET notify-keyspace-events El").await;
+    // Without its tasks, the port leaves the move unfinished.
+    listening.tasks.clear();
+    assert_eq!(raw.run("RING.DATABASE 1 MOVE").await, "*2\r\n:1\r\n:1\r\n");
+    assert!(raw.run("RING.DATABASE 2").await.contains("still moving"));
+    listening.stop().await;
+    node.shutdown().await;
+    drop(node);
+
+    let mut reopened = None;
+    // The directory is locked until the last task has dropped the store.
+    eventually(async || {
+        reopened = Kvs::cluster(node_config(directory.path())).await.ok();
+        reopened.is_some()
+    })
+    .await;
+    let node = reopened.unwrap();
+    let (_listening, mut raw) = start_connected(entity_server(node.clone())).await;
+    assert_eq!(raw.run("GET k").await, bulk("v"));
+    eventually(async || raw.run("RING.DATABASE").await == MOVED).await;
+    assert!(raw.run("CONFIG GET notify-keyspace-events").await.ends_with(&bulk("lE")));
+
+    let settings = node.redis_settings().await.unwrap();
+    raw.prepare("FLUSHALL; SELECT 13; FLUSHDB; SELECT 0").await;
+    assert_eq!(raw.run("DBSIZE").await, ":0\r\n");
+    assert_eq!(node.redis_settings().await.unwrap(), settings);
+    node.shutdown().await;
+}
+
+#[tokio::test]
+async fn without_a_move_the_keys_stay_and_typed_clients_keep_the_real_numbers() {
+    let (listening, mut raw) = start_connected(server(None)).await;
+    raw.prepare("SET k old; RING.DATABASE 1").await;
+    assert_eq!(raw.run("SET k new GET").await, "$-1\r\n");
+    for request in ["SELECT 2; SELECT 0; GET k", "SELECT 2; RESET; GET k"] {
+        assert!(raw.run(request).await.ends_with(&bulk("new")), "{request}");
+    }
+    let typed = typed_client(&listening).await;
+    for (number, expected) in [(0, "old"), (1, "new")] {
+        let register = typed.database(Database::new(number).unwrap()).register::<kvs::Raw>("k");
+        assert_eq!(register.get().await.unwrap().unwrap().0, expected.as_bytes());
+    }
+    raw.prepare("RING.DATABASE 0").await;
+    assert_eq!(raw.run("GET k").await, bulk("old"));
+}
+
+#[tokio::test]
+async fn a_move_that_would_harm_is_refused() {
+    let (server, listening) = blocking::listening(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    raw.prepare("SELECT 2; SET k v; SELECT 0").await;
+    server.users.set_for_test("app", "reset on >pw ~* +@all db=0,2");
+    for (arguments, reason) in [
+        ("16", "-ERR"),
+        ("2 NOW", "syntax"),
+        ("0 MOVE", "only move from database 0"),
+        ("2 MOVE", "is not empty"),
+        ("1 MOVE", "app may not use database 1"),
+    ] {
+        let replies = raw.run(&format!("RING.DATABASE {arguments}; RING.DATABASE")).await;
+        assert!(replies.contains(reason) && replies.ends_with(":0\r\n:0\r\n"), "{replies}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_transactions_that_a_join_would_break_cause_a_warning() {
+    let ring = Ring::start::<1>().await;
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    let warns = async |raw: &mut Raw| raw.run("RING.PLAN JOIN").await.contains("CROSSSLOT");
+    raw.prepare("MSET a 1 b 1 c 1 d 1; MULTI; INCR {t}a; INCR {t}b; EXEC").await;
+    raw.prepare(&format!("SELECT 2; {UNRELATED_KEYS}; SELECT 0")).await;
+    assert!(!warns(&mut raw).await);
+    raw.prepare(r#"EVAL "return redis.call('MGET', 'b', 'c', 'd')" 1 a"#).await;
+    assert!(warns(&mut raw).await);
+    move_keys(&ring.ports[0]).await;
+    raw.prepare(UNRELATED_KEYS).await;
+    assert!(!warns(&mut raw).await);
+    ring.stop().await;
+}

@@ -1,0 +1,110 @@
+//! Sends requests to the ring, and repeats them through its outages.
+
+use std::future::ready;
+use std::time::Duration;
+
+use futures_util::TryStreamExt;
+use kvs::client::{Address, ClientError, Connection};
+use kvs::env::Backoff;
+use kvs::{BoxStream, Database, Kvs, Value};
+use kvs_frontend::error::{Result, one_line};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::protocol::{Reply, Request};
+use super::status::{Monitor, OUTAGE_MAX};
+use crate::rdb::redis_type::RedisType;
+
+/// A write to a large key may take minutes. So a node gets long to reply, as long as it answers a ping this often.
+const PROBE_PERIOD: Duration = Duration::from_secs(3);
+const BACKOFF: Backoff = Backoff::from_millis(20, 500);
+
+/// The ring that an import writes to.
+pub struct Target {
+    pub(super) kvs: Kvs,
+    pub(super) monitor: Monitor,
+    addresses: Vec<Address>,
+    password: Option<String>,
+    /// The index of the current address, and the connection to it.
+    current: Mutex<(usize, Option<Connection>)>,
+}
+
+impl Target {
+    /// `kvs` must be a client of the nodes at `addresses`.
+    pub fn new(
+        kvs: &Kvs,
+        addresses: Vec<Address>,
+        password: Option<String>,
+        monitor: Monitor,
+    ) -> Self {
+        let kvs = kvs.database(Database::ZERO);
+        Self { kvs, monitor, addresses, password, current: Mutex::default() }
+    }
+
+    /// Repeats `attempt` until it succeeds, fails for good, or has failed for [`OUTAGE_MAX`].
+    pub(super) async fn retry<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+        let (mut outage, mut backoff) = (None::<Instant>, BACKOFF);
+        loop {
+            let failure = match attempt().await {
+                Err(failure) if failure.is_retryable() => failure,
+                result => return result,
+            };
+            if outage.is_none() {
+                self.monitor.note(&format!("{}; retrying", one_line(&failure)));
+            }
+            if outage.get_or_insert_with(Instant::now).elapsed() > OUTAGE_MAX {
+                return Err(failure);
+            }
+            backoff.wait().await;
+        }
+    }
+
+    pub(super) async fn send(&self, request: &Request) -> Result<Reply> {
+        let request = request.to_bytes()?;
+        let reply = self.retry(async || Ok(self.send_once(&request).await?)).await?;
+        Ok(Reply::from_bytes(&reply)?)
+    }
+
+    /// After a failure, the next request goes to the next node.
+    async fn send_once(&self, request: &[u8]) -> Result<Vec<u8>, ClientError> {
+        let mut current = self.current.lock().await;
+        let (index, password) = (current.0, self.password.as_deref());
+        let address = self.addresses.get(index).ok_or(ClientError::Nowhere)?;
+        current.0 = (index + 1) % self.addresses.len();
+        let connection = match current.1.take() {
+            Some(connection) => connection,
+            None => Connection::open(address, password, OUTAGE_MAX).await?,
+        };
+        let reply = tokio::select! {
+            reply = connection.replay(request) => reply?,
+            error = until_unresponsive(address, password) => return Err(error),
+        };
+        *current = (index, Some(connection));
+        Ok(reply)
+    }
+
+    /// Streams the keys of `database` that have one of Redis' types.
+    pub(super) fn keys(&self, database: Database) -> BoxStream<'static, Vec<u8>> {
+        let names = self.kvs.entities().database(database).names("");
+        Box::pin(names.try_filter_map(|it| ready(Ok(RedisType::of(&it.kind).map(|_| it.name)))))
+    }
+
+    pub(super) async fn key_count(&self, database: Database) -> Result<u64> {
+        let count = || self.keys(database).try_fold(0_u64, |count, _| ready(Ok(count + 1)));
+        self.retry(async || Ok(count().await?)).await
+    }
+
+    pub(super) async fn first_key(&self, database: Database) -> Result<Option<Vec<u8>>> {
+        self.retry(async || Ok(self.keys(database).try_next().await?)).await
+    }
+}
+
+async fn until_unresponsive(address: &Address, password: Option<&str>) -> ClientError {
+    loop {
+        sleep(PROBE_PERIOD).await;
+        // Opening a connection waits for a reply.
+        if let Err(error) = Connection::open(address, password, PROBE_PERIOD).await {
+            return error;
+        }
+    }
+}

@@ -1,0 +1,87 @@
+# The objects are named after the release, written NAME below. The chart creates no passwords, keys or certificates.
+
+image:
+  # Required: where you pushed the image of deploy/Dockerfile.
+  repository: ""
+  # Default: the chart's appVersion.
+  tag: ""
+  # The names of secrets for a private registry.
+  pullSecrets: []
+
+# Before you lower this, run `kvs ring leave` for the last pod.
+replicas: 3
+# N,W,R of a new cluster: replicas of each key, write quorum and read quorum.
+quorum: 3,2,2
+
+# The secret with the entries `cluster.key` and `password`. It is mounted at /etc/kvs. Default: NAME.
+secret: ""
+
+# Other flags of `kvs serve`. A value can use $(POD_NAME) and $(POD_IP).
+settings:
+  log-format: json
+  # token-key-file: /etc/kvs/token.key
+
+# Each pod's volume. Kubernetes refuses to change these after the installation.
+storage:
+  size: 20Gi
+  # Default: the cluster's default class.
+  className: ""
+
+resources:
+  requests: { cpu: "1", memory: 2Gi }
+  # The node sizes its caches and buffers to fit.
+  limits: { memory: 2Gi }
+
+zones:
+  # Tells a joining node its zone, from the pod's label topology.kubernetes.io/zone. Kubernetes sets it from 1.35 on.
+  enabled: false
+  # Leaves a pod pending if it would make the spread over zones uneven. The machines must have the label.
+  requireSpread: false
+
+# Each secret has the entries `tls.crt`, `tls.key` and `ca.crt`.
+tls:
+  clients:
+    # Makes the Redis and HTTP ports accept only TLS.
+    secret: ""
+    # A name in the certificate that leads to the service, for the users job and Prometheus. Default: NAME.NAMESPACE.svc.
+    serverName: ""
+  nodes:
+    # Mutual TLS between nodes. The certificate must be valid for the name `kvs`, as a server and as a client.
+    # Turning this on or off needs a stop of all pods. Without it, the cluster key encrypts that traffic.
+    secret: ""
+
+# Users that a job creates or updates after each installation and upgrade. The fields are the flags of `kvs user add`.
+users: {}
+  # game:
+  #   access: write          # none, read, write or admin
+  #   prefixes: ["game:"]    # default: all keys
+  #   home: 1
+  #   databases: [1, 2]
+  #   rules: [-flushdb]
+# The secret that has each user's password under the user's name. Default: NAME-users.
+usersSecret: ""
+
+backup:
+  # Turns scheduled backups on: s3://BUCKET/PREFIX, pipe:COMMAND, or /backups with `claim`.
+  to: ""
+  every: 1d
+  keep: 7
+  # Default: Amazon S3.
+  s3Endpoint: ""
+  # A secret whose entries become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  credentialsSecret: ""
+  # A ReadWriteMany claim that all pods mount at /backups.
+  claim: ""
+
+metrics:
+  # Adds a PodMonitor for the Prometheus Operator, and the user `prometheus`, which can read no keys. Put its password
+  # into `usersSecret`.
+  podMonitor: false
+  interval: 15s
+  # The labels by which your Prometheus selects monitors.
+  labels: {}
+
+serviceAccountName: ""
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
