@@ -31,6 +31,8 @@ use crate::rdb::ttl;
 
 /// The most differences that the stream can excuse. Further ones count.
 const SUSPECTS_MAX: usize = 1_000_000;
+/// How often a key is read. A read that spans a change of its owner has to start again.
+const READS_MAX: usize = 5;
 /// The RDB version of Redis 7.0, which was the first to replicate exact expiry times.
 const EXACT_TIMES_VERSION: u16 = 10;
 
@@ -131,8 +133,13 @@ impl Comparison<'_> {
                 names.insert(hash((database, &key.name)));
                 reads.push(async move {
                     let entities = target.kvs.entities().database(database);
-                    let how = difference(&entities, &key, digest, is_exact).await;
-                    how.map(|how| (database, key, how))
+                    let mut attempts = 1;
+                    loop {
+                        match difference(&entities, &key, digest, is_exact).await {
+                            Err(DbaError::Ring { .. }) if attempts < READS_MAX => attempts += 1,
+                            how => return how.map(|how| (database, key, how)),
+                        }
+                    }
                 });
             }
             let mut reads = stream::iter(reads).buffer_unordered(CONNECTIONS_MAX);
