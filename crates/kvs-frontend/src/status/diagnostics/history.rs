@@ -85,7 +85,7 @@ impl History {
         }
     }
 
-    /// Closes the intervals that have ended. After a stall, all but the first of them are empty.
+    /// Closes the intervals that have elapsed. After a stall, all but the first of them are empty.
     pub(super) fn tick(&self) {
         let mut closed = self.closed.lock();
         while closed.until.elapsed() >= INTERVAL {

@@ -31,7 +31,7 @@ pub struct Endpoint {
     pub identity: Option<Vec<u8>>,
 }
 
-/// Why a connection has ended.
+/// Why a connection was closed.
 pub(super) enum LinkError {
     /// Another attempt may succeed.
     Broken(io::Error),
