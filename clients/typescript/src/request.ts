@@ -3,12 +3,12 @@
 import { randomId, stringifyJson } from "./encoding.js";
 import { invalid, messageOf } from "./error.js";
 import { routes } from "./generated.js";
-import type { Optional, ReadOptions, Schemas, WriteOptions } from "./types.js";
+import type { Optional, PageOptions, Schemas, WriteOptions } from "./types.js";
 
 export type OperationId = keyof typeof routes;
 export type Query<Id extends OperationId> = Optional<Schemas["Operations"][Id]["query"]>;
 export type Reply<Id extends OperationId> = Schemas["Operations"][Id]["response"];
-export type Options = ReadOptions & WriteOptions;
+export type Options = PageOptions & WriteOptions;
 
 /** The content of a file. A Blob can be sent again after a failure, without being in memory. */
 export type Content = string | Uint8Array | ArrayBuffer | Blob;
@@ -40,6 +40,9 @@ export function buildRequest<Id extends OperationId>(
   const { method, path: template, isWrite, isCacheable } = routes[id];
   const names = [...(args.path ?? [])];
   const path = template.replace(/\{(\w+)\}/g, (_, role: string) => segment(role, names.shift()));
+
+  // A listing would never advance over empty pages.
+  if ((options.pageSize ?? 1) < 1) throw invalid(`\`pageSize\` must be at least 1, not ${options.pageSize}`);
 
   const query = new URLSearchParams();
   const max_age = isCacheable && options.maxAgeMs ? `${options.maxAgeMs}ms` : undefined;

@@ -125,6 +125,22 @@ test("files", async () => {
   await fails(files.read("big"), "not_found");
 });
 
+test("listings refuse a page size of 0", async () => {
+  const options = { pageSize: 0 };
+  for (const listing of [
+    kvs.names(options),
+    kvs.board("none").entries(options),
+    kvs.board("none").results(options),
+    kvs.feed("none").entries(options),
+    kvs.timeline("none").entries(options),
+    kvs.table("none").find(options),
+    kvs.index("none").hits(options),
+    kvs.files("none").list(options),
+  ]) {
+    assert.match((await fails(listing.toArray(), "invalid")).message, /pageSize/);
+  }
+});
+
 test("unusual names work, and bad input is refused", async () => {
   const name = "a/b ?#%2F&+$&{x}é😀";
   const board = await declared(name);
