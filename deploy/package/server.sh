@@ -75,6 +75,7 @@ debian() {
 Package: kvs
 Version: ${version/-/\~}
 Architecture: $(dpkg --print-architecture)
+Maintainer: ${KVS_MAINTAINER:-kvs maintainers <maintainers@kvs.invalid>}
 Installed-Size: $(du -sk --apparent-size "$root" | cut -f1)
 Depends: ${libraries#shlibs:Depends=}, passwd
 END

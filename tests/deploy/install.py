@@ -53,6 +53,7 @@ def service() -> Iterator[redis.Redis]:
 def server() -> None:
     assert "nothing was packaged" in refusal(*dist, "--binary", "/bin/true", cwd=DEPLOY)
     assert not out.exists()
+    os.environ["KVS_MAINTAINER"] = maintainer = "test <test@kvs.invalid>"
     run(*dist, "--binary", KVS, "--no-clients", cwd=DEPLOY)
     run("helm", "lint", "--strict", "--set", "image.repository=kvs", package(f"kvs-chart-{VERSION}.tgz"))
 
@@ -63,6 +64,7 @@ def server() -> None:
 
     deb = package(f"kvs_{VERSION}_*.deb")
     assert "libc6 (>= " in run("dpkg-deb", "--field", deb, "Depends")
+    assert run("dpkg-deb", "--field", deb, "Maintainer") == maintainer
     for file in ("etc/passwd", "etc/group", "etc/login.defs", "var/lib/dpkg/status"):
         (root / file).touch()
     # Slim images tell dpkg to leave man pages out.
