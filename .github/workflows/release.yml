@@ -34,6 +34,8 @@ jobs:
           node-version: 22
       - run: apt-get update && apt-get install --yes --no-install-recommends dpkg-dev python3-venv
       - run: cargo xtask dist ${{ matrix.flags }}
+        env:
+          KVS_MAINTAINER: ${{ vars.KVS_MAINTAINER }}
       - name: Try the Debian package
         run: |
           apt-get install --yes ./target/packages/*.deb
