@@ -310,7 +310,7 @@ class JsonObject(TypedDict):
     """
 
 
-JsonScore: TypeAlias = float | str | list[float | str]
+JsonScore: TypeAlias = int | float | str | list[int | float | str]
 
 
 class Mark(TypedDict):

@@ -46,13 +46,29 @@ impl Display for Content {
 
 /// A column of a score. With `strings`, it is a string.
 #[derive(Serialize)]
-#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[serde(untagged)]
 pub enum ScoreColumn {
-    #[cfg_attr(feature = "server", schema(value_type = f64))]
     Number(#[serde(serialize_with = "number")] Number),
     Text(String),
 }
+
+#[cfg(feature = "server")]
+impl utoipa::PartialSchema for ScoreColumn {
+    fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
+        // `oneOf` would reject an integer, because it is also a number.
+        utoipa::openapi::schema::AnyOfBuilder::new()
+            .item(i64::schema())
+            .item(f64::schema())
+            .item(String::schema())
+            .description(Some(
+                "A column of a score. Integers are exact. With `strings`, a response quotes it.",
+            ))
+            .into()
+    }
+}
+
+#[cfg(feature = "server")]
+impl utoipa::ToSchema for ScoreColumn {}
 
 fn number<S: Serializer>(number: &Number, serializer: S) -> Result<S::Ok, S::Error> {
     match number {

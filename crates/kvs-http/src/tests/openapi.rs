@@ -47,6 +47,19 @@ fn examples_match_their_schemas() {
     });
 }
 
+#[test]
+fn board_scores_can_be_64_bit_integers() {
+    let document = document(&routes());
+    for name in ["ScoreColumn", "JsonScore"] {
+        let schema = &document["components"]["schemas"][name];
+        assert_eq!(schema["anyOf"][0]["format"], "int64", "{name}");
+        for score in [json!(i64::MAX), json!(0.5), json!("7")] {
+            assert_eq!(validate(&document, schema, &score), Ok(()), "{name}");
+        }
+        assert!(validate(&document, schema, &json!(true)).is_err(), "{name}");
+    }
+}
+
 /// The responses that the examples of the routes don't produce.
 #[tokio::test]
 async fn rare_responses_are_documented() {

@@ -55,6 +55,7 @@ fn validate_declared(document: &Value, schema: &Value, value: &Value) -> Result<
     require(items(&schema["enum"]).any(|it| it == value), "enum")?;
     let matches = items(&schema["oneOf"]).filter(|it| validate(document, it, value).is_ok());
     require(matches.count() == 1, "oneOf")?;
+    require(items(&schema["anyOf"]).any(|it| validate(document, it, value).is_ok()), "anyOf")?;
     for part in items(&schema["allOf"]) {
         validate_declared(document, resolve(document, part), value)?;
     }

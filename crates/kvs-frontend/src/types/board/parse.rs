@@ -135,9 +135,10 @@ impl<'de> Deserialize<'de> for JsonScore {
 #[cfg(feature = "server")]
 impl utoipa::PartialSchema for JsonScore {
     fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
-        use utoipa::openapi::{ArrayBuilder, OneOfBuilder};
+        use utoipa::openapi::schema::{AnyOfBuilder, ArrayBuilder};
 
-        let column = || OneOfBuilder::new().item(f64::schema()).item(String::schema());
+        let column =
+            || AnyOfBuilder::new().item(i64::schema()).item(f64::schema()).item(String::schema());
         column().item(ArrayBuilder::new().items(column())).into()
     }
 }
