@@ -182,7 +182,7 @@ impl Jobs {
     }
 }
 
-/// Runs a load job: restores the archive at `path`, and applies its users on this node.
+/// Runs a load job: restores the archive at `path`, and applies its Redis settings on all nodes and its users on this one.
 pub(super) async fn load(
     kvs: &Kvs,
     users: &Users,
@@ -196,6 +196,7 @@ pub(super) async fn load(
     if restored.users.is_some() {
         users.reload(kvs).await;
     }
+    kvs.refresh_redis_ports().await;
     report.users(restored.users);
     Ok(())
 }

@@ -20,6 +20,8 @@ pub mod coverage;
 pub mod documents;
 pub mod export;
 #[doc(hidden)]
+pub mod hyperloglog;
+#[doc(hidden)]
 pub mod location;
 #[doc(hidden)]
 pub mod progress;

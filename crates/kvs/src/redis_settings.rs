@@ -1,5 +1,7 @@
 //! The settings that all Redis ports of a ring share.
 
+use std::time::Duration;
+
 use kvs_core::codec::Raw;
 use kvs_core::{Database, Result, Value};
 use serde::{Deserialize, Serialize};
@@ -33,6 +35,12 @@ pub enum MovePhase {
 impl RedisSettings {
     /// The stored name of their register: the empty key of database 13, which no client can name.
     pub const NAME: &[u8] = b"\xFF\xFFkvsdb\x0D";
+    /// The region in which a Redis port answers requests about them.
+    pub const REGION: &str = "redis/settings";
+    /// The request to read the register and apply the result.
+    pub const REFRESH: u8 = 0;
+    /// The timeout of that request.
+    pub const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
     /// Decodes the register's value.
     pub fn decode(stored: Option<&Raw>) -> Result<Self> {
@@ -54,6 +62,20 @@ impl Kvs {
         }
         let register = self.entities().all_databases().register::<Raw>(RedisSettings::NAME);
         RedisSettings::decode(register.get().await?.as_ref())
+    }
+
+    /// Makes the ring's Redis ports apply the stored settings. A port that misses the request applies them at its next poll.
+    #[cfg(feature = "cluster")]
+    #[doc(hidden)]
+    pub async fn refresh_redis_ports(&self) {
+        let Some(node) = self.node() else { return };
+        let Some(layout) = node.layout() else { return };
+        let (owners, mut calls) = (node.owners(), Vec::new());
+        for member in layout.members().keys() {
+            let (request, timeout) = (vec![RedisSettings::REFRESH], RedisSettings::REFRESH_TIMEOUT);
+            calls.push(owners.call(*member, RedisSettings::REGION, request, timeout));
+        }
+        futures_util::future::join_all(calls).await;
     }
 }
 

@@ -14,7 +14,7 @@ use kvs::{CallOptions, Database, DbaError, Outcome};
 use kvs_frontend::access::users::User;
 use tokio::time::Instant;
 
-use super::result::{BatchResult, UNSUPPORTED, counted};
+use super::result::{BatchResult, UNSUPPORTED};
 use super::script_host;
 use crate::call::{Batch, Call, Flag, Handler, Server, Step, check_replies};
 use crate::commands::{events, registry};
@@ -47,7 +47,7 @@ impl Batch {
         let mut reply = self.reply();
         match self.write(server, options, &mut reply).await {
             Ok(Err(error)) if should_reroute(&error) => Err(error),
-            committed => Ok(conclude(server, reply, committed)),
+            committed => Ok(conclude(reply, committed)),
         }
     }
 
@@ -71,7 +71,7 @@ impl Batch {
                 backoff.wait().await;
                 continue;
             }
-            return conclude(server, reply, committed);
+            return conclude(reply, committed);
         }
     }
 
@@ -85,7 +85,7 @@ impl Batch {
         let (mut reply, mut reached) = (self.reply(), BTreeSet::new());
         let committed = Box::pin(self.attempt(server, options, &mut reached, &mut reply)).await;
         if reached.is_empty() {
-            return Some(conclude(server, reply, committed));
+            return Some(conclude(reply, committed));
         }
         self.keys = reached.into_iter().map(Bytes).collect();
         None
@@ -261,15 +261,11 @@ fn script_time(options: &CallOptions) -> Duration {
     options.deadline.unwrap_or_default().saturating_sub(COMMIT_TIME).max(FIRST_ATTEMPT)
 }
 
-/// Returns the result of a batch that has written `reply`, and counts its error.
-fn conclude(server: &Server, mut reply: Reply, committed: Committed) -> BatchResult {
-    let error = match (committed, reply.check()) {
-        (Ok(Ok(())), Ok(())) => return Ok(reply.finish()),
-        (Ok(Ok(())), Err(overflow)) => overflow.into(),
-        (Ok(Err(error)), _) => error.into(),
-        (Err(error), _) => error,
-    };
-    Err(counted(server, error))
+/// Returns the result of a batch that has written `reply`.
+fn conclude(mut reply: Reply, committed: Committed) -> BatchResult {
+    committed??;
+    reply.check()?;
+    Ok(reply.finish())
 }
 
 /// Returns whether a transaction that has failed with `error` should run again.
@@ -306,7 +302,7 @@ async fn run_steps(
     };
     reply.array(steps.iter().filter(|step| !matches!(step, Step::Select(_))).count());
     let (mut database, mut transaction) = (Database::ZERO, transaction.clone());
-    let (started, mut errors) = (Instant::now(), Vec::new());
+    let started = Instant::now();
     for step in steps {
         match step {
             Step::Select(selected) => {
@@ -332,10 +328,6 @@ async fn run_steps(
                     }
                     _ => return Err(unsupported()),
                 };
-                // A failed transaction starts again, or its commit reports the cause.
-                if let Some(error) = result.error().filter(|_| !locks.has_failed()) {
-                    errors.push(error.clone());
-                }
                 reply.append_response(result);
             }
             Step::Once(_) | Step::User(_) | Step::Pipelined => return Err(unsupported()),
@@ -345,7 +337,6 @@ async fn run_steps(
             return Err(ErrorReply::unavailable(overflow));
         }
     }
-    errors.iter().for_each(|error| server.stats.count_error(error.text()));
     Ok(())
 }
 

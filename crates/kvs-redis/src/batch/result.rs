@@ -5,7 +5,6 @@
 //! | committed | the array of the replies, or a null array if a watched key has changed |
 //! | failed | the error |
 
-use crate::call::Server;
 use crate::wire::{ErrorReply, Response};
 
 /// The reply of an earlier release to a batch with a command that it lacks. It has changed nothing.
@@ -16,15 +15,6 @@ pub(super) const UNSUPPORTED: &str =
 
 /// The array of a batch's replies, or why there are none. The error's code says whether the batch may have been applied.
 pub(super) type BatchResult = Result<Response, ErrorReply>;
-
-/// Counts the `error` of a batch. That happens on the node where the batch has failed. A script timeout is left to the client's
-/// node, which may give the script a longer attempt.
-pub(super) fn counted(server: &Server, error: ErrorReply) -> ErrorReply {
-    if !error.is_script_timeout() {
-        server.stats.count_error(error.text());
-    }
-    error
-}
 
 /// Returns a result as one reply, for a client or for the node that has forwarded the batch.
 pub(super) fn into_response(result: BatchResult) -> Response {

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::execute::{COMMIT_TIME, NO_KEY};
-use super::result::{BatchResult, UNKNOWN_TO_OWNER, counted, decode, into_response};
+use super::result::{BatchResult, UNKNOWN_TO_OWNER, decode, into_response};
 use crate::call::{Batch, Call, Owners, ReplyFuture, Server, Step};
 use crate::wire::{ErrorReply, Request, Response};
 
@@ -59,10 +59,6 @@ async fn run(mut batch: Batch, server: &Arc<Server>, options: &CallOptions) -> B
             Err(error) if error.is_script_timeout() && options.deadline.is_none() => {
                 options.to_mut().deadline = Some(server.scripts.long_attempt() + COMMIT_TIME);
             }
-            Err(error) if error.is_script_timeout() && may_wait => {
-                server.stats.count_error(error.text());
-                return Err(error);
-            }
             Err(error) if error.is_fenced() && may_wait && fence.pause().await => {}
             result => return result,
         }
@@ -89,8 +85,7 @@ async fn attempt(batch: &mut Batch, server: &Arc<Server>, options: &CallOptions)
     }
     let first = batch.keys.iter().min().or(batch.unchanged.first().map(|(key, _)| key));
     let Some((owners, Bytes(first))) = server.owners.get().zip(first) else {
-        let result = batch.execute(server, options).await;
-        return result.unwrap_or_else(|error| Err(counted(server, error.into())));
+        return batch.execute(server, options).await?;
     };
     if owners.region.is_here(first)
         && let Ok(result) = batch.execute(server, options).await
@@ -140,7 +135,7 @@ async fn forward(
         }
         Err(error) => DbaError::from(error).into(),
     };
-    Err(counted(server, error))
+    Err(error)
 }
 
 /// Advances the session past the reads and writes of a forwarded batch. All its keys are in one bucket, so one

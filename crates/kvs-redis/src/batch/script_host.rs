@@ -56,7 +56,7 @@ pub(super) async fn run(
         return Err(error.clone());
     }
     match reply {
-        // The commit reports the cause, so this error isn't counted.
+        // The commit reports the cause.
         Err(error) if locks.has_failed() => Err(error),
         reply => Ok(reply.unwrap_or_else(Response::from)),
     }

@@ -12,7 +12,7 @@ use super::server::Server;
 use super::spec::Command;
 use crate::state::Blocking;
 use crate::state::pubsub::Deferred;
-use crate::wire::{CommandResult, ErrorReply, Protocol, Reply, Request, Response};
+use crate::wire::{ErrorReply, Protocol, Reply, Request};
 
 /// The context of an asynchronous handler: a copy of the connection's state when the command started, and its own reply
 /// buffer. The connection's other commands can run concurrently.
@@ -111,17 +111,6 @@ impl Call {
         self.server.kvs.database(self.database)
     }
 
-    /// Returns the reply of a finished handler. A transaction may run its commands again, so it counts their errors itself.
-    pub(crate) fn finish(&mut self, result: CommandResult) -> Response {
-        if self.transaction.is_none() && !self.is_from_script {
-            return finish_reply(&self.server, &mut self.reply, result);
-        }
-        if let Err(error) = result.and_then(|()| Ok(self.reply.check()?)) {
-            self.reply.error(error);
-        }
-        self.reply.finish()
-    }
-
     /// Suppresses the command's keyspace events, because it has changed nothing or a transaction has published them.
     pub(crate) fn silence(&self) {
         self.is_silent.iter().for_each(|it| it.store(true, Ordering::Relaxed));
@@ -138,13 +127,4 @@ impl Call {
             None => options,
         }
     }
-}
-
-/// Returns the reply of a finished handler, and counts its error.
-pub(crate) fn finish_reply(server: &Server, reply: &mut Reply, result: CommandResult) -> Response {
-    if let Err(error) = result.and_then(|()| Ok(reply.check()?)) {
-        server.stats.count_error(error.text());
-        reply.error(error);
-    }
-    reply.finish()
 }

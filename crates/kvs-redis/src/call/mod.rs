@@ -29,7 +29,7 @@ mod table;
 
 pub(crate) use batch::{Batch, Owners, Step, check_replies};
 pub(crate) use client::{Client, ReplyMode};
-pub(crate) use context::{Call, finish_reply};
+pub(crate) use context::Call;
 pub(crate) use forwarded::{Forwarded, Pipelines, Requests};
 pub(crate) use key_spec::{BeginSearch, FindKeys, KeyFlag, KeySpec, key};
 pub(crate) use monitor::{redacted, show_to_monitors};

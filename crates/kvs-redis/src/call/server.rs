@@ -34,14 +34,14 @@ use crate::state::{
     Budgets, ClientInfo, ClusterNode, Cursors, KeyCounter, Memory, Monitors, Outage, Records,
     Settings, Stats, Topology, tracking,
 };
-use crate::wire::{ErrorReply, Response};
+use crate::wire::Response;
 
 /// Maximum number of connections. The limit is lowered to half of the process' open file limit if that is smaller.
 const CLIENTS_MAX: usize = 10_000;
 /// Maximum number of commands that build a large result at once. Each has its own memory for sorting.
 const LARGE_COMMANDS_MAX: usize = 2;
 
-/// Executes a batch atomically, and returns the array of its replies, or an error that has already been counted.
+/// Executes a batch atomically, and returns the array of its replies, or an error.
 pub(crate) type RunBatch =
     for<'a> fn(Batch, &'a Arc<Server>, &'a CallOptions) -> BoxFuture<'a, Response>;
 
@@ -185,12 +185,6 @@ impl Server {
     #[cfg(test)]
     pub(crate) fn unauthenticated_max(self, unauthenticated_max: usize) -> Self {
         Self { unauthenticated_max, ..self }
-    }
-
-    /// Counts a command's error, and returns its reply.
-    pub(crate) fn fail(&self, error: ErrorReply) -> Response {
-        self.stats.count_error(error.text());
-        error.into()
     }
 
     /// Returns the executor for the keys of `database`. That of database 0 also takes stored names.

@@ -20,15 +20,14 @@ use super::server::Server;
 use crate::state::notifications::{self, Flags};
 use crate::wire::{CommandResult, ErrorReply};
 
-const REGION: &str = "redis/settings";
+const REGION: &str = RedisSettings::REGION;
 /// The request to read the ring and apply the result. The reply to either request is the node's copy, or empty.
-const REFRESH: u8 = 0;
+const REFRESH: u8 = RedisSettings::REFRESH;
 /// The request for that copy alone.
 const FETCH: u8 = 1;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a starting node waits for each source of the settings.
 const FETCH_TIMEOUT: Duration = Duration::from_millis(500);
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a connection may take to finish its commands in database 0 before it is closed.
 const DRAIN_MAX: Duration = Duration::from_secs(3);
 const DRAIN_INTERVAL: Duration = Duration::from_millis(5);
@@ -112,7 +111,8 @@ impl Server {
 
     /// Makes all nodes apply the stored settings, and returns whether they have. A port that opens later reads them first.
     pub(crate) async fn refresh_all(self: &Arc<Self>) -> bool {
-        let others = call_others(&self.kvs, REGION, REFRESH, REFRESH_TIMEOUT).collect::<Vec<_>>();
+        let others = call_others(&self.kvs, REGION, REFRESH, RedisSettings::REFRESH_TIMEOUT)
+            .collect::<Vec<_>>();
         let (own, others) = futures_util::future::join(self.refresh_settings(), others).await;
         own.is_ok()
             && others.iter().all(|(_, reply)| {

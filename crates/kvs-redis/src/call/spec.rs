@@ -174,7 +174,7 @@ macro_rules! run {
             Box::pin(async move {
                 let result =
                     $function(&mut call, request).await.and_then(|()| call.check_uninterrupted());
-                call.finish(result)
+                call.reply.conclude(result)
             })
         })
     };
@@ -190,7 +190,7 @@ macro_rules! run_atomic {
                     return call.run_in_transaction(request, None).await;
                 }
                 let result = $function(&mut call, request).await;
-                call.finish(result)
+                call.reply.conclude(result)
             })
         })
     };

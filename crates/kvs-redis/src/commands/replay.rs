@@ -1,22 +1,30 @@
 //! `ENTITY.REPLAY`: applies the writes of `kvs import --follow` exactly once.
 //!
-//! Each bucket has a [`Checkpoint`], an unlisted register with the position of the bucket's last write. The receiving node groups
+//! Each bucket in use has a [`Checkpoint`], an unlisted register with the position of the bucket's last write. The receiving node groups
 //! the writes by bucket, and each owner commits its group together with the checkpoint. A single node needs only one group.
 //!
 //! A write that no such transaction can hold runs separately, while its checkpoint is marked as uncertain. If the mark stays, the
 //! importer loads a new snapshot.
+//!
+//! A snapshot's writes use no checkpoints. The receiving node checks their epoch just before it runs them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use futures_util::{FutureExt, StreamExt, stream};
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use kvs::entities::{self, Bytes, Entities as _, IMPORT_PREFIX, KeyCommand};
-use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition, Raw, Register, Value};
+use kvs::{
+    CallOptions, CommandId, Database, DbaError, Expiry, ExpiryCondition, Raw, Register, Value,
+};
 use kvs_frontend::access::users::Categories;
 use kvs_frontend::port::RedisStrings;
-use kvs_transfer::rdb::follow::protocol::{self, Action, Checkpoints, RESTORE_TTL, Refusal, Reply};
+use kvs_transfer::rdb::follow::is_loading;
+use kvs_transfer::rdb::follow::protocol::{
+    self, Action, Checkpoints, RESTORE_TTL, Refusal, Reply, SnapshotWrite,
+};
 use kvs_transfer::rdb::ttl;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -106,6 +114,18 @@ impl Buckets {
         Ok(buckets)
     }
 
+    /// Returns the bucket of a database's messages. Except in database 0, it also has all the keys.
+    fn of_database(&self, database: Database) -> u32 {
+        (self.of)(&database.qualify(IMPORT_PREFIX))
+    }
+
+    fn fenced(&self, all_buckets: bool) -> BTreeSet<u32> {
+        match all_buckets {
+            true => (0..self.count).collect(),
+            false => Database::all().map(|database| self.of_database(database)).collect(),
+        }
+    }
+
     fn checkpoint(&mut self, bucket: u32) -> u32 {
         loop {
             if let Some(number) = self.checkpoints.get(&bucket) {
@@ -158,8 +178,7 @@ async fn replay(call: &mut Call, request: Request) -> CommandResult {
     let replay = Replay { call, epoch, skips, skipped: Mutex::default() };
     let result = Box::pin(replay.run(action)).await;
     let reply = match result {
-        Ok(()) => Reply::Done(replay.skipped.into_inner()),
-        Err(Halt::Reply(reply)) => reply,
+        Ok(reply) | Err(Halt::Reply(reply)) => reply,
         Err(Halt::Error(error)) => return Err(error),
     };
     call.reply.bulk(reply.to_bytes()?);
@@ -175,20 +194,60 @@ struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    async fn run(&self, action: Action) -> Result<(), Halt> {
+    async fn run(&self, action: Action) -> Result<Reply, Halt> {
         let mut buckets = Buckets::new(self.call)?;
         match action {
-            Action::Apply { writes, .. } if writes.is_empty() => Ok(self.check_level().await?),
-            Action::Apply { writes, .. } => self.apply(buckets, writes).await,
-            Action::Fence(checkpoints) => {
+            Action::Apply { writes, .. } if writes.is_empty() => self.check_level().await?,
+            Action::Apply { writes, .. } => self.apply(buckets, writes).await?,
+            Action::Fence { checkpoints, all_buckets } => {
                 self.check_level().await?;
                 let mut fences = Vec::new();
-                for bucket in 0..buckets.count {
+                for bucket in buckets.fenced(all_buckets) {
                     fences.push(self.fence(buckets.checkpoint(bucket), checkpoints).boxed());
                 }
-                concurrently(fences).await
+                concurrently(fences).await?;
             }
-            Action::Commit(_) => Err(ErrorReply::syntax().into()),
+            Action::Load(writes) => return self.load(writes).await,
+            Action::LoadStep { write, id } => return self.load_step(write, &id).await,
+            Action::Commit(_) => return Err(ErrorReply::syntax().into()),
+        }
+        Ok(Reply::Done(mem::take(&mut *self.skipped.lock())))
+    }
+
+    async fn load(&self, writes: Vec<SnapshotWrite>) -> Result<Reply, Halt> {
+        let mut commands = Vec::new();
+        for write in writes {
+            commands.push(Self::decode(write)?);
+        }
+        self.check_loading().await?;
+        let replies = self.call.server.kvs.entities().run_all::<Raw>(commands);
+        let replies: Vec<Raw> = replies.try_collect().await.map_err(DbaError::from)?;
+        Ok(Reply::Loaded(replies.into_iter().map(|Raw(reply)| Bytes(reply)).collect()))
+    }
+
+    async fn load_step(&self, write: SnapshotWrite, id: &str) -> Result<Reply, Halt> {
+        let id = id.parse::<CommandId>().ok().ok_or_else(ErrorReply::syntax)?;
+        let (name, command) = Self::decode(write)?;
+        self.check_loading().await?;
+        let options = CallOptions::default().command(id);
+        let reply = self.call.server.kvs.entities().run(&name, command, &options).await?;
+        Ok(Reply::Loaded(vec![Bytes(reply.into_bytes())]))
+    }
+
+    /// Decodes a snapshot's write, and refuses any other command.
+    fn decode(write: SnapshotWrite) -> Result<(Arc<[u8]>, entities::Command), ErrorReply> {
+        let (name, command) = (write.name.0, entities::Command::from_bytes(&write.command.0)?);
+        let is_load = matches!(command, entities::Command::Whole(_) | entities::Command::Build(_));
+        if !is_load || command.is_query() {
+            return Err(ErrorReply::syntax());
+        }
+        Ok((name.into(), command))
+    }
+
+    async fn check_loading(&self) -> Result<(), Halt> {
+        match is_loading(&self.call.server.kvs, self.epoch).await? {
+            true => Ok(()),
+            false => Err(Halt::Reply(Reply::Superseded)),
         }
     }
 
@@ -231,7 +290,7 @@ impl Replay<'_> {
             // A message has no key, and goes to a bucket of its database.
             let bucket = match keys.first() {
                 Some(key) => (buckets.of)(key),
-                None => (buckets.of)(&write.database.qualify(IMPORT_PREFIX)),
+                None => buckets.of_database(write.database),
             };
             let spans_buckets = keys.iter().skip(1).any(|key| (buckets.of)(key) != bucket);
             let routed = Routed { write, keys, checkpoint: buckets.checkpoint(bucket) };
@@ -460,3 +519,20 @@ pub(crate) const COMMANDS: Group = Group {
             .categories(Categories::NONE).audit(|_| Audit::Repeated("import")),
     ],
 };
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{resp2, server, start};
+
+    #[tokio::test]
+    async fn a_snapshot_is_refused_after_its_import() {
+        let listening = start(server(None)).await;
+        let mut connection = resp2(listening.address()).await;
+        let request = protocol::Request { epoch: 7, action: Action::Load(Vec::new()) };
+        let mut command = redis::cmd(NAME);
+        command.arg(request.to_bytes().unwrap());
+        let reply: Vec<u8> = command.query_async(&mut connection).await.unwrap();
+        assert!(matches!(Reply::from_bytes(&reply).unwrap(), Reply::Superseded));
+    }
+}

@@ -18,7 +18,7 @@ use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
 use crate::call::{
     Batch, Call, Client, Command, Group, Handler, Needs, Queue, ReplyFuture, Server, Step,
-    Watching, access, check_replies, database, finish_reply, key, ordering,
+    Watching, access, check_replies, database, key, ordering,
 };
 use crate::state::Share;
 use crate::wire::{
@@ -155,7 +155,7 @@ fn watch(client: &mut Client, request: Request) -> ReplyFuture {
     let (mut call, watching) = (client.call(), client.watching.clone());
     Box::pin(async move {
         let result = watch_keys(&mut call, &watching, request).await;
-        finish_reply(&call.server, &mut call.reply, result)
+        call.reply.conclude(result)
     })
 }
 
@@ -220,7 +220,7 @@ fn exec_key(
 }
 
 fn reject(client: &mut Client, error: ErrorReply) -> ReplyFuture {
-    Box::pin(ready(finish_reply(&client.server, &mut client.reply, Err(error))))
+    Box::pin(ready(client.reply.conclude(Err(error))))
 }
 
 fn execute(
@@ -252,7 +252,7 @@ fn execute(
         if let Err(error) = check_replies(reply_bytes) {
             return reject(client, error);
         }
-        steps.push(Step::Done(finish_reply(&server, &mut client.reply, result)));
+        steps.push(Step::Done(client.reply.conclude(result)));
     }
     steps.extend(once);
     let keys = Vec::from_iter(keys.into_iter().map(Bytes));
@@ -260,7 +260,7 @@ fn execute(
         if let (Some(call), Some(Bytes(key))) = (&pop_call, keys.first())
             && let Err(error) = Box::pin(pop::wait_for_owner(call, key)).await
         {
-            return server.fail(error.into());
+            return ErrorReply::from(error).into();
         }
         let watched = mem::take(&mut *watching.lock());
         let unchanged = watched.into_iter().map(|(key, watched)| (Bytes(key.to_vec()), watched));

@@ -69,7 +69,6 @@ impl Cost {
             Self::Guess => (guess_bytes(), &server.budgets.reads),
         };
         budget.reserve(bytes).await.map(Some).ok_or_else(|| {
-            server.stats.count_error(OVERLOADED);
             metrics::counter!("kvs_redis_commands_shed_total").increment(1);
             ErrorReply::new(OVERLOADED)
         })

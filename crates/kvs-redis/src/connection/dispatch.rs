@@ -14,7 +14,7 @@ use super::trace::Trace;
 use crate::batch;
 use crate::call::{
     AsyncHandler, Call, Client, Command, Flag, Handler, ReplyFuture, Server, access, database,
-    finish_reply, ordering,
+    ordering,
 };
 use crate::commands;
 use crate::script;
@@ -38,7 +38,7 @@ pub(super) enum Dispatched {
 
 impl Dispatched {
     fn done(client: &mut Client, result: CommandResult) -> Self {
-        Self::Started(Box::pin(ready(finish_reply(&client.server, &mut client.reply, result))))
+        Self::Started(Box::pin(ready(client.reply.conclude(result))))
     }
 
     pub(super) fn start(self) -> ReplyFuture {
@@ -106,6 +106,7 @@ impl Dispatcher {
         if let Some(error) = reply.error() {
             client.info.activity().last_error = error.detail();
         }
+        reply.errors().iter().for_each(|error| client.server.stats.count_error(error.text()));
         self.trace.finish(client, duration);
         self.audit.finish(client, reply);
         client.server.diagnostics.history.record(duration, reply.error().is_some());
@@ -158,7 +159,7 @@ fn atomic(
     Some(|call, request| {
         Box::pin(async move {
             let reply = commands::pop_atomically(&call, request).await;
-            reply.unwrap_or_else(|error| call.server.fail(error.into()))
+            reply.unwrap_or_else(|error| ErrorReply::from(error).into())
         })
     })
 }

@@ -267,6 +267,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         command: Option<&'static Command>,
         request: &Request,
     ) -> io::Result<()> {
+        // Invalidations wait for the reply to a tracked request, so it must not queue behind a blocked command.
+        if self.may_block {
+            self.report_request();
+            self.finish().await?;
+        }
         if let Some(command) = command.filter(|_| !database_0::is_settled(&self.client)) {
             self.report_request();
             self.finish().await?;

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use futures_util::future::join_all;
-use kvs::Database;
+use kvs::{Database, RedisSettings};
 
 use super::nodes::{GROUPS, Ring};
 use super::*;
@@ -201,5 +201,18 @@ async fn only_transactions_that_a_join_would_break_cause_a_warning() {
     move_keys(&ring.ports[0]).await;
     raw.prepare(UNRELATED_KEYS).await;
     assert!(!warns(&mut raw).await);
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restored_settings_apply_without_a_poll() {
+    let mut ring = Ring::start::<1>().await;
+    ring.ports[0].tasks.clear();
+    let settings = RedisSettings { database: Database::new(1).unwrap(), ..Default::default() };
+    let entities = ring.nodes[0].entities().all_databases();
+    let register = entities.register::<kvs::Raw>(RedisSettings::NAME);
+    register.set(&settings.encode().unwrap()).await.unwrap();
+    ring.nodes[0].refresh_redis_ports().await;
+    assert_eq!(Raw::connect(&ring.ports[0]).await.run("RING.DATABASE").await, MOVED);
     ring.stop().await;
 }

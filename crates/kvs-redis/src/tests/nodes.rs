@@ -154,3 +154,15 @@ async fn a_readonly_connection_sees_its_own_transactions() {
     }
     join_all(nodes.iter().map(Kvs::shutdown)).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn errors_count_on_the_node_of_their_client() {
+    let ring = Ring::start::<3>().await;
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    raw.replies_to("SELECT 1\r\nSET s v\r\nLLEN s\r\nLLEN s\r\nMULTI\r\nLLEN s\r\nEXEC\r\n").await;
+    let info = raw.replies_to("INFO errorstats\r\n").await;
+    assert!(info.contains("errorstat_WRONGTYPE:count=3\r\n"), "{info}");
+    let info = Raw::connect(&ring.ports[2]).await.replies_to("INFO errorstats\r\n").await;
+    assert!(!info.contains("WRONGTYPE"), "{info}");
+    ring.stop().await;
+}

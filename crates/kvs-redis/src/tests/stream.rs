@@ -325,3 +325,14 @@ async fn large_removals_continue_in_steps() {
     .await;
     raw.assert_reply("XLEN s\r\n", ":10000\r\n").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn xsetid_never_goes_below_a_concurrently_deleted_entry() {
+    let (listening, mut setter) = start_connected(server(None)).await;
+    let mut deleter = Raw::connect(&listening).await;
+    for _ in 0..100 {
+        setter.prepare("DEL s; XADD s 1 f v; XADD s 9 f v").await;
+        let (reply, ()) = tokio::join!(setter.run("XSETID s 5"), deleter.prepare("XDEL s 9"));
+        assert!(reply.starts_with("-ERR The ID specified in XSETID is smaller"), "{reply}");
+    }
+}

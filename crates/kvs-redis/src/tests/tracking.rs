@@ -119,6 +119,21 @@ async fn an_invalidation_follows_its_read_and_reaches_a_blocked_client() {
 }
 
 #[tokio::test]
+async fn a_read_behind_a_blocked_command_delays_no_invalidation() {
+    let (server, listening) = blocking::listening(server(None)).await;
+    let mut writer = Raw::connect(&listening).await;
+    let mut cache = Cache::connect(&listening, "").await;
+    cache.ask("GET k").await;
+    cache.raw.send("BLPOP jobs 0\r\nGET k\r\n").await;
+    blocking::until_blocked(&server, 1).await;
+    writer.prepare("SET k 1").await;
+    assert_eq!(cache.until("k").await, "k");
+    writer.prepare("RPUSH jobs job").await;
+    assert_eq!(cache.receive().await.unwrap(), "jobs job");
+    assert_eq!(cache.receive().await.unwrap(), "1");
+}
+
+#[tokio::test]
 async fn a_broadcast_names_only_the_keys_that_the_user_may_read() {
     let (server, listening) = blocking::listening(server(None)).await;
     let mut writer = Raw::connect(&listening).await;

@@ -259,6 +259,14 @@ impl Reply {
         Response { bytes: self.buffer.take(), errors: mem::take(&mut self.errors) }
     }
 
+    /// Like [`finish`](Self::finish), after a handler has returned `result`.
+    pub(crate) fn conclude(&mut self, result: Result<(), ErrorReply>) -> Response {
+        if let Err(error) = result {
+            self.error(error);
+        }
+        self.finish()
+    }
+
     /// Like [`finish`](Self::finish), but returns only the bytes.
     pub(crate) fn take(&mut self) -> Vec<u8> {
         self.finish().into_bytes()

@@ -136,6 +136,8 @@ const NEEDS: Needs = Needs::Subcommands(&[
     ("ID", Needs::Login),
     ("INFO", Needs::Login),
     ("LIST", Needs::Login),
+    // Unsupported, but client libraries try it on each connection, which must not log a refusal.
+    ("MAINT_NOTIFICATIONS", Needs::Login),
     ("MAXAGE", Needs::Login),
     ("NO-EVICT", Needs::Login),
     ("NO-TOUCH", Needs::Login),

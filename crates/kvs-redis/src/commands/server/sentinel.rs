@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use kvs::cluster::Node;
 
 use crate::call::Flag::*;
-use crate::call::{Client, Command, Group, Handler, Needs, ReplyFuture, Server, finish_reply};
+use crate::call::{Client, Command, Group, Handler, Needs, ReplyFuture, Server};
 use crate::state::ClusterNode;
 use crate::state::sentinel::Sentinel;
 use crate::wire::{CommandResult, ErrorReply, Reply, Request, shown};
@@ -34,7 +34,7 @@ fn sentinel(client: &mut Client, request: Request) -> ReplyFuture {
     let (mut call, local_ip) = (client.call(), client.info.local_address.ip());
     Box::pin(async move {
         let result = execute(&call.server, local_ip, &request, &mut call.reply).await;
-        finish_reply(&call.server, &mut call.reply, result)
+        call.reply.conclude(result)
     })
 }
 

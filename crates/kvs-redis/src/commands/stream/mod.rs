@@ -20,7 +20,7 @@ use super::util::args::{args, args_and_options, integer};
 use super::util::collect;
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run};
+use crate::call::{Call, Command, Group, key, run, run_atomic};
 use crate::wire::{CommandResult, ErrorReply, Reply, Request, is, shown};
 
 /// The group name in `COMMAND DOCS`.
@@ -327,7 +327,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("XREVRANGE", -4, "key end start [COUNT count]", "Returns the entries in a range of ids, newest first.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(xrange)),
         Command::new("XSETID", -3, "key last-id [ENTRIESADDED count] [MAXDELETEDID id]", "Sets the id that the next entry must exceed.",
-            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Update])], run!(xsetid)),
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Update])], run_atomic!(xsetid)),
         Command::new("XTRIM", -4, "key maxlen-or-minid [operator] threshold [LIMIT count]",
             "Removes the oldest entries and returns their number.",
             &[Write, Ordered], &[key(1, &[RW, Delete])], run!(xtrim)),

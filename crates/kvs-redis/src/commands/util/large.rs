@@ -32,7 +32,7 @@ macro_rules! run_any_size {
                     let build: large::Builder = |call, request| Box::pin($large(call, request));
                     Box::pin(large::run(&mut call, request, build)).await
                 };
-                call.finish(result)
+                call.reply.conclude(result)
             })
         })
     };

@@ -168,7 +168,7 @@ pub(crate) async fn atomically(call: &Call, request: Request) -> Result<Response
     until_resolved(call, RETRY_MAX, options(call)?, attempt).await
 }
 
-/// Makes one attempt at [`atomically`]. It fails only if a retry may help. An error in the reply is final, and has been counted.
+/// Makes one attempt at [`atomically`]. It fails only if a retry may help. An error in the reply is final.
 pub(crate) async fn at_owner(
     call: &Call,
     request: Request,

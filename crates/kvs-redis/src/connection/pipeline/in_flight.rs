@@ -182,7 +182,7 @@ impl InFlight {
                     stage => stage.is_done(),
                 });
                 if !job.prepare_retry(outcome, is_overtaken) {
-                    return Some(job.call.server.fail(error));
+                    return Some(error.into());
                 }
                 self.stage = Stage::Queued(Work::Job(job));
                 None

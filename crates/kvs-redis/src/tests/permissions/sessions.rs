@@ -153,3 +153,11 @@ async fn a_password_in_a_transaction_is_a_guess_when_it_is_queued() {
     assert_eq!(fixture.users().refusals().newest(10).len(), 1);
     assert!(app.run("EXEC").await.starts_with("*1\r\n-WRONGPASS"));
 }
+
+#[tokio::test]
+async fn a_probe_for_maintenance_notifications_is_not_a_refusal() {
+    let fixture = Fixture::start().await;
+    let reply = fixture.user("app", APP).await.run("CLIENT MAINT_NOTIFICATIONS ON").await;
+    assert!(reply.starts_with("-ERR unknown subcommand"), "{reply}");
+    assert_eq!(fixture.admin().await.run("ACL LOG").await, "*0\r\n");
+}

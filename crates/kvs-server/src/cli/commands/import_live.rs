@@ -50,7 +50,7 @@ pub(crate) async fn run(args: &ImportArgs, target: &Target, out: &mut Output) ->
         let (stop, stops) = watch::channel(0);
         let import = Import { source, target, options, names: &FLAGS, stops };
         let mut running = Box::pin(with_status(import.run(), &monitor, &bar, Some(&mut *out)));
-        let finished = loop {
+        loop {
             tokio::select! {
                 finished = &mut running => break finished?,
                 signal = signals.next() => {
@@ -60,7 +60,7 @@ pub(crate) async fn run(args: &ImportArgs, target: &Target, out: &mut Output) ->
                     stop.send_modify(|stops| *stops += 1);
                 }
             }
-        };
+        }
         drop(running);
         let Status { applied, writes, skipped, .. } = monitor.status();
         let plain = format!(
@@ -69,7 +69,7 @@ pub(crate) async fn run(args: &ImportArgs, target: &Target, out: &mut Output) ->
             HumanCount(skipped)
         );
         let json = json!({
-            "phase": "finished", "offset": applied, "writes": writes, "skipped": skipped, "confirmed": finished.is_confirmed,
+            "phase": "finished", "offset": applied, "writes": writes, "skipped": skipped,
         });
         bar.suspend(|| out.line(plain, &json).and_then(|()| out.flush()))?;
     }

@@ -150,6 +150,32 @@ fn a_new_snapshot_replaces_the_keys_unless_most_are_missing() {
 }
 
 #[test]
+fn a_stop_without_the_source_leaves_the_import_unfinished() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    let node = Node::started(&[]);
+    let importer = Importer::start(import(&node, &redis.url(), &["--follow"]));
+    importer.wait_for("loaded 0 keys");
+    drop(redis);
+    importer.wait_for("reconnecting");
+    importer.signal("-TERM");
+    assert_contains(&importer.exit(false), &["last writes may be missing", "--finish"]);
+    node.run(&["import", "--finish"]);
+}
+
+#[test]
+fn database_0_may_get_its_first_keys_after_a_snapshot_with_a_large_key() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    let node = Node::started(&[]);
+    let element = "x".repeat(600_000);
+    redis.run(&format!("SELECT 1; INCR count; RPUSH large {element} {element} {element}"));
+    let importer = follow(&node, &redis.url(), &[]);
+    importer.wait_for("loaded 2 keys");
+    redis.run("PUBLISH news goal; SELECT 1; INCR count; SELECT 0; MSET a 1 b 2 c 3 d 4 e 5 f 6");
+    let output = importer.finish();
+    assert!(output.contains("8 keys equal") && !output.contains("new snapshot"), "{output}");
+}
+
+#[test]
 fn a_replica_is_followed_through_its_promotion() {
     let (Some(primary), Some(replica)) = (Redis::start(&[]), Redis::start(&[])) else { return };
     replica.run(&format!("REPLICAOF {} {}", primary.address.ip(), primary.address.port()));

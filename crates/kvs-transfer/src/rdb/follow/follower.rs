@@ -4,18 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
 use kvs::Database;
-use kvs::entities::Bytes;
+use kvs::entities::{Bytes, Executor};
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs_frontend::error::{Failure, Result};
 use tokio::time::Instant;
 
 use super::parser::{Parser, Words, damaged, number};
-use super::protocol::{Action, Checkpoints, Refusal, Write, shown};
+use super::protocol::{Checkpoints, Refusal, Write, shown};
 use super::receiver::Chunk;
 use super::rewrite::{is, rewrite};
+use super::snapshot;
 use super::state::{Cursor, Lease, refused};
 use super::status::{Monitor, Phase};
 use crate::rdb::import::{Checked, count};
+use crate::rdb::load::load;
 use crate::rdb::loss::Loss;
 use crate::rdb::plan::{Existing, Plan};
 use crate::rdb::source::Source;
@@ -51,6 +53,12 @@ struct Writes {
     weight: usize,
 }
 
+#[derive(Default)]
+struct Batch {
+    transactions: Vec<Vec<Write>>,
+    weight: usize,
+}
+
 pub(super) struct Follower<'a> {
     lease: &'a Lease<'a>,
     monitor: &'a Monitor,
@@ -66,7 +74,7 @@ pub(super) struct Follower<'a> {
     open: Writes,
     is_in_transaction: bool,
     /// The writes of the next request, which complete the stream up to `batched`.
-    batch: Writes,
+    batch: Batch,
     batched: Cursor,
     noted: BTreeSet<String>,
 }
@@ -86,7 +94,7 @@ impl<'a> Follower<'a> {
             arrived: None,
             open: Writes::default(),
             is_in_transaction: false,
-            batch: Writes::default(),
+            batch: Batch::default(),
             batched: cursor,
             noted: BTreeSet::new(),
         }
@@ -121,13 +129,24 @@ impl<'a> Follower<'a> {
             state.databases.clone_from(&self.databases);
         });
         lease.fence(Checkpoints::Reset).await?;
+        let mut has_deleted = false;
         for database in self.databases.keys() {
-            lease.sweep(*database, "DEL").await?;
+            if lease.target.first_key(*database).await?.is_some() {
+                lease.sweep(*database, "DEL").await?;
+                has_deleted = true;
+            }
         }
-        // A delayed copy of a deletion must not reach the new keys.
-        lease.fence(Checkpoints::Reset).await?;
-        let keys =
-            lease.target.retry(async || checked.load(kvs, &progress, &mut stop).await).await?;
+        if has_deleted {
+            // A delayed copy of a deletion must not reach the new keys.
+            lease.fence(Checkpoints::Reset).await?;
+        }
+        let loading = snapshot::with_epoch(lease, async |store: &Executor| {
+            lease
+                .target
+                .retry(async || load(source, &plan, store, &progress, &mut stop).await)
+                .await
+        });
+        let keys = Box::pin(loading).await?;
         let cursor = Cursor { offset, database: source.preamble()?.stream_database };
         lease.save(|state| (state.cursor, state.sent) = (Some(cursor), offset)).await?;
         self.monitor.note(&format!("loaded {} from {}", count(keys), source.name));
@@ -282,6 +301,9 @@ impl<'a> Follower<'a> {
             None => {
                 self.check_empty(database, "the source now writes there too, so delete them")
                     .await?;
+                if database.is_zero() {
+                    self.lease.fence_remaining_buckets().await?;
+                }
                 self.databases.insert(database, source);
                 self.lease.save(|state| state.databases.clone_from(&self.databases)).await?;
             }
@@ -324,19 +346,25 @@ impl<'a> Follower<'a> {
         if self.batch.weight + self.open.weight > BATCH_WEIGHT {
             self.send().await?;
         }
-        self.batch.list.append(&mut self.open.list);
+        if !self.open.list.is_empty() {
+            self.batch.transactions.push(mem::take(&mut self.open.list));
+        }
         self.batch.weight += mem::take(&mut self.open.weight);
         Ok(())
     }
 
     /// Applies the batch.
     pub(super) async fn send(&mut self) -> Result<(), Break> {
-        let writes = mem::take(&mut self.batch).list;
-        let mut applied = writes.len();
+        let transactions = mem::take(&mut self.batch).transactions;
+        let mut applied: usize = transactions.iter().map(Vec::len).sum();
         if applied > 0 {
             self.lease.save(|state| state.sent = state.sent.max(self.parsed.offset)).await?;
-            let action = Action::Apply { writes, skips: self.plan.options.skip_unsupported };
-            let skipped = self.lease.send(action).await?.ok_or(Break::Resync(POSITION_LOST))?;
+            let skips = self.plan.options.skip_unsupported;
+            let skipped = self
+                .lease
+                .apply(&transactions, skips)
+                .await?
+                .ok_or(Break::Resync(POSITION_LOST))?;
             applied = applied.saturating_sub(skipped.len());
             skipped.into_iter().for_each(|refusal| self.skip(refusal));
         }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | source | `endpoint` logs in, `receiver` saves the snapshot and the stream to disk, and `parser` splits the stream |
 //! | between | `rewrite` turns a command into writes that kvs has, `follower` batches them, and `session` starts and finishes |
-//! | target | `target` sends the requests of [`protocol`], and `state` stores where to resume |
+//! | target | `target` sends the requests of [`protocol`], `snapshot` adds the epoch to a snapshot's writes, and `state` stores where to resume |
 //!
 //! **Exactly once.** Each write has a position, which comes from its replication offset. Each bucket stores the position of its
 //! last write in the same transaction, and ignores earlier ones. So any part of the stream can be sent again.
@@ -19,13 +19,15 @@ pub mod protocol;
 mod receiver;
 mod rewrite;
 mod session;
+mod snapshot;
 mod state;
 mod status;
 mod target;
 mod verify;
 
 pub use endpoint::Endpoint;
-pub use session::{Finished, Import, finish};
+pub use session::{Import, finish};
+pub use state::is_loading;
 pub use status::{Monitor, Phase, Status};
 pub use target::Target;
 pub use verify::{Verified, verify};

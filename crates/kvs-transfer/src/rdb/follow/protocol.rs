@@ -19,12 +19,24 @@ pub struct Request {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Action {
-    /// Starts the epoch in every bucket.
-    Fence(Checkpoints),
+    /// Starts the epoch in one bucket per database, or in `all_buckets`, which the keys of database 0 need. A bucket that has
+    /// the epoch already stays as it is.
+    Fence { checkpoints: Checkpoints, all_buckets: bool },
     /// Applies the writes that are new to their buckets. Stops at a refused write, unless it `skips` them.
     Apply { writes: Vec<Write>, skips: bool },
     /// Between nodes: the writes of one transaction, each with the number of its checkpoint.
     Commit(Vec<(u32, Write)>),
+    /// Replaces small keys with those of a snapshot.
+    Load(Vec<SnapshotWrite>),
+    /// Runs one step of loading a large key. The command `id` makes it safe to repeat.
+    LoadStep { write: SnapshotWrite, id: String },
+}
+
+/// The stored name of a key, and an encoded entity command that writes its rows.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SnapshotWrite {
+    pub name: Bytes,
+    pub command: Bytes,
 }
 
 /// What a fence does with the positions that the buckets have reached.
@@ -53,6 +65,8 @@ pub enum Reply {
     Superseded,
     /// A bucket doesn't know which writes it has, so only a new snapshot helps.
     PositionLost,
+    /// The encoded replies to a snapshot's writes.
+    Loaded(Vec<Bytes>),
 }
 
 /// A command that can't be applied. All fields are safe to print.

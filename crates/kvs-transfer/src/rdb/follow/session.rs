@@ -29,26 +29,19 @@ pub struct Import<'a> {
     pub stops: watch::Receiver<u32>,
 }
 
-/// The result of an [`Import`].
-#[derive(Debug)]
-pub struct Finished {
-    /// Whether the source has confirmed that kvs has all its writes from before the stop.
-    pub is_confirmed: bool,
-}
-
 impl Import<'_> {
     /// Follows the source until it is stopped, applies the remaining writes, and restores the TTLs.
     ///
     /// # Errors
     /// After [`Failure::Incomplete`], the import can be resumed or [finished](finish). After any other, nothing has changed.
-    pub async fn run(&self) -> Result<Finished> {
+    pub async fn run(&self) -> Result {
         let (lease, plan, receiver) = tokio::select! {
             started = Box::pin(self.start()) => started?,
             failure = self.stopped(2) => return Err(failure),
         };
         let work = async {
-            let finished = Box::pin(self.follow(&lease, plan, receiver)).await?;
-            Box::pin(restore_ttls(&lease)).await.map(|()| finished)
+            Box::pin(self.follow(&lease, plan, receiver)).await?;
+            Box::pin(restore_ttls(&lease)).await
         };
         let result = tokio::select! {
             result = lease.during(work) => result,
@@ -105,16 +98,11 @@ impl Import<'_> {
         Receiver::start(self.source, resume, &self.target.monitor)
     }
 
-    async fn follow(
-        &self,
-        lease: &Lease<'_>,
-        plan: Plan,
-        mut receiver: Receiver,
-    ) -> Result<Finished> {
+    async fn follow(&self, lease: &Lease<'_>, plan: Plan, mut receiver: Receiver) -> Result {
         let monitor = &self.target.monitor;
         loop {
             match self.apply(lease, plan, receiver).await {
-                Ok(finished) => return Ok(finished),
+                Ok(()) => return Ok(()),
                 Err(Break::Failed(failure)) => return Err(failure),
                 Err(Break::Resync(reason)) => {
                     monitor.note(&format!("{reason}; loading a new snapshot"))
@@ -132,7 +120,7 @@ impl Import<'_> {
         lease: &Lease<'_>,
         plan: Plan,
         mut receiver: Receiver,
-    ) -> Result<Finished, Break> {
+    ) -> Result<(), Break> {
         let (monitor, address) = (&self.target.monitor, self.source.address.to_string());
         if lease.state().cursor.is_some() {
             if !lease.fence(Checkpoints::Keep).await? {
@@ -184,12 +172,12 @@ impl Import<'_> {
                 follower.send().await?;
             }
         }
-        let failure = head.and_then(|head| head.err());
-        monitor.note(&match &failure {
-            Some(failure) => format!("{}; its last writes may be missing", one_line(failure)),
-            None => "caught up; clients can use kvs now".to_owned(),
-        });
-        Ok(Finished { is_confirmed: failure.is_none() })
+        if let Some(Err(failure)) = head {
+            let problem = format!("{}; its last writes may be missing", one_line(&failure));
+            return Err(Failure::Refused(problem).into());
+        }
+        monitor.note("caught up; clients can use kvs now");
+        Ok(())
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, TryStreamExt};
 use kvs::entities::{Bytes, IMPORT_PREFIX};
 use kvs::env::Env;
-use kvs::{Database, Raw, Register, Value};
+use kvs::{Database, DbaError, Kvs, Raw, Register, Value};
 use kvs_frontend::error::{Failure, Result};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -54,13 +54,20 @@ pub(super) struct Cursor {
     pub(super) database: u64,
 }
 
-fn register(target: &Target) -> Register<Raw> {
-    target.kvs.register([IMPORT_PREFIX, b"state"].concat())
+fn register(kvs: &Kvs) -> Register<Raw> {
+    kvs.register([IMPORT_PREFIX, b"state"].concat())
+}
+
+/// Returns whether the import is still loading the snapshot of `epoch`. `kvs` must be in database 0.
+pub async fn is_loading(kvs: &Kvs, epoch: u64) -> Result<bool, DbaError> {
+    let Some(Raw(bytes)) = register(kvs).get().await? else { return Ok(false) };
+    let state = State::from_bytes(&bytes)?;
+    Ok(state.epoch == epoch && state.cursor.is_none())
 }
 
 impl State {
     pub(super) async fn read(target: &Target) -> Result<Option<Self>> {
-        let stored = target.retry(async || Ok(register(target).get().await?)).await?;
+        let stored = target.retry(async || Ok(register(&target.kvs).get().await?)).await?;
         Ok(stored.map(|Raw(bytes)| Self::from_bytes(&bytes)).transpose()?)
     }
 
@@ -129,7 +136,7 @@ impl<'a> Lease<'a> {
     async fn replace(&self, stored: &mut Option<State>, new: Option<State>) -> Result {
         let encode =
             |state: &Option<State>| state.as_ref().map(|it| it.to_bytes().map(Raw)).transpose();
-        let register = register(self.target);
+        let register = register(&self.target.kvs);
         while *stored != new {
             let (from, to) = (encode(stored)?, encode(&new)?);
             let swapped = self
@@ -180,15 +187,30 @@ impl<'a> Lease<'a> {
         self.replace(&mut stored, None).await
     }
 
-    /// Returns the writes that were skipped, or `None` if a bucket has lost its position.
-    pub(super) async fn send(&self, action: Action) -> Result<Option<Vec<Refusal>>> {
-        let epoch = self.state.lock().epoch;
-        match self.target.send(&Request { epoch, action }).await? {
-            Reply::Done(skipped) => Ok(Some(skipped)),
-            Reply::PositionLost => Ok(None),
-            Reply::Refused(refusal) => Err(refused(&refusal)),
-            Reply::Superseded => Err(superseded()),
+    pub(super) fn request(&self, action: Action) -> Request {
+        Request { epoch: self.state.lock().epoch, action }
+    }
+
+    /// Applies transactions in order, and never splits one. Returns the writes that were skipped, or `None` if a bucket has lost
+    /// its position.
+    pub(super) async fn apply(
+        &self,
+        transactions: &[Vec<Write>],
+        skips: bool,
+    ) -> Result<Option<Vec<Refusal>>> {
+        let (mut rest, mut size, mut skipped) = (transactions, transactions.len(), Vec::new());
+        while !rest.is_empty() {
+            let send = async |size: usize| {
+                let writes = rest.get(..size).unwrap_or(rest).concat();
+                self.target.send_once(&self.request(Action::Apply { writes, skips })).await
+            };
+            let reply = self.target.retry_halving(&mut size, send).await?;
+            let Some(refusals) = skipped_writes(reply)? else { return Ok(None) };
+            skipped.extend(refusals);
+            rest = rest.get(size..).unwrap_or_default();
+            size = rest.len().min(size * 2);
         }
+        Ok(Some(skipped))
     }
 
     /// Starts a new epoch, after which no earlier request is applied. Returns `false` if a bucket has lost its position.
@@ -196,7 +218,18 @@ impl<'a> Lease<'a> {
         // The time keeps epochs rising from one import to the next.
         let now_ms = self.target.kvs.now_ms();
         self.save(|state| state.epoch = now_ms.max(state.epoch + 1)).await?;
-        Ok(self.send(Action::Fence(checkpoints)).await?.is_some())
+        let all_buckets = self.state.lock().databases.contains_key(&Database::ZERO);
+        self.send_fence(checkpoints, all_buckets).await
+    }
+
+    /// Extends the current epoch to the buckets that only database 0 uses.
+    pub(super) async fn fence_remaining_buckets(&self) -> Result {
+        self.send_fence(Checkpoints::Reset, true).await.map(drop)
+    }
+
+    async fn send_fence(&self, checkpoints: Checkpoints, all_buckets: bool) -> Result<bool> {
+        let request = self.request(Action::Fence { checkpoints, all_buckets });
+        Ok(skipped_writes(self.target.send(&request).await?)?.is_some())
     }
 
     /// Applies the command `name` to each key of `database` that has one of Redis' types.
@@ -207,16 +240,28 @@ impl<'a> Lease<'a> {
     async fn sweep_once(&self, database: Database, name: &str) -> Result {
         let write =
             |key| Write { position: None, database, words: vec![Bytes(name.into()), Bytes(key)] };
-        let mut pages = self.target.keys(database).map_ok(write).chunks(SWEEP_KEYS);
+        let mut pages =
+            self.target.keys(database).map_ok(|key| vec![write(key)]).chunks(SWEEP_KEYS);
         while let Some(page) = pages.next().await {
-            let writes = page.into_iter().collect::<Result<Vec<_>, kvs::DbaError>>()?;
-            self.send(Action::Apply { writes, skips: false }).await?.ok_or_else(superseded)?;
+            let writes = page.into_iter().collect::<Result<Vec<_>, DbaError>>()?;
+            self.apply(&writes, false).await?.ok_or_else(superseded)?;
         }
         Ok(())
     }
 }
 
-fn superseded() -> Failure {
+/// Returns the writes that were skipped, or `None` if a bucket has lost its position.
+fn skipped_writes(reply: Reply) -> Result<Option<Vec<Refusal>>> {
+    match reply {
+        Reply::Done(skipped) => Ok(Some(skipped)),
+        Reply::Loaded(_) => Ok(Some(Vec::new())),
+        Reply::PositionLost => Ok(None),
+        Reply::Refused(refusal) => Err(refused(&refusal)),
+        Reply::Superseded => Err(superseded()),
+    }
+}
+
+pub(super) fn superseded() -> Failure {
     Failure::Refused(
         "another import has taken over, or a flush has deleted this one's state".to_owned(),
     )
@@ -226,4 +271,21 @@ pub(super) fn refused(Refusal { command, argument, reason }: &Refusal) -> Failur
     Failure::Refused(format!(
         "cannot apply {command} \"{argument}\": {reason}. With --skip-unsupported, the import continues without such writes"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_current_epoch_loads_and_only_before_its_stream() {
+        let kvs = Kvs::memory();
+        for (epoch, cursor, expected) in
+            [(7, None, true), (8, None, false), (7, Some(Cursor::default()), false)]
+        {
+            let state = State { epoch, cursor, ..State::default() };
+            register(&kvs).set(&Raw(state.to_bytes().unwrap())).await.unwrap();
+            assert_eq!(is_loading(&kvs, 7).await.unwrap(), expected);
+        }
+    }
 }

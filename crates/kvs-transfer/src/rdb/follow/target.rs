@@ -8,7 +8,7 @@ use kvs::client::{Address, ClientError, Connection};
 use kvs::env::Backoff;
 use kvs::{BoxStream, Database, Kvs, Value};
 use kvs_frontend::error::{Result, one_line};
-use tokio::sync::Mutex;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::protocol::{Reply, Request};
@@ -25,8 +25,8 @@ pub struct Target {
     pub(super) monitor: Monitor,
     addresses: Vec<Address>,
     password: Option<String>,
-    /// The index of the current address, and the connection to it.
-    current: Mutex<(usize, Option<Connection>)>,
+    /// The index of the current address, and the idle connections to it.
+    current: Mutex<(usize, Vec<Connection>)>,
 }
 
 impl Target {
@@ -59,28 +59,43 @@ impl Target {
         }
     }
 
+    /// Like [`retry`](Self::retry), but halves `size` after each failure, because the request may be too large for its deadline.
+    pub(super) async fn retry_halving<T>(
+        &self,
+        size: &mut usize,
+        mut attempt: impl AsyncFnMut(usize) -> Result<T>,
+    ) -> Result<T> {
+        self.retry(async || {
+            let result = attempt(*size).await;
+            if result.is_err() {
+                *size = size.div_ceil(2);
+            }
+            result
+        })
+        .await
+    }
+
     pub(super) async fn send(&self, request: &Request) -> Result<Reply> {
-        let request = request.to_bytes()?;
-        let reply = self.retry(async || Ok(self.send_once(&request).await?)).await?;
-        Ok(Reply::from_bytes(&reply)?)
+        self.retry(async || self.send_once(request).await).await
     }
 
     /// After a failure, the next request goes to the next node.
-    async fn send_once(&self, request: &[u8]) -> Result<Vec<u8>, ClientError> {
-        let mut current = self.current.lock().await;
-        let (index, password) = (current.0, self.password.as_deref());
+    pub(super) async fn send_once(&self, request: &Request) -> Result<Reply> {
+        let (request, password) = (request.to_bytes()?, self.password.as_deref());
+        let (index, idle) = {
+            let mut current = self.current.lock();
+            (current.0, current.1.pop())
+        };
         let address = self.addresses.get(index).ok_or(ClientError::Nowhere)?;
-        current.0 = (index + 1) % self.addresses.len();
-        let connection = match current.1.take() {
-            Some(connection) => connection,
-            None => Connection::open(address, password, OUTAGE_MAX).await?,
-        };
-        let reply = tokio::select! {
-            reply = connection.replay(request) => reply?,
-            error = until_unresponsive(address, password) => return Err(error),
-        };
-        *current = (index, Some(connection));
-        Ok(reply)
+        let result = exchange(address, password, idle, &request).await;
+        let mut current = self.current.lock();
+        if current.0 == index {
+            match &result {
+                Ok((connection, _)) => current.1.push(connection.clone()),
+                Err(_) => *current = ((index + 1) % self.addresses.len(), Vec::new()),
+            }
+        }
+        Ok(Reply::from_bytes(&result?.1)?)
     }
 
     /// Streams the keys of `database` that have one of Redis' types.
@@ -99,6 +114,24 @@ impl Target {
     }
 }
 
+/// Sends a request over the `idle` connection or a new one, and returns that connection and the reply.
+async fn exchange(
+    address: &Address,
+    password: Option<&str>,
+    idle: Option<Connection>,
+    request: &[u8],
+) -> Result<(Connection, Vec<u8>), ClientError> {
+    let connection = match idle {
+        Some(connection) => connection,
+        None => Connection::open(address, password, OUTAGE_MAX).await?,
+    };
+    let reply = tokio::select! {
+        reply = connection.replay(request) => reply?,
+        error = until_unresponsive(address, password) => return Err(error),
+    };
+    Ok((connection, reply))
+}
+
 async fn until_unresponsive(address: &Address, password: Option<&str>) -> ClientError {
     loop {
         sleep(PROBE_PERIOD).await;
@@ -106,5 +139,26 @@ async fn until_unresponsive(address: &Address, password: Option<&str>) -> Client
         if let Err(error) = Connection::open(address, password, PROBE_PERIOD).await {
             return error;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_frontend::error::Failure;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_batch_that_times_out_is_halved() {
+        let target = Target::new(&Kvs::memory(), Vec::new(), None, Monitor::new(|_| {}));
+        let (mut size, mut tried) = (5, Vec::new());
+        let sent = target.retry_halving(&mut size, async |size: usize| {
+            tried.push(size);
+            let (address, reply) = ("127.0.0.1:6380".parse().unwrap(), "timed out".to_owned());
+            let failure = Failure::Server(ClientError::Unknown { address, reply });
+            if tried.len() < 5 { Err(failure) } else { Ok(()) }
+        });
+        sent.await.unwrap();
+        assert_eq!(tried, [5, 3, 2, 1, 1]);
     }
 }

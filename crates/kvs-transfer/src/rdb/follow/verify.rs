@@ -22,6 +22,7 @@ use super::rewrite::is;
 use super::state::State;
 use super::status::{OUTAGE_MAX, Phase};
 use super::target::Target;
+use crate::hyperloglog::Sketch;
 use crate::rdb::check::Examples;
 use crate::rdb::import::Checked;
 use crate::rdb::plan::{OptionNames, Options, Plan, Route};
@@ -280,31 +281,7 @@ fn hash(value: impl hash::Hash) -> u64 {
 
 /// Returns the registers of a HyperLogLog, whose encoding and cached count may differ between the sides.
 fn registers(string: &[u8]) -> Option<Vec<u8>> {
-    const COUNT: usize = 1 << 14;
-    let (header, mut body) = string.split_at_checked(16)?;
-    let mut ranks = Vec::new();
-    while !body.is_empty() && ranks.len() < COUNT {
-        match (header.strip_prefix(b"HYLL")?.first()?, body) {
-            // Dense: four registers in three bytes.
-            (0, [low, middle, high, rest @ ..]) => {
-                let bits = u32::from_le_bytes([*low, *middle, *high, 0]);
-                ranks.extend([0, 6, 12, 18].map(|shift: u32| (bits >> shift) as u8 & 0x3F));
-                body = rest;
-            }
-            // Sparse: runs of equal registers.
-            (1, [code, rest @ ..]) => {
-                body = rest;
-                let (rank, extra) = match *code >> 6 {
-                    0 => (0, u16::from(*code)),
-                    1 => (0, u16::from_be_bytes([*code & 0x3F, *body.split_off_first()?])),
-                    _ => (((*code >> 2) & 0x1F) + 1, u16::from(*code & 3)),
-                };
-                ranks.resize(ranks.len() + usize::from(extra) + 1, rank);
-            }
-            _ => return None,
-        }
-    }
-    (body.is_empty() && ranks.len() == COUNT).then_some(ranks)
+    Sketch::decode(string).ok().map(Sketch::into_ranks)
 }
 
 #[cfg(test)]

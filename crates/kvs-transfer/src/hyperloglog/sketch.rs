@@ -18,7 +18,7 @@ const DENSE_BYTES: usize = REGISTERS * 6 / 8;
 const STALE: u64 = 1 << 63;
 
 #[derive(Debug)]
-pub(super) enum DecodeError {
+pub enum DecodeError {
     /// The string lacks the header or the length of a HyperLogLog.
     OtherString,
     /// The registers are invalid.
@@ -32,7 +32,7 @@ enum Registers {
 }
 
 /// A valid HyperLogLog.
-pub(super) struct Sketch {
+pub struct Sketch {
     cached_estimate: u64,
     registers: Registers,
 }
@@ -44,7 +44,7 @@ impl Default for Sketch {
 }
 
 impl Sketch {
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let parts = bytes.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk::<12>());
         let (&[encoding, _, _, _, cached @ ..], body) = parts.ok_or(DecodeError::OtherString)?;
         let registers = match encoding {
@@ -57,7 +57,7 @@ impl Sketch {
     }
 
     /// Encodes the sketch after a change, which has made the cached estimate stale.
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let encoding = if matches!(self.registers, Registers::Dense(_)) { DENSE } else { SPARSE };
         let cached = (self.cached_estimate | STALE).to_le_bytes();
         let mut bytes = [MAGIC, &[encoding, 0, 0, 0], &cached].concat();
@@ -68,14 +68,22 @@ impl Sketch {
         bytes
     }
 
+    /// Returns the rank of each register.
+    pub(crate) fn into_ranks(self) -> Vec<u8> {
+        match self.registers {
+            Registers::Sparse(sparse) => sparse.ranks(),
+            Registers::Dense(ranks) => ranks,
+        }
+    }
+
     /// Adds an element, and returns whether a register has changed.
-    pub(super) fn add(&mut self, element: &[u8]) -> bool {
+    pub fn add(&mut self, element: &[u8]) -> bool {
         let (index, rank) = index_and_rank(element);
         self.raise(index, rank)
     }
 
     /// Adds the elements of `union`.
-    pub(super) fn merge(&mut self, union: Union) {
+    pub fn merge(&mut self, union: Union) {
         if union.has_dense {
             self.make_dense();
         }
@@ -119,7 +127,7 @@ fn pack(ranks: &[u8]) -> impl Iterator<Item = u8> {
 }
 
 /// The highest rank of each register in any number of sketches.
-pub(super) struct Union {
+pub struct Union {
     ranks: Vec<u8>,
     has_dense: bool,
 }
@@ -131,7 +139,7 @@ impl Default for Union {
 }
 
 impl Union {
-    pub(super) fn add(&mut self, sketch: &Sketch) {
+    pub fn add(&mut self, sketch: &Sketch) {
         let ranks = match &sketch.registers {
             Registers::Sparse(sparse) => &sparse.ranks(),
             Registers::Dense(ranks) => {
@@ -142,7 +150,7 @@ impl Union {
         self.ranks.iter_mut().zip(ranks).for_each(|(rank, other)| *rank = (*rank).max(*other));
     }
 
-    pub(super) fn estimate(&self) -> i64 {
+    pub fn estimate(&self) -> i64 {
         estimate(&self.ranks)
     }
 }

@@ -1,18 +1,14 @@
-//! HyperLogLog: `PFADD`, `PFCOUNT` and `PFMERGE`, on strings in Redis' [format](sketch).
+//! HyperLogLog: `PFADD`, `PFCOUNT` and `PFMERGE`, on strings in Redis' format.
 //!
 //! A write is a transaction on the key's owner, so concurrent writers queue for a lock and don't retry. Most elements of a
 //! large set raise no register, and `PFADD` then writes nothing. `PFCOUNT` never writes, although Redis caches its result in
 //! the string: a replicated write costs more than the estimate.
 
-mod estimator;
-mod sketch;
-mod sparse;
-
 use std::collections::BTreeSet;
 
 use kvs::{Condition, Expiry, Raw};
+use kvs_transfer::hyperloglog::{DecodeError, Sketch, Union};
 
-use self::sketch::{DecodeError, Sketch, Union};
 use super::register;
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
@@ -76,7 +72,7 @@ fn pfcount(mut call: Call, request: Request) -> ReplyFuture {
         }
         let union = read_union(&call, request.get(1..).unwrap_or_default()).await;
         let result = union.map(|union| call.reply.integer(union.estimate()));
-        call.finish(result)
+        call.reply.conclude(result)
     })
 }
 
