@@ -5,7 +5,7 @@
 //! deleted. A failure in between leaves the key in both databases, and never in neither.
 
 use futures_util::TryStreamExt;
-use kvs::entities::Executor;
+use kvs::entities::{Executor, Unchanged};
 use kvs::limits::{at_most, check_partition};
 use kvs::{Database, DbaError, Files, Outcome};
 use kvs_frontend::access::check_key;
@@ -58,9 +58,12 @@ async fn move_key(call: &mut Call, request: Request) -> CommandResult {
     Transfer { is_moved: true, ..Transfer::new(call, &key, target, &key).await? }.run(call).await
 }
 
-/// Moves a key between two stored names, unless the target exists.
+/// Moves a key between two stored names, unless the target exists. Concurrent moves of one key may get a conflict.
 pub(crate) async fn move_stored(call: &Call, from: &[u8], to: Vec<u8>) -> Result<bool, ErrorReply> {
-    Transfer { from: from.to_vec(), to, replaces: false, is_moved: true }.apply(call).await
+    match Transfer::watched_move(call, from, to).await? {
+        Some(transfer) => transfer.apply(call).await,
+        None => Ok(false),
+    }
 }
 
 /// A copy or a move between two stored names.
@@ -69,6 +72,8 @@ struct Transfer {
     to: Vec<u8>,
     replaces: bool,
     is_moved: bool,
+    /// The conditions of the target's transaction, if the keys are in different buckets.
+    unchanged: Unchanged,
 }
 
 impl Transfer {
@@ -87,7 +92,22 @@ impl Transfer {
             return Err(ErrorReply::new("ERR source and destination objects are the same"));
         }
         call.check_shared_feed(&from, target, call.options()).await?;
-        Ok(Self { from, to, replaces: false, is_moved: false })
+        Ok(Self { from, to, replaces: false, is_moved: false, unchanged: Unchanged::new() })
+    }
+
+    /// Prepares a move that fails if the target changes first. Returns `None` if the source doesn't exist.
+    ///
+    /// The reads of the source's transaction are confirmed only after the copy is committed. Without the watch, a deposed owner
+    /// could copy a key that another node has moved and a client has then deleted.
+    async fn watched_move(call: &Call, from: &[u8], to: Vec<u8>) -> Result<Option<Self>, DbaError> {
+        let entities = call.entities().all_databases();
+        let watched = entities.watch(to.clone(), &call.options()).await?;
+        // This read must follow the watch.
+        if entities.type_of(from).await?.is_none() {
+            return Ok(None);
+        }
+        let unchanged: Unchanged = vec![(to.as_slice().into(), watched)];
+        Ok(Some(Self { from: from.to_vec(), to, replaces: false, is_moved: true, unchanged }))
     }
 
     async fn run(self, call: &mut Call) -> CommandResult {
@@ -164,10 +184,15 @@ impl Transfer {
 
     async fn across_buckets(&self, call: &Call, entities: &Executor) -> Result<bool, ErrorReply> {
         let (from, to, options) = (&*self.from, &*self.to, call.options());
+        let lock_source = || entities.transaction([from.to_vec()], &options);
+        let lock_target = || entities.transaction_if([to.to_vec()], &self.unchanged, &options);
         // Locking in name order prevents deadlocks.
-        let lower = entities.transaction([from.min(to).to_vec()], &options).await?;
-        let higher = entities.transaction([from.max(to).to_vec()], &options).await?;
-        let (source, target) = if from < to { (lower, higher) } else { (higher, lower) };
+        let (source, target) = if from < to {
+            (lock_source().await?, lock_target().await?)
+        } else {
+            let target = lock_target().await?;
+            (lock_source().await?, target)
+        };
         let (kind, replaced) = (source.type_of(from).await?, target.type_of(to).await?);
         if kind.is_none() || (replaced.is_some() && !self.replaces) {
             // The commits confirm the reads.
@@ -240,3 +265,30 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write, Fast, Ordered, OwnTransactions], &[key(1, &[RW, Access, Update])], run!(move_key)),
     ],
 };
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kvs::Raw;
+    use kvs_frontend::access::users::User;
+
+    use super::*;
+    use crate::wire::Protocol;
+
+    #[tokio::test]
+    async fn a_stale_source_does_not_resurrect_a_deleted_target() {
+        let server = Arc::new(crate::tests::server(None));
+        let call = Call::new(server, None, Protocol::Resp2, Database::ZERO, User::full());
+        let (entities, value) = (call.entities(), Raw(vec![1]));
+        entities.register::<Raw>("from").set(&value).await.unwrap();
+        let late = Transfer::watched_move(&call, b"from", b"to".to_vec()).await.unwrap().unwrap();
+
+        // Another node moves the key, and a client deletes it. A deposed owner still sees the source.
+        entities.register::<Raw>("to").set(&value).await.unwrap();
+        entities.remove(b"to".as_slice(), &call.options()).await.unwrap();
+
+        assert!(late.across_buckets(&call, entities).await.is_err());
+        assert_eq!(entities.type_of("to").await.unwrap(), None);
+    }
+}

@@ -171,6 +171,10 @@ async fn move_key(server: &Arc<Server>, target: Database, key: &[u8]) -> Command
 
 /// Sets aside a key that is in both databases. Usually an interrupted move has left it, but another front end may have written it.
 async fn displace(call: &Call, key: &[u8]) -> CommandResult {
+    // A move watches its target, and a watch on a name that is never written would stay.
+    if call.entities().all_databases().type_of(key).await?.is_none() {
+        return Ok(());
+    }
     let unique = format!("{:016x}/", call.server.env.random.next_u64());
     let mut name = [DISPLACED, unique.as_bytes(), key].concat();
     name.truncate(PARTITION_BYTES_MAX);
