@@ -66,6 +66,8 @@ async fn each_mode_tracks_its_keys() {
         ("OPTIN", "GET a; CLIENT CACHING YES; GET z; GET b", "z"),
         ("OPTIN", "CLIENT CACHING YES; MULTI; PTTL a; GET z; EXEC; GET b", "a z"),
         ("OPTOUT", "GET a; CLIENT CACHING NO; GET b; GET z", "a z"),
+        ("", "GET a; CLIENT TRACKING ON OPTIN; GET b; CLIENT CACHING YES; GET z", "a z"),
+        ("OPTIN", "GET a; CLIENT CACHING YES; CLIENT TRACKING ON; GET z", "z"),
         ("BCAST", "PING", "a ab b z"),
         ("BCAST PREFIX a PREFIX z", "GET b", "a ab z"),
     ] {
@@ -96,7 +98,7 @@ async fn invalid_options_change_nothing() {
         assert!(reply.starts_with("-ERR") && reply.ends_with(":-1\r\n"), "{options}: {reply}");
     }
     raw.prepare("CLIENT TRACKING ON OPTIN").await;
-    for request in ["CLIENT TRACKING ON BCAST", "CLIENT CACHING NO"] {
+    for request in ["CLIENT TRACKING ON BCAST", "CLIENT TRACKING ON OPTOUT", "CLIENT CACHING NO"] {
         assert!(raw.run(request).await.starts_with("-ERR"), "{request}");
     }
     assert!(raw.run("CLIENT TRACKINGINFO").await.contains("optin"));

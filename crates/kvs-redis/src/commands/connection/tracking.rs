@@ -59,6 +59,12 @@ pub(super) fn set(client: &mut Client, switch: &[u8], options: &[Vec<u8>]) -> Co
     Ok(())
 }
 
+/// Returns whether a client may change its mode while tracking is on.
+fn may_switch(from: Mode, to: Mode) -> bool {
+    let modes = [from, to];
+    from == to || modes.contains(&Mode::Default) && !modes.contains(&Mode::Broadcast)
+}
+
 fn enable(
     client: &mut Client,
     mode: Mode,
@@ -74,7 +80,7 @@ fn enable(
     if client.reply.protocol != Protocol::Resp3 {
         return refuse("CLIENT TRACKING needs RESP3; send HELLO 3 first");
     }
-    if client.tracker.as_ref().is_some_and(|it| it.mode != mode) {
+    if client.tracker.as_ref().is_some_and(|it| !may_switch(it.mode, mode)) {
         return refuse(
             "You can't switch the tracking mode before disabling tracking for this client",
         );
@@ -95,7 +101,11 @@ fn enable(
         prefixes.insert(Vec::new());
     }
     match &mut client.tracker {
-        Some(tracker) => tracker.add_prefixes(prefixes).map(|()| tracker),
+        Some(tracker) => {
+            tracker.is_exception &= tracker.mode == mode;
+            tracker.mode = mode;
+            tracker.add_prefixes(prefixes).map(|()| tracker)
+        }
         none => {
             let mut tracker = Tracker::new(
                 Table::shared(&server.tracking, &server.kvs),
