@@ -3,15 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use kvs_core::entity::{LocalEntities, changelog};
 use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, EntityStore, RowKind, Scan, Store};
 use kvs_sharding::LocalSharding;
 use kvs_sort::board::{Column, Cycle, Rules};
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
+use crate::outbox::{Sender, deliver};
+use crate::registry::DataType;
 use crate::scheduler::{PERIOD, RETRY_MS, run};
-use crate::{EntityHandler, Executor, REGION};
+use crate::{Answer, Command, Entities, EntityHandler, Executor, Failure, REGION};
 
 /// An executor that sends its commands through a region starts no garbage collector.
 #[tokio::test(start_paused = true)]
@@ -58,4 +62,44 @@ async fn periods_close_without_the_walk() {
     let timers =
         store.rows().scan(&changelog::name(0), &Scan::prefix([changelog::TIMERS])).await.unwrap();
     assert_eq!(timers.len(), 3);
+}
+
+/// Keeps a copy of each command that has an id.
+struct Recorder(Executor, Mutex<Vec<(Command, CallOptions)>>);
+
+#[async_trait]
+impl Sender for Recorder {
+    async fn send(
+        &self,
+        name: &Arc<[u8]>,
+        command: Command,
+        options: &CallOptions,
+    ) -> Result<Answer, Failure> {
+        self.1.lock().extend(options.command.map(|_| (command.clone(), options.clone())));
+        Ok(self.0.run(name, command, options).await?)
+    }
+}
+
+#[tokio::test]
+async fn a_feed_whose_clock_is_behind_gets_a_closing_once() {
+    let (env, board_clock) = Env::manual(1_700_000_000_000, 1);
+    let (behind, feed_clock) = Env::manual(1_700_000_000_000, 2);
+    let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+    let store = Arc::new(LocalEntities::new(rows).with_clock(behind.clock));
+    let region = LocalSharding::default().start(REGION, EntityHandler::new(store, env));
+    let kvs = Executor::remote(Arc::new(region.unwrap()));
+    let daily = Rules::new([Column::int("points")]).periods([Cycle::Daily]);
+    let board = kvs.board::<String, i64>("b", &daily).await.unwrap();
+
+    let (day, recorder) = (Duration::from_secs(86_400), Recorder(kvs.clone(), Mutex::default()));
+    board_clock.advance(day);
+    let (name, data_type) =
+        (b"b".as_slice().into(), DataType::named(kvs_sort::board::TYPE).unwrap());
+    let delivered = deliver(&recorder, &name, data_type, &CallOptions::default()).await;
+    feed_clock.advance(day);
+    board.publish_closings().await.unwrap();
+    let (delayed, options) = recorder.1.into_inner().remove(0);
+    kvs.run(&b"b/closings".as_slice().into(), delayed, &options).await.unwrap();
+    assert_eq!(board.closings().len().await.unwrap(), 1);
+    assert!(delivered.is_ok(), "the closing waited for the clock");
 }
