@@ -17,6 +17,8 @@ use crate::rdb::redis_type::RedisType;
 
 /// A write to a large key may take minutes. So a node gets long to reply, as long as it answers a ping this often.
 const PROBE_PERIOD: Duration = Duration::from_secs(3);
+/// The timeout of that ping if there is no other node to try. Abandoning a busy node's request may cost a new snapshot.
+const ONLY_NODE_TIMEOUT: Duration = Duration::from_secs(120);
 const BACKOFF: Backoff = Backoff::from_millis(20, 500);
 
 /// The ring that an import writes to.
@@ -87,7 +89,11 @@ impl Target {
             (current.0, current.1.pop())
         };
         let address = self.addresses.get(index).ok_or(ClientError::Nowhere)?;
-        let result = exchange(address, password, idle, &request).await;
+        let timeout = if self.addresses.len() > 1 { PROBE_PERIOD } else { ONLY_NODE_TIMEOUT };
+        let result = tokio::select! {
+            result = exchange(address, password, idle, &request) => result,
+            error = until_unresponsive(address, password, timeout) => Err(error),
+        };
         let mut current = self.current.lock();
         if current.0 == index {
             match &result {
@@ -125,18 +131,19 @@ async fn exchange(
         Some(connection) => connection,
         None => Connection::open(address, password, OUTAGE_MAX).await?,
     };
-    let reply = tokio::select! {
-        reply = connection.replay(request) => reply?,
-        error = until_unresponsive(address, password) => return Err(error),
-    };
+    let reply = connection.replay(request).await?;
     Ok((connection, reply))
 }
 
-async fn until_unresponsive(address: &Address, password: Option<&str>) -> ClientError {
+async fn until_unresponsive(
+    address: &Address,
+    password: Option<&str>,
+    timeout: Duration,
+) -> ClientError {
     loop {
         sleep(PROBE_PERIOD).await;
         // Opening a connection waits for a reply.
-        if let Err(error) = Connection::open(address, password, PROBE_PERIOD).await {
+        if let Err(error) = Connection::open(address, password, timeout).await {
             return error;
         }
     }
