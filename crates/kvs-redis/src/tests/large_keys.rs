@@ -98,9 +98,12 @@ async fn large_keys_are_renamed_copied_and_moved_on_a_ring() {
 #[tokio::test]
 async fn a_script_deletes_more_keys_than_a_transaction_has_rows() {
     let mut server = server(None);
-    server.scripts.time_max = SOON;
+    // Longer than any test may run.
+    let no_limit = Duration::from_secs(3_600);
+    server.scripts.time_max = no_limit;
     let listening = start(server).await;
     let mut redis = resp2(listening.address()).await;
+    redis.set_response_timeout(no_limit);
     for call in ["'SET', i, ''", "'DEL', i"] {
         let script = format!("for i = 0, 100000 do redis.call({call}) end");
         redis::cmd("EVAL").arg(script).arg(1).arg(0).exec_async(&mut redis).await.unwrap();
