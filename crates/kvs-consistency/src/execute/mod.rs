@@ -21,7 +21,7 @@ use crate::protocol::BuildCommand;
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply, digest};
 use crate::timers;
-use crate::transaction;
+use crate::transaction::{self, record_build};
 pub(crate) use sweep::{reclaim_replies, sweep};
 
 /// Runs a command on the entity `name`, whose rows are in `scope`. Returns the encoded value that the command
@@ -253,12 +253,6 @@ async fn with_rows(
     let reply = StoredReply::new(digest, answer);
     let (reply, submitted) = entity::submit(store, turn, reply, writes, log_writes)?;
     Ok((reply.answer, submitted))
-}
-
-fn record_build(store: &dyn EntityStore, name: &Arc<[u8]>) {
-    if let Some(builds) = store.transactions().builds() {
-        builds.record(name);
-    }
 }
 
 /// Runs a command that [needs the store](needs_store).

@@ -9,7 +9,8 @@ use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use tokio::sync::Mutex;
 
 use super::open::{Open, Opened};
-use super::{Names, OpenTransaction, refused};
+use super::{Names, OpenTransaction, record_build, refused};
+use crate::protocol::BuildCommand;
 use crate::protocol::transaction::Unchanged;
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
@@ -80,6 +81,11 @@ impl OpenTransaction for Local {
         };
         if let Err(error) = command.check_level(&*self.store, name) {
             return Ok(Failure::from(error).into());
+        }
+        if let Command::Build(step) = &command
+            && !matches!(step, BuildCommand::Unfence { .. })
+        {
+            record_build(&*self.store, name);
         }
         let ran = open.run(name, command, self.frozen.get().unwrap_or(&self.env)).await;
         if let Err(error) = &ran {

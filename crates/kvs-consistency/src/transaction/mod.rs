@@ -78,3 +78,10 @@ pub(crate) fn refused(reason: impl Into<String>) -> DbaError {
         is_retryable: false,
     }
 }
+
+/// Records a step of a build, so that handoffs wait for the build and the garbage collector follows it.
+pub(crate) fn record_build(store: &dyn EntityStore, name: &Arc<[u8]>) {
+    if let Some(builds) = store.transactions().builds() {
+        builds.record(name);
+    }
+}

@@ -124,6 +124,13 @@ pub(crate) struct Owners {
     pub(crate) no_server: Mutex<BTreeMap<[u8; 16], Instant>>,
 }
 
+impl Owners {
+    /// Returns whether an owner was recently found to have no Redis server.
+    pub(crate) fn has_embedded(&self) -> bool {
+        self.no_server.lock().values().any(|until| *until > Instant::now())
+    }
+}
+
 /// Fails if a transaction's replies so far, which have this many `bytes`, are too large.
 pub(crate) fn check_replies(bytes: usize) -> Result<(), ErrorReply> {
     if bytes > REPLIES_BYTES_MAX {

@@ -39,6 +39,7 @@ mod pipelines;
 mod pubsub;
 mod remote;
 mod remote_transactions;
+mod replay;
 mod scripts;
 #[cfg(feature = "search")]
 mod search;

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
+use kvs_core::entity::IMPORT_PREFIX;
 use kvs_core::{Batch, Database, DbaError, Outcome, Result};
 use tokio::time::Instant;
 
@@ -53,12 +54,15 @@ impl Entities {
         let first =
             other_buckets.remove(&bucket.id).or_else(|| names.first().cloned()).unwrap_or_default();
         let is_alone = |id: Bucket| layout.replicas(id) == [self.driver.id];
+        // An import adapts its transactions to the ring, so a join doesn't break them.
+        let is_exempt =
+            |name: &Arc<[u8]>| Database::is_reserved(name) || name.starts_with(IMPORT_PREFIX);
         match other_buckets.values().next() {
             Some(other) if !is_alone(bucket.id) || !other_buckets.keys().copied().all(is_alone) => {
                 let [name, other] = [&first, other].map(|name| name.escape_ascii().to_string());
                 Err(DbaError::Apart { name, other })
             }
-            Some(_) if !names.iter().any(|name| Database::is_reserved(name)) => {
+            Some(_) if !names.iter().any(is_exempt) => {
                 self.join_warning.raise();
                 Ok(other_buckets)
             }

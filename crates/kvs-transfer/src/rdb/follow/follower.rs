@@ -147,6 +147,8 @@ impl<'a> Follower<'a> {
                 .await
         });
         let keys = Box::pin(loading).await?;
+        // A delayed copy of a key must not undo the stream's writes.
+        lease.fence(Checkpoints::Reset).await?;
         let cursor = Cursor { offset, database: source.preamble()?.stream_database };
         lease.save(|state| (state.cursor, state.sent) = (Some(cursor), offset)).await?;
         self.monitor.note(&format!("loaded {} from {}", count(keys), source.name));

@@ -28,12 +28,14 @@ pub enum Action {
     Commit(Vec<(u32, Write)>),
     /// Replaces small keys with those of a snapshot.
     Load(Vec<SnapshotWrite>),
-    /// Runs one step of loading a large key. The command `id` makes it safe to repeat.
+    /// Runs one step of loading a large key. The idempotency key `id` makes it safe to repeat.
     LoadStep { write: SnapshotWrite, id: String },
+    /// Between nodes: a snapshot's writes of one transaction, and the number of the checkpoint that must have the epoch.
+    CommitLoad { checkpoint: u32, writes: Vec<SnapshotWrite> },
 }
 
 /// The stored name of a key, and an encoded entity command that writes its rows.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SnapshotWrite {
     pub name: Bytes,
     pub command: Bytes,

@@ -1,6 +1,4 @@
-//! Sends a snapshot's writes with the import's epoch, so that the nodes refuse those of a replaced importer.
-//!
-//! The check and the write are not atomic: a node that stalls between them may still apply a stale write.
+//! Sends a snapshot's writes with the import's epoch, so that the buckets refuse delayed ones.
 
 use std::sync::Arc;
 

@@ -58,11 +58,10 @@ fn register(kvs: &Kvs) -> Register<Raw> {
     kvs.register([IMPORT_PREFIX, b"state"].concat())
 }
 
-/// Returns whether the import is still loading the snapshot of `epoch`. `kvs` must be in database 0.
-pub async fn is_loading(kvs: &Kvs, epoch: u64) -> Result<bool, DbaError> {
+/// Returns whether an unfinished import is in `epoch`. `kvs` must be in database 0.
+pub async fn is_current(kvs: &Kvs, epoch: u64) -> Result<bool, DbaError> {
     let Some(Raw(bytes)) = register(kvs).get().await? else { return Ok(false) };
-    let state = State::from_bytes(&bytes)?;
-    Ok(state.epoch == epoch && state.cursor.is_none())
+    Ok(State::from_bytes(&bytes)?.epoch == epoch)
 }
 
 impl State {
@@ -218,7 +217,9 @@ impl<'a> Lease<'a> {
         // The time keeps epochs rising from one import to the next.
         let now_ms = self.target.kvs.now_ms();
         self.save(|state| state.epoch = now_ms.max(state.epoch + 1)).await?;
-        let all_buckets = self.state.lock().databases.contains_key(&Database::ZERO);
+        // An importer may have died after it fenced the buckets of database 0, and before it recorded that.
+        let all_buckets = matches!(checkpoints, Checkpoints::Delete)
+            || self.state.lock().databases.contains_key(&Database::ZERO);
         self.send_fence(checkpoints, all_buckets).await
     }
 
@@ -271,21 +272,4 @@ pub(super) fn refused(Refusal { command, argument, reason }: &Refusal) -> Failur
     Failure::Refused(format!(
         "cannot apply {command} \"{argument}\": {reason}. With --skip-unsupported, the import continues without such writes"
     ))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn only_the_current_epoch_loads_and_only_before_its_stream() {
-        let kvs = Kvs::memory();
-        for (epoch, cursor, expected) in
-            [(7, None, true), (8, None, false), (7, Some(Cursor::default()), false)]
-        {
-            let state = State { epoch, cursor, ..State::default() };
-            register(&kvs).set(&Raw(state.to_bytes().unwrap())).await.unwrap();
-            assert_eq!(is_loading(&kvs, 7).await.unwrap(), expected);
-        }
-    }
 }

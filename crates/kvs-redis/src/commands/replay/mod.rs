@@ -6,35 +6,35 @@
 //! A write that no such transaction can hold runs separately, while its checkpoint is marked as uncertain. If the mark stays, the
 //! importer loads a new snapshot.
 //!
-//! A snapshot's writes use no checkpoints. The receiving node checks their epoch just before it runs them.
+//! A [`snapshot`]'s writes check the epoch of their checkpoint, but have no position.
+
+mod checkpoint;
+mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use kvs::entities::{self, Bytes, Entities as _, IMPORT_PREFIX, KeyCommand};
-use kvs::{
-    CallOptions, CommandId, Database, DbaError, Expiry, ExpiryCondition, Raw, Register, Value,
-};
+use futures_util::{FutureExt, StreamExt, stream};
+use kvs::entities::{self, Bytes, Entities as _, IMPORT_PREFIX, IdempotentRequest, KeyCommand};
+use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition, Raw, Value};
 use kvs_frontend::access::users::Categories;
 use kvs_frontend::port::RedisStrings;
-use kvs_transfer::rdb::follow::is_loading;
-use kvs_transfer::rdb::follow::protocol::{
-    self, Action, Checkpoints, RESTORE_TTL, Refusal, Reply, SnapshotWrite,
-};
+use kvs_transfer::rdb::follow::is_current;
+use kvs_transfer::rdb::follow::protocol::{self, Action, Checkpoints, RESTORE_TTL, Refusal, Reply};
 use kvs_transfer::rdb::ttl;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 
+use self::checkpoint::{Buckets, Checkpoint};
 use super::util::args::args;
 use crate::call::{
     AsyncHandler, Audit, Batch, Call, Command, Flag, Group, Handler, Needs, access, database,
     ordering, run,
 };
-use crate::wire::{CommandResult, Decoder, ErrorCode, ErrorReply, Item, Protocol, Request};
+use crate::wire::{
+    CommandResult, Decoder, ErrorCode, ErrorReply, Item, Protocol, Request, Response,
+};
 
 const NAME: &str = "ENTITY.REPLAY";
 /// The number of buckets that are written concurrently.
@@ -42,100 +42,6 @@ const BUCKETS_AT_ONCE: usize = 64;
 /// The deadline of a transaction, and what each of its writes adds to it.
 const DEADLINE: Duration = Duration::from_secs(5);
 const TIME_PER_WRITE: Duration = Duration::from_millis(2);
-
-#[derive(Clone, Copy, Serialize, Deserialize)]
-struct Checkpoint {
-    epoch: u64,
-    position: u64,
-    /// Whether the write after `position` may have been applied too.
-    is_uncertain: bool,
-}
-
-impl Checkpoint {
-    fn name(number: u32) -> Vec<u8> {
-        [IMPORT_PREFIX, &number.to_be_bytes()].concat()
-    }
-
-    fn register(call: &Call, number: u32) -> Register<Raw> {
-        let entities = call.transaction.as_ref().unwrap_or(call.server.kvs.entities());
-        entities.register(Self::name(number))
-    }
-
-    async fn read(call: &Call, number: u32) -> Result<Option<Self>, DbaError> {
-        let stored = Self::register(call, number).get().await?;
-        stored.map(|Raw(bytes)| Self::from_bytes(&bytes)).transpose()
-    }
-
-    async fn swap(call: &Call, number: u32, old: Option<Self>, new: Option<Self>) -> CommandResult {
-        let encode = |it: Self| it.to_bytes().map(Raw);
-        let (old, new) = (old.map(encode).transpose()?, new.map(encode).transpose()?);
-        match Self::register(call, number).compare_and_set(old.as_ref(), new.as_ref()).await? {
-            true => Ok(()),
-            false => {
-                Err(ErrorReply::unknown("another request has changed the import's checkpoint"))
-            }
-        }
-    }
-
-    fn accepts(&self, epoch: u64) -> bool {
-        self.epoch == epoch && !self.is_uncertain
-    }
-
-    fn covers(&self, write: &protocol::Write) -> bool {
-        write.position.is_some_and(|position| position <= self.position)
-    }
-}
-
-type BucketOf = Box<dyn Fn(&[u8]) -> u32 + Send + Sync>;
-
-/// Finds the checkpoint of a bucket: the lowest number whose name is in that bucket.
-struct Buckets {
-    of: BucketOf,
-    count: u32,
-    is_single_node: bool,
-    checkpoints: BTreeMap<u32, u32>,
-    tried: u32,
-}
-
-impl Buckets {
-    fn new(call: &Call) -> Result<Self, ErrorReply> {
-        let of: BucketOf = Box::new(|_| 0);
-        let mut buckets =
-            Self { of, count: 1, is_single_node: true, checkpoints: BTreeMap::new(), tried: 0 };
-        if let Some(node) = call.server.kvs.node() {
-            let layout = node
-                .layout()
-                .ok_or_else(|| ErrorReply::unavailable("this node has no ring yet"))?;
-            let hashing = layout.hashing();
-            buckets.of = Box::new(move |name: &[u8]| hashing.bucket(name).0);
-            (buckets.count, buckets.is_single_node) =
-                (hashing.buckets(), layout.members().len() == 1);
-        }
-        Ok(buckets)
-    }
-
-    /// Returns the bucket of a database's messages. Except in database 0, it also has all the keys.
-    fn of_database(&self, database: Database) -> u32 {
-        (self.of)(&database.qualify(IMPORT_PREFIX))
-    }
-
-    fn fenced(&self, all_buckets: bool) -> BTreeSet<u32> {
-        match all_buckets {
-            true => (0..self.count).collect(),
-            false => Database::all().map(|database| self.of_database(database)).collect(),
-        }
-    }
-
-    fn checkpoint(&mut self, bucket: u32) -> u32 {
-        loop {
-            if let Some(number) = self.checkpoints.get(&bucket) {
-                return *number;
-            }
-            self.checkpoints.entry((self.of)(&Checkpoint::name(self.tried))).or_insert(self.tried);
-            self.tried += 1;
-        }
-    }
-}
 
 /// Why a request stops early.
 enum Halt {
@@ -171,6 +77,14 @@ async fn replay(call: &mut Call, request: Request) -> CommandResult {
         call.reply.count(done);
         return Ok(());
     }
+    if let (Action::CommitLoad { checkpoint, writes }, Some(transaction)) =
+        (&action, &call.transaction)
+    {
+        let reply =
+            Box::pin(snapshot::commit(call, transaction, epoch, *checkpoint, writes)).await?;
+        call.reply.bulk(reply.to_bytes()?);
+        return Ok(());
+    }
     if call.server.strings == RedisStrings::Ring {
         return Err(ordering::unavailable("an import"));
     }
@@ -201,54 +115,23 @@ impl Replay<'_> {
             Action::Apply { writes, .. } => self.apply(buckets, writes).await?,
             Action::Fence { checkpoints, all_buckets } => {
                 self.check_level().await?;
+                // A delayed fence must not recreate the checkpoints of a finished import.
+                if !is_current(&self.call.server.kvs, self.epoch).await? {
+                    return Ok(Reply::Superseded);
+                }
                 let mut fences = Vec::new();
                 for bucket in buckets.fenced(all_buckets) {
                     fences.push(self.fence(buckets.checkpoint(bucket), checkpoints).boxed());
                 }
                 concurrently(fences).await?;
             }
-            Action::Load(writes) => return self.load(writes).await,
-            Action::LoadStep { write, id } => return self.load_step(write, &id).await,
-            Action::Commit(_) => return Err(ErrorReply::syntax().into()),
+            Action::Load(writes) => return self.load(buckets, writes).await,
+            Action::LoadStep { write, id } => return self.load_step(buckets, write, id).await,
+            Action::Commit(_) | Action::CommitLoad { .. } => {
+                return Err(ErrorReply::syntax().into());
+            }
         }
         Ok(Reply::Done(mem::take(&mut *self.skipped.lock())))
-    }
-
-    async fn load(&self, writes: Vec<SnapshotWrite>) -> Result<Reply, Halt> {
-        let mut commands = Vec::new();
-        for write in writes {
-            commands.push(Self::decode(write)?);
-        }
-        self.check_loading().await?;
-        let replies = self.call.server.kvs.entities().run_all::<Raw>(commands);
-        let replies: Vec<Raw> = replies.try_collect().await.map_err(DbaError::from)?;
-        Ok(Reply::Loaded(replies.into_iter().map(|Raw(reply)| Bytes(reply)).collect()))
-    }
-
-    async fn load_step(&self, write: SnapshotWrite, id: &str) -> Result<Reply, Halt> {
-        let id = id.parse::<CommandId>().ok().ok_or_else(ErrorReply::syntax)?;
-        let (name, command) = Self::decode(write)?;
-        self.check_loading().await?;
-        let options = CallOptions::default().command(id);
-        let reply = self.call.server.kvs.entities().run(&name, command, &options).await?;
-        Ok(Reply::Loaded(vec![Bytes(reply.into_bytes())]))
-    }
-
-    /// Decodes a snapshot's write, and refuses any other command.
-    fn decode(write: SnapshotWrite) -> Result<(Arc<[u8]>, entities::Command), ErrorReply> {
-        let (name, command) = (write.name.0, entities::Command::from_bytes(&write.command.0)?);
-        let is_load = matches!(command, entities::Command::Whole(_) | entities::Command::Build(_));
-        if !is_load || command.is_query() {
-            return Err(ErrorReply::syntax());
-        }
-        Ok((name.into(), command))
-    }
-
-    async fn check_loading(&self) -> Result<(), Halt> {
-        match is_loading(&self.call.server.kvs, self.epoch).await? {
-            true => Ok(()),
-            false => Err(Halt::Reply(Reply::Superseded)),
-        }
     }
 
     async fn check_level(&self) -> Result<(), DbaError> {
@@ -269,7 +152,8 @@ impl Replay<'_> {
             }
             (_, Checkpoints::Keep) => return Err(Halt::Reply(Reply::PositionLost)),
             (_, Checkpoints::Reset) => Some(Checkpoint { epoch, position: 0, is_uncertain: false }),
-            (_, Checkpoints::Delete) => None,
+            (None, Checkpoints::Delete) => return Ok(()),
+            (Some(_), Checkpoints::Delete) => None,
         };
         Ok(Checkpoint::swap(self.call, number, old, new).await?)
     }
@@ -341,18 +225,28 @@ impl Replay<'_> {
             keys.extend(routed.keys.iter().cloned().chain([Checkpoint::name(routed.checkpoint)]));
             writes.push((routed.checkpoint, routed.write.clone()));
         }
-        let request = protocol::Request { epoch: self.epoch, action: Action::Commit(writes) };
-        let mut batch = Batch::single(self.call, vec![NAME.into(), request.to_bytes()?], None);
-        batch.keys = keys.into_iter().map(Bytes).collect();
-        let options =
-            CallOptions::default().deadline(DEADLINE + TIME_PER_WRITE * part.len() as u32);
-        let server = &self.call.server;
-        let reply = (server.run_batch)(batch, server, &options).await.only_element();
-        match (reply.error(), Decoder(&reply).next()) {
-            (Some(error), _) => Err(error.clone()),
-            (None, Some(Item::Integer(done))) => Ok(usize::try_from(done).unwrap_or_default()),
-            (None, _) => Err(ErrorReply::unknown("the owner's reply is not a number")),
+        let deadline = DEADLINE + TIME_PER_WRITE * part.len() as u32;
+        let reply = self.run_on_owner(Action::Commit(writes), keys, None, deadline).await?;
+        match Decoder(&reply).next() {
+            Some(Item::Integer(done)) => Ok(usize::try_from(done).unwrap_or_default()),
+            _ => Err(ErrorReply::unknown("the owner's reply is not a number")),
         }
+    }
+
+    /// Runs `action` in a transaction on `keys`.
+    async fn run_on_owner(
+        &self,
+        action: Action,
+        keys: BTreeSet<Vec<u8>>,
+        once: Option<IdempotentRequest>,
+        deadline: Duration,
+    ) -> Result<Response, ErrorReply> {
+        let request = protocol::Request { epoch: self.epoch, action };
+        let mut batch = Batch::single(self.call, vec![NAME.into(), request.to_bytes()?], once);
+        batch.keys = keys.into_iter().map(Bytes).collect();
+        let (server, options) = (&self.call.server, CallOptions::default().deadline(deadline));
+        let reply = (server.run_batch)(batch, server, &options).await.only_element();
+        reply.error().cloned().map_or(Ok(reply), Err)
     }
 
     /// Applies a write outside a transaction, where it may be large or use two databases.
@@ -519,20 +413,3 @@ pub(crate) const COMMANDS: Group = Group {
             .categories(Categories::NONE).audit(|_| Audit::Repeated("import")),
     ],
 };
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::tests::{resp2, server, start};
-
-    #[tokio::test]
-    async fn a_snapshot_is_refused_after_its_import() {
-        let listening = start(server(None)).await;
-        let mut connection = resp2(listening.address()).await;
-        let request = protocol::Request { epoch: 7, action: Action::Load(Vec::new()) };
-        let mut command = redis::cmd(NAME);
-        command.arg(request.to_bytes().unwrap());
-        let reply: Vec<u8> = command.query_async(&mut connection).await.unwrap();
-        assert!(matches!(Reply::from_bytes(&reply).unwrap(), Reply::Superseded));
-    }
-}

@@ -1,0 +1,113 @@
+//! The requests with which `kvs import --follow` loads a snapshot.
+
+use futures_util::TryStreamExt;
+use kvs::Value as _;
+use kvs::cluster::Quorum;
+use kvs::entities::{Bytes, Command, IMPORT_PREFIX};
+use kvs::limits::VALUE_BYTES_MAX;
+use kvs_consistency::{BuildCommand, WholeCommand};
+use kvs_transfer::rdb::follow::protocol::{Action, Checkpoints, Reply, Request, SnapshotWrite};
+
+use super::nodes::{start_two_nodes, wait_for_owners};
+use super::*;
+
+async fn send(redis: &mut MultiplexedConnection, epoch: u64, action: Action) -> Reply {
+    let request = Request { epoch, action }.to_bytes().unwrap();
+    let reply: Vec<u8> = redis::cmd("ENTITY.REPLAY").arg(request).query_async(redis).await.unwrap();
+    Reply::from_bytes(&reply).unwrap()
+}
+
+/// Stores the state of an import in `epoch`, and fences all buckets.
+async fn fence(kvs: &Kvs, redis: &mut MultiplexedConnection, epoch: u64, checkpoints: Checkpoints) {
+    let state = [[1, 1, 0, 0, u8::try_from(epoch).unwrap()].as_slice(), &[0; 9]].concat();
+    kvs.register([IMPORT_PREFIX, b"state"].concat()).set(&kvs::Raw(state)).await.unwrap();
+    let reply = send(redis, epoch, Action::Fence { checkpoints, all_buckets: true }).await;
+    assert!(matches!(reply, Reply::Done(_)), "{reply:?}");
+}
+
+fn write(key: &str, command: &Command) -> SnapshotWrite {
+    SnapshotWrite { name: Bytes(key.into()), command: Bytes(command.to_bytes().unwrap()) }
+}
+
+/// Returns the rows of a string of `length` bytes.
+async fn string_rows(length: usize) -> Vec<(Bytes, Bytes)> {
+    let scratch = Kvs::memory();
+    scratch.register("key").set(&kvs::Raw(vec![b'x'; length])).await.unwrap();
+    let rows = scratch.entities().rows_of("key").try_concat().await.unwrap();
+    rows.into_iter().map(|(key, value)| (Bytes(key), Bytes(value))).collect()
+}
+
+async fn load(keys: &str) -> Action {
+    let command = Command::Whole(WholeCommand::Replace { rows: string_rows(1).await });
+    Action::Load(keys.split(' ').map(|key| write(key, &command)).collect())
+}
+
+async fn put(key: &str, length: usize, id: u64) -> Action {
+    let command = Command::Whole(WholeCommand::Put { rows: string_rows(length).await });
+    Action::LoadStep { write: write(key, &command), id: id.to_string() }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn owners_refuse_the_keys_of_an_earlier_epoch() {
+    let directory = tempfile::tempdir().unwrap();
+    let [kvs, other] = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let (listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
+    let _other = start(entity_server(other)).await;
+    wait_for_owners(&mut raw).await;
+    let mut redis = resp2(listening.address()).await;
+    let keys = "a b c d e f g h";
+    fence(&kvs, &mut redis, 1, Checkpoints::Reset).await;
+    assert!(
+        matches!(send(&mut redis, 1, load(keys).await).await, Reply::Loaded(it) if it.len() == 8)
+    );
+    assert_eq!(query::<u64>(&mut redis, &format!("DEL {keys}")).await, 8);
+    for (epoch, checkpoints) in [(2, Checkpoints::Reset), (3, Checkpoints::Delete)] {
+        fence(&kvs, &mut redis, epoch, checkpoints).await;
+        let late_fence = Action::Fence { checkpoints: Checkpoints::Reset, all_buckets: true };
+        for action in [late_fence, load(keys).await, put("a", 1, epoch).await] {
+            assert!(matches!(send(&mut redis, 1, action).await, Reply::Superseded));
+        }
+        assert_eq!(query::<u64>(&mut redis, &format!("EXISTS {keys}")).await, 0);
+    }
+}
+
+#[tokio::test]
+async fn a_repeated_step_runs_once() {
+    let kvs = Kvs::memory();
+    let listening = start(entity_server(kvs.clone())).await;
+    let mut redis = resp2(listening.address()).await;
+    fence(&kvs, &mut redis, 1, Checkpoints::Reset).await;
+    let mut builds = Vec::new();
+    for id in ["first", "first", "second"] {
+        let write = write("key", &Command::Build(BuildCommand::Begin));
+        match send(&mut redis, 1, Action::LoadStep { write, id: id.to_owned() }).await {
+            Reply::Loaded(build) => builds.push(build),
+            reply => panic!("{reply:?}"),
+        }
+    }
+    assert_eq!(builds[0], builds[1]);
+    assert_ne!(builds[0], builds[2]);
+}
+
+#[tokio::test]
+async fn the_largest_string_is_loaded() {
+    let kvs = Kvs::memory();
+    let listening = start(entity_server(kvs.clone())).await;
+    let mut redis = resp2(listening.address()).await;
+    fence(&kvs, &mut redis, 1, Checkpoints::Reset).await;
+    let length = VALUE_BYTES_MAX - 32;
+    send(&mut redis, 1, put("key", length, 1).await).await;
+    assert_eq!(query::<usize>(&mut redis, "STRLEN key").await, length);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_raises_no_join_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = node_in(directory.path()).await;
+    let listening = start(entity_server(kvs.clone())).await;
+    let mut redis = resp2(listening.address()).await;
+    fence(&kvs, &mut redis, 1, Checkpoints::Reset).await;
+    send(&mut redis, 1, load("a b c d").await).await;
+    assert_eq!(kvs.node().unwrap().logs().join_warning(), None);
+    assert_eq!(query::<u64>(&mut redis, "EXISTS a b c d").await, 4);
+}
