@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::codec::Bytes;
@@ -10,7 +9,7 @@ use kvs_core::entity::Scope;
 use kvs_core::entity::operation::{LifecycleStep, Since};
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, CommandId, DbaError, EntityStore, IdempotencyKey};
+use kvs_core::{CallOptions, CommandId, DbaError, EntityStore};
 use parking_lot::Mutex;
 use tokio::task::yield_now;
 
@@ -20,8 +19,9 @@ use crate::reply::Answer;
 
 /// The maximum number of entities whose due times a [`Courier`] remembers. The others wait for the next walk.
 const TIMERS_MAX: usize = 100_000;
-/// How long a feed remembers the idempotency key of a delivery.
-const KEY_WINDOW: Duration = Duration::from_secs(86_400);
+/// An entry whose id is up to a day ahead of the feed's clock waits for that clock. With a new id it could be added twice, because
+/// the feed accepts a delayed attempt with the old one once its clock catches up.
+const AHEAD_MS_MAX: u64 = 86_400_000;
 
 /// Runs a command at the owner of any entity.
 #[async_trait]
@@ -126,43 +126,19 @@ pub(crate) async fn deliver(
         let outbox = advance(sender, name, data_type, receipt, options).await?;
         let Some(outgoing) = &outbox.next else { return Ok(outbox) };
         let feed = Arc::from(outgoing.feed.0.as_slice());
-        if (outbox.is_new || !is_delivered(sender, &feed, outgoing, options).await?)
-            && let Err(failure) = add_once(sender, name, &feed, outgoing, options).await
-        {
-            if is_final(&failure) {
-                let refused = Some(Receipt::Refused(outgoing.id));
-                advance(sender, name, data_type, refused, options).await?;
+        if outbox.is_new || !is_delivered(sender, &feed, outgoing, options).await? {
+            let once = options.clone().command(CommandId::from_bytes(outgoing.id));
+            let added = sender.send(&feed, Command::deliver(name, outgoing), &once).await;
+            if let Some(failure) = added.map_or_else(Some, |answer| answer.failure()) {
+                if is_final(&failure) {
+                    let refused = Some(Receipt::Refused(outgoing.id));
+                    advance(sender, name, data_type, refused, options).await?;
+                }
+                return Err(failure);
             }
-            return Err(failure);
         }
         receipt = Some(Receipt::Delivered(outgoing.id));
         yield_now().await;
-    }
-}
-
-/// Adds the `outgoing` entry of the entity `name` to `feed`, with its id as both the command id and the idempotency key.
-async fn add_once(
-    sender: &dyn Sender,
-    name: &[u8],
-    feed: &Arc<[u8]>,
-    outgoing: &Outgoing,
-    options: &CallOptions,
-) -> Result<(), Failure> {
-    let with_id = options.clone().command(CommandId::from_bytes(outgoing.id));
-    let plain = Command::deliver(name, outgoing);
-    let keyed =
-        plain.clone().with_key(&IdempotencyKey::new(outgoing.id)?.with_window(KEY_WINDOW)?)?;
-    let outcome = |added: Result<Answer, Failure>| added?.failure().map_or(Ok(()), Err);
-    match outcome(sender.send(feed, keyed.clone(), &with_id).await) {
-        // A new id would be unsafe, because the feed accepts a delayed attempt with this one once its clock catches up.
-        Err(Failure::Dba(DbaError::CommandAhead { .. })) => {
-            outcome(sender.send(feed, keyed, options).await)
-        }
-        // The third release sends no key. This returns the result of its attempt.
-        Err(Failure::Dba(DbaError::CommandReused { .. })) => {
-            outcome(sender.send(feed, plain, &with_id).await)
-        }
-        added => added,
     }
 }
 
@@ -198,5 +174,9 @@ async fn is_delivered(
 
 /// Returns whether a retry with the same command id would fail in the same way.
 fn is_final(failure: &Failure) -> bool {
-    failure.is_refusal() || matches!(failure, Failure::Dba(DbaError::CommandForgotten { .. }))
+    match failure {
+        Failure::Dba(DbaError::CommandForgotten { .. }) => true,
+        Failure::Dba(DbaError::CommandAhead { ahead_ms, .. }) => *ahead_ms > AHEAD_MS_MAX,
+        failure => failure.is_refusal(),
+    }
 }

@@ -95,11 +95,11 @@ async fn a_feed_whose_clock_is_behind_gets_a_closing_once() {
     board_clock.advance(day);
     let (name, data_type) =
         (b"b".as_slice().into(), DataType::named(kvs_sort::board::TYPE).unwrap());
-    let delivered = deliver(&recorder, &name, data_type, &CallOptions::default()).await;
-    feed_clock.advance(day);
+    feed_clock.advance(day / 2);
+    deliver(&recorder, &name, data_type, &CallOptions::default()).await.unwrap_err();
+    feed_clock.advance(day / 2);
     board.publish_closings().await.unwrap();
     let (delayed, options) = recorder.1.into_inner().remove(0);
     kvs.run(&b"b/closings".as_slice().into(), delayed, &options).await.unwrap();
     assert_eq!(board.closings().len().await.unwrap(), 1);
-    assert!(delivered.is_ok(), "the closing waited for the clock");
 }
