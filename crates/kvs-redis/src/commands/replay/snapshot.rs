@@ -1,7 +1,8 @@
 //! Writes the keys of a snapshot.
 //!
 //! Each transaction checks the epoch under the lock of its bucket's checkpoint, and the importer starts a new epoch after the
-//! snapshot. So a write that a frozen node has delayed can't revert a key.
+//! snapshot. So a write that a frozen node has delayed is refused, unless a fence of its epoch has also stalled until the import's
+//! end and recreated the checkpoint.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
