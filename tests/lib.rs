@@ -1,4 +1,4 @@
-//! Helpers shared by the cross-crate test binaries in this directory.
+//! Helpers shared by the tests in this directory and their child process.
 
 pub mod bank;
 mod engine;

@@ -49,7 +49,7 @@ archive() {
   cp -r deploy/{kvs.toml,compose.yaml,grafana,helm,kubernetes,prometheus} "$tree/share/doc/kvs/deploy"
   # The examples that the manual links to.
   cp -r --parents clients/*/{README.md,examples} crates/{kvs,kvs-server}/examples crates/kvs-http/src/console/demo.html \
-    crates/kvs-server/data/README.md "$tree/share/doc/kvs"
+    crates/kvs-demo/data/README.md "$tree/share/doc/kvs"
   chmod -R u=rwX,go=rX "$tree"
   pack "$name.tar.gz" "$stage" "$name"
 }
@@ -69,7 +69,8 @@ debian() {
   # dpkg-shlibdeps needs this file, but nothing in it.
   touch "$stage/debian/control"
   local libraries
-  libraries=$(cd "$stage" && dpkg-shlibdeps -O "$root/usr/bin/kvs")
+  # shellcheck disable=SC2086 # The variable holds several flags.
+  libraries=$(cd "$stage" && dpkg-shlibdeps ${KVS_SHLIBDEPS_FLAGS:-} -O "$root/usr/bin/kvs")
   # In Debian, a tilde marks a prerelease.
   cat - deploy/package/debian/control > "$root/DEBIAN/control" << END
 Package: kvs

@@ -115,7 +115,7 @@ async fn read(store: Result<Damaged>) -> Result<u64> {
             }
         }
     }
-    let stored = crate::contents::of(&store).await?.len() as u64;
+    let stored = crate::engines::contents::of(&store).await?.len() as u64;
     let found: Vec<bool> =
         found.into_iter().map(|row| Ok(row?.is_some())).collect::<Result<_>>()?;
     let first = found.iter().take_while(|found| **found).count() as u64;

@@ -9,7 +9,7 @@ use kvs_core::{Dba, DbaError, Key, Outcome, Ready, RowKind, Store};
 use kvs_tests::Engine;
 use tempfile::{TempDir, tempdir};
 
-use crate::contents;
+use crate::engines::contents;
 
 /// Returns a directory with a closed store that holds one row.
 async fn with_a_store(engine: Engine) -> TempDir {

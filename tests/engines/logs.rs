@@ -10,7 +10,7 @@ use kvs_core::{Dba, DbaError, Durability, Key, Outcome, RowKind, Store};
 use kvs_tests::{Engine, payload};
 use tempfile::{TempDir, tempdir};
 
-use crate::damage::copy_of;
+use crate::engines::damage::copy_of;
 
 /// The engines that number the writes in their log.
 const ENGINES: [Engine; 2] = [Engine::RocksDb, Engine::Fjall];

@@ -7,7 +7,7 @@ use kvs_core::{Batch, Compact, Dba, Durability, Key, RowKind, Store};
 use kvs_tests::{Engine, payload};
 use tempfile::tempdir;
 
-use crate::contents;
+use crate::engines::contents;
 
 const DURABILITIES: [Durability; 3] = [Durability::Always, Durability::Interval, Durability::Os];
 

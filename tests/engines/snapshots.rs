@@ -12,7 +12,7 @@ use kvs_tests::{Engine, payload};
 use tempfile::tempdir;
 use tokio::time::timeout;
 
-use crate::contents;
+use crate::engines::contents;
 
 /// A snapshot saved by one engine loads into every other engine.
 async fn loads_into_every_engine(engine: Engine) {

@@ -6,7 +6,7 @@ use kvs_core::entity::{self, LocalEntities, RESULTS_KEPT};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, CommandId, DbaError, EntityStore, Outcome};
 
-use crate::counter::{self, in_threads};
+use crate::entities::counter::{self, in_threads};
 
 /// Returns an id that sorts by `number`. Consecutive ids have timestamps 20 s apart.
 fn id(number: u64) -> CommandId {

@@ -9,7 +9,7 @@ use kvs_core::{CallOptions, CommandId, Durability, EntityStore, RowKind};
 use kvs_tests::Engine;
 use tempfile::tempdir;
 
-use crate::counter;
+use crate::entities::counter;
 
 /// Every write waits for an fsync, so a command can be cancelled at any stage: before it has the lock, before it
 /// submits its writes, or during the write. The next command must see either all of its writes or none, and that

@@ -10,7 +10,7 @@ use kvs_core::entity::{self, LocalEntities};
 use kvs_core::{CallOptions, Dba, DbaError, EntityStore, Key, Outcome};
 use tokio::sync::oneshot;
 
-use crate::counter::{self, in_threads};
+use crate::entities::counter::{self, in_threads};
 
 const COMMANDS: u64 = 50;
 

@@ -3,7 +3,7 @@
 use kvs_core::entity::{self, header};
 use kvs_core::{CallOptions, Dba, DbaError, EntityStore, Key, Outcome};
 
-use crate::counter;
+use crate::entities::counter;
 
 #[tokio::test]
 async fn a_name_belongs_to_one_type() {

@@ -6,7 +6,7 @@ use kvs_core::codec::{Initial, JsonRecord};
 use kvs_core::{Schema, Value, Versioned};
 use serde::{Deserialize, Serialize};
 
-use crate::fixture::Fixtures;
+use crate::formats::fixture::Fixtures;
 
 /// A value that covers the `serde` data model.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]

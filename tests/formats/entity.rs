@@ -9,7 +9,7 @@ use kvs_core::{
     CallOptions, CommandId, Dba, DbaError, EntityStore, Key, RowKind, Snapshot, Store, StoredRow,
 };
 
-use crate::fixture::Fixtures;
+use crate::formats::fixture::Fixtures;
 
 /// Returns the entity's rows in their stored form.
 async fn rows(store: &Store) -> Vec<StoredRow> {

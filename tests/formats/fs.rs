@@ -9,7 +9,7 @@ use kvs_core::{Dba, Durability, Key, RowKind};
 use kvs_tests::Engine;
 use tempfile::tempdir;
 
-use crate::fixture::Fixtures;
+use crate::formats::fixture::Fixtures;
 
 /// The row's path in the data directory, derived from the BLAKE3 hash of its stored key.
 const FILE: &str = "fs/05/9d7af56ff26df8c89110438e560b7102c237082f87d25422136bc9d7e7b231.row";

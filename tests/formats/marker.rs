@@ -5,7 +5,7 @@ use std::fs;
 use kvs_core::store::Folder;
 use tempfile::tempdir;
 
-use crate::fixture::Fixtures;
+use crate::formats::fixture::Fixtures;
 
 const ENGINES: [&str; 4] = ["fjall", "fs", "leveldb", "rocksdb"];
 

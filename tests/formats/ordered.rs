@@ -3,7 +3,7 @@
 use kvs_core::codec::ordered;
 use serde::{Deserialize, Serialize};
 
-use crate::fixture::Fixtures;
+use crate::formats::fixture::Fixtures;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum Part {

@@ -4,7 +4,7 @@ use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{Key, RowKind};
 
-use crate::fixture::Fixtures;
+use crate::formats::fixture::Fixtures;
 
 #[test]
 fn stored_keys() {

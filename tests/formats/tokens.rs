@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use kvs_core::{Order, Range, ResumeToken, Scan};
 
-use crate::fixture::Fixtures;
+use crate::formats::fixture::Fixtures;
 
 #[test]
 fn resume_tokens() {

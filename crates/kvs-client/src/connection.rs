@@ -9,6 +9,7 @@ use kvs_core::{
     Batch, CommandId, Database, Key, Order, Page, RecordPage, RecordPlace, RecordRow, ResumeToken,
     Scan,
 };
+use kvs_macros::{SendSync, boxed};
 use redis::aio::MultiplexedConnection;
 use redis::{
     AsyncConnectionConfig, Client, Cmd, ConnectionAddr, FromRedisValue, IntoConnectionInfo,
@@ -29,7 +30,7 @@ type Result<T> = std::result::Result<T, ClientError>;
 ///
 /// Requests are sent once, without retries. They fail with a [`ClientError`], which says whether a write may have been
 /// applied.
-#[derive(Clone)]
+#[derive(Clone, SendSync)]
 pub struct Connection {
     address: Address,
     redis: MultiplexedConnection,
@@ -44,6 +45,7 @@ impl Connection {
     ///
     /// # Errors
     /// Fails if the server is unreachable, rejects the password, or doesn't speak the Redis protocol.
+    #[boxed]
     pub async fn open(
         address: &Address,
         password: Option<&str>,

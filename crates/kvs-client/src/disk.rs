@@ -2,6 +2,7 @@
 
 use kvs_core::store::ReserveGuard;
 use kvs_core::{CallOptions, Result};
+use kvs_macros::boxed;
 use redis::{InfoDict, cmd};
 
 use crate::servers::RetryPolicy;
@@ -19,6 +20,7 @@ impl Servers {
     ///
     /// # Errors
     /// Returns [`DbaError::Ring`](kvs_core::DbaError::Ring) with the last attempt's error.
+    #[boxed]
     pub async fn reserve_guard(&self) -> Result<ReserveGuard> {
         let attempt = |server: Connection| async move {
             match server.query::<InfoDict>(cmd("INFO").arg("persistence"), false).await {

@@ -8,6 +8,7 @@ use kvs_core::env::{Backoff, Clock, Env};
 use kvs_core::{
     BoxStream, CallOptions, Database, DbaError, Key, Outcome, RecordPage, RecordPlace, stream,
 };
+use kvs_macros::{SendSync, boxed};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -31,6 +32,7 @@ const BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 ///
 /// A server answers the requests of one connection in order, so independent requests use separate connections. A
 /// request that is sent after another one was answered is ordered after it.
+#[derive(SendSync)]
 pub struct Servers {
     addresses: Vec<Address>,
     password: Option<String>,
@@ -79,6 +81,7 @@ impl Servers {
     /// # Errors
     /// Returns the last server's error, or a rejected password. There are no retries, so a misconfiguration is reported
     /// immediately.
+    #[boxed]
     pub async fn connect(
         addresses: Vec<Address>,
         password: Option<String>,
@@ -101,6 +104,7 @@ impl Servers {
     ///
     /// # Errors
     /// Returns [`DbaError::Ring`] with the last attempt's error.
+    #[boxed]
     pub async fn search(
         &self,
         name: &str,
@@ -114,6 +118,7 @@ impl Servers {
     ///
     /// # Errors
     /// See [`search`](Self::search).
+    #[boxed]
     pub async fn search_in(
         &self,
         database: Database,
@@ -133,6 +138,7 @@ impl Servers {
     ///
     /// # Errors
     /// Returns [`DbaError::Ring`] with the last attempt's error.
+    #[boxed]
     pub async fn drop_index(&self, name: &str) -> Result<bool, DbaError> {
         self.drop_index_in(Database::ZERO, name).await
     }
@@ -141,6 +147,7 @@ impl Servers {
     ///
     /// # Errors
     /// See [`drop_index`](Self::drop_index).
+    #[boxed]
     pub async fn drop_index_in(&self, database: Database, name: &str) -> Result<bool, DbaError> {
         let name = &database.qualify(name.as_bytes())[..];
         let attempt = |server: Connection| async move {
@@ -153,6 +160,7 @@ impl Servers {
     ///
     /// # Errors
     /// Returns [`DbaError::Ring`] with the last attempt's error.
+    #[boxed]
     pub async fn records(
         &self,
         place: &RecordPlace,
@@ -166,6 +174,7 @@ impl Servers {
     ///
     /// # Errors
     /// Returns [`DbaError::Ring`] with the last attempt's error.
+    #[boxed]
     pub async fn ring_status(&self) -> Result<String, DbaError> {
         let attempt = |server: Connection| async move { Ok(server.ring_status().await?) };
         self.retry(&CallOptions::default(), RetryPolicy::ReadOnly, attempt).await
@@ -175,6 +184,7 @@ impl Servers {
     ///
     /// # Errors
     /// Returns [`DbaError::Ring`] with the last attempt's error.
+    #[boxed]
     pub async fn has_level(&self, level: u64) -> Result<bool, DbaError> {
         let attempt = |server: Connection| async move { Ok(server.has_level(level).await?) };
         self.retry(&CallOptions::default(), RetryPolicy::ReadOnly, attempt).await
@@ -194,6 +204,7 @@ impl Servers {
     /// # Errors
     /// Returns [`DbaError::Ring`] with the last attempt's error, for all other failures.
     #[doc(hidden)]
+    #[boxed]
     pub async fn stop_writes(&self, id: &str, who: &str) -> Result<Option<ClientError>, DbaError> {
         let attempt = |server: Connection| async move {
             match server.ring_writes(&["STOP", id, who]).await {
@@ -226,6 +237,7 @@ impl Servers {
     ///
     /// # Errors
     /// Returns the last server's error.
+    #[boxed]
     pub async fn ready(&self) -> Result<(), ClientError> {
         let mut link = self.link();
         let mut failed = ClientError::Nowhere;
@@ -256,6 +268,7 @@ impl Servers {
     ///
     /// # Errors
     /// Returns the last server's error, or a rejected password.
+    #[boxed]
     pub async fn open_one(&self, reply_timeout: Duration) -> Result<Connection, ClientError> {
         let mut failed = ClientError::Nowhere;
         for address in &self.addresses {
@@ -272,6 +285,7 @@ impl Servers {
     ///
     /// # Errors
     /// See [`ClientError`].
+    #[boxed]
     pub async fn reset_clock(&self) -> Result<usize, ClientError> {
         self.open_one(REPLY_TIMEOUT).await?.reset_clock().await
     }
@@ -280,6 +294,7 @@ impl Servers {
     ///
     /// # Errors
     /// See [`ClientError`].
+    #[boxed]
     pub async fn compact(&self) -> Result<(), ClientError> {
         self.open_one(COMPACTION_TIMEOUT).await?.compact().await
     }

@@ -6,6 +6,7 @@
 use std::io;
 use std::sync::Arc;
 
+use kvs_macros::boxed;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::ring;
@@ -25,6 +26,7 @@ impl Authority {
     /// Connects to a server whose certificate is signed by this authority, or is one of its certificates. `identity` is the
     /// client's certificate chain and private key, as PEM.
     #[doc(hidden)]
+    #[boxed]
     pub async fn connect(
         &self,
         address: &Address,

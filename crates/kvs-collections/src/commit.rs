@@ -1,7 +1,7 @@
 //! Writes changes that may exceed one batch.
 
 use kvs_core::entity::Rows;
-use kvs_core::limits::{BATCH_BYTES_MAX, BATCH_OPS_MAX, TRANSACTION_OPS_MAX, at_most};
+use kvs_core::limits::{BATCH_BYTES_MAX, BATCH_OPS_MAX, at_most, transaction_ops_max};
 use kvs_core::{Batch, Result};
 
 /// Writes all changes of a command. They are atomic because a command's `rows` buffer their writes.
@@ -9,7 +9,7 @@ use kvs_core::{Batch, Result};
 /// # Errors
 /// [`Limit`](kvs_core::DbaError::Limit) if they exceed one commit.
 pub(crate) async fn write(rows: &Rows, batch: Batch) -> Result<()> {
-    at_most("number of rows that the command changes", batch.len(), TRANSACTION_OPS_MAX)?;
+    at_most("number of rows that the command changes", batch.len(), transaction_ops_max(1))?;
     at_most("size in bytes of the command's changes", batch.bytes(), BATCH_BYTES_MAX)?;
     if batch.len() <= BATCH_OPS_MAX {
         return rows.write(batch).await;

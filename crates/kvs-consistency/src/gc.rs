@@ -22,6 +22,7 @@ use kvs_core::entity::{EntityName, Place, RecentBuilds, Scope, Survey};
 use kvs_core::env::{Background, Env};
 use kvs_core::key_events::Topic;
 use kvs_core::{CallOptions, EntityStore};
+use kvs_macros::boxed;
 use tokio::task::yield_now;
 
 use crate::execute;
@@ -169,6 +170,7 @@ async fn run<P>(
 /// assert!(rows.scan(b"moves", &Scan::all()).await?.is_empty());
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```
+#[boxed]
 pub async fn collect_garbage(store: &dyn EntityStore, env: &Env) {
     let mut next = Some(Place::default());
     while let Some(cursor) = next {

@@ -84,7 +84,17 @@ pub fn check_transaction(batches: &[(Arc<[u8]>, Batch)]) -> Result<(), LimitErro
 /// [`TRANSACTION_OPS_MAX`].
 #[doc(hidden)]
 pub fn transaction_ops_max(partitions: usize) -> usize {
-    TRANSACTION_OPS_MAX.max(partitions.saturating_mul(2))
+    #[cfg(any(test, feature = "conformance"))]
+    let least = LOWERED_TRANSACTION_OPS.get().unwrap_or(TRANSACTION_OPS_MAX);
+    #[cfg(not(any(test, feature = "conformance")))]
+    let least = TRANSACTION_OPS_MAX;
+    least.max(partitions.saturating_mul(2))
+}
+
+#[cfg(any(test, feature = "conformance"))]
+thread_local! {
+    /// What a test has [put in the place of](crate::testing::LoweredLimit) [`TRANSACTION_OPS_MAX`].
+    pub(crate) static LOWERED_TRANSACTION_OPS: std::cell::Cell<Option<usize>> = const { std::cell::Cell::new(None) };
 }
 
 /// Checks the partition part of a key: 1 to [`PARTITION_BYTES_MAX`] bytes.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kvs_core::codec::Bytes;
-use kvs_core::limits::{TRANSACTION_OPS_MAX, at_most};
+use kvs_core::limits::{at_most, transaction_ops_max};
 use kvs_core::{Batch, DbaError, Order, Result, Value};
 
 use crate::entry::{Eid, entry_key};
@@ -84,7 +84,7 @@ impl<T: Value> Feed<T> {
             at_most(
                 "rows of a deleted feed that await garbage collection",
                 deleted,
-                TRANSACTION_OPS_MAX / 2,
+                transaction_ops_max(1) / 2,
             )?;
             self.rows
                 .write(page.rows().map(|row| row.clustering).fold(Batch::new(), Batch::delete))

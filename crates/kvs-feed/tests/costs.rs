@@ -1,7 +1,5 @@
 //! Checks how many rows feed operations read and write.
 
-#![cfg(test)]
-
 use std::sync::Arc;
 use std::time::Duration;
 

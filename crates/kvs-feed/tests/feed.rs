@@ -1,7 +1,5 @@
 //! Compares feeds with a simple in-memory model.
 
-#![cfg(test)]
-
 use std::sync::Arc;
 
 use futures_util::TryStreamExt;

@@ -1,7 +1,5 @@
 //! Pins the stored bytes of a feed.
 
-#![cfg(test)]
-
 use std::sync::Arc;
 
 use futures_util::TryStreamExt;

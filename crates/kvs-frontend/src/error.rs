@@ -6,6 +6,7 @@ use std::fmt;
 use std::io::{self, Write};
 
 use kvs::board::{BoardError, BoardRefusal};
+#[cfg(feature = "client")]
 use kvs::client::ClientError;
 use kvs::{DbaError, FileError, Outcome};
 
@@ -34,6 +35,7 @@ pub enum Failure {
     /// The store returned an error.
     Store(kvs::Error),
     /// A server returned an error or is unreachable.
+    #[cfg(feature = "client")]
     Server(ClientError),
     /// A bulk operation completed only in part. It is safe to run it again.
     Incomplete {
@@ -86,6 +88,7 @@ impl Failure {
             Self::Interrupted { .. } | Self::Incomplete { .. } | Self::Output(_) => {
                 Outcome::Unknown
             }
+            #[cfg(feature = "client")]
             Self::Server(error) => error.outcome(),
             _ => self.store_error().map_or(Outcome::NotApplied, kvs::Error::outcome),
         }
@@ -94,6 +97,7 @@ impl Failure {
     /// Returns whether the same command may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
+            #[cfg(feature = "client")]
             Self::Server(error) => error.is_retryable(),
             Self::Incomplete { source: Some(error), .. } => error.is_retryable(),
             _ => self.store_error().is_some_and(kvs::Error::is_retryable),
@@ -110,9 +114,11 @@ impl fmt::Display for Failure {
             | Self::NotStrings(what)
             | Self::Incomplete { what, .. }
             | Self::Input { what, .. } => f.write_str(what),
+            #[cfg(feature = "client")]
             Self::Server(error @ ClientError::Password { .. }) => {
                 write!(f, "{error} (the kvs command takes --password-file and --user)")
             }
+            #[cfg(feature = "client")]
             Self::Server(error @ ClientError::Refused { address, reply })
                 if error.is_unknown_command() =>
             {
@@ -121,6 +127,7 @@ impl fmt::Display for Failure {
                     "{address} probably runs an older release; upgrade it, or connect to another node. It replied: {reply}"
                 )
             }
+            #[cfg(feature = "client")]
             Self::Server(error) => error.fmt(f),
             Self::Output(_) => f.write_str("cannot write the output"),
             Self::Store(error) => error.fmt(f),
@@ -133,6 +140,7 @@ impl StdError for Failure {
     fn source(&self) -> Option<&(dyn StdError + 'static)> {
         match self {
             Self::NotFound(_) | Self::Refused(_) | Self::Usage(_) | Self::NotStrings(_) => None,
+            #[cfg(feature = "client")]
             Self::Server(error) => error.source(),
             Self::Incomplete { source, .. } => {
                 source.as_ref().map(|error| &**error as &(dyn StdError + 'static))
@@ -160,6 +168,7 @@ impl<E: Into<kvs::Error>> From<E> for Failure {
             kvs::Error::Archive(error @ kvs::archive::ArchiveError::NotFound { .. }) => {
                 Self::NotFound(error.to_string())
             }
+            #[cfg(feature = "client")]
             kvs::Error::Server(error) => Self::Server(error),
             error => Self::Store(error),
         }
@@ -215,6 +224,7 @@ pub fn join_lines(text: &str) -> String {
 mod tests {
     use super::*;
 
+    #[cfg(feature = "client")]
     #[test]
     fn an_unknown_command_suggests_an_upgrade() {
         let (address, reply) =

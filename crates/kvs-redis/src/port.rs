@@ -11,6 +11,7 @@ use kvs_frontend::port::{RedisStrings, Shared, id_window};
 use kvs_frontend::status::Member;
 use kvs_frontend::status::diagnostics::slow_log;
 use kvs_frontend::{Security, ServeError};
+use kvs_macros::boxed;
 
 use crate::call::Server;
 use crate::command_line::Console;
@@ -117,6 +118,7 @@ pub async fn serve(
 
 /// Like [`serve`], but shares its state with an HTTP port, and runs that port's commands.
 #[doc(hidden)]
+#[boxed]
 pub async fn serve_shared(
     member: Member,
     address: SocketAddr,

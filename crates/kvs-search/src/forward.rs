@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvs_core::DbaError;
+use kvs_macros::boxed;
 
 use crate::batch::Batch;
 use crate::error::{Result, SearchError};
@@ -54,6 +55,7 @@ impl Shared {
     }
 
     /// Runs a query, remotely or locally.
+    #[boxed]
     pub(crate) async fn ask(
         self: &Arc<Self>,
         spec: QuerySpec,
@@ -76,6 +78,7 @@ impl Shared {
     }
 
     /// Applies `batches`, remotely or locally.
+    #[boxed]
     pub(crate) async fn change(self: &Arc<Self>, batches: Vec<Batch>) -> Result<()> {
         if self.remote.is_none() {
             // Several batches may share a commit.
@@ -108,6 +111,7 @@ impl Shared {
     }
 
     /// Verifies the index's checksums, remotely or locally.
+    #[boxed]
     pub(crate) async fn verify_anywhere(self: &Arc<Self>) -> Result<Verified> {
         match self.forward(&Request(Task::Verify)).await? {
             Some(Answer(Outcome::Verified(verified))) => Ok(verified),

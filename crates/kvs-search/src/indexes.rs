@@ -8,6 +8,7 @@ use kvs_core::env::{Env, blocking};
 use kvs_core::file::{Files, file_key};
 use kvs_core::limits::check_partition;
 use kvs_core::{Copies, Database, DbaError, stream};
+use kvs_macros::boxed;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use xxhash_rust::xxh3::xxh3_128;
@@ -98,6 +99,7 @@ impl Indexes {
     }
 
     /// Executes a forwarded request locally, on the index `name` stored in `files`.
+    #[boxed]
     pub async fn answer(&self, name: &str, files: Files, request: Request) -> Answer {
         match self.existing(name, files).await {
             Ok(shared) => shared.answer(request).await,
@@ -106,6 +108,7 @@ impl Indexes {
     }
 
     /// Like [`answer`](Self::answer), but first offers the request to the [`remote`](Self::remote).
+    #[boxed]
     pub async fn carry_out(&self, name: &str, files: Files, request: Request) -> Answer {
         let done = async {
             let shared = self.existing(name, files).await?;
@@ -302,6 +305,7 @@ impl Indexes {
     }
 
     /// Drops the index `name` stored in `files`. Returns whether it existed. Other data under its key stays.
+    #[boxed]
     pub async fn remove(&self, name: &str, files: &Files) -> Result<bool> {
         let manifest = current(files).await;
         if matches!(manifest, Ok(None)) && KeyState::of(files).await? == KeyState::Taken {
@@ -352,6 +356,7 @@ impl Indexes {
     /// }
     /// # Ok(()) }
     /// ```
+    #[boxed]
     pub async fn reset(&self, name: &str, files: Files) -> Result<bool> {
         self.existing(name, files).await?.reset().await
     }
@@ -359,11 +364,13 @@ impl Indexes {
     /// Rebuilds the index `name` with the old text analysis if the ring is below feature level 2, so that all its nodes
     /// can read the index. Call this after a restore.
     #[doc(hidden)]
+    #[boxed]
     pub async fn downgrade(&self, name: &str, files: Files) -> Result<()> {
         self.existing(name, files).await?.downgrade().await
     }
 
     /// Deletes the local copies of indexes that other processes dropped. `names` lists all existing indexes.
+    #[boxed]
     pub async fn retain(&self, names: &[String]) -> Result<()> {
         let open: Vec<_> = self.open.lock().values().cloned().collect();
         for shared in open {
@@ -389,6 +396,7 @@ impl Indexes {
 
     /// Finishes running merges and closes all writers. Call this before a short-lived process exits, or its merges have
     /// to be redone.
+    #[boxed]
     pub async fn close(&self) {
         let open: Vec<_> = self.open.lock().values().cloned().collect();
         for shared in open {

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use kvs_core::DbaError;
 use kvs_core::env::{after, blocking, spawn};
+use kvs_macros::boxed;
 use tantivy::{DocAddress, DocId, SegmentReader};
 
 use crate::analysis::Analysis;
@@ -94,6 +95,7 @@ impl Shared {
     }
 
     /// Replaces the index with a copy that uses `analysis`.
+    #[boxed]
     async fn reindex(self: &Arc<Self>, analysis: Analysis) -> Result<()> {
         let scratch = ScratchDir::lock(self).await?;
         let snapshot = self.latest().await?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use kvs_core::DbaError;
 use kvs_core::env::{Background, Env, blocking, spawn};
 use kvs_core::file::{FileError, Files};
+use kvs_macros::{SendSync, boxed};
 use parking_lot::Mutex;
 use tantivy::ReloadPolicy;
 use tokio::runtime::Handle;
@@ -39,6 +40,7 @@ pub(crate) const TRIES_MAX: usize = 20;
 pub(crate) const SEARCHES_MAX: usize = 16;
 
 /// The per-process state of an index.
+#[derive(SendSync)]
 pub(crate) struct Shared {
     pub(crate) name: String,
     /// Where requests are forwarded, if anywhere.
@@ -142,6 +144,7 @@ impl Shared {
     }
 
     /// Checks the manifest, and loads a new snapshot if it changed. The caller holds `copying`.
+    #[boxed]
     async fn refresh(&self, changes: u64) -> Result<Arc<Snapshot>> {
         let mut tries = 0;
         loop {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kvs_core::env::{Env, blocking};
 use kvs_core::file::{FileId, Files};
 use kvs_core::memory::Pool;
+use kvs_macros::boxed;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
@@ -44,6 +45,7 @@ pub(crate) struct Segments {
 
 impl Indexer {
     /// Opens a writer on the segments that `meta` lists, which must be in `local`.
+    #[boxed]
     pub(crate) async fn open(
         name: &str,
         local: &Local,
@@ -128,6 +130,7 @@ impl Indexer {
     }
 
     /// Flushes all added documents to segments.
+    #[boxed]
     pub(crate) async fn commit(mut self) -> Result<(Self, Segments)> {
         blocking(move || {
             self.index.commit()?;

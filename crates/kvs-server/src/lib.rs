@@ -1,11 +1,11 @@
 //! Runs the server of kvs inside your program: the Redis port, the HTTP port, users and scheduled backups.
-#![cfg(feature = "server")]
 //!
 //! A [`Server`] serves a [`Kvs`](kvs::Kvs) that is an embedded store or a cluster node. The program keeps using its own
 //! handle, and sees the same data as the clients.
 //!
 //! ```
-//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # #[cfg(not(feature = "server"))] fn main() {}
+//! # #[cfg(feature = "server")] #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! use kvs_server::{Security, Server};
 //!
 //! let kvs = kvs::Kvs::memory();
@@ -32,15 +32,30 @@
 //! The exceptions are two process-wide cryptography providers, which are installed unless the program has set its own: that
 //! of `rustls` for backups to S3, and that of `jsonwebtoken` for token keys.
 //!
-//! The crates `kvs-redis` and `kvs-http` each provide one port without the other. This package also has the `kvs` binary,
-//! whose `kvs serve` uses the same [`Builder`]. Hidden items serve that binary, and may change in any release.
+//! The crates `kvs-redis` and `kvs-http` each provide one port without the other. This library also holds the code of the
+//! `kvs` binary, whose `kvs serve` uses the same [`Builder`]. Hidden items serve that binary, and may change in any release.
+//! Without the feature `server`, the library has only those hidden items.
 
+#[cfg(feature = "server")]
 mod backups;
+mod binary;
+#[cfg(feature = "server")]
 mod builder;
+mod cli;
+mod s3_flags;
+#[cfg(feature = "server")]
+mod serve;
+mod signals;
 
-pub use backups::{BackupSchedule, ScheduleError};
-pub use builder::{Builder, Server, Starting};
-pub use kvs_http::{Options as HttpOptions, install_metrics};
-pub use kvs_redis::{Options as RedisOptions, RedisStrings, Security, ServeError};
+#[cfg(feature = "server")]
 #[doc(inline)]
 pub use kvs_transfer::location::S3Options;
+#[cfg(feature = "server")]
+pub use {
+    backups::{BackupSchedule, ScheduleError},
+    builder::{Builder, Server, Starting},
+    kvs_http::{Options as HttpOptions, install_metrics},
+    kvs_redis::{Options as RedisOptions, RedisStrings, Security, ServeError},
+};
+#[doc(hidden)]
+pub use {binary::Binary, cli::run_command_line};

@@ -1,5 +1,7 @@
 //! The store's time.
 
+use kvs_macros::boxed;
+
 use crate::error::Result;
 use crate::kvs::{Kvs, Mode};
 
@@ -32,6 +34,7 @@ impl Kvs {
     ///
     /// # Errors
     /// Fails on a client connection that reaches no node, or whose user is not an administrator.
+    #[boxed]
     pub async fn reset_clock(&self) -> Result<usize> {
         match &self.mode {
             Mode::Embedded { store, .. } => {

@@ -99,6 +99,7 @@ use kvs_core::env::Env;
 use kvs_core::memory::Pool;
 use kvs_core::store::Folder;
 use kvs_core::{CallOptions, DbaError, EntityStore, Key, Store, Value};
+use kvs_macros::boxed;
 use kvs_sharding::{Config, Sharding};
 
 use crate::error::{Error, Result};
@@ -164,6 +165,7 @@ impl Kvs {
     ///
     /// # Errors
     /// Fails for the same reasons as [`Options::open`] and [`Node::start`].
+    #[boxed]
     pub async fn cluster(config: ClusterConfig) -> Result<Self> {
         let ClusterConfig { dir, storage, mut node } = config;
         if storage.is_in_memory() {

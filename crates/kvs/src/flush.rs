@@ -7,6 +7,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs_consistency::{Command, Entities, Failure};
 use kvs_core::entity::{EntityName, Place};
 use kvs_core::{CallOptions, Database, DbaError, Iterate, Key, delete_all};
+use kvs_macros::boxed;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::Node;
@@ -40,6 +41,7 @@ impl Kvs {
     /// # Errors
     /// [`DbaError::Halfway`] if some entities may be removed. Repeating the call removes the rest.
     #[doc(hidden)]
+    #[boxed]
     pub async fn flush_buckets(&self, options: &CallOptions) -> Result<bool> {
         self.flush(Extent::All, options).await
     }
@@ -50,6 +52,7 @@ impl Kvs {
     /// # Errors
     /// See [`flush_buckets`](Self::flush_buckets).
     #[doc(hidden)]
+    #[boxed]
     pub async fn flush_unshared_buckets(&self, options: &CallOptions) -> Result<()> {
         self.flush(Extent::DatabaseZero, options).await.map(drop)
     }

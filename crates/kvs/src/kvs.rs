@@ -16,9 +16,9 @@ use kvs_core::entity::{EntityName, LocalEntities};
 use kvs_core::env::{Env, SteadyClock};
 use kvs_core::file::Files;
 use kvs_core::{
-    BoxStream, CallOptions, CommandId, Compact, Dba, Durability, Iterate, Key, Ready, RowKind,
-    Store, Value,
+    BoxStream, CallOptions, CommandId, Dba, Durability, Iterate, Key, RowKind, Store, Value,
 };
+use kvs_macros::{SendSync, boxed};
 use kvs_sort::board::{Rules, Score};
 use kvs_sort::table::Indexes;
 use serde::Serialize;
@@ -35,7 +35,7 @@ use crate::search::all_indexes::AllIndexes;
 ///
 /// Clones share the same store, and any number of tasks may use them concurrently. The store closes when the last
 /// handle of any kind is dropped.
-#[derive(Clone)]
+#[derive(Clone, SendSync)]
 pub struct Kvs {
     pub(crate) mode: Mode,
     /// The records of database 0.
@@ -155,13 +155,14 @@ impl Kvs {
     ///
     /// # Errors
     /// A client fails if no server answers.
+    #[boxed]
     pub async fn reserve_guard(&self) -> Result<crate::ReserveGuard> {
         Ok(match &self.mode {
             Mode::Embedded { store, .. } => store.reserve_guard(),
             #[cfg(feature = "cluster")]
             Mode::Cluster { node, .. } => node.store().reserve_guard(),
             #[cfg(feature = "client")]
-            Mode::Client(servers) => Box::pin(servers.reserve_guard()).await?,
+            Mode::Client(servers) => servers.reserve_guard().await?,
         })
     }
 
@@ -626,74 +627,5 @@ impl Kvs {
     /// connection the id's timestamp comes from the servers' clock.
     pub fn command_id(&self) -> CommandId {
         CommandId::new(&self.env)
-    }
-
-    /// Reclaims disk space from deleted and overwritten data. A cluster node compacts only itself, and a client
-    /// connection compacts the first node that it can reach. This may take minutes; reads and writes continue. Dropping
-    /// the future stops the compaction after the part in progress.
-    ///
-    /// It first garbage-collects the rows of deleted entities. A cluster node does that for the buckets that it owns.
-    pub async fn compact(&self) -> Result<()> {
-        match &self.mode {
-            Mode::Embedded { store, entities } => {
-                kvs_consistency::collect_garbage(entities, &self.env).await;
-                Ok(store.compact().await?)
-            }
-            #[cfg(feature = "cluster")]
-            Mode::Cluster { node, .. } => {
-                kvs_consistency::collect_garbage(&*node.entities(), &self.env).await;
-                Ok(node.compact().await?)
-            }
-            #[cfg(feature = "client")]
-            Mode::Client(servers) => Ok(servers.compact().await?),
-        }
-    }
-
-    /// Shuts down a cluster node gracefully, and stops background work on full-text indexes. Apart from that work,
-    /// embedded stores and client connections need no shutdown: they close when their last handle is dropped.
-    ///
-    /// ```
-    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
-    /// let kvs = kvs::Kvs::memory();
-    /// kvs.shutdown().await;
-    /// # });
-    /// ```
-    pub async fn shutdown(&self) {
-        #[cfg(feature = "search")]
-        if let Mode::Embedded { .. } = self.mode {
-            for database in kvs_core::Database::all() {
-                self.indexes.of(database).close().await;
-            }
-        }
-        #[cfg(feature = "cluster")]
-        if let Some(node) = self.node() {
-            node.shutdown().await;
-        }
-    }
-
-    /// Returns `Ok` if the store serves reads and writes, and otherwise the error that they would get. A cluster node
-    /// is ready only once it has also received all the data assigned to it.
-    pub async fn ready(&self) -> Result<()> {
-        match &self.mode {
-            Mode::Embedded { store, .. } => Ok(store.ready().await?),
-            #[cfg(feature = "cluster")]
-            Mode::Cluster { node, .. } => {
-                Ok(node.ready().await.map_err(kvs_core::DbaError::from)?)
-            }
-            #[cfg(feature = "client")]
-            Mode::Client(servers) => Ok(servers.ready().await?),
-        }
-    }
-
-    /// Returns the name of the storage backend, such as `rocksdb`, or `cluster` for a cluster node or a client
-    /// connection.
-    pub fn backend_name(&self) -> &'static str {
-        match &self.mode {
-            Mode::Embedded { store, .. } => store.engine_name(),
-            #[cfg(feature = "cluster")]
-            Mode::Cluster { .. } => "cluster",
-            #[cfg(feature = "client")]
-            Mode::Client(_) => "cluster",
-        }
     }
 }

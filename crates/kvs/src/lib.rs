@@ -123,6 +123,7 @@ mod flush;
 pub mod key_events;
 mod kvs;
 pub mod live;
+mod maintenance;
 #[cfg(feature = "cluster")]
 mod nearby;
 mod options;

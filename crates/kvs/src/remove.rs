@@ -6,6 +6,7 @@ use futures_util::TryStreamExt;
 use kvs_core::CallOptions;
 use kvs_core::entity::EntityName;
 use kvs_core::file::Files;
+use kvs_macros::boxed;
 
 use crate::error::Result;
 use crate::kvs::Kvs;
@@ -16,6 +17,7 @@ impl Kvs {
     /// # Errors
     /// Some of the files may be deleted after an error.
     #[doc(hidden)]
+    #[boxed]
     pub async fn remove_with_contents(
         &self,
         EntityName { name, kind }: EntityName,

@@ -86,8 +86,10 @@ impl Table {
     /// Renders the table as Markdown.
     fn text(&self) -> String {
         let mut table = format!("| {} | contents | may use |\n|---|---|---|\n", self.row);
-        for (above, layer) in self.layers.iter().enumerate() {
+        let mut above = 0;
+        for layer in self.layers {
             let uses = uses(layer, above);
+            above += usize::from(layer.name != super::layers::MACROS);
             let _ = writeln!(table, "| `{}` | {} | {uses} |", layer.name, layer.holds);
         }
         table

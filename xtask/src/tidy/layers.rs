@@ -15,8 +15,12 @@ pub(super) struct Layer {
 /// The path of this file, for messages.
 pub(super) const PATH: &str = "xtask/src/tidy/layers.rs";
 
+/// The only crate that rows need not name.
+pub(super) const MACROS: &str = "kvs-macros";
+
 /// The crates, lowest layer first. A row may use only earlier rows.
 pub(super) const LAYERS: &[Layer] = &[
+    row(MACROS, "macros that shorten the build; every crate may use it", &[]),
     row(
         "kvs-core",
         "keys and limits, the `Dba` contract and its conformance suite, the backends, \
@@ -103,11 +107,21 @@ pub(super) const LAYERS: &[Layer] = &[
         "the HTTP port: `/v1`, health checks, the console, metrics",
         &["kvs-store", "kvs-frontend", "kvs-transfer"],
     ),
+    row(
+        "kvs-terminal",
+        "what the command line and the demo share: output, progress bars, exit codes and store flags",
+        &["kvs-store", "kvs-frontend"],
+    ),
+    row(
+        "kvs-demo",
+        "the football demo, and a small binary that runs it on fjall",
+        &["kvs-store", "kvs-frontend", "kvs-terminal"],
+    ),
     row("kvs-version", "a macro that puts the commit into the binary and into no library", &[]),
     row(
         "kvs-server",
         "a builder that starts both ports, users and scheduled backups; the `kvs` binary",
-        &["kvs-store", "kvs-frontend", "kvs-transfer", "kvs-version"],
+        &["kvs-store", "kvs-frontend", "kvs-transfer", "kvs-terminal", "kvs-demo", "kvs-version"],
     )
     .behind(&[("kvs-redis", "server"), ("kvs-http", "server")]),
     row(

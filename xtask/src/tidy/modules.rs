@@ -227,22 +227,22 @@ pub(super) const COMMANDS: &[Layer] = &[
 
 /// The modules of `kvs-server`, in the same order.
 pub(super) const SERVER: &[Layer] = &[
-    module("backups", "in the library: scheduled backups", &[]),
-    module(
-        "builder",
-        "in the library: starts and stops the ports. **API boundary:** `Server`",
-        &["backups"],
-    ),
-    module("allocator", "the global allocator", &[]),
-    module("output", "plain and JSON output", &[]),
+    module("backups", "scheduled backups", &[]),
+    module("builder", "starts and stops the ports. **API boundary:** `Server`", &["backups"]),
+    module("allocator", "the global allocator. **Invariant:** only `main.rs` declares it", &[]),
+    module("binary", "what `main.rs` passes to the library", &[]),
     module("signals", "SIGTERM and SIGINT", &[]),
-    module("flags", "the flags that `kvs serve` shares with the other commands", &[]),
+    module("s3_flags", "the flags for S3-compatible storage", &[]),
     module(
         "serve",
         "`kvs serve`: settings, logging and reloading",
-        &["allocator", "output", "signals", "flags"],
+        &["backups", "builder", "binary", "signals", "s3_flags"],
     ),
-    module("cli", "argument parsing and the subcommands", &["output", "signals", "flags", "serve"]),
+    module(
+        "cli",
+        "argument parsing and the subcommands",
+        &["binary", "signals", "s3_flags", "serve"],
+    ),
 ];
 
 /// The modules of the Redis front end, in the same order.
@@ -390,7 +390,7 @@ pub(super) const CORE: &[Layer] = &[
     module(
         "testing",
         "test doubles for other crates",
-        &["batch", "error", "key", "scan", "page", "env", "options", "lock", "dba"],
+        &["batch", "limits", "error", "key", "scan", "page", "env", "options", "lock", "dba"],
     ),
     module(
         "file",

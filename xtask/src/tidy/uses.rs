@@ -40,7 +40,7 @@ fn dependency_error(package: &Package, layer: &Layer, used: &Dependency) -> Opti
         let above = Layer::of(other).is_some_and(|other| other.level() > layer.level());
         return above.then(|| format!("the tests of `{name}` use the higher layer `{other}`"));
     }
-    if layer.may_use.contains(&other) {
+    if layer.may_use.contains(&other) || other == layers::MACROS {
         return None;
     }
     let Some((_, feature)) = layer.behind.iter().find(|(behind, _)| *behind == other) else {

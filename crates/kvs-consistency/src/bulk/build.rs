@@ -12,6 +12,7 @@ use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::{KeyRange, RowLayout};
 use kvs_core::env::spawn;
 use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value};
+use kvs_macros::boxed;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -157,6 +158,7 @@ impl Build {
     }
 
     /// Makes the new value a copy of the [rows of](Executor::rows_of) an entity. Returns `false` if there are none.
+    #[boxed]
     pub async fn copy(&mut self, mut pages: BoxStream<'_, Vec<Row>>) -> Result<bool> {
         let mut page = pages.try_next().await?.unwrap_or_default();
         let Some((_, header)) = page.first().filter(|(key, _)| key.is_empty()) else {
@@ -186,6 +188,7 @@ impl Build {
 
     /// Replaces the entity through `executor`, which is usually a transaction that checks more. The new value gets the `expiry`,
     /// or else keeps that of its source.
+    #[boxed]
     pub async fn swap(mut self, executor: &Executor, expiry: Option<Expiry>) -> Result<()> {
         self.is_swapped = true;
         let swap = Command::Build(BuildCommand::Swap { id: self.id, expiry });

@@ -33,6 +33,7 @@ use kvs_core::entity::typed::stamp;
 use kvs_core::env::Env;
 use kvs_core::limits::at_most;
 use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Result};
+use kvs_macros::boxed;
 use postcard::ser_flavors;
 
 use crate::limits::COMMAND_BYTES_MAX;
@@ -267,6 +268,7 @@ impl Command {
     /// Runs the command on the entity `name` in `rows`. After an error, the caller must discard its writes.
     ///
     /// Large futures are boxed to keep this one small, because thousands are in flight.
+    #[boxed]
     pub(crate) async fn apply(
         self,
         rows: Arc<dyn Dba>,

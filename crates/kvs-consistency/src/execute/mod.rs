@@ -284,7 +284,7 @@ async fn with_store(
                 return Err(Failure::invalid_command("only a query can run against a snapshot"));
             }
             let (snapshot, defaults) = (store.snapshots().pinned(moment), CallOptions::default());
-            Box::pin(query.apply(snapshot, &name, &defaults, env)).await?
+            query.apply(snapshot, &name, &defaults, env).await?
         }
         Command::Several(batch) => Answer::value(batch::run(batch, store, options, env).await),
         Command::Names { prefix, place, limit } => Answer::value(

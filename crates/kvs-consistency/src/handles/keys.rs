@@ -10,6 +10,7 @@ use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::header::LOADING;
 use kvs_core::entity::operation::{LifecycleStep, Operation};
 use kvs_core::{CallOptions, DbaError, Result};
+use kvs_macros::boxed;
 
 use super::{Hash, Register};
 use crate::command::key::not_deletable;
@@ -34,7 +35,7 @@ impl Executor {
     pub async fn remove(&self, name: impl Into<Vec<u8>>, options: &CallOptions) -> Result<bool> {
         let entity = self.entity(name).with(options.clone()).without_command();
         match entity.run(Command::Key(KeyCommand::Delete)).await {
-            Err(failure) if failure.may_be_unsupported() => Box::pin(remove_in_steps(entity)).await,
+            Err(failure) if failure.may_be_unsupported() => remove_in_steps(entity).await,
             deleted => Ok(deleted?),
         }
     }
@@ -176,6 +177,7 @@ async fn type_of(entity: &Entity) -> Result<Option<String>> {
 
 /// Deletes an entity with the commands that every release knows. It leaves no rows that such a release could mistake for
 /// those of a new entity.
+#[boxed]
 async fn remove_in_steps(entity: Entity) -> Result<bool> {
     let Some(kind) = type_of(&entity).await? else { return Ok(false) };
     match &*kind {

@@ -7,6 +7,7 @@ use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::MARKER;
 use kvs_core::entity::typed;
 use kvs_core::{BoxStream, DbaError, Outcome, Result, stream};
+use kvs_macros::boxed;
 
 use crate::command::dump::FIRST_ROW;
 use crate::executor::{Entity, Executor, Paging};
@@ -68,6 +69,7 @@ impl Executor {
     /// Replaces the entity `name` with the [rows of](Self::rows_of) one of Redis' types. From feature level 3 on, readers see the old
     /// value until the new one is complete.
     #[doc(hidden)]
+    #[boxed]
     pub async fn replace_rows(
         &self,
         name: Vec<u8>,
@@ -106,6 +108,7 @@ impl Executor {
     ///
     /// # Errors
     /// Any of the entities may have been written. It is safe to load all of them again.
+    #[boxed]
     pub async fn load_all(&self, mut entities: Vec<(Vec<u8>, Vec<Row>)>) -> Result<()> {
         let mut is_below_level_3 = false;
         for (name, rows) in &mut entities {
@@ -181,6 +184,7 @@ pub struct EntityLoader {
 
 impl EntityLoader {
     /// Adds a row. The header must come first. Leftover rows without a header and stored replies are skipped.
+    #[boxed]
     pub async fn add(&mut self, clustering: Vec<u8>, value: Vec<u8>) -> Result<()> {
         if *clustering == header::CLUSTERING {
             let data_type = header::kind(&value).ok().and_then(|kind| DataType::named(&kind));
@@ -234,6 +238,7 @@ impl EntityLoader {
     }
 
     /// Writes the remaining rows and the header, which makes the entity visible.
+    #[boxed]
     pub async fn finish(mut self) -> Result<()> {
         let Some(mut header) = self.header.take() else { return Ok(()) };
         // Older nodes can't read a header with shapes, and the entity works without them.

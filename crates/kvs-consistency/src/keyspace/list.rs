@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::{EntityName, KeyCount, Names, Place};
 use kvs_core::{BoxStream, Database, Result, stream};
+use kvs_macros::boxed;
 
 use crate::executor::Executor;
 use crate::registry::{Command, Failure};
@@ -71,6 +72,7 @@ impl Executor {
     ///
     /// # Errors
     /// Fails on a cluster below feature level 2.
+    #[boxed]
     pub async fn count(&self) -> Result<KeyCount> {
         let entity = self.entity(ANY);
         let mut pages = walk(move |place| {
@@ -89,6 +91,7 @@ impl Executor {
     }
 
     /// Returns one page of [`names`](Self::names): at most `limit` of them, starting at the cursor `place`.
+    #[boxed]
     pub async fn names_from(&self, prefix: &[u8], place: Place, limit: u32) -> Result<Names> {
         let command = Command::Names { prefix: Bytes(prefix.to_vec()), place, limit };
         let names = self.entity(ANY).run(command).await;

@@ -71,8 +71,7 @@ impl Entities for Local {
                 let turn = execute::try_lock(store, name, &command, options).await;
                 execute::run_with(store, name, Cow::Owned(command), turn, options, env).await
             }
-            // Boxed to keep this future small.
-            false => Box::pin(command.apply(self.store.rows(), name, options, &self.env)).await,
+            false => command.apply(self.store.rows(), name, options, &self.env).await,
         };
         Ok(answer.unwrap_or_else(Answer::from))
     }

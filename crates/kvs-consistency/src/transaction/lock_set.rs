@@ -8,7 +8,7 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use kvs_core::limits::{TRANSACTION_OPS_MAX, at_most};
+use kvs_core::limits::{at_most, transaction_ops_max};
 use kvs_core::memory::Pool;
 use kvs_core::{DbaError, Outcome, Result};
 use parking_lot::Mutex;
@@ -45,7 +45,7 @@ struct State {
 impl State {
     /// Reserves the memory for one more entity, if the transaction has very many.
     fn reserve(&mut self, name: &[u8]) -> Result<()> {
-        if self.names.len() < TRANSACTION_OPS_MAX {
+        if self.names.len() < transaction_ops_max(1) {
             return Ok(());
         }
         let bytes = ENTITY_BYTES + name.len();

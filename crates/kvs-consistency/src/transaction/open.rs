@@ -9,7 +9,7 @@ use std::sync::Arc;
 use kvs_core::entity::operation::{Context, LifecycleStep, Since};
 use kvs_core::entity::{Begun, Marked, Rows, Scope, Submitted, Turn, header, lifecycle, whole};
 use kvs_core::env::Env;
-use kvs_core::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most, transaction_ops_max};
+use kvs_core::limits::{BATCH_BYTES_MAX, at_most, transaction_ops_max};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result};
 
 use super::growth::Growth;
@@ -216,7 +216,7 @@ impl Open {
 
     /// Returns whether the transaction has to economize on rows and memory, as a script that empties a long queue does.
     fn is_large(&self) -> bool {
-        self.ops.max(self.scopes.len()) > TRANSACTION_OPS_MAX / 4
+        self.ops.max(self.scopes.len()) > transaction_ops_max(1) / 4
     }
 
     fn add(&mut self, scope: &Scope, writes: Batch) -> Result<()> {
@@ -363,7 +363,7 @@ async fn after_copy(rows: Arc<dyn Dba>, name: &[u8], env: &Env) -> Result<(), Fa
     let mut has_garbage =
         (data_type.after_copy)(Context::new(rows.clone(), name, &options, env)).await?;
     while has_garbage && let Some(cleanup) = (data_type.lifecycle)(LifecycleStep::Cleanup) {
-        let reply = Box::pin(cleanup.apply(rows.clone(), name, &options, env)).await?;
+        let reply = cleanup.apply(rows.clone(), name, &options, env).await?;
         (_, has_garbage) = reply.take::<(u64, bool)>()?;
     }
     Ok(())

@@ -10,7 +10,7 @@ use kvs_core::{Order, RowKind};
 use kvs_feed::Eid;
 use proptest::prelude::*;
 
-use crate::{Setup, block_on};
+use crate::commands::{Setup, block_on};
 
 #[derive(Clone, Debug)]
 enum Op {

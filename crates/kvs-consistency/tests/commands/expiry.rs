@@ -9,7 +9,7 @@ use kvs_core::entity::LocalEntities;
 use kvs_core::env::Env;
 use kvs_core::{Compact, DbaError, Order, RowKind, Store};
 
-use crate::entity_store;
+use crate::commands::entity_store;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -12,7 +12,7 @@ use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, RowKind};
 use proptest::prelude::*;
 
-use crate::{Setup, block_on, entity_store};
+use crate::commands::{Setup, block_on, entity_store};
 
 #[derive(Clone, Debug)]
 enum Op {

@@ -14,7 +14,7 @@ use kvs_core::{
 };
 use kvs_feed::Eid;
 
-use crate::Setup;
+use crate::commands::Setup;
 
 fn key(text: &str) -> CallOptions {
     CallOptions::default().idempotency_key(IdempotencyKey::new(text).unwrap())

@@ -19,7 +19,7 @@ use kvs_feed::{Eid, Entry};
 use kvs_sharding::{Call, Handled, Handler, LocalSharding};
 use kvs_sort::table::Indexes;
 
-use crate::Setup;
+use crate::commands::Setup;
 
 /// The store of a node that owns no entity, and has negotiated the protocol of this release with the owner.
 struct NotOwner(Since);

@@ -9,7 +9,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::limits::VALUE_BYTES_MAX;
 use kvs_core::{CallOptions, Order, Result, Session};
 
-use crate::Setup;
+use crate::commands::Setup;
 
 const MIB: usize = 1 << 20;
 

@@ -10,7 +10,7 @@ use kvs_core::env::Env;
 use kvs_core::{CallOptions, CommandId, DbaError, EntityStore, RowKind, Store};
 use kvs_feed::Eid;
 
-use crate::Setup;
+use crate::commands::Setup;
 
 fn with_id(number: u8) -> CallOptions {
     // An id with an old timestamp.

@@ -10,7 +10,7 @@ use kvs_sort::table::Indexes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::Setup;
+use crate::commands::Setup;
 
 #[derive(Serialize, Deserialize)]
 struct Player {

@@ -6,7 +6,7 @@ use kvs_core::{CallOptions, DbaError, Result};
 use kvs_sort::table::{Indexes, TableError};
 use serde_json::{Value, json};
 
-use crate::Setup;
+use crate::commands::Setup;
 
 fn player(name: &str, team: &str, rating: impl Into<Value>) -> Value {
     json!({ "name": name, "team": team, "rating": rating.into() })

@@ -3,7 +3,7 @@
 use kvs_collections::zset::{MEMBERS_AT_ONCE_MAX, ZRange};
 use kvs_core::{CallOptions, CommandId, DbaError, Order};
 
-use crate::Setup;
+use crate::commands::Setup;
 
 fn members(count: usize) -> impl Iterator<Item = (String, f64)> {
     (0..count).map(|n| (n.to_string(), n as f64))

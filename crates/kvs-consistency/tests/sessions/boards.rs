@@ -9,7 +9,7 @@ use kvs_rng::layout::Level;
 use kvs_sort::board::{Alteration, BoardError, Correction, Cycle, League, Mode, Period, Rules};
 use tokio::time::sleep;
 
-use crate::cluster::Cluster;
+use crate::sessions::cluster::Cluster;
 
 const DAY: Duration = Duration::from_secs(86_400);
 

@@ -9,7 +9,7 @@ use kvs_core::entity::changelog::{FOLLOWERS, SubscriberCache};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, Dba, EntityStore, Key, RowKind, Store, Value};
 
-use crate::cluster::Cluster;
+use crate::sessions::cluster::Cluster;
 
 fn follower() -> Follower {
     Follower { index: "squad".to_owned(), number: 7, prefixes: vec![Bytes::default()] }

@@ -8,7 +8,7 @@ use kvs_core::{CallOptions, DbaError, Scan};
 use kvs_rng::layout::Level;
 use tokio::time::sleep;
 
-use crate::cluster::Cluster;
+use crate::sessions::cluster::Cluster;
 
 #[tokio::test(start_paused = true)]
 async fn the_rows_of_an_expired_hash_are_garbage_collected() {

@@ -8,7 +8,7 @@ use kvs_core::CallOptions;
 use kvs_core::codec::Bytes;
 use kvs_rng::layout::Level;
 
-use crate::cluster::Cluster;
+use crate::sessions::cluster::Cluster;
 
 async fn dump(kvs: &Executor, name: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
     kvs.rows_of(name).try_concat().await.unwrap()

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use kvs_core::{CallOptions, Consistency, Order};
 use tokio::time::sleep;
 
-use crate::cluster::Cluster;
+use crate::sessions::cluster::Cluster;
 
 const SECOND: Duration = Duration::from_secs(1);
 

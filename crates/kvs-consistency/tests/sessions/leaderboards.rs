@@ -4,7 +4,7 @@ use kvs_consistency::collect_garbage;
 use kvs_core::Scan;
 use kvs_rng::layout::Level;
 
-use crate::cluster::Cluster;
+use crate::sessions::cluster::Cluster;
 
 const NAME: &str = "cup";
 const MEMBERS: u32 = 3_000;

@@ -9,7 +9,7 @@ use kvs_rng::layout::Level;
 use kvs_sort::board::{Column, Cycle, Period, Rules, Submission};
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::Cluster;
+use crate::sessions::cluster::Cluster;
 
 const NAME: &str = "scores";
 

@@ -14,8 +14,8 @@ use kvs_core::{CallOptions, CommandId, DbaError};
 use kvs_feed::{Eid, Entry};
 use tokio::time::{Instant, sleep};
 
-use crate::FEED;
-use crate::cluster::Cluster;
+use crate::sessions::FEED;
+use crate::sessions::cluster::Cluster;
 
 /// The number of initial entries. They may be removed, and a stream reaches them last.
 const OLD: u64 = 300;

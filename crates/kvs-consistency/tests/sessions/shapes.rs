@@ -14,7 +14,7 @@ use kvs_rng::layout::Level;
 use kvs_sort::board::{Column, Rules};
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::Cluster;
+use crate::sessions::cluster::Cluster;
 
 macro_rules! types {
     ($($item:item)*) => {$(#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)] $item)*};

@@ -7,7 +7,7 @@ use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::error::Result;
 use crate::key::Key;
-use crate::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most};
+use crate::limits::{BATCH_BYTES_MAX, at_most, transaction_ops_max};
 use crate::page::RowRef;
 use crate::scan::Scan;
 
@@ -48,7 +48,7 @@ async fn each(
     while let Some(scan) = next {
         let page = dba.scan(name, &scan).await?;
         batch = page.rows().fold(batch, &add);
-        at_most("operations in a transaction", batch.len(), TRANSACTION_OPS_MAX)?;
+        at_most("operations in a transaction", batch.len(), transaction_ops_max(1))?;
         at_most("bytes in a transaction", batch.bytes(), BATCH_BYTES_MAX)?;
         next = page.resume.map(|token| scan.resume(token));
     }

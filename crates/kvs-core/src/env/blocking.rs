@@ -1,10 +1,17 @@
 //! Helpers for blocking work and for futures that must not be cancelled.
 
+use std::any::Any;
 use std::task::Poll;
 
+use tokio::runtime::Handle;
 use tokio::sync::oneshot::{self, error::TryRecvError};
+use tokio::task::JoinHandle;
 
-use super::{Pause, spawn};
+use super::Pause;
+use super::spawn::spawn_boxed;
+
+/// The result of blocking work, of any type.
+type Erased = Box<dyn Any + Send>;
 
 /// Runs `work` on the runtime's blocking pool. It runs inline if there is no runtime, and in a [simulated process](Pause),
 /// where a second thread would make the order of events unpredictable.
@@ -15,9 +22,16 @@ where
     T: Send + 'static,
     F: FnOnce() -> T + Send + 'static,
 {
-    let runtime = tokio::runtime::Handle::try_current().ok();
+    let runtime = Handle::try_current().ok();
     let Some(runtime) = runtime.filter(|_| Pause::current().is_none()) else { return work() };
-    joined(runtime.spawn_blocking(work)).await
+    let result = joined(start(&runtime, Box::new(move || Box::new(work())))).await;
+    *result.downcast().unwrap_or_else(|_| unreachable!("the work returns a `T`"))
+}
+
+/// Has no type parameters, so that tokio's task code is compiled once for all blocking work.
+#[inline(never)]
+fn start(runtime: &Handle, work: Box<dyn FnOnce() -> Erased + Send>) -> JoinHandle<Erased> {
+    runtime.spawn_blocking(work)
 }
 
 /// Runs `work` that takes at most a few milliseconds: inline if the runtime has other worker threads, and like
@@ -27,15 +41,21 @@ where
     T: Send + 'static,
     F: FnOnce() -> T + Send + 'static,
 {
-    let threads = tokio::runtime::Handle::try_current().map(|it| it.metrics().num_workers());
+    let threads = Handle::try_current().map(|it| it.metrics().num_workers());
     if threads.is_ok_and(|threads| threads > 1) { work() } else { blocking(work).await }
 }
 
 /// Starts `work` on the blocking pool without waiting for it, or runs it inline if there is no runtime. A runtime that
 /// shuts down may drop it before it starts.
 pub fn in_background(work: impl FnOnce() + Send + 'static) {
-    match tokio::runtime::Handle::try_current() {
-        Ok(runtime) => drop(runtime.spawn_blocking(work)),
+    match Handle::try_current() {
+        Ok(runtime) => drop(start(
+            &runtime,
+            Box::new(move || {
+                work();
+                Box::new(())
+            }),
+        )),
         Err(_) => work(),
     }
 }
@@ -55,10 +75,10 @@ where
         if let Poll::Ready(done) = first {
             return done;
         }
-        if tokio::runtime::Handle::try_current().is_err() {
+        if Handle::try_current().is_err() {
             return future.await;
         }
-        joined(spawn(future)).await
+        joined(spawn_boxed(future)).await
     }
 }
 
@@ -76,7 +96,7 @@ pub(crate) async fn from_thread<T>(mut reply: oneshot::Receiver<T>) -> Option<T>
     }
 }
 
-async fn joined<T>(task: tokio::task::JoinHandle<T>) -> T {
+async fn joined<T>(task: JoinHandle<T>) -> T {
     match task.await {
         Ok(done) => done,
         Err(error) => match error.try_into_panic() {

@@ -9,16 +9,20 @@ use super::Pause;
 ///
 /// # Panics
 /// Panics if called outside a runtime.
-#[expect(clippy::disallowed_methods, reason = "this is the seam")]
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future<Output: Send + 'static> + Send + 'static,
 {
-    match Pause::current() {
-        None => tokio::spawn(future),
-        // Boxed, so that not every future is compiled twice.
-        Some(pause) => tokio::spawn(pause.over(Box::pin(future) as BoxFuture<'static, _>)),
-    }
+    spawn_boxed(Box::pin(future))
+}
+
+/// Takes a boxed future, so that tokio's task code is compiled once per output type, and not once per future.
+#[expect(clippy::disallowed_methods, reason = "this is the seam")]
+pub(super) fn spawn_boxed<T: Send + 'static>(future: BoxFuture<'static, T>) -> JoinHandle<T> {
+    tokio::spawn(match Pause::current() {
+        None => future,
+        Some(pause) => Box::pin(pause.over(future)),
+    })
 }
 
 /// A task that is aborted when its handle is dropped.

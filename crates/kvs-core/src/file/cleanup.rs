@@ -1,5 +1,7 @@
 //! Garbage collection of unreferenced chunks.
 
+use kvs_macros::boxed;
+
 use super::command::Step;
 use super::rows::{FileId, Garbage};
 use super::{Files, Result};
@@ -24,6 +26,7 @@ impl Files {
     ///
     /// The cost is proportional to the garbage, which is removed in small batches while reads and writes continue.
     /// After an error, call it again to resume. Concurrent cleanups are safe.
+    #[boxed]
     pub async fn cleanup(&self) -> Result<Cleaned> {
         let mut cleaned = Cleaned::default();
         let directory = self.directory();

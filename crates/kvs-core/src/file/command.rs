@@ -3,6 +3,7 @@
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
+use kvs_macros::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::directory::Directory;
@@ -182,6 +183,7 @@ impl DirectoryCommand {
     }
 
     /// Runs the command on the rows of the directory `name`. After an error, the caller must discard its writes.
+    #[boxed]
     pub async fn apply(self, rows: Arc<dyn Dba>, name: Arc<[u8]>) -> Result<DirectoryAnswer> {
         let directory = Directory::new(rows, name);
         self.0.apply(&directory).await.map(DirectoryAnswer)
@@ -205,7 +207,7 @@ impl Operation for DirectoryCommand {
     }
 
     async fn apply(self, context: Context<'_>) -> Result<Output> {
-        Box::pin(Self::apply(self, context.rows, context.name.into())).await.map(Output::new)
+        Self::apply(self, context.rows, context.name.into()).await.map(Output::new)
     }
 }
 

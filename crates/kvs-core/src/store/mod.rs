@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::thread::Builder;
 
 use async_trait::async_trait;
+use kvs_macros::SendSync;
 
 use crate::data_dir::space::DiskReserve;
 use crate::data_dir::{self, sync_position};
@@ -67,7 +68,7 @@ pub use write_gate::WritePause;
 pub type Raw = StoredRows;
 
 /// A store on one engine. Clones are handles to the same store.
-#[derive(Clone)]
+#[derive(Clone, SendSync)]
 pub struct Store {
     /// Declared first, so that the time is saved while the data directory is still locked.
     clock: Option<Arc<SavedClock>>,

@@ -5,6 +5,7 @@
 
 use kvs::search::{IndexSource, SearchError};
 use kvs::{Database, Kvs};
+use kvs_macros::boxed;
 
 use super::check_key;
 use crate::access::users::{Denied, Right, User};
@@ -13,6 +14,7 @@ use crate::access::users::{Denied, Right, User};
 ///
 /// # Errors
 /// The outer error means that the index's definition couldn't be read.
+#[boxed]
 pub async fn check_index(
     kvs: &Kvs,
     user: &User,
@@ -60,6 +62,7 @@ pub fn check_index_source(
 }
 
 /// Returns the names of the indexes that the user may search, in order.
+#[boxed]
 pub async fn readable_indexes(kvs: &Kvs, user: &User) -> kvs::Result<Vec<String>> {
     let mut readable = Vec::new();
     for name in kvs.indexes().await? {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::entities::{Executor, Names, Place};
 use kvs::{BoxStream, DbaError, EntityName};
+use kvs_macros::boxed;
 
 use super::{may_read, sees_everything};
 use crate::access::users::User;
@@ -35,6 +36,7 @@ pub fn names(
 }
 
 /// Like [`Executor::names_from`], for the names that the user may read. The next cursor contains no other name.
+#[boxed]
 pub async fn names_from(
     entities: &Executor,
     user: &User,

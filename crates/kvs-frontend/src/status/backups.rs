@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use kvs::cluster::Level;
 use kvs::{BACKUP_STATE, DbaError, Kvs, Raw, Register};
+use kvs_macros::boxed;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
@@ -182,6 +183,7 @@ impl Backups {
     /// Makes a backup due whenever a restore has replaced all data. Never returns.
     ///
     /// Partial restores don't count, because retention would delete an older archive for each restored key.
+    #[boxed]
     pub async fn watch_restores(&self) {
         let mut was_restoring = false;
         loop {
@@ -212,6 +214,7 @@ impl Backups {
     }
 
     /// Reads the state, if the cluster answers in time.
+    #[boxed]
     pub async fn refresh(&self) {
         let reading = async {
             if matches!(may_exist(&self.kvs, BACKUP_STATE).await, Ok(true)) {
@@ -271,6 +274,7 @@ impl Backups {
 }
 
 /// Returns the current status, or the last one that `node` saw if the cluster doesn't answer.
+#[boxed]
 pub async fn status(node: &dyn Node) -> BackupStatus {
     let Some(backups) = node.backups() else { return BackupStatus::default() };
     backups.refresh().await;

@@ -18,6 +18,7 @@ pub mod printable;
 pub mod ring_plan;
 #[cfg(feature = "server")]
 pub mod ring_status;
+#[cfg(feature = "client")]
 pub mod size_scan;
 pub mod top;
 #[cfg(feature = "server")]

@@ -1,6 +1,7 @@
 //! The JSON reply of `RING.PLAN` and `/v1/ring/plan`: how much data a ring change would move.
 
 use kvs::cluster::{Change, Member, Node, NodeId, ProposeError};
+use kvs_macros::boxed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -60,6 +61,7 @@ impl RingPlan {
     ///
     /// # Errors
     /// Fails if the ring would reject the change.
+    #[boxed]
     pub async fn of(node: &Node, change: Change) -> Result<Self, ProposeError> {
         let forecast = node.forecast(change).await?;
         let layout = node.layout();

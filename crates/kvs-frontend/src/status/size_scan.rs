@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 use kvs::{CallOptions, Database, DbaError, EntityName, Files, Kvs, RecordPlace};
+use kvs_macros::boxed;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -55,6 +56,7 @@ impl Default for SizeScan {
 
 impl SizeScan {
     /// Measures the entities and records in all databases. A throttled scan works a fifth of the time.
+    #[boxed]
     pub async fn run(&self, kvs: &Kvs, is_throttled: bool) {
         let mut throttle = Throttle { resumed: is_throttled.then(|| Instant::now() + BURST) };
         let entities = self.entities(kvs, &mut throttle).await;

@@ -6,6 +6,7 @@ use futures_util::future::try_join_all;
 use kvs::entities::Executor;
 use kvs::timeline::{self, Merge, TimelineCursor};
 use kvs::{CallOptions, DbaError, Raw};
+use kvs_macros::boxed;
 use serde::Serialize;
 
 #[cfg(feature = "server")]
@@ -62,6 +63,7 @@ pub struct Page {
 
 impl Page {
     /// Reads a page. The types of its feeds are fetched only if one of them doesn't hold strings.
+    #[boxed]
     pub async fn read(
         entities: &Executor,
         merge: &Merge<Raw>,

@@ -18,6 +18,7 @@ use kvs_frontend::parse::id_window::IdWindow;
 use kvs_frontend::port::RedisStrings;
 use kvs_frontend::status::Node;
 use kvs_frontend::status::diagnostics::Diagnostics;
+use kvs_macros::SendSync;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Semaphore, watch};
 
@@ -46,6 +47,7 @@ pub(crate) type RunBatch =
     for<'a> fn(Batch, &'a Arc<Server>, &'a CallOptions) -> BoxFuture<'a, Response>;
 
 /// A store, served over the Redis protocol.
+#[derive(SendSync)]
 pub(crate) struct Server {
     pub(crate) commands: &'static Table,
     /// Lets a handler run commands in a transaction, which is the job of a higher layer.

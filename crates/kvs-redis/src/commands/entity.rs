@@ -54,7 +54,7 @@ async fn exec(call: &mut Call, request: Request) -> CommandResult {
     };
     call.reply.bulk(response.into_bytes());
     if writes_users && call.transaction.is_none() {
-        Box::pin(call.server.users.reload(&call.server.kvs)).await;
+        call.server.users.reload(&call.server.kvs).await;
     }
     Ok(())
 }

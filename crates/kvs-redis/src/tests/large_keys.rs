@@ -1,11 +1,19 @@
 //! Commands on keys that don't fit into one transaction.
 
 use kvs::cluster::Quorum;
+use kvs_core::testing::LoweredLimit;
 
-use super::nodes::{start_two_nodes, wait_for_owners};
+use super::nodes::{start_configured, start_two_nodes, wait_for_owners};
 use super::*;
 
-const MEMBERS: u32 = 51_000;
+/// The rows of a transaction, for the tests that lower that limit.
+const ROWS_MAX: u32 = 1_000;
+/// A sorted set has two rows per member.
+const MEMBERS: u32 = ROWS_MAX / 2 + 10;
+
+fn lower_limit() -> LoweredLimit {
+    LoweredLimit::transaction_ops(ROWS_MAX as usize)
+}
 
 /// Asserts that the replies to each list of requests, with spaces for line breaks, contain the expected text.
 pub(super) async fn assert_replies(raw: &mut Raw, cases: &[(&str, &str)]) {
@@ -28,7 +36,7 @@ async fn store(members: u32) -> Kvs {
 
 #[tokio::test]
 async fn large_sorted_sets_are_combined() {
-    let (_listening, mut raw) = start_connected(entity_server(store(MEMBERS).await)).await;
+    let (_listening, mut raw) = start_connected(entity_server(store(51_000).await)).await;
     assert_replies(
         &mut raw,
         &[
@@ -48,29 +56,38 @@ async fn large_sorted_sets_are_combined() {
 
 #[tokio::test]
 async fn large_geo_results_are_stored() {
+    let _limit = lower_limit();
     let (_listening, mut raw) = start_connected(entity_server(store(MEMBERS).await)).await;
     // Small scores are positions within 100 m of each other.
     let cases = [
-        ("GEOSEARCH day FROMMEMBER 50999 BYRADIUS 1 km COUNT 1", "*1 $5 50999"),
-        ("GEORADIUSBYMEMBER day 7 1 km STOREDIST near;ZRANGE near 0 0", ":51000 *1 $1 7"),
+        ("GEOSEARCH day FROMMEMBER 509 BYRADIUS 1 km COUNT 1", "*1 $3 509"),
+        ("GEORADIUSBYMEMBER day 7 1 km STOREDIST near;ZRANGE near 0 0", ":510 *1 $1 7"),
+        ("MULTI;GEORADIUSBYMEMBER day 7 1 km STOREDIST near;EXEC", "run the command alone"),
     ];
     assert_replies(&mut raw, &cases).await;
 }
 
 #[tokio::test]
 async fn a_large_value_is_restored() {
-    let listening = start(entity_server(store(MEMBERS).await)).await;
+    let listening = start(entity_server(store(51_000).await)).await;
     let mut redis = resp2(listening.address()).await;
     let payload: Vec<u8> = query(&mut redis, "DUMP day").await;
     command_of("RESTORE copy 999000").arg(payload).exec_async(&mut redis).await.unwrap();
-    assert_eq!(query::<u32>(&mut redis, "ZRANK copy 50999").await, MEMBERS - 1);
+    assert_eq!(query::<u32>(&mut redis, "ZRANK copy 50999").await, 50_999);
     assert!(query::<i64>(&mut redis, "TTL copy").await > 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn large_keys_are_renamed_copied_and_moved_on_a_ring() {
     let directory = tempfile::tempdir().unwrap();
-    let [one, other] = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    // No node fails here, so one that is slow must not count as down.
+    let be_patient = |_, config: &mut ClusterConfig| {
+        let node = &mut config.node;
+        [node.timing.suspicion, node.keep_alive, node.gather_timeout] =
+            [Duration::from_secs(60); 3];
+    };
+    let [one, other] =
+        start_configured(directory.path(), Quorum { n: 1, w: 1, r: 1 }, be_patient).await;
     let _other = start(entity_server(other)).await;
     let (_listening, mut raw) = start_connected(entity_server(one.clone())).await;
     wait_for_owners(&mut raw).await;
@@ -97,6 +114,7 @@ async fn large_keys_are_renamed_copied_and_moved_on_a_ring() {
 
 #[tokio::test]
 async fn a_script_deletes_more_keys_than_a_transaction_has_rows() {
+    let _limit = lower_limit();
     let mut server = server(None);
     // Longer than any test may run.
     let no_limit = Duration::from_secs(3_600);
@@ -105,15 +123,22 @@ async fn a_script_deletes_more_keys_than_a_transaction_has_rows() {
     let mut redis = resp2(listening.address()).await;
     redis.set_response_timeout(no_limit);
     for call in ["'SET', i, ''", "'DEL', i"] {
-        let script = format!("for i = 0, 100000 do redis.call({call}) end");
+        let script = format!("for i = 0, {ROWS_MAX} do redis.call({call}) end");
         redis::cmd("EVAL").arg(script).arg(1).arg(0).exec_async(&mut redis).await.unwrap();
-        assert_eq!(query::<bool>(&mut redis, "EXISTS 100000").await, call.contains("SET"));
+        assert_eq!(
+            query::<bool>(&mut redis, &format!("EXISTS {ROWS_MAX}")).await,
+            call.contains("SET")
+        );
     }
+    let one_key = format!("for i = 0, {ROWS_MAX} do redis.call('SADD', 0, i) end");
+    let refused = redis::cmd("EVAL").arg(one_key).arg(1).arg(0).exec_async(&mut redis).await;
+    assert!(refused.unwrap_err().to_string().contains(&format!("the limit is {ROWS_MAX}")));
 }
 
 #[tokio::test]
 async fn a_transaction_refuses_a_large_result_before_reading_it() {
-    let (_listening, mut raw) = start_connected(entity_server(store(100_001).await)).await;
+    let _limit = lower_limit();
+    let (_listening, mut raw) = start_connected(entity_server(store(ROWS_MAX + 1).await)).await;
     let cases = [
         "MULTI;ZUNIONSTORE week 1 day;EXEC",
         "MULTI;ZDIFFSTORE week 2 day none;EXEC",

@@ -23,10 +23,19 @@ pub(super) async fn start_in_zones<const N: usize>(
     quorum: Quorum,
     zones: [&str; N],
 ) -> [Kvs; N] {
+    start_configured(directory, quorum, |n, config| config.node.zone = zones[n].into()).await
+}
+
+/// Like [`start_nodes`]. `configure` gets each node's index and settings.
+pub(super) async fn start_configured<const N: usize>(
+    directory: &Path,
+    quorum: Quorum,
+    configure: impl Fn(usize, &mut ClusterConfig),
+) -> [Kvs; N] {
     let mut nodes = Vec::<Kvs>::new();
-    for (n, zone) in zones.into_iter().enumerate() {
+    for n in 0..N {
         let mut config = node_config(&directory.join(n.to_string()));
-        config.node.zone = zone.into();
+        configure(n, &mut config);
         config.node.allow_weak_quorum = quorum.check(false).is_err();
         match nodes.first() {
             None => config.node.quorum = Some(quorum),
@@ -55,9 +64,15 @@ pub(super) struct Ring {
 impl Ring {
     /// Starts one node or three. The last one owns database 1.
     pub(super) async fn start<const N: usize>() -> Self {
+        Self::start_configured::<N>(|_, _| {}).await
+    }
+
+    pub(super) async fn start_configured<const N: usize>(
+        configure: impl Fn(usize, &mut ClusterConfig),
+    ) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let quorum = if N == 1 { Quorum { n: 1, w: 1, r: 1 } } else { Quorum { n: 3, w: 2, r: 2 } };
-        let mut nodes = Vec::from(start_nodes::<N>(directory.path(), quorum).await);
+        let mut nodes = Vec::from(start_configured::<N>(directory.path(), quorum, configure).await);
         let name = Database::new(1).unwrap().qualify(b"k");
         nodes.sort_by_cached_key(|it| it.node().unwrap().owners().owner(&name) == Owner::Here);
         let ports = join_all(nodes.iter().map(|it| start(entity_server(it.clone())))).await;

@@ -3,12 +3,17 @@
 use std::collections::BTreeSet;
 
 use kvs::cluster::Level;
-use tokio::time::Instant;
+use kvs_core::Scan;
+use kvs_core::entity::{Rows, changelog};
+use kvs_core::testing::SkewedClock;
 
 use super::nodes::{GROUPS, Ring};
 use super::*;
 use crate::call::Flag;
 use crate::commands::registry;
+
+/// A TTL that passes only when a test moves the clock.
+const HOUR_MS: i64 = 3_600_000;
 
 /// Every write command of Redis, also where it changes nothing or empties its key.
 const WRITES: &[&str] = &[
@@ -218,23 +223,29 @@ async fn only_keys_that_reach_their_ttl_are_reported_as_expired() {
     ring.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_ttl_from_before_the_setting_is_reported() {
-    // On a slow machine a short TTL passes before its timer exists.
-    for ms in [300, 3_000, 30_000] {
-        let (listening, mut raw) = start_connected(server(None)).await;
-        raw.prepare(&format!("SET k v PX {ms}")).await;
-        let (_, mut subscriber) = enable(listening.address(), "Ex").await;
-        if subscriber.expired_within(&mut raw, ms).await == ["0 expired k"] {
-            return;
-        }
-    }
-    panic!("the key was never reported");
+    let clock = Arc::<SkewedClock>::default();
+    let ring = Ring::start_configured::<1>(|_, config| config.node.env.clock = clock.clone()).await;
+    let address = ring.ports[0].address();
+    Raw::connect_to(address).await.prepare(&format!("SET k v PX {HOUR_MS}")).await;
+    let (_, mut subscriber) = enable(address, "Ex").await;
+
+    // The garbage collector adds the missing timer.
+    let store = ring.nodes[0].node().unwrap().entities();
+    let log = Rows::new(store.rows(), &store.as_change_logs().unwrap().log_of(b"k").unwrap());
+    let timers = async || log.scan(&Scan::prefix([changelog::TIMERS])).await.unwrap().len();
+    eventually(async || timers().await == 1).await;
+    clock.skew(HOUR_MS);
+    assert_eq!(subscriber.event().await, "0 expired k");
+    ring.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_subscriber_gets_the_events_of_all_nodes_also_after_a_failover() {
-    let mut ring = Ring::start::<3>().await;
+    let clock = Arc::<SkewedClock>::default();
+    let mut ring =
+        Ring::start_configured::<3>(|_, config| config.node.env.clock = clock.clone()).await;
     let (mut raw, _) = enable(ring.ports[1].address(), "E$x").await;
     let mut subscriber = Subscriber::connect(ring.ports[0].address(), "__key*").await;
     let mut expected = BTreeSet::new();
@@ -247,13 +258,11 @@ async fn a_subscriber_gets_the_events_of_all_nodes_also_after_a_failover() {
         assert!(expected.remove(&event), "{event}");
     }
 
-    let started = Instant::now();
-    raw.prepare("SELECT 1; SET timer v EX 3").await;
+    raw.prepare(&format!("SELECT 1; SET timer v PX {HOUR_MS}")).await;
     ring.stop_last().await;
-    // An event that is due while its node stops may be lost.
-    if started.elapsed() < Duration::from_secs(3) {
-        subscriber.events_before("1 expired timer").await;
-    }
+    eventually(async || raw.run("EXISTS timer").await == ":1\r\n").await;
+    clock.skew(HOUR_MS);
+    subscriber.events_before("1 expired timer").await;
     ring.stop().await;
 }
 

@@ -326,13 +326,27 @@ async fn large_removals_continue_in_steps() {
     raw.assert_reply("XLEN s\r\n", ":10000\r\n").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn xsetid_never_goes_below_a_concurrently_deleted_entry() {
-    let (listening, mut setter) = start_connected(server(None)).await;
-    let mut deleter = Raw::connect(&listening).await;
-    for _ in 0..100 {
-        setter.prepare("DEL s; XADD s 1 f v; XADD s 9 f v").await;
-        let (reply, ()) = tokio::join!(setter.run("XSETID s 5"), deleter.prepare("XDEL s 9"));
-        assert!(reply.starts_with("-ERR The ID specified in XSETID is smaller"), "{reply}");
-    }
+    let kvs = Kvs::memory();
+    let (listening, mut setter) = start_connected(entity_server(kvs.clone())).await;
+    let mut observer = Raw::connect(&listening).await;
+    setter.prepare("XADD s 1 f v; XADD s 9 f v").await;
+
+    // The deletion holds the key's lock, and commits once XSETID waits for it.
+    let deletion = kvs.transaction(["s"]).await.unwrap();
+    assert_eq!(
+        deletion
+            .stream::<Vec<u8>>("s")
+            .delete([kvs::collections::stream::StreamId::new(9, 0)])
+            .await
+            .unwrap(),
+        1
+    );
+    let commit = async {
+        eventually(async || observer.run("CLIENT LIST").await.contains("cmd=xsetid")).await;
+        deletion.commit().await.unwrap();
+    };
+    let (reply, ()) = tokio::join!(setter.run("XSETID s 5"), commit);
+    assert!(reply.contains("smaller than current max_deleted_entry_id"), "{reply}");
 }

@@ -53,6 +53,7 @@ use std::time::Duration;
 
 use kvs_core::Store;
 use kvs_core::env::{Background, Env};
+use kvs_macros::SendSync;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
@@ -80,6 +81,7 @@ pub use recovery::{RecoverError, force_voters};
 /// A node's handle to the layout's Raft group. See the [module](self).
 ///
 /// Dropping it stops Raft. [`shutdown`](Self::shutdown) also waits until Raft has stopped.
+#[derive(SendSync)]
 pub struct Consensus {
     id: NodeId,
     config: ConsensusConfig,

@@ -65,6 +65,7 @@ use std::time::Duration;
 
 use kvs_core::CallOptions;
 use kvs_core::env::Env;
+use kvs_macros::SendSync;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
@@ -98,7 +99,7 @@ const LAYOUT_TRIES: usize = 3;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves a node's clients and the requests of other coordinators. Clones share state.
-#[derive(Clone)]
+#[derive(Clone, SendSync)]
 pub struct Coordinator {
     inner: Arc<Inner>,
 }

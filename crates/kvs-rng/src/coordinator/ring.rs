@@ -7,6 +7,7 @@ use kvs_core::{
     Batch, CallOptions, Dba, DbaError, Key, Op, Outcome, Page, Ready, RecordPage, RecordPlace,
     Result, Scan, stream,
 };
+use kvs_macros::boxed;
 use tokio::time::Instant;
 
 use super::{Coordinator, RingState};
@@ -35,12 +36,14 @@ impl Ring {
     }
 
     /// Returns all values of a row, and a token for superseding them.
+    #[boxed]
     pub async fn get_siblings(&self, key: &Key, options: &CallOptions) -> Result<Read> {
         let versions = self.coordinator.read(key, options).await?;
         Ok(versions.into_read(key, self.now_ms()))
     }
 
     /// Writes a value that supersedes the versions covered by `token`. Concurrent writes remain as siblings.
+    #[boxed]
     pub async fn put_with_token(
         &self,
         key: &Key,
@@ -53,6 +56,7 @@ impl Ring {
     }
 
     /// Deletes the versions covered by `token`. Concurrent writes remain.
+    #[boxed]
     pub async fn delete_with_token(
         &self,
         key: &Key,
@@ -63,6 +67,7 @@ impl Ring {
     }
 
     /// Returns a page of all records starting at `place`, ordered by bucket, then key.
+    #[boxed]
     pub async fn records(&self, place: RecordPlace, options: &CallOptions) -> Result<RecordPage> {
         Ok(self.coordinator.records(place, &*self.resolver, options).await?)
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kvs_core::env::Env;
 use kvs_core::{DbaError, EntityStore, Result, Store};
+use kvs_macros::SendSync;
 use tokio::runtime::Handle;
 
 use super::core::Limits;
@@ -46,7 +47,7 @@ const LANES_MAX: usize = 8;
 /// The logs of one node's buckets, which hold its share of all entities. Clones refer to the same logs.
 ///
 /// A bucket costs nothing until it is used, and causes no traffic while it is idle.
-#[derive(Clone)]
+#[derive(Clone, SendSync)]
 pub struct Logs {
     pub(super) driver: Arc<Driver>,
     pub(super) regions: Arc<Regions>,

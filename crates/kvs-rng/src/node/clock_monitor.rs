@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kvs_core::env::{Clock, TimeFloor};
+use kvs_macros::boxed;
 use metrics::gauge;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -204,6 +205,7 @@ impl Node {
     /// assert_eq!(node.reset_clock().await, 1);
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
+    #[boxed]
     pub async fn reset_clock(&self) -> usize {
         let monitor = &self.clocks;
         monitor.clock.raise(monitor.clock.steady.floor().reset());

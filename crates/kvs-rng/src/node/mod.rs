@@ -79,6 +79,7 @@ use std::time::Duration;
 
 use kvs_core::env::{Background, Env, blocking};
 use kvs_core::{Compact, DbaError, EntityStore, Store};
+use kvs_macros::{SendSync, boxed};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::bucket_store::BucketStores;
@@ -115,6 +116,7 @@ const DRAIN: Duration = Duration::from_secs(5);
 
 /// A running member of a ring. Stop it with [`shutdown`](Self::shutdown); dropping it is equivalent to killing the
 /// process.
+#[derive(SendSync)]
 pub struct Node {
     id: NodeId,
     store: Store,
@@ -146,6 +148,7 @@ impl Node {
     /// # Errors
     /// [`NodeError`]: settings that contradict the cluster or the store, addresses in use, a cluster
     /// that rejects the node.
+    #[boxed]
     pub async fn start(store: &Store, config: NodeConfig) -> Result<Self, NodeError> {
         start::start(store, config).await
     }
@@ -215,6 +218,7 @@ impl Node {
     }
 
     /// Returns all readiness problems, the most severe first. The list is empty if the node is [ready](Self::ready).
+    #[boxed]
     pub async fn problems(&self) -> Vec<Unready> {
         self.health.problems().await
     }
@@ -233,6 +237,7 @@ impl Node {
     ///
     /// # Errors
     /// The reason, with its remedy. [`Unready::Left`] and [`Unready::Minority`] come before all others.
+    #[boxed]
     pub async fn can_serve(&self) -> Result<(), Unready> {
         self.health.check_serving().await
     }
@@ -248,6 +253,7 @@ impl Node {
     /// assert!(node.reaches_entities().await);
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
+    #[boxed]
     pub async fn reaches_entities(&self) -> bool {
         self.health.check_majority(false).await.is_ok()
     }
@@ -278,6 +284,7 @@ impl Node {
     /// # Errors
     /// [`ProposeError::Refused`] if a read could miss a write, or there are too few nodes; [`ProposeError::NotNow`]
     /// during another rebalance; other errors if members are unreachable or there is no consensus.
+    #[boxed]
     pub async fn set_quorum(&self, quorum: Quorum) -> Result<Arc<Layout>, ProposeError> {
         quorum.check(false).map_err(refused)?;
         self.change(|| Ok(Change::SetQuorum(quorum))).await
@@ -289,6 +296,7 @@ impl Node {
     /// # Errors
     /// [`ProposeError::Refused`] if the node is not a member, or too few nodes would remain; [`ProposeError::NotNow`]
     /// during another rebalance; other errors if members are unreachable or there is no consensus.
+    #[boxed]
     pub async fn leave(&self, node: NodeId) -> Result<Arc<Layout>, ProposeError> {
         self.change(|| Ok(Change::Leave(node))).await
     }
@@ -300,6 +308,7 @@ impl Node {
     /// # Errors
     /// [`ProposeError::Refused`] if the node is not a member or is still reachable, or if writes could be lost and
     /// `accepts_loss` is false; other errors if members are unreachable or there is no consensus.
+    #[boxed]
     pub async fn remove(
         &self,
         node: NodeId,
@@ -313,6 +322,7 @@ impl Node {
     /// # Errors
     /// [`ProposeError::Refused`] if the member, weight or zone is invalid, or nothing would change;
     /// [`ProposeError::NotNow`] during another rebalance; other errors if there is no consensus.
+    #[boxed]
     pub async fn place(
         &self,
         node: NodeId,
@@ -345,6 +355,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ProposeError::Refused`] if a ring with data would reject the change.
+    #[boxed]
     pub async fn forecast(&self, change: Change) -> Result<Forecast, ProposeError> {
         if let Change::SetQuorum(quorum) = change {
             quorum.check(false).map_err(refused)?;
@@ -383,6 +394,7 @@ impl Node {
     /// # Errors
     /// [`ProposeError::Refused`] if no rebalance is running, or it is too late to cancel; other errors if there is no
     /// consensus.
+    #[boxed]
     pub async fn cancel(&self) -> Result<Arc<Layout>, ProposeError> {
         self.change(|| Ok(Change::Cancel)).await
     }
@@ -409,12 +421,14 @@ impl Node {
 
     /// Reclaims disk space from deleted and overwritten data in this node's store. This may take minutes, during which
     /// the node keeps serving.
+    #[boxed]
     pub async fn compact(&self) -> Result<(), DbaError> {
         self.store.compact().await
     }
 
     /// Shuts down cleanly: gives up its buckets, announces the departure, finishes in-flight requests, and records a
     /// clean stop. Takes up to a few seconds.
+    #[boxed]
     pub async fn shutdown(&self) {
         self.logs.resign().await;
         self.membership.leave().await;

@@ -3,6 +3,7 @@
 use kvs_core::Store;
 use kvs_core::Value;
 use kvs_core::format::envelope::Envelope;
+use kvs_macros::boxed;
 
 use super::error::NodeError;
 use super::identity::{self, Identity};
@@ -23,6 +24,7 @@ impl StoppedNode {
     /// # Errors
     /// [`NodeError::NoNode`] if the store has never belonged to a cluster member; [`NodeError::Removed`] if the node is
     /// missing from its own layout.
+    #[boxed]
     pub async fn open(store: &Store) -> Result<Self, NodeError> {
         let bytes = store.raw().get(identity::key()).await?.ok_or(NodeError::NoNode)?;
         let identity = Identity::from_bytes(Envelope::decode(&bytes)?.payload)?;
@@ -47,6 +49,7 @@ impl StoppedNode {
     ///
     /// # Errors
     /// [`NodeError::Recover`]. The call may be retried.
+    #[boxed]
     pub async fn force_voters(&self) -> Result<(), NodeError> {
         let address = self.layout.member(self.id).map(|member: &Member| member.address);
         let address = address.ok_or(NodeError::Removed { node: self.id })?;

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all, try_join_all};
+use kvs_macros::boxed;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::dispatcher::{Dispatcher, started};
@@ -63,6 +64,7 @@ impl Node {
     /// # Errors
     /// [`ProposeError::Refused`] if another backup has blocked writes, or a member doesn't support it;
     /// [`ProposeError::NotNow`] if a member doesn't block writes in time, in which case writes resume.
+    #[boxed]
     pub async fn stop_writes(&self, id: u64, saver: &str) -> Result<(), ProposeError> {
         let name = |me: &str| Saver::backup_name(&format!("{saver}, through {me},"));
         self.block_writes(id, "a point-in-time backup", name).await
@@ -112,6 +114,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ProposeError::Refused`] if writes have resumed; other errors if there is no consensus.
+    #[boxed]
     pub async fn keep_stopped(&self, saver: u64) -> Result<(), ProposeError> {
         self.change_with_retry(Change::Keep { saver }).await.map(drop)
     }
@@ -120,6 +123,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ProposeError::Refused`] if they have already resumed; other errors if there is no consensus.
+    #[boxed]
     pub async fn resume_writes(&self, saver: u64) -> Result<(), ProposeError> {
         self.change_with_retry(Change::Resume { saver }).await.map(drop)
     }

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_macros::boxed;
 use tokio::time::{Instant, sleep};
 
 use super::{Node, refused};
@@ -27,6 +28,7 @@ impl Node {
     /// # Errors
     /// [`ProposeError::Refused`] below feature level 2, or if a backup or another restore blocks writes.
     #[doc(hidden)]
+    #[boxed]
     pub async fn begin_restore(
         &self,
         id: u64,
@@ -53,6 +55,7 @@ impl Node {
 
     /// Resumes writes once the restore `id` has written everything. Safe to repeat.
     #[doc(hidden)]
+    #[boxed]
     pub async fn finish_restore(&self, id: u64) -> Result<(), ProposeError> {
         // It may have been marked as interrupted after its last write.
         for id in [id, !id] {
@@ -69,6 +72,7 @@ impl Node {
 
     /// Marks the restore `id` as interrupted, if it is running. Writes stay blocked.
     #[doc(hidden)]
+    #[boxed]
     pub async fn interrupt_restore(&self, id: u64) -> Result<(), ProposeError> {
         match self.restore().filter(|it| it.id == id).and_then(|it| it.interrupted()) {
             Some(interrupted) => self.change_with_retry(Change::Stop(interrupted)).await.map(drop),
@@ -81,6 +85,7 @@ impl Node {
     /// # Errors
     /// [`ProposeError::Refused`] if a restore is running.
     #[doc(hidden)]
+    #[boxed]
     pub async fn abort_restore(&self) -> Result<bool, ProposeError> {
         match self.restore() {
             None => Ok(false),

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use kvs_macros::boxed;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -118,6 +119,7 @@ impl Node {
     /// # node.shutdown().await;
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
+    #[boxed]
     pub async fn stop_blockers(&self) -> Vec<StopBlocker> {
         let Some(layout) = self.layout() else { return vec![StopBlocker::NoRedundancy] };
         let can_ask = layout.level() >= Level::V2;

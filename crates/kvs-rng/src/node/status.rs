@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_macros::boxed;
+
 use super::Node;
 use crate::hash::Bucket;
 use crate::identity::{ClusterId, Incarnation, NodeId};
@@ -98,6 +100,7 @@ pub struct MemberStatus {
 
 impl Node {
     /// Returns the ring's status as this node sees it, or `None` before the node has joined.
+    #[boxed]
     pub async fn status(&self) -> Option<Status> {
         let layout = self.layout()?;
         let consensus = self.consensus.status();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
+use kvs_macros::boxed;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
@@ -68,6 +69,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ProposeError::Refused`] if a member is down or runs an older release; others if there is no consensus.
+    #[boxed]
     pub async fn upgrade(&self) -> Result<Arc<Layout>, ProposeError> {
         let client = PeerClient::new(&self.transport, &self.membership);
         let mut layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
@@ -94,6 +96,7 @@ impl Node {
     /// Raises the feature level to `level` without asking the members. The simulation uses it for the upgrade that an
     /// earlier release would have made.
     #[cfg(feature = "model")]
+    #[boxed]
     pub async fn upgrade_to(&self, level: Level) -> Result<Arc<Layout>, ProposeError> {
         let layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
         self.propose_level(&layout, level).await
@@ -105,6 +108,7 @@ impl Node {
 
     /// Returns the release of each member that is up and answers within a second. See [`upgrade`](Self::upgrade) for an
     /// example.
+    #[boxed]
     pub async fn releases(&self) -> BTreeMap<NodeId, Release> {
         let Some(layout) = self.layout() else { return BTreeMap::new() };
         let client = &PeerClient::new(&self.transport, &self.membership);

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Key, Order, Store};
+use kvs_macros::SendSync;
 
 use super::buckets::Buckets;
 use super::clock_warnings::ClockWarnings;
@@ -27,7 +28,7 @@ use crate::version::{HybridClock, Versions};
 ///
 /// Once started, a write completes even if its future is dropped. Writes to one bucket are serialized and share syncs.
 /// Reads never block.
-#[derive(Clone)]
+#[derive(Clone, SendSync)]
 pub struct Replica {
     inner: Arc<Inner>,
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use kvs_core::env::net::Network;
 use kvs_core::env::{Env, spawn};
 use kvs_core::limits;
+use kvs_macros::SendSync;
 use parking_lot::RwLock;
 use tokio::time::{Instant, timeout};
 
@@ -39,7 +40,7 @@ pub struct Target {
 ///
 /// Dropping the last clone closes all connections. If the service holds a clone itself, call
 /// [`shutdown`](Self::shutdown) instead.
-#[derive(Clone)]
+#[derive(Clone, SendSync)]
 pub struct Transport {
     node: Arc<Node>,
     pool: Arc<Pool>,

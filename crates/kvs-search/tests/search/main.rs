@@ -40,7 +40,7 @@ impl Match {
 
 /// Loads the 6,508 demo matches.
 fn matches() -> Vec<Match> {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../kvs-server/data/football.json");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../kvs-demo/data/football.json");
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 

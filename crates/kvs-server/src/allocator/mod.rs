@@ -31,12 +31,10 @@ thread_local! {
 // SAFETY: these are the signatures in `mimalloc.h`. Both functions accept any arguments, on any thread.
 unsafe extern "C" {
     safe fn mi_collect(force: bool);
-    #[cfg(feature = "server")]
     safe fn mi_option_set(option: std::ffi::c_int, value: std::ffi::c_long);
 }
 
 /// Limits the freed memory that the allocator keeps to a small part of `budget`.
-#[cfg(feature = "server")]
 pub(crate) fn fit_into(budget: kvs::memory::MemoryBudget) {
     /// `mi_option_purge_delay`.
     const PURGE_DELAY: std::ffi::c_int = 15;

@@ -9,8 +9,7 @@ use kvs::env::Env;
 use kvs::{Database, Kvs};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::secret;
-
-use crate::flags::paths;
+use kvs_terminal::paths;
 
 /// How long a command waits for a reply. The server times out first, unless its `--gather-timeout` is longer.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,19 +2,52 @@
 //!
 //! - [`args`]: subcommands, flags and help text. [`commands`]: their implementations. Both have a module per group.
 //! - [`target`]: the embedded store or server that a command runs against. [`connect`]: the `--connect` flags.
-//! - [`input`]: values from arguments, files or stdin. [`progress`]: progress bars. `warnings`: logged warnings.
-//! - [`exit`]: errors and exit codes.
+//! - [`input`]: values from arguments, files or stdin. [`import_progress`]: the progress of imports. `warnings`: logged warnings.
 //! - [`demo`]: `kvs demo`, which loads football matches into feeds and leaderboards.
 //! - [`load`]: `kvs load`, which writes the same matches to a server as records.
 
-pub(crate) mod args;
-pub(crate) mod commands;
+mod args;
+mod commands;
 mod connect;
 mod demo;
-pub(crate) mod exit;
+mod import_progress;
 mod input;
 mod load;
-mod progress;
 mod target;
 #[cfg(feature = "server")]
 mod warnings;
+
+use std::process::ExitCode;
+
+use kvs_frontend::error::{Failure, Result};
+use kvs_terminal::{Output, exit};
+
+use crate::binary::Binary;
+use args::Cli;
+
+/// Parses the arguments of the process, runs the command, and reports its errors.
+pub fn run_command_line(binary: Binary) -> ExitCode {
+    binary.install();
+    kvs::env::raise_open_files_max();
+    let cli = match args::parse(&std::env::args_os().collect::<Vec<_>>()) {
+        Ok(cli) => cli,
+        Err(usage) => return exit::report_usage(&usage),
+    };
+    let json = cli.json;
+    match run(cli) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => exit::report(&failure, json),
+    }
+}
+
+fn run(cli: Cli) -> Result {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    #[cfg(feature = "server")]
+    kvs_redis::configure_runtime(&mut builder);
+    let runtime = builder.enable_all().build();
+    let runtime =
+        runtime.map_err(|source| Failure::input("cannot start the async runtime", source))?;
+    let mut out = Output::new(cli.json);
+    runtime.block_on(commands::run(cli, &mut out))?;
+    out.finish()
+}

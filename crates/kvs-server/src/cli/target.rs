@@ -2,10 +2,10 @@
 
 use kvs::{Database, Kvs, ReserveGuard};
 use kvs_frontend::error::{Failure, Result};
+use kvs_terminal::store::StoreArgs;
 
 use crate::cli::args::{Command, Supports};
 use crate::cli::connect::ConnectArgs;
-use crate::flags::store::StoreArgs;
 
 /// The server in `--connect` if that flag is given, and the embedded store otherwise.
 #[derive(Debug)]

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use kvs_frontend::parse::period::Period;
-use kvs_server::{BackupSchedule, ScheduleError};
+use kvs_terminal::paths;
 use kvs_transfer::location::Location;
 
-use crate::flags::paths;
-use crate::flags::s3::S3Args;
+use crate::backups::{BackupSchedule, ScheduleError};
+use crate::s3_flags::S3Args;
 
 /// The backup options of `kvs serve`.
 #[derive(Clone, Debug, Args)]

@@ -9,6 +9,8 @@ use x509_cert::Certificate;
 use x509_cert::der::Decode;
 use x509_cert::time::{Time, Validity};
 
+const TARGET: &str = "kvs::serve::certificate_expiry";
+
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How long before a certificate expires the daily warnings begin. The alert rule has the same value.
 const WARNING_PERIOD: Duration = DAY.saturating_mul(14);
@@ -44,7 +46,7 @@ impl Expiry {
     pub(super) fn of(certificate: &'static str, file: &Path, pem: &[u8]) -> Option<Self> {
         let expiries = validities(pem).flatten().map(|validity| validity.not_after);
         let Some(at) = expiries.min_by_key(|at| at.to_unix_duration()) else {
-            tracing::warn!(
+            tracing::warn!(target: TARGET,
                 certificate,
                 ?file,
                 "the expiry of a certificate can't be read, and is not monitored"
@@ -65,10 +67,10 @@ impl Expiry {
             return;
         }
         if now < expiry {
-            tracing::warn!(certificate, ?file, %at, "a certificate expires soon; renew its file");
+            tracing::warn!(target: TARGET, certificate, ?file, %at, "a certificate expires soon; renew its file");
             self.next_warning = expiry.min(now + DAY);
         } else {
-            tracing::error!(certificate, ?file, %at, "a certificate has expired; renew its file");
+            tracing::error!(target: TARGET, certificate, ?file, %at, "a certificate has expired; renew its file");
             self.next_warning = now + DAY;
         }
     }

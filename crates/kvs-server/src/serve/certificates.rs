@@ -15,6 +15,8 @@ use kvs_frontend::parse::secret::Secret;
 use super::certificate_expiry::{Expiry, check_dates};
 use super::settings::Settings;
 
+const TARGET: &str = "kvs::serve::certificates";
+
 /// The files of one certificate.
 struct Files {
     certificate: PathBuf,
@@ -112,12 +114,12 @@ impl Watched {
         let (certificate, file) = (self.name(), &self.files.certificate);
         match (installed, found) {
             (Ok(()), Ok(pem)) => {
-                tracing::info!(certificate, ?file, "reloaded a certificate");
+                tracing::info!(target: TARGET, certificate, ?file, "reloaded a certificate");
                 (self.loaded, self.rejected) = (pem, None);
                 self.read_expiries();
             }
             (Err(error), found) if is_forced || self.rejected.as_ref() != Some(&found) => {
-                tracing::warn!(certificate, ?file, %error, "a certificate can't be reloaded; the previous one stays in use");
+                tracing::warn!(target: TARGET, certificate, ?file, %error, "a certificate can't be reloaded; the previous one stays in use");
                 self.rejected = Some(found);
             }
             _ => {}

@@ -7,6 +7,8 @@ use kvs::cluster::{KeyError, KeyFingerprints};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::secret::Secret;
 
+const TARGET: &str = "kvs::serve::cluster_keys";
+
 /// Returns the default path of the alternate key: that of the cluster key, with `.alt` appended.
 pub(super) fn alternate_path(key_file: &Path) -> PathBuf {
     let mut path = key_file.as_os_str().to_owned();
@@ -56,5 +58,5 @@ impl ClusterKeys {
 /// Logs the fingerprints of the keys in use.
 pub(super) fn log(message: &str, keys: &KeyFingerprints) {
     let accepted = keys.alternates.first().map(tracing::field::display);
-    tracing::info!(sending = %keys.sending, accepted, "{message}");
+    tracing::info!(target: TARGET, sending = %keys.sending, accepted, "{message}");
 }

@@ -10,6 +10,8 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, reload};
 
+const TARGET: &str = "kvs::serve::logging";
+
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -68,7 +70,7 @@ impl Logger {
         if level != self.current {
             (self.install)(filter).map_err(|error| refused(error.to_string()))?;
             // A warning, so that a quieter level is confirmed too.
-            tracing::warn!(filter = level, "changed the log level");
+            tracing::warn!(target: TARGET, filter = level, "changed the log level");
             self.current = level;
         }
         Ok(())

@@ -8,7 +8,9 @@ use kvs::memory::MemoryBudget;
 use kvs_http::telemetry::cgroup;
 use serde::Serialize;
 
-use crate::allocator;
+use crate::binary::Binary;
+
+const TARGET: &str = "kvs::serve::memory";
 
 /// The default on a system whose memory is unknown.
 const FALLBACK_BYTES: u64 = 2 << 30;
@@ -63,17 +65,17 @@ pub(super) fn install(setting: Option<Memory>) -> Installed {
     let limits = Limits::read(Path::new("/"));
     let (budget, source) = setting.map_or_else(|| limits.default_budget(), |it| (it.0, "--memory"));
     budget.install();
-    allocator::fit_into(budget);
+    (Binary::current().fit_allocator)(budget);
     Installed { budget, source, limits }
 }
 
 impl Installed {
     pub(super) fn log(&self) {
         let bytes = self.budget.bytes();
-        tracing::info!(bytes, source = self.source, "the memory budget is {} MiB", bytes >> 20);
+        tracing::info!(target: TARGET, bytes, source = self.source, "the memory budget is {} MiB", bytes >> 20);
         let available = self.limits.cgroup.into_iter().chain(self.limits.machine).min();
         if let Some(available) = available.filter(|available| *available < bytes) {
-            tracing::warn!(
+            tracing::warn!(target: TARGET,
                 available,
                 "the memory budget exceeds the memory that this process may use; it may be killed under load"
             );

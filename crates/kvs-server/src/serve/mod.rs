@@ -4,7 +4,7 @@
 //! On SIGTERM or SIGINT the node stops accepting connections, finishes the requests in progress and exits with code 0.
 //! SIGHUP reloads its certificates, passwords, keys and log level.
 //!
-//! The library's [`Builder`](kvs_server::Builder) starts the server. This module adds what concerns the whole process:
+//! The library's [`Builder`](crate::Builder) starts the server. This module adds what concerns the whole process:
 //!
 //! - [`settings`]: the flags. [`values`]: their value types. [`options`]: merges them with the config file.
 //! - [`reload`]: SIGHUP. [`certificates`], [`cluster_keys`]: their files. [`certificate_expiry`]: expiry warnings.
@@ -30,14 +30,14 @@ use std::time::Duration;
 use kvs::cluster::{NodeError, Security};
 use kvs::env::Background;
 use kvs::{ClusterConfig, DbaError, Kvs};
+use kvs_frontend::ServeError;
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::status::Startup;
-use kvs_server::ServeError;
+use kvs_terminal::Output;
+use kvs_terminal::store::StoreArgs;
 use serde::Serialize;
 use tokio::signal::unix::SignalKind;
 
-use crate::flags::store::StoreArgs;
-use crate::output::Output;
 use crate::signals::{self, Signals};
 use certificates::CertificateFiles;
 use logging::Logger;
@@ -46,6 +46,8 @@ use reload::Reloader;
 pub(crate) use logging::FILTER_QUIET;
 pub(crate) use options::ServeOptions;
 pub(crate) use values::Listen;
+
+const TARGET: &str = "kvs::serve";
 
 /// The interval between attempts to start while the disk is full.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -90,11 +92,14 @@ pub(crate) async fn run_with(
     }
     let (passwords, tls) = (settings.passwords()?, certificates.load_client(&settings)?);
     let token_keys = settings.token_keys()?;
-    let security =
-        kvs_server::Security { passwords: passwords.clone(), tls, token_keys: token_keys.clone() };
+    let security = kvs_frontend::Security {
+        passwords: passwords.clone(),
+        tls,
+        token_keys: token_keys.clone(),
+    };
     let mut signals = Signals::new()?;
     if settings.metrics {
-        kvs_server::install_metrics().map_err(|error| Failure::Refused(error.to_string()))?;
+        kvs_http::install_metrics().map_err(|error| Failure::Refused(error.to_string()))?;
     }
 
     // The HTTP port opens first, so that operators can check on a node that has not joined yet.
@@ -113,10 +118,10 @@ pub(crate) async fn run_with(
     };
     let _reloading = Background::run(reloader.run(certificates, hangup));
     let http_addr = starting.http_address().unwrap_or(settings.http_addr.0);
-    tracing::info!(http = %http_addr, "starting");
+    tracing::info!(target: TARGET, http = %http_addr, "starting");
     budget.log();
     if settings.is_in_memory() {
-        tracing::warn!(
+        tracing::warn!(target: TARGET,
             "the memory backend loses this node's data when it stops; it restarts as a new node, and needs --join to get \
              the data back from other replicas"
         );
@@ -126,7 +131,7 @@ pub(crate) async fn run_with(
         kvs = start(cluster, &shared.node) => kvs?,
         // A node that is still waiting to join has no requests to finish.
         signal = signals.next() => {
-            tracing::info!(signal, "stopped before joining the cluster");
+            tracing::info!(target: TARGET, signal, "stopped before joining the cluster");
             return Ok(());
         }
     };
@@ -139,7 +144,7 @@ pub(crate) async fn run_with(
     // The bound addresses have the actual ports if port 0 was requested.
     let resp_addr = server.redis_address().unwrap_or(settings.resp_addr.0);
     let rpc_addr = kvs.node().map_or(settings.rpc_addr.0, |node| node.address());
-    tracing::info!(
+    tracing::info!(target: TARGET,
         settings = %settings.as_json(),
         rpc = %rpc_addr,
         resp = %resp_addr,
@@ -150,13 +155,13 @@ pub(crate) async fn run_with(
         biased;
         outcome = task(&kvs, Addresses { http: http_addr, resp: resp_addr, rpc: rpc_addr }) => outcome,
         signal = signals.next() => {
-            tracing::info!(signal, "stopping");
+            tracing::info!(target: TARGET, signal, "stopping");
             Ok(())
         }
     };
     server.stop().await;
     kvs.shutdown().await;
-    tracing::info!("stopped");
+    tracing::info!(target: TARGET, "stopped");
     outcome
 }
 
@@ -190,7 +195,7 @@ async fn start(cluster: ClusterConfig, startup: &Startup) -> kvs::Result<Kvs> {
         };
         let obstacle = format!("the node cannot start: {full}");
         if startup.set_obstacle(obstacle.clone()) {
-            tracing::error!("not ready: {obstacle}");
+            tracing::error!(target: TARGET, "not ready: {obstacle}");
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }

@@ -6,12 +6,12 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::encoding;
+use kvs_terminal::store::StoreArgs;
+use kvs_terminal::usage;
 use toml::{Table, Value};
 
 use super::settings::Settings;
 use super::values::Listen;
-use crate::flags::store::StoreArgs;
-use crate::flags::usage;
 
 /// The [`Settings`] that were given as flags or environment variables, and so override the config file. The file uses
 /// the flag names, such as `resp-addr = "127.0.0.1:6380"`.

@@ -27,6 +27,8 @@ use super::logging::Logger;
 use super::options::{self, ServeOptions};
 use super::settings::Settings;
 
+const TARGET: &str = "kvs::serve::reload";
+
 /// The interval between checks of the certificate files.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -51,11 +53,11 @@ impl Reloader {
         let mut failed = BTreeMap::from([("log-level", false)]);
         loop {
             if is_hangup {
-                tracing::info!("SIGHUP: reloading certificates, passwords, keys and the log level");
+                tracing::info!(target: TARGET, "SIGHUP: reloading certificates, passwords, keys and the log level");
                 for (item, result) in self.reload().await {
                     if let Err(error) = &result {
                         let error = one_line(error);
-                        tracing::error!(item, %error, "reload failed; the previous value stays in use");
+                        tracing::error!(target: TARGET, item, %error, "reload failed; the previous value stays in use");
                     }
                     failed.insert(item, result.is_err());
                 }
@@ -69,7 +71,7 @@ impl Reloader {
             }
             if is_hangup {
                 let failures = failed.values().filter(|has_failed| **has_failed).count();
-                tracing::info!(failures, "reload finished; other settings need a restart");
+                tracing::info!(target: TARGET, failures, "reload finished; other settings need a restart");
             }
             is_hangup = tokio::select! {
                 biased;
@@ -110,7 +112,7 @@ impl Reloader {
             None => self.logger.set_level(level.as_deref()),
             Some(fixed) => {
                 if level.is_some_and(|level| level != *fixed) {
-                    tracing::warn!("--log-level or KVS_LOG overrides log-level in the config file");
+                    tracing::warn!(target: TARGET, "--log-level or KVS_LOG overrides log-level in the config file");
                 }
                 Ok(())
             }
@@ -120,7 +122,7 @@ impl Reloader {
     async fn reload_token_keys(&mut self, path: PathBuf) -> Result {
         let keys = reread(path, |path| TokenKeys::read(path, "--token-key-file")).await?;
         if self.token_keys.replace(&keys) {
-            tracing::info!("reloaded the token keys");
+            tracing::info!(target: TARGET, "reloaded the token keys");
         }
         Ok(())
     }
@@ -164,7 +166,7 @@ async fn reload_password(
     let password = Some(Secret::from(&*password));
     if *current != password {
         *current = password;
-        tracing::info!(flag, "reloaded a password");
+        tracing::info!(target: TARGET, flag, "reloaded a password");
     }
     Ok(())
 }

@@ -15,7 +15,10 @@ use kvs_frontend::parse::id_window::IdWindow;
 use kvs_frontend::parse::period::Period;
 use kvs_frontend::parse::secret::{self, Secret};
 use kvs_frontend::status::diagnostics::slow_log;
-use kvs_server::{BackupSchedule, Builder, HttpOptions, RedisOptions, RedisStrings};
+use kvs_http::Options as HttpOptions;
+use kvs_redis::{Options as RedisOptions, RedisStrings};
+use kvs_terminal::paths;
+use kvs_terminal::store::{Durability, StoreArgs};
 use serde::{Serialize, Serializer};
 
 use super::backups::BackupOptions;
@@ -23,8 +26,8 @@ use super::cluster_keys::{self, ClusterKeys};
 use super::logging::LogFormat;
 use super::memory::Memory;
 use super::values::{Lease, Listen, redis_strings};
-use crate::flags::paths;
-use crate::flags::store::{Durability, StoreArgs};
+use crate::backups::BackupSchedule;
+use crate::builder::Builder;
 
 /// The settings of a node.
 #[derive(Clone, Debug, Args, Serialize)]
@@ -381,7 +384,7 @@ impl Settings {
         cluster.storage = self.store().options().counts(true);
         let node = &mut cluster.node;
         node.name = self.node_name.clone();
-        node.version = crate::flags::VERSION.to_owned();
+        node.version = crate::binary::Binary::current().version.to_owned();
         node.cluster_name = self.cluster_name.clone();
         node.advertise = self.advertise_addr.as_deref().map(resolve_advertised).transpose()?;
         node.join = self.join.clone();

@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::Duration;
 
 use redis::Commands;
 
@@ -163,7 +162,12 @@ fn workers_that_time_out_while_the_cluster_hangs_take_nothing() {
     }
     let mut transaction = Raw::send(address, "SELECT 1\r\nMULTI\r\nRPOP list\r\nEXEC");
     transaction.skip_through("+QUEUED");
-    workers[0].wait(Duration::from_millis(1_500));
+    // A client that closes its connection sooner hasn't timed out, and still wants its reply.
+    let clients = || Raw::ask(address, "CLIENT LIST");
+    let has_waited = |client: &&str| client.contains(" db=1 ") && !client.contains(" idle=0 ");
+    until(clients, || {
+        (clients().lines().filter(has_waited).count() == pops.len() + 1).then_some(())
+    });
     workers.iter().chain([&transaction]).for_each(Raw::half_close);
     cluster.nodes()[1..].iter().for_each(Node::thaw);
     let reply = transaction.rest();

@@ -7,7 +7,7 @@ pub(crate) const SAMPLE_LEN: u64 = 395;
 
 /// Returns all matches, oldest first.
 pub(crate) fn matches() -> Vec<Value> {
-    serde_json::from_str(include_str!("../../data/football.json")).unwrap()
+    serde_json::from_slice(kvs_demo::Matches::BUILT_IN).unwrap()
 }
 
 /// Returns a file with the Premier League of 2015/16, and Salzburg's 14 home matches with five goals or more.

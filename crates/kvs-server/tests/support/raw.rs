@@ -2,7 +2,6 @@
 
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
-use std::time::Duration;
 
 use kvs_testkit::blocking::TIMEOUT;
 
@@ -44,13 +43,6 @@ impl Raw {
     pub(crate) fn skip_through(&mut self, last: &str) {
         let mut lines = self.0.by_ref().lines();
         assert!(lines.any(|line| line.unwrap() == last), "the connection closed before {last:?}");
-    }
-
-    /// Waits for input like a client with this timeout, without consuming any.
-    pub(crate) fn wait(&mut self, patience: Duration) {
-        self.0.get_ref().set_read_timeout(Some(patience)).unwrap();
-        let _may_time_out = self.0.fill_buf();
-        self.0.get_ref().set_read_timeout(Some(TIMEOUT)).unwrap();
     }
 
     pub(crate) fn half_close(&self) {

@@ -7,6 +7,7 @@ use kvs::board::{Mode, Period};
 use kvs::env::blocking;
 use kvs::{Kvs, Outcome};
 use kvs_frontend::error::{Failure, Result, one_line};
+use kvs_macros::boxed;
 use serde::de::DeserializeOwned;
 
 use super::future::Horizon;
@@ -90,6 +91,7 @@ pub fn is_export(source: &Source) -> bool {
 ///
 /// # Errors
 /// The message gives the position in the file, and says how many records were written.
+#[boxed]
 pub async fn import(
     kvs: &Kvs,
     name: &str,

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::{BoxStream, Kvs};
 use kvs_frontend::error::{Failure, Result};
+use kvs_macros::boxed;
 
 use super::cell;
 use super::columns::Columns;
@@ -51,6 +52,7 @@ pub struct Chunk {
 ///
 /// # Errors
 /// Fails if the name doesn't exist, or if its type can't be exported.
+#[boxed]
 pub async fn export(
     kvs: &Kvs,
     selection: &Selection,

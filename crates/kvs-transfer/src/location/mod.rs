@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use kvs::ReserveGuard;
 use kvs::archive::ArchiveError;
 use kvs_frontend::error::{Failure, Result};
+use kvs_macros::boxed;
 use tempfile::{NamedTempFile, TempPath};
 
 use s3::Bucket;
@@ -218,6 +219,7 @@ impl Location {
     }
 
     /// Lists the files or objects directly in this directory.
+    #[boxed]
     pub async fn list(&self, s3: &S3Options) -> Result<Vec<Entry>> {
         let entries = match self {
             Self::Path(dir) => local::list(dir.clone()).await,
@@ -229,6 +231,7 @@ impl Location {
 
     /// Deletes files or objects in this directory. Those that don't exist are skipped.
     #[cfg(feature = "s3")]
+    #[boxed]
     pub async fn delete(&self, names: Vec<String>, s3: &S3Options) -> Result {
         let deleted = match self {
             Self::Path(dir) => local::delete(dir.clone(), names).await,

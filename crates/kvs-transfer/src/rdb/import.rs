@@ -9,6 +9,7 @@ use kvs::entities::Executor;
 use kvs::env::blocking;
 use kvs::{Database, Kvs};
 use kvs_frontend::error::{Failure, Result};
+use kvs_macros::boxed;
 
 use super::check::{Report, check, grouped};
 use super::load::load;
@@ -55,6 +56,7 @@ pub struct Checked<'a> {
 
 impl<'a> Checked<'a> {
     /// Reads the whole file. `kvs` is `None` if the store doesn't exist yet.
+    #[boxed]
     pub async fn new(
         source: &'a Source,
         kvs: Option<&Kvs>,

@@ -16,6 +16,7 @@ use kvs::entities::Executor;
 use kvs::env::spawn;
 use kvs::{CallOptions, Database, DbaError, Durability, Expiry, Kvs, Options};
 use kvs_frontend::error::{Failure, Result, one_line};
+use kvs_macros::boxed;
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 
@@ -91,6 +92,7 @@ struct Loader<'a> {
 }
 
 impl Loader<'_> {
+    #[boxed]
     async fn run(&mut self, source: &Source, progress: &Progress) -> Result {
         let mut batches = source.batches(self.plan.now_ms, progress);
         while let Some(batch) = batches.next().await? {

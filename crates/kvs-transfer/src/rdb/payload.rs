@@ -5,9 +5,10 @@
 //! ```
 
 use kvs::entities::Executor;
-use kvs::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX};
+use kvs::limits::{BATCH_BYTES_MAX, transaction_ops_max};
 use kvs::memory::Pool;
 use kvs::{DbaError, Expiry};
+use kvs_macros::boxed;
 
 use super::error::{RdbError, Result, ensure};
 use super::format::{CHECKSUM, Dialect, opcodes, types};
@@ -41,7 +42,7 @@ pub struct Payload(pub(super) Vec<Part>);
 #[doc(hidden)]
 impl Payload {
     pub fn decode(payload: &[u8], now_ms: u64) -> std::result::Result<Self, PayloadError> {
-        Self::decode_up_to(payload, now_ms, (TRANSACTION_OPS_MAX, BATCH_BYTES_MAX))
+        Self::decode_up_to(payload, now_ms, (transaction_ops_max(1), BATCH_BYTES_MAX))
     }
 
     /// Like [`decode`](Self::decode), for a value that is written in several transactions.
@@ -81,6 +82,7 @@ impl Payload {
 
     /// Stores the value under `name`, which must be free. This takes several commands, so `entities` must be a transaction
     /// or a build.
+    #[boxed]
     pub async fn write(
         self,
         entities: &Executor,

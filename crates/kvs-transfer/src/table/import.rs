@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use kvs::{DbaError, JsonRecord, Table, TableError};
 use kvs_frontend::error::{Failure, Result};
+use kvs_macros::boxed;
 use serde_json::Value;
 
 /// The size limits of a batch. A cycle may exceed the byte limit.
@@ -67,6 +68,7 @@ impl<'a> Import<'a> {
     ///
     /// # Errors
     /// Returns the error of the first batch that fails, with the number of records already stored.
+    #[boxed]
     pub async fn put(mut self) -> Result<u64> {
         let (mut from, mut added) = (self.next_batch()?, 0);
         loop {

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use kvs::env::blocking;
 use kvs::{COLUMNS_MAX, Column, ColumnType, Columns, JsonRecord, Kvs, Table, TableInfo};
 use kvs_frontend::error::{Failure, Result};
+use kvs_macros::boxed;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -35,6 +36,7 @@ pub struct Load {
 
 impl Load {
     /// Infers the column types of `source` and checks its records. `key` overrides the table's key fields.
+    #[boxed]
     pub async fn check(
         kvs: &Kvs,
         name: &str,
@@ -86,6 +88,7 @@ impl Load {
     }
 
     /// Stores the column types and the records, and returns what became of them.
+    #[boxed]
     pub async fn write(self) -> Result<Counts> {
         let Self { table, documents, version, types, progress, .. } = self;
         progress.report(Update::Importing);

@@ -17,6 +17,7 @@ use kvs_core::{
     BoxStream, CallOptions, Dba, DbaError, Key, RecordPage, RecordPlace, RecordRow, Result,
     RowKind, StoredRow, stream,
 };
+use kvs_macros::boxed;
 
 use super::directories;
 use super::plan::Row;
@@ -39,6 +40,7 @@ pub(super) type BucketRows = (u32, Vec<StoredRow>);
 impl Kvs {
     /// Returns one page of a cluster's records, starting at the cursor `place` and going bucket by bucket. File chunks
     /// are included.
+    #[boxed]
     pub async fn record_page(
         &self,
         place: RecordPlace,

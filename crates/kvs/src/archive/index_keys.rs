@@ -8,6 +8,7 @@ use std::path::Path;
 
 use kvs_core::format::stored_key;
 use kvs_core::{Database, RowKind, StoredRow};
+use kvs_macros::boxed;
 use kvs_search::Indexes;
 
 use super::live_rows::LiveRows;
@@ -61,6 +62,7 @@ impl Visitor for Lookup {
 impl Kvs {
     /// Drops the indexes under whose keys the archive `path` has no index, but other data. Reads the archive again if
     /// there may be any.
+    #[boxed]
     pub(super) async fn drop_displaced_indexes(&self, path: &Path, plan: &Plan) -> Result<()> {
         let IndexKeys { count, indexes } = &plan.index_keys;
         if *count == indexes.len() {

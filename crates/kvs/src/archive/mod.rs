@@ -234,7 +234,7 @@ impl Kvs {
         mut stop: Pin<&mut impl Future<Output = ()>>,
     ) -> Result<Box<ArchiveWriter>> {
         let write = |pages| Box::pin(write_all(writer, pages, cluster::to_save, progress));
-        let taken = async { Ok(Box::pin(snapshot::ClusterSnapshot::take(self)).await?) };
+        let taken = async { Ok(snapshot::ClusterSnapshot::take(self).await?) };
         if let Some(snapshot) = until_stopped(stop.as_mut(), path, taken).await? {
             let written = until_stopped(stop, path, write(snapshot.rows())).await;
             snapshot.release().await;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kvs_core::codec::Bytes;
 use kvs_core::{DbaError, Result};
+use kvs_macros::boxed;
 use serde::{Deserialize, Serialize};
 
 use crate::kvs::{Kvs, Mode};
@@ -45,6 +46,7 @@ impl Request {
 
 impl Kvs {
     /// Sends a request to the cluster, with retries, and returns the reply.
+    #[boxed]
     pub(super) async fn send(&self, request: Request) -> Result<Vec<u8>> {
         let is_repeatable = request.is_repeatable();
         match &self.mode {
@@ -84,6 +86,7 @@ mod node {
     impl Kvs {
         /// Executes an encoded request of a client's replacing restore on this node, and returns the encoded reply.
         #[doc(hidden)]
+        #[kvs_macros::boxed]
         pub async fn answer_restore(&self, request: &[u8]) -> Result<Vec<u8>> {
             Box::pin(self.serve(Request::from_bytes(request)?)).await
         }
@@ -117,7 +120,7 @@ mod node {
                 }
                 Request::Flush { id } => {
                     let (writer, options) = (self.restoring(id), CallOptions::default());
-                    Box::pin(writer.flush_buckets(&options)).await.map_err(of_store)?;
+                    writer.flush_buckets(&options).await.map_err(of_store)?;
                 }
                 Request::DropIndex { id, directory } => {
                     let writer = self.restoring(id);

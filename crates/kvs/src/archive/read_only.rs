@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kvs_core::env::spawn;
 use kvs_core::{DbaError, Outcome, Result};
+use kvs_macros::boxed;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -64,11 +65,13 @@ impl ReadOnly {
     ///
     /// # Errors
     /// Fails if the cluster may have accepted a write.
+    #[boxed]
     pub(super) async fn check(&self) -> Result<()> {
         self.kvs.control_writes(Writes::Keep, self.id).await
     }
 
     /// Resumes writes, and waits until the cluster has been notified.
+    #[boxed]
     pub(super) async fn end(self) {
         let Self { _end, heartbeat, .. } = self;
         drop(_end);

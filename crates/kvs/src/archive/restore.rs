@@ -11,6 +11,7 @@ use std::path::Path;
 
 use kvs_core::entity::ledger;
 use kvs_core::{BoxStream, Database, Dba, DbaError, Key, RowKind, Snapshot, StoredRow};
+use kvs_macros::boxed;
 use serde::Serialize;
 
 use super::live_rows::live;
@@ -144,23 +145,23 @@ impl Kvs {
         store.check_plan(path, &plan, load_users).await?;
         #[cfg(feature = "search")]
         if !options.replace {
-            Box::pin(store.drop_displaced_indexes(path, &plan)).await?;
+            store.drop_displaced_indexes(path, &plan).await?;
         }
 
         let pages = plan.select(archive.pages(progress));
         let loaded = match options.replace {
-            true => Box::pin(store.replace_with(path, &plan, pages)).await?,
-            false => Box::pin(store.load_selected(&plan, pages)).await?,
+            true => store.replace_with(path, &plan, pages).await?,
+            false => store.load_selected(&plan, pages).await?,
         };
         let mut report = RestoreReport { rows: loaded.rows, users: None };
         if let Some(list) = plan.users {
-            let users = Box::pin(store.load_users(list, load_users)).await.map_err(halfway)?;
+            let users = store.load_users(list, load_users).await.map_err(halfway)?;
             report.rows += u64::from(users != RestoredUsers::Kept);
             report.users = Some(users);
         }
         #[cfg(feature = "search")]
         for (database, indexes) in loaded.emptied {
-            Box::pin(store.database(database).build_indexes(indexes)).await;
+            store.database(database).build_indexes(indexes).await;
         }
         Ok(report)
     }
@@ -176,6 +177,7 @@ impl Kvs {
     ///
     /// # Errors
     /// Fails if the restore is still running.
+    #[boxed]
     pub async fn abort_restore(&self) -> Result<bool> {
         match &self.mode {
             Mode::Embedded { .. } => Ok(false),
@@ -184,6 +186,7 @@ impl Kvs {
         }
     }
 
+    #[boxed]
     async fn check_plan(&self, path: &Path, plan: &Plan, load_users: LoadUsers) -> Result<()> {
         let path = path.to_owned();
         if plan.selection.is_partial() && plan.databases.is_empty() {
@@ -207,6 +210,7 @@ impl Kvs {
     }
 
     /// Deletes the selected keys, and loads those of the archive.
+    #[boxed]
     async fn replace_with(&self, path: &Path, plan: &Plan, pages: Pages) -> Result<Loaded> {
         let interrupted = |is_read_only| {
             move |error| {
@@ -245,6 +249,7 @@ impl Kvs {
         not(feature = "search"),
         expect(unused_variables, reason = "only search indexes need the plan")
     )]
+    #[boxed]
     async fn load_selected(&self, plan: &Plan, pages: Pages) -> Result<Loaded> {
         Ok(Loaded {
             rows: Box::pin(self.load_rows(pages)).await?,
@@ -286,7 +291,7 @@ impl Kvs {
         let marker_counts = std::mem::take(&mut *marker_counts.lock());
         for directory in marker_counts.keys() {
             // If this fails, the next cleanup deletes the chunks.
-            let _ = Box::pin(self.files(directory.as_slice()).cleanup()).await;
+            let _ = self.files(directory.as_slice()).cleanup().await;
         }
         Ok(loaded - marker_counts.values().sum::<u64>())
     }

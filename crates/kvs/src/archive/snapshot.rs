@@ -6,6 +6,7 @@ use kvs_core::entity::header;
 use kvs_core::env::spawn;
 use kvs_core::format::stored_key;
 use kvs_core::{BoxStream, Result, RowKind, SnapshotPage, StoredRow, stream};
+use kvs_macros::boxed;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -27,6 +28,7 @@ pub(super) struct ClusterSnapshot {
 
 impl ClusterSnapshot {
     /// Takes a snapshot, or returns `None` if the cluster doesn't support them.
+    #[boxed]
     pub(super) async fn take(kvs: &Kvs) -> Result<Option<Self>> {
         let taken = match &kvs.mode {
             Mode::Embedded { .. } => None,

@@ -5,6 +5,7 @@ use kvs_core::Result;
 use kvs_core::codec::Raw;
 use kvs_core::entity::header;
 use kvs_core::entity::operation::Operation;
+use kvs_macros::boxed;
 use serde::Serialize;
 
 use super::selection::{Keys, RestoreOptions};
@@ -74,6 +75,7 @@ impl Kvs {
     }
 
     /// Stores the encoded users `list`, if `when` allows it.
+    #[boxed]
     pub(super) async fn load_users(&self, list: Vec<u8>, when: LoadUsers) -> Result<RestoredUsers> {
         if when == LoadUsers::Never {
             return Ok(RestoredUsers::Kept);

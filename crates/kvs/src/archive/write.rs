@@ -9,6 +9,7 @@ use kvs_core::StoredRow;
 use kvs_core::env::{Env, blocking};
 use kvs_core::file::Draft;
 use kvs_core::store::ReserveGuard;
+use kvs_macros::boxed;
 use zip::write::{FullFileOptions, SimpleFileOptions};
 use zip::{CompressionMethod, ZipWriter};
 
@@ -40,6 +41,7 @@ pub(super) struct ArchiveWriter {
 }
 
 impl ArchiveWriter {
+    #[boxed]
     pub(super) async fn create(path: &Path, reserve: ReserveGuard) -> Result<Box<Self>> {
         let path = path.to_owned();
         let created = blocking(move || {
@@ -66,6 +68,7 @@ impl ArchiveWriter {
 
     /// Adds rows of a bucket, or of a store without buckets, and returns the total so far. A bucket may appear again
     /// later, but an entity's rows must be consecutive.
+    #[boxed]
     pub(super) async fn add(
         mut self: Box<Self>,
         bucket: Option<u32>,
@@ -97,6 +100,7 @@ impl ArchiveWriter {
     }
 
     /// Writes the remaining rows and the manifest, seals the archive, and renames it into place.
+    #[boxed]
     pub(super) async fn finish(mut self: Box<Self>) -> Result<u64> {
         let path = self.path.clone();
         let finished = blocking(move || {

@@ -13,6 +13,7 @@ use kvs_consistency::Entities as _;
 use kvs_core::Value;
 use kvs_core::env::Background;
 pub use kvs_core::key_events::{Gap, KeyEvents, Page, Subscription, Topic};
+use kvs_macros::boxed;
 use kvs_rng::identity::NodeId;
 use kvs_rng::node::Node;
 use tokio::sync::mpsc;
@@ -38,6 +39,7 @@ impl Kvs {
 
     /// Subscribes to the events of the whole ring until the results are dropped. Returns once the reachable members send theirs.
     #[doc(hidden)]
+    #[boxed]
     pub async fn follow_keys(&self, topics: &[Topic]) -> (Arc<Subscription>, Background) {
         let subscription = Arc::new(self.key_events().subscribe(topics));
         let follower = Follower {

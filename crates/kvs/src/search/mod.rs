@@ -58,6 +58,7 @@ mod tables;
 use kvs_consistency::{Command, Entities, Executor};
 use kvs_core::file::Files;
 use kvs_core::{CallOptions, stream};
+use kvs_macros::boxed;
 use kvs_search::Indexes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -186,6 +187,7 @@ impl Kvs {
     /// # Errors
     /// Fails with [`SearchError::OtherFields`] if the index has a different schema. Not supported on a client
     /// connection.
+    #[boxed]
     pub async fn index_of_hashes(
         &self,
         name: &str,
@@ -212,6 +214,7 @@ impl Kvs {
 
     /// Executes a client's [`Request`] on the full-text index `name`.
     #[doc(hidden)]
+    #[boxed]
     pub async fn answer_search(&self, name: &str, request: Request) -> Answer {
         let files = self.index_files(name);
         self.open_indexes().carry_out(name, files, request).await
@@ -238,11 +241,13 @@ impl Kvs {
     /// assert_eq!(kvs.indexes().await?, ["matches"]);
     /// # Ok::<(), kvs::Error>(()) }).unwrap();
     /// ```
+    #[boxed]
     pub async fn indexes(&self) -> Result<Vec<String>> {
         names(self.entities(), |directory| self.unprotected_files(directory)).await
     }
 
     /// Drops the full-text index `name`. Returns whether it existed.
+    #[boxed]
     pub async fn remove_index(&self, name: &str) -> Result<bool> {
         // Only a node can detach an index from the hashes that it follows.
         #[cfg(feature = "client")]
@@ -299,6 +304,7 @@ impl Kvs {
     }
 
     /// Indexes the sources of emptied indexes, and waits until they are complete.
+    #[boxed]
     pub(crate) async fn build_indexes(&self, emptied: Vec<String>) {
         for name in emptied {
             let built = async {

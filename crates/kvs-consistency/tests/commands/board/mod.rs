@@ -22,7 +22,7 @@ use kvs_sort::board::{
     Mode, Page, Rules,
 };
 
-use crate::{Owner, entity_store};
+use crate::commands::{Owner, entity_store};
 
 const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;

@@ -7,7 +7,7 @@ use kvs_sort::board::Number::{Float, Int};
 use kvs_sort::board::{BoardError, BoardRefusal, Column, Cycle, Mode, Rules, Submission, Ties};
 
 use super::{Fixture, members, refusal};
-use crate::Setup;
+use crate::commands::Setup;
 
 fn two_columns() -> Rules {
     Rules::new([Column::int("points"), Column::float("ratio")])

@@ -6,7 +6,7 @@ use kvs_feed::{Eid, FeedChange, FeedEvent, FeedPosition, FeedStart, Retention};
 use tokio::time::timeout;
 
 use super::*;
-use crate::Setup;
+use crate::commands::Setup;
 
 fn describe(change: &FeedChange<u64>) -> String {
     match &change.event {

@@ -4,7 +4,7 @@ use kvs_core::{DbaError, IdempotencyKey};
 use kvs_feed::{AddOptions, Added, ENTRY_KEY_BYTES_MAX, Eid, Written};
 
 use super::*;
-use crate::Setup;
+use crate::commands::Setup;
 
 #[tokio::test]
 async fn a_key_names_one_entry() {

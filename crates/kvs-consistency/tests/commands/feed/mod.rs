@@ -31,7 +31,7 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let (env, clock) = Env::manual(START_MS, 7);
-        let store = crate::entity_store(&env);
+        let store = crate::commands::entity_store(&env);
         let kvs = Executor::local(store.clone(), env.clone());
         Self { feed: kvs.feed("f"), kvs, store, env, clock }
     }

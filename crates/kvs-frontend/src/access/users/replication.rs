@@ -16,6 +16,7 @@ use futures_util::StreamExt;
 use kvs::cluster::{NodeId, RegionHandler};
 use kvs::env::{Background, blocking};
 use kvs::{DbaError, Kvs, Raw, Register, USERS};
+use kvs_macros::boxed;
 use tokio::time::{sleep, timeout};
 
 use super::cache::Users;
@@ -84,6 +85,7 @@ fn write_privately(file: &Path, bytes: &[u8]) -> std::io::Result<()> {
 
 impl Users {
     /// Creates the users of a node, from the copy in its data directory if it has one.
+    #[boxed]
     pub async fn open(passwords: Passwords, data_dir: Option<&Path>) -> Self {
         let file = data_dir.map(|directory| directory.join(FILE));
         let users = Self::new(passwords, file.clone());
@@ -109,6 +111,7 @@ impl Users {
     }
 
     /// Keeps the users up to date until the result is dropped. Call this before clients can reach `kvs`.
+    #[boxed]
     pub async fn follow(&self, kvs: &Kvs) -> Background {
         let follower = Arc::new(Follower { users: self.clone(), kvs: kvs.clone() });
         let has_copy = self.0.copy.lock().await.bytes.is_some();
@@ -134,6 +137,7 @@ impl Users {
     }
 
     /// Creates or changes a user in the ring, as `ACL SETUSER` does. From feature level 3, plain passwords are salted.
+    #[boxed]
     pub async fn set(
         &self,
         kvs: &Kvs,
@@ -192,6 +196,7 @@ impl Users {
     }
 
     /// Makes all reachable nodes serve the users that a restore has written. If that fails, their next poll does it.
+    #[boxed]
     pub async fn reload(&self, kvs: &Kvs) {
         let _ = self.refresh(kvs).await;
         call_others(kvs, REGION, REFRESH, CALL_TIMEOUT).count().await;

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::{join, join3};
 use kvs::{Database, Kvs};
+use kvs_macros::boxed;
 
 use crate::access::users::User;
 use crate::access::{may_read, sees_everything};
@@ -56,6 +57,7 @@ impl Diagnostics {
     }
 
     /// Returns all members with their resource usage, sorted by name.
+    #[boxed]
     pub async fn nodes(&self, kvs: &Kvs) -> Vec<NodeReport> {
         let Some(node) = kvs.node() else { return Vec::new() };
         let asked = self.ask_all::<NodeStats>(kvs, Question::Stats);
@@ -71,6 +73,7 @@ impl Diagnostics {
     }
 
     /// Returns the `limit` hottest keys of the cluster that `user` may read.
+    #[boxed]
     pub async fn hot_keys(&self, kvs: &Kvs, user: &User, limit: usize) -> HotKeys {
         let (rates, missing_nodes) = self.collect::<KeyRates>(kvs, Question::HotKeys).await;
         let mut totals = BTreeMap::<_, f64>::new();
@@ -88,6 +91,7 @@ impl Diagnostics {
     }
 
     /// Returns the `limit` biggest keys of the cluster that `user` may read.
+    #[boxed]
     pub async fn big_keys(&self, kvs: &Kvs, user: &User, limit: usize) -> BigKeys {
         let scan = self.scans.latest(kvs).await;
         let mut report = scan.report(limit, |database, key| may_read(user, database, key));
@@ -100,12 +104,14 @@ impl Diagnostics {
     }
 
     /// Returns the rate, latency and errors of all nodes in the last hour.
+    #[boxed]
     pub async fn traffic(&self, kvs: &Kvs) -> Traffic {
         let (nodes, missing_nodes) = self.collect::<Vec<Interval>>(kvs, Question::History).await;
         Traffic::of(&nodes, missing_nodes)
     }
 
     /// Returns the `limit` newest entries in the slow logs of all nodes.
+    #[boxed]
     pub async fn slow_commands(&self, kvs: &Kvs, limit: usize) -> SlowCommands {
         let asked = self.collect::<Vec<SlowCommand>>(kvs, Question::SlowLog { limit });
         let (logs, missing_nodes) = asked.await;

@@ -6,6 +6,7 @@ use kvs::board::{
 };
 use kvs::entities::Executor;
 use kvs::{CallOptions, DbaError, OrderedBytes};
+use kvs_macros::boxed;
 use serde_json::Value;
 
 use super::Score;
@@ -59,6 +60,7 @@ impl Board {
     }
 
     /// Submits scores atomically. A size limit error for a single member states the length that the user sent.
+    #[boxed]
     pub async fn submit(
         &self,
         mode: Mode,
@@ -75,6 +77,7 @@ impl Board {
         })
     }
 
+    #[boxed]
     pub async fn update(&self, update: &Update, submissions: &[Submission]) -> Result<Updated> {
         self.run(|board, codec| async move {
             let encoded = encode(&codec, submissions)?;
@@ -89,19 +92,23 @@ impl Board {
         .await
     }
 
+    #[boxed]
     pub async fn set_data(&self, member: &str, data: &[u8]) -> Result<Vec<Period>> {
         self.run(|board, codec| async move { board.set_data(&codec.member(member)?, data).await })
             .await
     }
 
+    #[boxed]
     pub async fn erase(&self, member: &str) -> Result<Vec<Period>> {
         self.run(|board, codec| async move { board.erase(&codec.member(member)?).await }).await
     }
 
+    #[boxed]
     pub async fn rank(&self, member: &str) -> Result<Option<u64>> {
         self.run(|board, codec| async move { board.rank(&codec.member(member)?).await }).await
     }
 
+    #[boxed]
     pub async fn cohort(&self, member: &str) -> Result<CohortView<Value>> {
         self.run(|board, codec| async move {
             Ok(board
@@ -112,6 +119,7 @@ impl Board {
         .await
     }
 
+    #[boxed]
     pub async fn result(&self, member: &str) -> Result<Option<CohortView<Value>>> {
         self.run(|board, codec| async move {
             let view = board.result(&codec.member(member)?).await?;
@@ -120,6 +128,7 @@ impl Board {
         .await
     }
 
+    #[boxed]
     pub async fn results(&self, cursor: u64, n: usize) -> Result<Results<Value>> {
         self.run(|board, codec| async move {
             Ok(board.results(cursor, n).await?.decode_with(|it| codec.member_to_json(it))?)
@@ -127,11 +136,13 @@ impl Board {
         .await
     }
 
+    #[boxed]
     pub async fn remove(&self, member: &str) -> Result<bool> {
         self.run(|board, codec| async move { board.remove(&codec.member(member)?).await }).await
     }
 
     /// Returns a member's entry with `n` neighbours on each side. With `fill`, one side makes up for what the other lacks.
+    #[boxed]
     pub async fn around(&self, member: &str, n: usize, fill: bool) -> Result<Page<Value, Score>> {
         self.read(|board, codec| async move {
             let member = codec.member(member)?;
@@ -144,6 +155,7 @@ impl Board {
         .await
     }
 
+    #[boxed]
     pub async fn among(&self, members: &[String]) -> Result<Page<Value, Score>> {
         self.read(|board, codec| async move {
             let mut encoded = Vec::new();

@@ -8,6 +8,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::board::{BoardError, BoardUpdate, Boards, Submission};
 use kvs::entities::Executor;
 use kvs::{BoxStream, CallOptions, DbaError, EntityName, OrderedBytes, Outcome};
+use kvs_macros::boxed;
 use serde::Serialize;
 
 #[cfg(feature = "server")]
@@ -72,6 +73,7 @@ fn handle(entities: &Executor) -> Boards {
 }
 
 /// Applies entries, each with the name of its board.
+#[boxed]
 pub async fn update(
     entities: &Executor,
     options: &CallOptions,
@@ -147,11 +149,13 @@ impl<'a> Walk<'a> {
     }
 
     /// Lists the member's boards.
+    #[boxed]
     pub async fn memberships(self) -> Result<Memberships, BoardError> {
         Ok(Memberships { boards: self.run(false, |_| true).await?, denied: Vec::new() })
     }
 
     /// Erases the member wherever the user may write.
+    #[boxed]
     pub async fn erase_all(self) -> Result<Memberships, BoardError> {
         #[cfg(feature = "server")]
         if let Some(user) = self.user {

@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use kvs::board::{BoardError, Page, Period, RankStyle};
 use kvs::entities::Executor;
+use kvs_macros::boxed;
 use serde_json::Value;
 
 use super::{Board, Score};
@@ -42,6 +43,7 @@ pub struct ScoreRange {
 
 impl ScoreRange {
     /// Counts the entries in the range.
+    #[boxed]
     pub async fn count(self, board: &Board) -> Result<u64, BoardError> {
         match self.bounds() {
             Some(bounds) => board.raw().count::<Score>(bounds).await,
@@ -92,6 +94,7 @@ impl PageQuery {
     }
 
     /// Reads the page. Also returns the `from` of the next page, if there is one.
+    #[boxed]
     pub async fn read(
         self,
         board: &Board,

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use kvs::collections::zset::ZRange;
 use kvs::entities::{Sorted, Sorter};
-use kvs::limits::{TRANSACTION_OPS_MAX, VALUE_BYTES_MAX, at_most};
+use kvs::limits::{VALUE_BYTES_MAX, at_most, transaction_ops_max};
 use kvs::{DbaError, Order, Set, ZSet};
 
 /// The number of members in a page of a source.
@@ -235,9 +235,9 @@ impl Combination {
             Operator::Difference => (lengths().reduce(usize::saturating_sub), first_reads),
             Operator::Intersection => (None, first_reads),
         };
-        at_most(STORED, at_least.unwrap_or_default(), TRANSACTION_OPS_MAX)?;
+        at_most(STORED, at_least.unwrap_or_default(), transaction_ops_max(1))?;
         at_most(READS, reads, READS_MAX)?;
-        Ok(Self { len_max: TRANSACTION_OPS_MAX, ..self })
+        Ok(Self { len_max: transaction_ops_max(1), ..self })
     }
 
     /// Returns the members of the result with their scores.

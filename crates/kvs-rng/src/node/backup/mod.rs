@@ -34,6 +34,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use kvs_core::env::{Env, uncancelled};
 use kvs_core::{DbaError, Outcome, Result, SnapshotPage, Store};
+use kvs_macros::boxed;
 use serde::de::DeserializeOwned;
 
 use super::Node;
@@ -102,6 +103,7 @@ impl Node {
     ///
     /// # Errors
     /// Too few replicas of some bucket took part, or a restore is replacing the data. The call may be retried.
+    #[boxed]
     pub async fn take_snapshot(&self) -> Result<Option<u64>> {
         if let Some(restore) = self.restore() {
             return Err(DbaError::Restoring { reason: restore.to_string() });
@@ -115,17 +117,20 @@ impl Node {
     ///
     /// # Errors
     /// Too few replicas that hold the snapshot answer. The call may be retried, also at another node.
+    #[boxed]
     pub async fn read_snapshot(&self, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
         Box::pin(self.snapshots.read(id, cursor)).await
     }
 
     /// Sends a keep-alive for a snapshot to all members. Call it every few seconds: they drop the snapshot after
     /// [`saver_silence`](super::NodeConfig::saver_silence).
+    #[boxed]
     pub async fn keep_snapshot(&self, id: u64) {
         self.snapshots.broadcast(&Request::Keep { id }).await;
     }
 
     /// Releases a snapshot on all members.
+    #[boxed]
     pub async fn release_snapshot(&self, id: u64) {
         self.snapshots.broadcast(&Request::Release { id }).await;
     }

@@ -4,7 +4,7 @@ use clap::Args;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use kvs_transfer::location::Location;
 
-use crate::flags::s3::S3Args;
+use crate::s3_flags::S3Args;
 
 /// The arguments that name one archive.
 #[derive(Debug, Args)]

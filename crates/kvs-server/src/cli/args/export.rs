@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use kvs::board::{Mode, Period};
+use kvs_terminal::paths;
 use kvs_transfer::export::{Format, type_choices};
 
 use super::columns::ReadArgs;
-use crate::flags::paths;
 
 /// What to export, and where to.
 #[derive(Debug, Args)]

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-
-use crate::flags::paths;
+use kvs_terminal::paths;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FileCommand {

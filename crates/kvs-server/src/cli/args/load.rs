@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kvs_frontend::parse::period::Period;
-
-use crate::flags::paths;
+use kvs_terminal::paths;
 
 /// The matches to load and the retry policy.
 #[derive(Debug, Args)]

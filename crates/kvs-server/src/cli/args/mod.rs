@@ -33,9 +33,9 @@ use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use kvs::Database;
 use kvs_frontend::parse::period::Period;
+use kvs_terminal::store::StoreArgs;
 
 use super::connect::ConnectArgs;
-use crate::flags::store::StoreArgs;
 #[cfg(feature = "server")]
 use crate::serve::ServeOptions;
 #[cfg(feature = "server")]
@@ -64,7 +64,7 @@ pub(crate) use top::TopArgs;
 #[derive(Debug, Parser)]
 #[command(
     name = "kvs",
-    version = crate::flags::VERSION,
+    version = crate::binary::Binary::current().version,
     after_help = "Commands run against the embedded store in --data-dir, or against a server with --connect.\n\
                   Values are UTF-8. `-` as a value or path means stdin or stdout, byte for byte.\n\
                   Exit codes: 0 success, 1 failure, 2 usage error, 3 not found."

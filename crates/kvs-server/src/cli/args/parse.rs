@@ -1,11 +1,12 @@
 //! Parses the command line and suggests fixes for common mistakes.
 
 use std::error::Error as _;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::num::ParseIntError;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command, CommandFactory, Error, FromArgMatches};
+use kvs_terminal::usage::ignore_empty_env;
 
 use super::Cli;
 
@@ -40,16 +41,6 @@ fn command_name(matches: &ArgMatches) -> String {
         }
         _ => name.to_owned(),
     }
-}
-
-/// Makes `command` ignore environment variables that are set but empty.
-fn ignore_empty_env(command: Command) -> Command {
-    let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.is_empty());
-    let command = command.mut_args(|argument| match argument.get_env().is_some_and(is_empty) {
-        true => argument.env(None::<&str>),
-        false => argument,
-    });
-    command.mut_subcommands(ignore_empty_env)
 }
 
 /// Describes the first argument that looks like a mistyped flag, or that is a flag of a sibling subcommand. Without

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use kvs_frontend::parse::period::Period;
-
-use crate::flags::paths;
+use kvs_terminal::paths;
 
 #[derive(Debug, Args)]
 pub(crate) struct TokenArgs {

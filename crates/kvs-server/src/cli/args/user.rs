@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
 use kvs::Database;
-
-use crate::flags::paths;
+use kvs_terminal::paths;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {

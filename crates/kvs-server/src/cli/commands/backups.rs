@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::pin::pin;
 
-use comfy_table::CellAlignment::{Left, Right};
 use indicatif::{HumanBytes, HumanCount};
 use kvs::ReserveGuard;
 use kvs::archive::{ArchiveError, Progress};
 use kvs_frontend::error::{self, Failure, Result};
+use kvs_terminal::Alignment::{Left, Right};
+use kvs_terminal::progress::{self, Unit};
+use kvs_terminal::{Output, or_dash};
 use kvs_transfer::location::name::{BackupName, timestamp};
 use kvs_transfer::location::{Entry, LocalArchive, Location, local, until};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::cli::args::{ArchiveArgs, ListBackupsArgs, SaveArgs};
-use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::output::{Output, or_dash};
 use crate::signals::Signals;
 
 /// `kvs dump save`

@@ -1,11 +1,11 @@
 //! `kvs dump`: backup and restore of the whole store as one zip file.
 
 use kvs_frontend::error::Result;
+use kvs_terminal::Output;
 
 use super::{backups, restore};
 use crate::cli::args::DumpCommand;
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(crate) async fn run(command: DumpCommand, target: &Target, out: &mut Output) -> Result {
     #[cfg(feature = "server")]

@@ -9,6 +9,9 @@ use futures_util::TryStreamExt;
 use kvs::BoxStream;
 use kvs::env::private;
 use kvs_frontend::error::{self, Failure, Result};
+use kvs_terminal::Output;
+use kvs_terminal::paths;
+use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::counts::Counts;
 use kvs_transfer::export::{self, Chunk, Format, ImportOptions, Selection};
 use kvs_transfer::rdb::is_rdb_file;
@@ -17,11 +20,9 @@ use serde_json::json;
 
 use super::{import_live, import_rdb};
 use crate::cli::args::{ExportArgs, ImportArgs};
+use crate::cli::import_progress;
 use crate::cli::input;
-use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::flags::paths;
-use crate::output::Output;
 
 type Chunks = BoxStream<'static, Chunk, Failure>;
 
@@ -142,7 +143,8 @@ pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) 
     let source = input::source(&path)?;
     let kvs = target.open_or_create().await?;
     let bar = progress::bar(out.is_json(), "importing", Unit::Records, None);
-    let imported = export::import(&kvs, &name, source, options, progress::callback(bar)).await;
+    let imported =
+        export::import(&kvs, &name, source, options, import_progress::callback(bar)).await;
     kvs.shutdown().await;
     let imported = imported?;
     imported.notes.iter().for_each(|note| error::note(note, out.is_json()));

@@ -9,12 +9,12 @@ use kvs::{
 use kvs_frontend::error::{self, Failure, Result};
 use kvs_frontend::types::feed::reply::{self, Change, Event, FeedEntry, FeedValue, Renderer};
 use kvs_frontend::types::feed::{self, FeedHandle, query, without_metadata};
+use kvs_terminal::{Output, or_dash};
 use serde_json::json;
 
 use crate::cli::args::FeedCommand;
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::output::{Output, or_dash};
 
 pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output) -> Result {
     match command {

@@ -8,13 +8,13 @@ use indicatif::ProgressBar;
 use kvs::file::source::{self, Source};
 use kvs::file::{Draft, FileInfo, OpenFile};
 use kvs_frontend::error::{Failure, Result};
+use kvs_terminal::Output;
+use kvs_terminal::progress::{self, Unit};
 use serde_json::{Value, json};
 
 use crate::cli::args::FileCommand;
 use crate::cli::input;
-use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(crate) async fn run(command: FileCommand, target: &Target, out: &mut Output) -> Result {
     match command {

@@ -8,6 +8,8 @@ use indicatif::{HumanBytes, HumanCount, ProgressBar};
 use kvs::client::Authority;
 use kvs_frontend::error::{self, Failure, Result};
 use kvs_frontend::parse::secret;
+use kvs_terminal::Output;
+use kvs_terminal::progress;
 use kvs_transfer::rdb::follow::{self, Endpoint, Import, Monitor, Phase, Status, Verified};
 use kvs_transfer::rdb::{self, Examples, count};
 use serde_json::json;
@@ -16,9 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::import_rdb::{self, FLAGS};
 use crate::cli::args::{ImportArgs, LiveArgs};
-use crate::cli::progress;
 use crate::cli::target::Target;
-use crate::output::Output;
 use crate::signals::Signals;
 
 const STATUS_PERIOD: Duration = Duration::from_secs(1);
@@ -41,7 +41,7 @@ pub(crate) async fn run(args: &ImportArgs, target: &Target, out: &mut Output) ->
         &follow::Target::new(&kvs, connect.addresses()?, connect.password()?, monitor.clone());
     let Some(source) = &source else {
         bar.set_message("restoring the TTLs");
-        Box::pin(follow::finish(target)).await?;
+        follow::finish(target).await?;
         bar.finish_and_clear();
         return out.line("finished", &json!({ "phase": "finished" }));
     };

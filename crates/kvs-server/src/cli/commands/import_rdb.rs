@@ -6,13 +6,14 @@ use std::path::Path;
 use indicatif::HumanCount;
 use kvs::{Kvs, Options};
 use kvs_frontend::error::{self, Failure, Result};
+use kvs_terminal::Output;
+use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::rdb::{self, Checked, Examples, Existing, OptionNames, Report, Source, count};
 use serde_json::json;
 
 use crate::cli::args::RdbArgs;
-use crate::cli::progress::{self, Unit};
+use crate::cli::import_progress;
 use crate::cli::target::Target;
-use crate::output::Output;
 use crate::signals::Signals;
 
 pub(super) const FLAGS: OptionNames = OptionNames {
@@ -58,8 +59,9 @@ async fn import(
 ) -> Result {
     let options = options(args, target);
     let is_json = out.is_json();
-    let bar =
-        |label| progress::callback(progress::bar(is_json, label, Unit::Bytes, Some(source.bytes)));
+    let bar = |label| {
+        import_progress::callback(progress::bar(is_json, label, Unit::Bytes, Some(source.bytes)))
+    };
     let checked = Checked::new(source, kvs.as_ref(), options, &FLAGS, &bar("checking")).await?;
     checked.notes().for_each(|note| error::note(&note, is_json));
     checked.verdict()?;

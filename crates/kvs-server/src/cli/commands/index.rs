@@ -5,15 +5,15 @@ use kvs::{JsonRecord, Kvs, Table};
 use kvs_frontend::error::{self, Failure, Result};
 use kvs_frontend::parse::index_fields::{Kind, fields};
 use kvs_frontend::types::search_request::SearchRequest;
+use kvs_terminal::Output;
+use kvs_terminal::progress;
 use kvs_transfer::coverage::Indexed;
 use serde_json::{Value, json};
 
 use super::index_put;
 use super::table::report_gaps;
 use crate::cli::args::{IndexCommand, SearchArgs};
-use crate::cli::progress;
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output) -> Result {
     match command {

@@ -8,6 +8,8 @@ use kvs::{Column, ColumnType, DbaError, Outcome};
 use kvs_frontend::error::{self, Failure, Result};
 use kvs_frontend::types::codec::to_text;
 use kvs_frontend::types::search_request::fresh_len;
+use kvs_terminal::Output;
+use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::columns::{Known, ReadOptions};
 use kvs_transfer::counts::{Counts, KEYS_TRACKED_MAX, OnRepeat};
 use kvs_transfer::coverage::Indexed;
@@ -16,10 +18,9 @@ use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
 use super::index::existing;
+use crate::cli::import_progress;
 use crate::cli::input;
-use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::output::Output;
 
 /// Joins the field values that form a document's key.
 const KEY_SEPARATOR: &str = "/";
@@ -45,7 +46,7 @@ pub(super) async fn run(
     let index = existing::<Box<RawValue>>(&kvs, name).await?;
     let fields = index.fields().await.map_err(kvs::Error::from)?;
     let bar = progress::bar(out.is_json(), "reading", Unit::Bytes, Some(0));
-    let source = source.with_progress(progress::callback(bar.clone()));
+    let source = source.with_progress(import_progress::callback(bar.clone()));
     let mut documents = Documents::read(source, known(&fields, key), options)?.with_untyped_keys();
     bar.set_message("checking");
     check(&mut documents, name, &fields)?;

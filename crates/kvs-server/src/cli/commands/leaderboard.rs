@@ -1,15 +1,15 @@
 //! `kvs leaderboard`: members by score, with ranks.
 
-use comfy_table::CellAlignment::{Left, Right};
 use kvs::{CallOptions, DbaError, Kvs, Standing};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::codec::{Codec, to_text};
 use kvs_frontend::types::leaderboard::Leaderboard;
+use kvs_terminal::Alignment::{Left, Right};
+use kvs_terminal::Output;
 use serde_json::{Value, json};
 
 use crate::cli::args::LeaderboardCommand;
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(crate) async fn run(command: LeaderboardCommand, target: &Target, out: &mut Output) -> Result {
     match command {

@@ -2,10 +2,10 @@
 
 use futures_util::TryStreamExt;
 use kvs_frontend::error::Result;
+use kvs_terminal::Output;
 use serde_json::json;
 
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(crate) async fn run(prefix: &str, target: &Target, out: &mut Output) -> Result {
     let mut names = target.open().await?.names(prefix);

@@ -4,10 +4,10 @@ use clap::CommandFactory;
 use clap_complete::Shell;
 use clap_mangen::Man;
 use kvs_frontend::error::{Failure, Result};
+use kvs_terminal::Output;
 
+use crate::binary::Binary;
 use crate::cli::args::Cli;
-use crate::flags::VERSION;
-use crate::output::Output;
 
 /// Prints the completion script for `shell`.
 pub(crate) fn completions(shell: Shell, out: &mut Output) -> Result {
@@ -25,7 +25,8 @@ pub(crate) fn page(words: &[String], out: &mut Output) -> Result {
         command = found.ok_or_else(|| Failure::Usage(format!("unknown command {word}")))?;
     }
     let mut page = Vec::new();
-    let rendered = Man::new(command).source(format!("kvs {VERSION}")).render(&mut page);
+    let rendered =
+        Man::new(command).source(format!("kvs {}", Binary::current().version)).render(&mut page);
     rendered.map_err(|source| Failure::input("cannot render the man page", source))?;
     out.bytes(&page)
 }

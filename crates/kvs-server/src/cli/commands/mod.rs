@@ -30,12 +30,13 @@ mod top;
 mod user;
 
 use kvs_frontend::error::Result;
+use kvs_terminal::Output;
+use kvs_terminal::progress;
 use serde_json::json;
 
 use crate::cli::args::{Cli, Command};
 use crate::cli::target::Target;
-use crate::cli::{demo, load, progress};
-use crate::output::Output;
+use crate::cli::{demo, load};
 #[cfg(feature = "server")]
 use crate::serve;
 

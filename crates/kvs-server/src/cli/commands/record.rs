@@ -8,11 +8,11 @@ use kvs::{CallOptions, Key, Value};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::period::Period;
 use kvs_frontend::types::limits;
+use kvs_terminal::Output;
 use serde_json::json;
 
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(crate) async fn get(key: String, raw: bool, target: &Target, out: &mut Output) -> Result {
     let bytes = target.open().await?.records().get(&Key::from(key.as_str())).await?;

@@ -5,13 +5,13 @@ use jiff::Timestamp;
 use kvs::Kvs;
 use kvs::archive::{self, RestoreOptions, RestoredUsers, Summary};
 use kvs_frontend::error::{Failure, Result};
+use kvs_terminal::Output;
+use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::location::LocalArchive;
 use serde_json::json;
 
 use crate::cli::args::{ArchiveArgs, RestoreArgs};
-use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::output::Output;
 use crate::signals::Signals;
 
 pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -> Result {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use comfy_table::CellAlignment::{Left, Right};
 use kvs::Database;
 use kvs::client::Connection;
 use kvs::cluster::{self, Quorum};
@@ -11,6 +10,9 @@ use kvs_frontend::status::ring_plan::{MemberPlan, RingPlan};
 use kvs_frontend::status::ring_status::{
     MemberRole, MemberState, MemberStatus, MovingStatus, RingStatus,
 };
+use kvs_terminal::Alignment::{Left, Right};
+use kvs_terminal::store::StoreArgs;
+use kvs_terminal::{Output, or_dash};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -18,8 +20,6 @@ use tokio::time::sleep;
 use crate::cli::args::ring::{PlaceArgs, PlanCommand, RingCommand};
 use crate::cli::connect::ConnectArgs;
 use crate::cli::target::Target;
-use crate::flags::store::StoreArgs;
-use crate::output::{Output, or_dash};
 
 pub(crate) async fn run(command: RingCommand, target: &Target, out: &mut Output) -> Result {
     match command {

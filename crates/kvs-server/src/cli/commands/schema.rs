@@ -1,14 +1,14 @@
 //! `kvs schema`: counts stored records by schema version.
 
-use comfy_table::CellAlignment::{Left, Right};
 use futures_util::TryStreamExt;
 use kvs::{JsonRecord, Table};
 use kvs_frontend::error::Result;
+use kvs_terminal::Alignment::{Left, Right};
+use kvs_terminal::Output;
 use serde_json::{Value, json};
 
 use crate::cli::args::SchemaCommand;
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(crate) async fn run(command: SchemaCommand, target: &Target, out: &mut Output) -> Result {
     let SchemaCommand::Status = command;

@@ -5,12 +5,12 @@ use kvs::{DbaError, Kvs, Order};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::codec::{Codec, to_text};
 use kvs_frontend::types::sorted::SortedSet;
+use kvs_terminal::Output;
 use serde_json::json;
 
 use crate::cli::args::SortedCommand;
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(crate) async fn run(command: SortedCommand, target: &Target, out: &mut Output) -> Result {
     match command {

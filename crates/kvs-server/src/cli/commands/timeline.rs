@@ -6,12 +6,12 @@ use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::feed::reply::FeedEntry;
 use kvs_frontend::types::reply::Content;
 use kvs_frontend::types::timeline::{Page, TimelineEntry};
+use kvs_terminal::Output;
 use serde_json::json;
 
 use super::feed::entry_line;
 use crate::cli::args::timeline::{PageArgs, TimelineCommand};
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(crate) async fn run(command: TimelineCommand, target: &Target, out: &mut Output) -> Result {
     match command {

@@ -6,10 +6,10 @@ use kvs::Database;
 use kvs::env::{Clock, SystemClock};
 use kvs_frontend::access::token::{MemberView, TokenKeys};
 use kvs_frontend::error::{Failure, Result};
+use kvs_terminal::Output;
 use serde_json::json;
 
 use crate::cli::args::TokenArgs;
-use crate::output::Output;
 
 /// Prints a token. It needs neither a store nor a server.
 pub(crate) fn run(

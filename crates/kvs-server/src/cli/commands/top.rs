@@ -1,18 +1,18 @@
 //! `kvs top`: the load of each node, and the hottest and biggest keys.
 
-use comfy_table::CellAlignment::{Left, Right};
 use console::Term;
 use indicatif::HumanBytes;
 use kvs_frontend::error::Result;
 use kvs_frontend::status::size_scan::SizeScan;
 use kvs_frontend::status::top::{BigKey, BigKeys, HotKey, HotKeys, NodeReport, NodeState, Top};
+use kvs_terminal::Alignment::{Left, Right};
+use kvs_terminal::progress;
+use kvs_terminal::{Output, or_dash};
 use tokio::time::sleep;
 
 use crate::cli::args::TopArgs;
 use crate::cli::connect::ConnectArgs;
-use crate::cli::progress;
 use crate::cli::target::Target;
-use crate::output::{Output, or_dash};
 
 /// Moves the cursor to the top left corner, and clears the screen.
 const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";

@@ -2,20 +2,20 @@
 
 use std::path::Path;
 
-use comfy_table::CellAlignment::{Left, Right};
 use kvs::client::Connection;
 use kvs_frontend::access::users::{
     DEFAULT, Digest, PASSWORD_BITS, PasswordHash, generate_password,
 };
 use kvs_frontend::error::{Failure, Result, note};
 use kvs_frontend::parse::secret;
+use kvs_terminal::Alignment::{Left, Right};
+use kvs_terminal::Output;
 use serde::Serialize;
 use serde_json::json;
 
 use crate::cli::args::user::{NewPassword, Rights, UserCommand};
 use crate::cli::connect::ConnectArgs;
 use crate::cli::input;
-use crate::output::Output;
 
 /// The feature level from which a ring stores salted hashes.
 const SALTED_LEVEL: u64 = 3;

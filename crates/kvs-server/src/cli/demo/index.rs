@@ -4,14 +4,11 @@ use std::collections::HashMap;
 
 use kvs::Kvs;
 use kvs::search::Fields;
+use kvs_demo::season::Season;
+use kvs_demo::{Match, Matches, Seasons};
 use kvs_frontend::error::Result;
+use kvs_terminal::progress;
 use serde::{Deserialize, Serialize};
-
-use super::file::Matches;
-use super::model::Match;
-use super::season::Season;
-use super::season_inference::Seasons;
-use crate::cli::progress;
 
 /// The name of the index.
 const INDEX: &str = "matches";

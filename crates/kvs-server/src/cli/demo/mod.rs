@@ -1,55 +1,23 @@
-//! `kvs demo`: four years of football in feeds and leaderboards.
+//! `kvs demo`: the demo of `kvs-demo`, on any store or server and with any file of matches.
 //!
-//! The demo stores only entities, so it runs the same way on an embedded store and on a server.
-//!
-//! It models a typical feed application: ingest events in order and exactly once, maintain a ranking, and query it.
-//!
-//! | name | contents |
-//! |---|---|
-//! | `team/<team>` | feed of a team's matches |
-//! | `division/<division>` | feed of a division's matches |
-//! | `table/<division>/<season>` | board of the teams, by points, goal difference and goals |
-//! | `totals/<division>/<season>` | register with each team's wins, draws, losses and goals |
-//! | `teams`, `tables` | sorted sets of all teams and league tables |
-//! | `matches` | full-text index of all matches |
-//!
-//! - [`file`]: parses and validates a file of matches. [`model`]: the stored types. [`season`]: dates and seasons.
-//! - [`season_inference`]: assigns matches to seasons. [`warnings`]: notes about ambiguous data.
-//! - [`load`]: writes the feeds and league tables. [`standings`]: computes the tables.
-//! - [`league_board`]: stores a table as a board.
-//! - `index`: builds the search index. `live`: replays a season for a web page.
-//! - [`catalog`]: lists the teams and tables. [`selection`]: picks those to show. [`report`]: prints them.
+//! - [`file`]: parses and validates a file of matches.
+//! - `index`: builds `matches`, a full-text index of all matches.
 
-mod catalog;
 mod file;
 #[cfg(feature = "search")]
 mod index;
-mod league_board;
-#[cfg(feature = "server")]
-mod live;
-mod load;
-pub(crate) mod model;
-mod report;
-pub(crate) mod season;
-pub(crate) mod season_inference;
-mod selection;
-mod standings;
-mod warnings;
 
 use std::path::Path;
 
-use file::Matches;
-use selection::Selection;
-
+use kvs_demo::Matches;
 use kvs_frontend::error::Result;
+use kvs_terminal::Output;
 
 use crate::cli::args::DemoArgs;
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::output::Output;
-
-/// The built-in data set.
-const FOOTBALL: &[u8] = include_bytes!("../../../data/football.json");
+#[cfg(feature = "server")]
+use crate::serve;
 
 /// Reads the matches in `file`, or the built-in ones.
 pub(crate) fn matches(file: Option<&Path>) -> Result<Matches> {
@@ -57,7 +25,7 @@ pub(crate) fn matches(file: Option<&Path>) -> Result<Matches> {
         Some(path) => {
             file::read(&input::bytes(path, file::BYTES_MAX)?, &path.display().to_string())
         }
-        None => file::read(FOOTBALL, "football.json"),
+        None => Matches::built_in(),
     }
 }
 
@@ -66,14 +34,27 @@ pub(crate) async fn run(args: DemoArgs, target: Target, out: &mut Output) -> Res
     let file = matches(args.file.as_deref())?;
     #[cfg(feature = "server")]
     if args.live {
-        return live::run(args, file, target, out).await;
+        return live(args, file, target, out).await;
     }
     let kvs = target.for_demo().open_or_create().await?;
-    let entities = kvs.entities();
-    let loaded = load::load(entities, &file, out.is_json()).await?;
+    let loaded = kvs_demo::load(kvs.entities(), &file, out.is_json()).await?;
     #[cfg(feature = "search")]
-    index::index(&kvs, &file, loaded.summary.loaded > 0, out.is_json()).await?;
-    report::summary(&loaded.summary, out)?;
-    let selection = Selection::of(&args, &loaded.tables, entities).await?;
-    report::show(&selection, entities, out).await
+    index::index(&kvs, &file, loaded.new_matches() > 0, out.is_json()).await?;
+    kvs_demo::report(&loaded, &args.query, kvs.entities(), out).await
+}
+
+/// Replays a season over and over, on a node in this process or on the cluster in `--connect`.
+#[cfg(feature = "server")]
+async fn live(args: DemoArgs, file: Matches, target: Target, out: &mut Output) -> Result {
+    let replay = kvs_demo::Replay::of(&args.query, args.pace.map(|pace| pace.0), file)?;
+    if !target.connect.is_empty() {
+        let kvs = target.open().await?;
+        return replay.repeat(&kvs, "/demo on the HTTP port of any node", out).await;
+    }
+    let options = serve::ServeOptions::for_demo(args.http_addr)?;
+    let store = target.store.for_demo("live-");
+    serve::run_with(options, store, serve::FILTER_QUIET, async |kvs, addresses| {
+        replay.repeat(kvs, &format!("http://{}/demo", addresses.http), out).await
+    })
+    .await
 }

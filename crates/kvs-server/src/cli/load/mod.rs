@@ -11,12 +11,12 @@ mod records;
 mod workers;
 
 use kvs_frontend::error::{Failure, Result};
+use kvs_terminal::Output;
 use serde::Serialize;
 
 use crate::cli::args::LoadArgs;
 use crate::cli::connect::ConnectArgs;
 use crate::cli::demo;
-use crate::output::Output;
 use ack_log::AckLog;
 use workers::{Stats, Work, Workload};
 

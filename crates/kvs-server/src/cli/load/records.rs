@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use kvs_demo::season::Season;
+use kvs_demo::{Match, MatchV1, Seasons};
 use kvs_frontend::error::{Failure, Result};
-
-use crate::cli::demo::model::{Match, MatchV1};
-use crate::cli::demo::season::Season;
-use crate::cli::demo::season_inference::Seasons;
 
 /// A key and its value.
 #[derive(Debug)]
@@ -47,8 +45,15 @@ mod tests {
     use super::*;
 
     fn game(home: &str, away: &str) -> Match {
-        let division = "English Premier League".into();
-        Match { division, ..Match::in_cup("2016-05-02", [home, away], None) }
+        let (date, division) = ("2016-05-02".parse().unwrap(), "English Premier League".into());
+        Match {
+            date,
+            division,
+            home_team: home.into(),
+            away_team: away.into(),
+            score: None,
+            season: None,
+        }
     }
 
     #[test]

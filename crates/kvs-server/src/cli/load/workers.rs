@@ -11,12 +11,11 @@ use indicatif::ProgressBar;
 use kvs::Key;
 use kvs::client::{Address, ClientError, Connection, Link};
 use kvs::env::Backoff;
+use kvs_terminal::progress::{self, Unit};
 use tokio::time::Instant;
 
 use super::ack_log::AckLog;
 use super::records::Record;
-
-use crate::cli::progress::{self, Unit};
 
 /// The number of records that a connection pipelines.
 const BATCH: usize = 8;

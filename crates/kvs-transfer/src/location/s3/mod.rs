@@ -28,6 +28,7 @@ use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{StreamExt, TryStreamExt};
 use kvs::env::blocking;
 use kvs_frontend::error::{Failure, Result, one_line};
+use kvs_macros::boxed;
 use object_store::ClientConfigKey::{NoSystemCertificates, ReadTimeout, Timeout};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Setting};
 use object_store::client::HttpError;
@@ -168,6 +169,7 @@ impl Bucket {
     }
 
     /// Downloads an object into `file`.
+    #[boxed]
     pub(super) async fn download(self, key: &str, file: File) -> io::Result<()> {
         let (key, file) = (parse_key(key)?, Arc::new(file));
         let object = self.client.head(&key).await.map_err(explain)?;

@@ -4,6 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use kvs_frontend::error::{Failure, Result, one_line};
+use kvs_macros::boxed;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -34,6 +35,7 @@ impl Import<'_> {
     ///
     /// # Errors
     /// After [`Failure::Incomplete`], the import can be resumed or [finished](finish). After any other, nothing has changed.
+    #[boxed(local)]
     pub async fn run(&self) -> Result {
         let (lease, plan, receiver) = tokio::select! {
             started = Box::pin(self.start()) => started?,
@@ -186,6 +188,7 @@ fn interrupted() -> Failure {
 }
 
 /// Ends an interrupted import without its source, and keeps the keys as they are.
+#[boxed(local)]
 pub async fn finish(target: &Target) -> Result {
     let state = State::read(target).await?;
     let state = state.ok_or_else(|| Failure::not_found("this ring has no unfinished import"))?;

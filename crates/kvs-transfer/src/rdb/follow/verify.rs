@@ -13,6 +13,7 @@ use kvs::collections::stream::StreamItem;
 use kvs::entities::Executor;
 use kvs::{BoxStream, CallOptions, Database, DbaError, Raw};
 use kvs_frontend::error::{Failure, Result};
+use kvs_macros::boxed;
 use tokio::time::timeout;
 
 use super::endpoint::Endpoint;
@@ -48,6 +49,7 @@ pub struct Verified {
 }
 
 /// Compares the keys, values and expiry times of both sides. It changes nothing.
+#[boxed(local)]
 pub async fn verify(
     source: &Endpoint,
     target: &Target,

@@ -4,12 +4,12 @@ use kvs::CallOptions;
 use kvs::board::{Alteration, Correction, Period, Submission};
 use kvs_frontend::error::Result;
 use kvs_frontend::types::board::{Update, query, reply};
+use kvs_terminal::Output;
 use serde_json::json;
 
 use super::{no_member, print_updated};
 use crate::cli::args::board::{AmendCommand, CorrectionArgs};
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(super) async fn run(command: AmendCommand, target: &Target, out: &mut Output) -> Result {
     let kvs = target.open().await?;

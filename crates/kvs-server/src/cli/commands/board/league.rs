@@ -1,16 +1,16 @@
 //! Queries on a board with a league.
 
-use comfy_table::CellAlignment::{Left, Right};
 use kvs::board::{Cohort, CohortView, ENTRIES_MAX, Period};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::board::{league, query};
 use kvs_frontend::types::codec::to_text;
+use kvs_terminal::Alignment::{Left, Right};
+use kvs_terminal::Output;
 use serde_json::Value;
 
 use super::joined;
 use crate::cli::args::board::LeagueCommand;
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(super) async fn run(command: LeagueCommand, target: &Target, out: &mut Output) -> Result {
     let kvs = target.open().await?;

@@ -2,18 +2,18 @@
 
 use std::path::Path;
 
-use comfy_table::CellAlignment::Left;
 use kvs::{CallOptions, Outcome};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::board::Update;
 use kvs_frontend::types::board::many::{self, Walk};
 use kvs_frontend::types::board::parse::BoardSubmission;
+use kvs_terminal::Alignment::Left;
+use kvs_terminal::Output;
 
 use super::amend::correction_of;
 use super::{joined, read_lines};
 use crate::cli::args::board::{ManyCommand, WalkArgs};
 use crate::cli::target::Target;
-use crate::output::Output;
 
 pub(super) async fn run(command: ManyCommand, target: &Target, out: &mut Output) -> Result {
     match command {

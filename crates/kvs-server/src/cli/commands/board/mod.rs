@@ -6,7 +6,6 @@ mod many;
 
 use std::path::Path;
 
-use comfy_table::CellAlignment::{Left, Right};
 use kvs::board::{
     BoardError, BoardInfo, Mode, Page, PeriodInfo, Start, Submission, Submitted, Updated,
 };
@@ -16,13 +15,14 @@ use kvs_frontend::types::board::parse::JsonSubmission;
 use kvs_frontend::types::board::query::{self, PageQuery, ScoreRange, View};
 use kvs_frontend::types::board::{self, Score, Update, reply};
 use kvs_frontend::types::codec::to_text;
+use kvs_terminal::Alignment::{Left, Right};
+use kvs_terminal::{Output, or_dash};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::cli::args::board::{BoardCommand, Declaration, Submit, SubmitOptions};
 use crate::cli::input;
 use crate::cli::target::Target;
-use crate::output::{Output, or_dash};
 
 pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output) -> Result {
     match command {

@@ -5,13 +5,15 @@ mod filter;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use comfy_table::CellAlignment::{Left, Right};
 use futures_util::TryStreamExt;
 use kvs::{
     CallOptions, Columns, DbaError, Indexes, JsonRecord, Kvs, Table, TableError, TableInfo,
     TableQuery, TableRow,
 };
 use kvs_frontend::error::{self, Failure, Result};
+use kvs_terminal::Alignment::{Left, Right};
+use kvs_terminal::Output;
+use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::columns::ReadOptions;
 use kvs_transfer::columns::query::{Plain, Words, key_part};
 use kvs_transfer::counts::Counts;
@@ -21,10 +23,9 @@ use kvs_transfer::table::{Load, describe, one_or_list};
 use serde_json::{Value, json};
 
 use crate::cli::args::table::{FieldNames, TableCommand};
+use crate::cli::import_progress;
 use crate::cli::input;
-use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
-use crate::output::Output;
 use filter::{Condition, Predicate, as_json, as_text, select_index};
 
 /// The number of records that are aligned together as one printed table.
@@ -200,13 +201,14 @@ async fn put(
         let (kind, key) = (Some(Records::TYPE.to_owned()), key.unwrap_or_default());
         let options = ImportOptions { kind, key, read: options, ..ImportOptions::default() };
         let bar = progress::bar(is_json, "importing", Unit::Records, None);
-        let imported = export::import(kvs, name, source, options, progress::callback(bar)).await?;
+        let imported =
+            export::import(kvs, name, source, options, import_progress::callback(bar)).await?;
         imported.notes.iter().for_each(|note| error::note(note, is_json));
         return Ok(imported.counts);
     }
     let bar = progress::bar(is_json, "reading", Unit::Bytes, Some(0));
-    let load =
-        Load::check(kvs, name, source, key, options, progress::callback(bar.clone())).await?;
+    let load = Load::check(kvs, name, source, key, options, import_progress::callback(bar.clone()))
+        .await?;
     bar.suspend(|| load.notes.iter().for_each(|note| error::note(note, is_json)));
     load.write().await
 }

@@ -1,6 +1,6 @@
 //! Parses the date formats found in data files.
 
-use crate::cli::demo::season::{Date, with_century};
+use kvs_demo::season::{Date, with_century};
 
 /// Whether the day or the month comes first in dates such as 01/02/2020.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

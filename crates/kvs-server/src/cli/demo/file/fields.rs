@@ -2,14 +2,14 @@
 
 use std::slice;
 
+use kvs_demo::names::normalize;
+use kvs_demo::season::Season;
+use kvs_demo::{Match, Score};
 use kvs_transfer::columns::is_missing_value;
 use kvs_transfer::records::kind;
 use serde_json::{Map, Value};
 
 use super::dates::{self, Order};
-use super::names::normalize;
-use crate::cli::demo::model::{Match, Score};
-use crate::cli::demo::season::Season;
 
 /// The maximum length of a team or division name.
 const NAME_BYTES_MAX: usize = 200;

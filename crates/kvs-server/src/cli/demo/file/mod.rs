@@ -8,11 +8,10 @@
 //! The parser accepts matches in any order, matches without a score, duplicates, and the layouts of common public data
 //! sets. Ambiguous or invalid input is rejected with its record and field, and then nothing is loaded.
 //!
-//! [`RecordFile`] parses the file into records. [`fields`] converts a record to a match, using [`dates`] and [`names`].
+//! [`RecordFile`] parses the file into records. [`fields`] converts a record to a match, using [`dates`].
 
 mod dates;
 mod fields;
-mod names;
 #[cfg(test)]
 mod tests;
 
@@ -20,28 +19,14 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 use csv::StringRecord;
+use kvs_demo::{Match, Matches, warnings};
 use kvs_frontend::error::{Failure, Result};
 use kvs_transfer::records::{Record, RecordFile, RecordSpec, Source};
 
-use super::model::Match;
-use super::warnings;
 use dates::Order;
-
-pub(super) use names::{letters, normalize};
 
 /// The maximum file size, enough for about 300,000 matches.
 pub(super) const BYTES_MAX: u64 = 64 << 20;
-
-/// The matches parsed from a file.
-#[derive(Debug)]
-pub(crate) struct Matches {
-    /// Oldest first. Matches on the same date keep their file order.
-    pub(crate) matches: Vec<Match>,
-    /// The number of duplicate records.
-    pub(crate) repeated: usize,
-    /// Notes for the user on how ambiguous input was interpreted.
-    pub(crate) notes: Vec<String>,
-}
 
 /// Parses the contents of a file. `name` is used in error messages.
 pub(crate) fn read(bytes: &[u8], name: &str) -> Result<Matches> {

@@ -1,5 +1,6 @@
+use kvs_demo::Seasons;
+
 use super::*;
-use crate::cli::demo::season_inference::Seasons;
 
 const MATCH: &str = r#"{"date": "2016-05-02", "division": "Premier League", "home_team": "Chelsea",
     "away_team": "Spurs", "home_score": 2, "away_score": 2}"#;
@@ -279,7 +280,8 @@ fn matches_are_stably_sorted_by_date() {
 
 #[test]
 fn the_built_in_data_matches_its_description() {
-    let football = read(crate::cli::demo::FOOTBALL, "football.json").unwrap();
+    let football = read(Matches::BUILT_IN, "football.json").unwrap();
+    assert!(football == Matches::built_in().unwrap(), "the two parsers disagree");
     let matches = &football.matches;
     assert_eq!((matches.len(), football.repeated), (6_508, 0));
     assert_eq!(matches.first().unwrap().date.to_string(), "2013-07-20");
