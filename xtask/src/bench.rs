@@ -58,7 +58,7 @@ pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     let is_reused = !values(args, "--kvs").is_empty()
         && sh::ask(Command::new(&bench).args(probe).arg("--help")).is_some();
     if !is_reused {
-        setup::ready(&metadata)?;
+        setup::ready(&metadata, setup::Build::Own)?;
         sh::run(cargo(["build", "--profile", Profile::Dist.name()]).args(TARGETS))?;
     }
     let mut command = Command::new(bench);
@@ -76,7 +76,7 @@ pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     }
     let lacks_baseline = suite == Suite::Peers && values(args, "--baseline").is_empty();
     if lacks_baseline && selects(args, "--columns", "baseline") {
-        setup::ready(&metadata)?;
+        setup::ready(&metadata, setup::Build::Own)?;
         let baseline = releases::build(&metadata, BASELINE, Profile::Dist, &TARGETS)?;
         command.arg("--baseline").arg(baseline);
     }

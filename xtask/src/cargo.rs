@@ -26,17 +26,28 @@ pub(crate) fn cargo<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Comma
         }
     }
     if rocksdb::is_inherited() {
-        command.env_remove(rocksdb::LIB_DIR);
+        command.env_remove(rocksdb::LIB_DIR).env_remove(rocksdb::STATIC);
     }
     command.args(args);
     command
 }
 
+/// Turns off incremental compilation for a cargo command, unless the user has set `CARGO_INCREMENTAL`. Recording the
+/// incremental state makes a first build much slower, and pays off only when the same crate is edited and built again.
+pub(crate) fn without_incremental(mut command: Command) -> Command {
+    if env::var_os("CARGO_INCREMENTAL").is_none() {
+        command.env("CARGO_INCREMENTAL", "0");
+    }
+    command
+}
+
 /// A cargo build profile.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Profile {
     /// The fastest build, for the demo and tests.
     Dev,
+    /// Lightly optimized, with debug assertions, for the thorough tests.
+    Thorough,
     /// Optimized, for long computations.
     Release,
     /// With link-time optimization, like the installed binary. Used for benchmarks.
@@ -47,6 +58,7 @@ impl Profile {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Dev => "dev",
+            Self::Thorough => "thorough",
             Self::Release => "release",
             Self::Dist => "dist",
         }
@@ -56,8 +68,7 @@ impl Profile {
     pub(crate) fn dir(self) -> &'static str {
         match self {
             Self::Dev => "debug",
-            Self::Release => "release",
-            Self::Dist => "dist",
+            _ => self.name(),
         }
     }
 }
@@ -108,7 +119,8 @@ impl Metadata {
 
     /// Builds the binary `name` and returns its path. `args` select packages and features.
     pub(crate) fn build(&self, profile: Profile, name: &str, args: &[&str]) -> Result<PathBuf> {
-        sh::run(cargo(["build", "--profile", profile.name(), "--bin", name]).args(args))?;
+        let build = cargo(["build", "--profile", profile.name(), "--bin", name]);
+        sh::run(without_incremental(build).args(args))?;
         Ok(self.program(profile, name))
     }
 
@@ -119,10 +131,10 @@ impl Metadata {
     }
 
     /// Returns the paths of the examples, which `cargo test` builds.
-    pub(crate) fn examples(&self) -> impl Iterator<Item = PathBuf> {
+    pub(crate) fn examples(&self, profile: Profile) -> impl Iterator<Item = PathBuf> {
         let targets = self.packages.iter().flat_map(|package| &package.targets);
         let examples = targets.filter(|target| target.kind.iter().any(|kind| kind == "example"));
-        examples.map(|target| self.program(Profile::Dev, &format!("examples/{}", target.name)))
+        examples.map(move |target| self.program(profile, &format!("examples/{}", target.name)))
     }
 
     /// Formats a path relative to the workspace root, with forward slashes.

@@ -1,11 +1,11 @@
 //! `cargo xtask ci`: all checks that a change must pass, the fastest first.
 
 use std::env;
-use std::time::Instant;
 
 use crate::cargo::{Metadata, cargo};
+use crate::phases::Phases;
 use crate::sh::{self, Error, Result};
-use crate::{clients, setup, test, tidy};
+use crate::{clients, demo, setup, sizes, test, tidy};
 
 /// Runs the steps in order until one fails. The tests run last, so that their result stays on screen.
 pub(crate) fn run(no_test: bool) -> Result {
@@ -13,19 +13,23 @@ pub(crate) fn run(no_test: bool) -> Result {
     env::set_current_dir(&metadata.workspace_root)
         .map_err(|e| Error::at(&metadata.workspace_root, e))?;
 
-    step("format", || sh::run(&mut cargo(["fmt", "--all", "--check"])))?;
-    step("tidy", || tidy::run(false))?;
-    step("client lints", || clients::lint(&metadata))?;
-    step("setup", || setup::ready(&metadata))?;
-    step("lints", lints)?;
-    step("build without C++", build_without_cpp)?;
-    step("documentation", documentation)?;
-    step("dependencies", dependencies)?;
-    if no_test {
-        return Ok(());
-    }
-    heading("tests");
-    test::run(&[])
+    let mut phases = Phases::default();
+    let checked = checks(&metadata, &mut phases);
+    phases.print();
+    checked?;
+    if no_test { Ok(()) } else { test::run(&["--all".into()]) }
+}
+
+fn checks(metadata: &Metadata, phases: &mut Phases) -> Result {
+    phases.require("format", || sh::run(&mut cargo(["fmt", "--all", "--check"])))?;
+    phases.require("tidy", || tidy::run(false))?;
+    phases.require("size of the demo", sizes::check_demo)?;
+    phases.require("client lints", || clients::lint(metadata))?;
+    phases.require("setup", || setup::ready(metadata, setup::Build::Any))?;
+    phases.require("lints", lints)?;
+    phases.require("build without C++", build_without_cpp)?;
+    phases.require("documentation", documentation)?;
+    phases.require("dependencies", dependencies)
 }
 
 fn lints() -> Result {
@@ -33,11 +37,12 @@ fn lints() -> Result {
     sh::run(cargo(what).args(["--", "-D", "warnings"]))
 }
 
-/// Checks the pure-Rust builds: the library and CLI as the demo uses them, and the server.
+/// Checks the pure-Rust builds: the demo, the library with the command line, and the server.
 fn build_without_cpp() -> Result {
     let check = |packages: &[&str], features| {
         sh::run(cargo(["check", "--no-default-features", "--features", features]).args(packages))
     };
+    check(&demo::SMALL, "fjall")?;
     check(&["-p", "kvs-store", "-p", "kvs-server"], "fjall")?;
     check(&["-p", "kvs-server"], "fjall,server")
 }
@@ -54,21 +59,4 @@ fn dependencies() -> Result {
         return Ok(());
     }
     sh::run(&mut cargo(["deny", "check"]))
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "xtask is never simulated, so it uses the real clock"
-)]
-fn step(name: &str, action: impl FnOnce() -> Result) -> Result {
-    heading(name);
-    let start = Instant::now();
-    let outcome = action();
-    let verdict = if outcome.is_ok() { "passed" } else { "failed" };
-    eprintln!("{name}: {verdict} in {:.1} s", start.elapsed().as_secs_f64());
-    outcome
-}
-
-fn heading(name: &str) {
-    eprintln!("\n== {name}");
 }

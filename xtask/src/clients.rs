@@ -16,8 +16,13 @@ pub(crate) fn lint(metadata: &Metadata) -> Result {
 }
 
 /// Tests the clients against the binary that the workspace's tests have built. `tools` is the directory of [`libraries`].
-pub(crate) fn test(metadata: &Metadata, tools: &Path, skip_log: (&str, PathBuf)) -> Result {
-    let binary = metadata.program(Profile::Dev, "kvs");
+pub(crate) fn test(
+    metadata: &Metadata,
+    profile: Profile,
+    tools: &Path,
+    skip_log: (&str, PathBuf),
+) -> Result {
+    let binary = metadata.program(profile, "kvs");
     check(metadata, tools, "test", &[("KVS_BIN", binary), skip_log])
 }
 

@@ -10,34 +10,53 @@ use crate::cargo::{Metadata, Profile};
 use crate::setup;
 use crate::sh::{self, Error, Result};
 
-/// Builds `kvs` with the requested backend and runs its demo.
+/// The flags of the small `kvs-demo` binary. Any other flag needs `kvs`.
+const SMALL_FLAGS: [&str; 8] =
+    ["--team", "--division", "--season", "--data-dir", "--durability", "--json", "--help", "-h"];
+
+/// Selects the small binary.
+pub(crate) const SMALL: [&str; 2] = ["-p", "kvs-demo"];
+
+const NOTICE: &str = "\
+The demo runs on fjall, which is pure Rust. The first build takes about 3 minutes on two cores.
+With --backend rocksdb it runs on RocksDB.";
+
+/// Builds the smallest binary that has the requested backend and flags, and runs its demo.
 pub(crate) fn run(args: Vec<OsString>) -> Result {
     let (backend, args) = split(args)?;
     let metadata = Metadata::load()?;
-    let packages: &[_] = match backend {
-        Some(Backend::Rocksdb) => {
-            setup::ready(&metadata)?;
-            &["--workspace"]
-        }
-        // The server takes twice as long to build, and only the live demo needs it.
-        Some(Backend::Fjall) | None if args.iter().any(|arg| arg == "--live") => {
-            &["-p", "kvs-server", "--no-default-features", "--features", "fjall,server"]
-        }
-        Some(Backend::Fjall) | None => {
-            &["-p", "kvs-server", "--no-default-features", "--features", "fjall"]
-        }
+    let kvs = |packages: &[&str]| -> Result<Command> {
+        let mut kvs = Command::new(metadata.build(Profile::Dev, "kvs", packages)?);
+        kvs.arg("demo");
+        Ok(kvs)
     };
-    if backend.is_none() {
-        eprintln!("{NOTICE}");
-    }
-    let kvs = metadata.build(Profile::Dev, "kvs", packages)?;
+    let on_fjall =
+        |features| kvs(&["-p", "kvs-server", "--no-default-features", "--features", features]);
+    let mut demo = if backend == Some(Backend::Rocksdb) {
+        setup::ready(&metadata, setup::Build::Any)?;
+        kvs(&["-p", "kvs-server"])?
+    } else if args.iter().any(|arg| arg == "--live") {
+        // The server takes twice as long to build, and only the live demo needs it.
+        on_fjall("fjall,server")?
+    } else if needs_command_line(&args) {
+        on_fjall("fjall")?
+    } else {
+        if backend.is_none() {
+            eprintln!("{NOTICE}");
+        }
+        Command::new(metadata.build(Profile::Dev, "kvs-demo", &SMALL)?)
+    };
     let backend = backend.unwrap_or(Backend::Fjall).name();
-    sh::hand_over_to(Command::new(kvs).args(["demo", "--backend", backend]).args(args))
+    sh::hand_over_to(demo.args(["--backend", backend]).args(args))
 }
 
-const NOTICE: &str = "\
-The demo runs on fjall, which is pure Rust. The first build takes about 4 minutes.
-With --backend rocksdb it runs on RocksDB.";
+/// Returns whether `args` have a flag that the small binary lacks.
+fn needs_command_line(args: &[OsString]) -> bool {
+    args.iter().map(|arg| arg.to_string_lossy()).any(|arg| {
+        let name = arg.split('=').next().unwrap_or_default();
+        name.starts_with('-') && !SMALL_FLAGS.contains(&name)
+    })
+}
 
 fn parse(name: &OsStr) -> Result<Backend> {
     let known = name.to_str().and_then(|name| Backend::from_str(name, false).ok());
@@ -84,6 +103,19 @@ mod tests {
         for (given, backend, rest) in cases {
             let words = |text: &str| text.split_whitespace().map(OsString::from).collect();
             assert_eq!(split(words(given)), Ok((*backend, words(rest))), "{given}");
+        }
+    }
+
+    #[test]
+    fn only_other_flags_need_the_command_line() {
+        for (given, expected) in [
+            ("", false),
+            ("--json --team Leeds --season=2015", false),
+            ("--team Leeds --file a.csv", true),
+            ("--db=1", true),
+        ] {
+            let args: Vec<_> = given.split_whitespace().map(OsString::from).collect();
+            assert_eq!(needs_command_line(&args), expected, "{given}");
         }
     }
 

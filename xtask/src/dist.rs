@@ -4,8 +4,8 @@ use std::path::{self, PathBuf};
 use std::process::Command;
 
 use crate::cargo::{Metadata, Profile};
-use crate::setup;
 use crate::sh::{self, Error, Result};
+use crate::{setup, sizes};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -30,8 +30,11 @@ pub(crate) fn run(options: Options) -> Result {
     let binary = match options.binary {
         Some(binary) => binary.canonicalize().map_err(|e| Error::at(&binary, e))?,
         None => {
-            setup::ready(&metadata)?;
-            metadata.build(Profile::Dist, "kvs", &["--locked", "--package", "kvs-server"])?
+            setup::ready(&metadata, setup::Build::Own)?;
+            let binary =
+                metadata.build(Profile::Dist, "kvs", &["--locked", "--package", "kvs-server"])?;
+            sizes::check_code(&binary)?;
+            binary
         }
     };
     let scripts = metadata.workspace_root.join("deploy/package");

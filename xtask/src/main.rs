@@ -5,7 +5,7 @@
 //! | `setup` | compiles RocksDB, once per machine |
 //! | `demo` | builds and runs the demo, on RocksDB or without C++ |
 //! | `cluster` | starts a local cluster, injects faults and stops it |
-//! | `test` | runs all tests of the workspace |
+//! | `test` | runs a tier of the tests, or those of one crate |
 //! | `tidy` | checks the project rules that the compiler can't |
 //! | `sim` | runs deterministic cluster simulations with fault injection |
 //! | `check-model` | model-checks the replication protocols |
@@ -33,9 +33,11 @@ mod clients;
 mod cluster;
 mod demo;
 mod dist;
+mod phases;
 mod releases;
 mod setup;
 mod sh;
+mod sizes;
 mod test;
 mod tidy;
 
@@ -51,10 +53,10 @@ struct Cli {
 enum Task {
     /// Compile RocksDB (once per machine), and install the tools that it needs.
     Setup,
-    /// Run the demo. Takes `--backend rocksdb|fjall`; other arguments go to `kvs demo`.
+    /// Run the demo. Takes `--backend rocksdb|fjall`; other arguments are those of `kvs demo`.
     ///
-    /// The demo's flags are --team, --division, --season, --data-dir, --file and --json. `--backend fjall` needs
-    /// neither C++ nor libclang.
+    /// The demo's flags are --team, --division, --season, --data-dir and --json. Other flags, such as --file and --live,
+    /// need the whole `kvs` binary, which takes longer to build. `--backend fjall` needs neither C++ nor libclang.
     Demo(PassThrough),
     /// Start a local cluster, inject faults, and stop it.
     ///
@@ -63,7 +65,10 @@ enum Task {
         #[command(subcommand)]
         cluster: cluster::Cluster,
     },
-    /// Run all tests. Takes the arguments of `cargo test`; `--thorough` includes the slow tests.
+    /// Run the first tier of the tests. `--all` adds the second tier, and `--thorough` also the third.
+    ///
+    /// `--rest` runs only the second tier. Arguments of `cargo test`, such as `-p CRATE` or a name, always select from
+    /// both of the first two tiers. `-p` builds only that crate.
     ///
     /// Uses cargo-nextest if it is installed. `--expect-skips=root,browser` fails the run if tests are skipped for lack
     /// of anything else (libraries, redis, seaweedfs, nginx, packaging), and `--expect-skips=none` if any are.

@@ -102,7 +102,7 @@ fn build(metadata: &Metadata, backend: Backend) -> Result<PathBuf> {
     let without_cpp = ["-p", "kvs-server", "--no-default-features", "--features", "fjall,server"];
     let args = match backend {
         Backend::Rocksdb => {
-            setup::ready(metadata)?;
+            setup::ready(metadata, setup::Build::Own)?;
             &without_cpp[..2]
         }
         Backend::Fjall => &without_cpp,

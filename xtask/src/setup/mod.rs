@@ -10,6 +10,7 @@ use crate::cargo::Metadata;
 use crate::sh::{Error, Result};
 
 mod apt;
+pub(crate) mod cache;
 pub(crate) mod conda;
 mod cxx;
 pub(crate) mod import_sources;
@@ -20,6 +21,8 @@ pub(crate) mod redis;
 pub(crate) mod rocksdb;
 pub(crate) mod servers;
 pub(crate) mod shell_tools;
+
+pub(crate) use rocksdb::Build;
 
 const MANUAL_INSTALL: &str = "\
 RocksDB needs libclang (with its headers) and a C++20 compiler. Install them with
@@ -40,7 +43,7 @@ pub(crate) fn find(name: &str) -> Option<PathBuf> {
 /// Sets up the machine, and prints what was found.
 pub(crate) fn run() -> Result {
     install_tools()?;
-    let archive = rocksdb::ready(&Metadata::load()?)?;
+    let archive = rocksdb::ready(&Metadata::load()?, Build::Own)?;
     let found = Tools::find();
     for (tool, path) in [("libclang", found.libclang), ("C++ compiler", found.cxx)] {
         if let Some(path) = path {
@@ -60,9 +63,9 @@ pub(crate) fn run() -> Result {
 }
 
 /// Makes sure that RocksDB can be linked. Fast and silent if it is already set up.
-pub(crate) fn ready(metadata: &Metadata) -> Result {
+pub(crate) fn ready(metadata: &Metadata, build: Build) -> Result {
     install_tools()?;
-    rocksdb::ready(metadata).map(drop)
+    rocksdb::ready(metadata, build).map(drop)
 }
 
 /// Installs missing tools if that needs no password. Fast and silent if nothing is missing.

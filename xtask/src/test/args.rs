@@ -1,12 +1,11 @@
-//! The arguments of `cargo xtask test`, which are those of `cargo test` and two more.
+//! The arguments of `cargo xtask test`, which are those of `cargo test` and a few more.
 
 use std::ffi::OsString;
 
-use super::WORKSPACE;
+use super::tiers::{self, Tiers};
+use crate::cargo::Profile;
 use crate::sh::{Error, Result};
 
-/// Includes the slow tests, which are otherwise ignored.
-const THOROUGH: &str = "--thorough";
 /// Fails the run if a test is skipped for lack of anything but the listed needs.
 const EXPECT_SKIPS: &str = "--expect-skips";
 /// The flags that take a value, among those that are inspected here.
@@ -17,7 +16,7 @@ type Arg = (String, Option<String>);
 
 #[derive(Default)]
 pub(super) struct Args {
-    pub(super) is_thorough: bool,
+    pub(super) tiers: Tiers,
     /// The needs that may be missing, or `None` if all may be.
     pub(super) expected_skips: Option<Vec<String>>,
     packages: Vec<String>,
@@ -41,17 +40,22 @@ impl Args {
                 _ => (word.as_str(), None),
             };
             match (name, value) {
-                (THOROUGH, _) => args.is_thorough = true,
+                ("--rest", _) => args.tiers = args.tiers.max(Tiers::Second),
+                ("--all", _) => args.tiers = args.tiers.max(Tiers::FirstTwo),
+                ("--thorough", _) => args.tiers = Tiers::All,
                 (EXPECT_SKIPS, Some(needs)) => {
                     args.expected_skips = Some(needs.split(',').map(str::to_owned).collect());
                 }
                 ("--", _) => is_for_harness = true,
                 (_, value) if is_for_harness => args.harness.push((name.to_owned(), value)),
                 ("-p" | "--package", Some(package)) => args.packages.push(package),
-                // These are always passed, and cargo accepts them only once.
+                // These are passed where needed, and cargo accepts them only once.
                 ("--workspace" | "--all-features" | "--no-fail-fast", _) => {}
                 (_, value) => args.cargo.push((name.to_owned(), value)),
             }
+        }
+        if !args.is_full_run() {
+            args.tiers = args.tiers.max(Tiers::FirstTwo);
         }
         Ok(args)
     }
@@ -66,25 +70,55 @@ impl Args {
         self.packages.is_empty() || self.packages.iter().any(|name| name == package)
     }
 
+    /// Returns whether the run builds only the crates that `-p` names.
+    pub(super) fn has_packages(&self) -> bool {
+        !self.packages.is_empty()
+    }
+
+    pub(super) fn profile(&self) -> Profile {
+        if self.tiers == Tiers::All { Profile::Thorough } else { Profile::Dev }
+    }
+
+    /// Returns the arguments that select packages and features. Every phase uses them, so that all share one build.
+    pub(super) fn packages(&self) -> Vec<&str> {
+        let mut words = Vec::from_iter(self.packages.iter().flat_map(|package| ["-p", package]));
+        if words.is_empty() {
+            words.push("--workspace");
+        }
+        if self.tiers == Tiers::First {
+            words.extend(tiers::SECOND_PACKAGES.iter().flat_map(|package| ["--exclude", package]));
+        }
+        words.push("--all-features");
+        words
+    }
+
+    /// Returns the arguments that select what to build. `profile_flag` differs between cargo and nextest.
+    fn build(&self, profile_flag: &'static str) -> Vec<&str> {
+        let mut words = self.packages();
+        match self.tiers {
+            // Leaves out the examples and the doctests.
+            Tiers::First => words.push("--tests"),
+            Tiers::Second | Tiers::FirstTwo => {}
+            Tiers::All => words.extend([profile_flag, self.profile().name()]),
+        }
+        words
+    }
+
     /// Returns the arguments of `cargo test`.
     pub(super) fn for_cargo(&self) -> Vec<&str> {
         let mut words = vec!["--no-fail-fast"];
-        // `--workspace` would override `-p`.
-        words.extend(
-            WORKSPACE.iter().filter(|it| self.packages.is_empty() || **it != "--workspace"),
-        );
-        words.extend(self.packages.iter().flat_map(|package| ["-p", package]));
+        words.extend(self.build("--profile"));
         words.extend(self.cargo.iter().flat_map(words_of));
         words.push("--");
         words.extend(self.harness.iter().flat_map(words_of));
-        words.extend(self.is_thorough.then_some("--include-ignored"));
+        words.extend(self.tiers.for_harness());
         words
     }
 
     /// Returns the arguments of nextest that select what to build, and those that select what to run. The error is a
     /// flag that only `cargo test` understands.
     pub(super) fn for_nextest(&self) -> std::result::Result<[Vec<String>; 2], &str> {
-        let mut build = WORKSPACE.to_vec();
+        let mut build = self.build("--cargo-profile");
         let mut filters = vec!["--"];
         for arg in &self.cargo {
             match arg.0.as_str() {
@@ -101,10 +135,8 @@ impl Args {
                 _ => filters.extend(words_of(arg)),
             }
         }
-        filters.extend(self.is_thorough.then_some("--include-ignored"));
-        // A filter instead of `-p`, which would rebuild the dependencies with other features.
-        let packages = self.packages.iter().map(|name| format!("--filterset=package({name})"));
-        let run = packages.chain(filters.into_iter().map(str::to_owned));
+        filters.extend((self.tiers == Tiers::All).then_some("--include-ignored"));
+        let run = self.tiers.filterset().into_iter().chain(filters.into_iter().map(str::to_owned));
         Ok([build.into_iter().map(str::to_owned).collect(), run.collect()])
     }
 }
@@ -124,10 +156,10 @@ mod tests {
     #[test]
     fn arguments_are_translated_for_cargo() {
         for (given, cargo) in [
-            ("--no-fail-fast --expect-skips none", "--workspace --all-features --"),
-            ("--thorough", "--workspace --all-features -- --include-ignored"),
+            ("--all --no-fail-fast --expect-skips none", "--workspace --all-features --"),
+            ("--thorough", "--workspace --all-features --profile thorough -- --include-ignored"),
             ("--doc -- --list", "--workspace --all-features --doc -- --list"),
-            ("--package=a --test b -- c", "--all-features -p a --test b -- c"),
+            ("--package=a --test b -- c", "-p a --all-features --test b -- c"),
         ] {
             let found = parse(given).unwrap().for_cargo().join(" ");
             assert_eq!(found, format!("--no-fail-fast {cargo}"), "{given}");
@@ -136,17 +168,40 @@ mod tests {
 
     #[test]
     fn arguments_are_translated_for_nextest() {
-        for (given, targets, run) in [
-            ("", "", "--"),
-            ("-p a --test=b c", " --test b", "--filterset=package(a) -- c"),
-            ("--lib a --thorough", " --lib", "-- a --include-ignored"),
-            ("a -- --exact --skip=b --nocapture", "", "-- a --exact --skip b --no-capture"),
+        for (given, build, run) in [
+            ("--all", "--workspace --all-features", "--"),
+            ("-p a --test=b c", "-p a --all-features --test b", "-- c"),
+            (
+                "-p a --lib b --thorough",
+                "-p a --all-features --cargo-profile thorough --lib",
+                "-- b --include-ignored",
+            ),
+            (
+                "a -- --exact --skip=b --nocapture",
+                "--workspace --all-features",
+                "-- a --exact --skip b --no-capture",
+            ),
         ] {
             let found = parse(given).unwrap().for_nextest().unwrap().map(|words| words.join(" "));
-            assert_eq!(found, [&format!("--workspace --all-features{targets}"), run], "{given}");
+            assert_eq!(found, [build, run], "{given}");
         }
         for (given, flag) in [("--doc", "--doc"), ("-j 1", "-j"), ("-- --list", "--list")] {
             assert_eq!(parse(given).unwrap().for_nextest(), Err(flag));
+        }
+    }
+
+    #[test]
+    fn a_selection_looks_in_the_first_two_tiers() {
+        for (given, tiers) in [
+            ("", Tiers::First),
+            ("--expect-skips=none", Tiers::First),
+            ("--rest", Tiers::Second),
+            ("--all", Tiers::FirstTwo),
+            ("-p a", Tiers::FirstTwo),
+            ("--rest a_name", Tiers::FirstTwo),
+            ("--thorough --all -p a", Tiers::All),
+        ] {
+            assert_eq!(parse(given).unwrap().tiers, tiers, "{given}");
         }
     }
 

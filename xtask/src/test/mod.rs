@@ -1,65 +1,70 @@
-//! `cargo xtask test`: runs all tests of all crates with every backend, and then the doctests, the examples and the clients' tests.
+//! `cargo xtask test`: runs the selected [tiers] of the tests, with every backend.
 
-use std::env;
 use std::ffi::OsString;
-use std::path::PathBuf;
 use std::process::Command;
 
-use crate::cargo::{Metadata, cargo};
-use crate::clients;
-use crate::releases::{self, RELEASES};
-use crate::setup::servers::{NGINX, SEAWEEDFS};
-use crate::setup::{self, libraries, packaging, redis};
-use crate::sh::{self, Error, Result};
+use crate::cargo::{Metadata, Profile, cargo, without_incremental};
+use crate::phases::Phases;
+use crate::setup::libraries;
+use crate::sh::{self, Result};
+use crate::{clients, sizes};
 
 mod args;
-mod phases;
+mod needs;
 mod pool;
 mod skips;
+mod tiers;
 
 use args::Args;
-use phases::Phases;
 use pool::Pool;
 use skips::SkipLog;
+use tiers::Tiers;
 
-/// The seed variables of property tests. They default to a fixed seed, so that runs are reproducible.
-const SEEDS: [&str; 2] = ["PROPTEST_RNG_SEED", "BOLERO_RANDOM_SEED"];
-/// Every phase selects the same packages and features, so that all share one build.
-const WORKSPACE: [&str; 2] = ["--workspace", "--all-features"];
+const NOTICE: &str = "\
+Running the first tier of the tests. The first build takes about 15 minutes on two cores.
+--all adds the slower tests, and -p CRATE builds and tests one crate.";
 
-/// Environment variables for the tests.
-type Variables = Vec<(&'static str, PathBuf)>;
-
-/// Runs the tests, and then the doctests and examples unless there are arguments for cargo. Only a failed setup or
-/// build stops the run.
+/// Runs the tests. The second tier also has the doctests, the examples and the clients' tests, unless there are arguments
+/// for cargo. Only a failed setup or build stops the run.
 pub(crate) fn run(args: &[OsString]) -> Result {
     let args = Args::parse(args)?;
+    if args.tiers == Tiers::First {
+        eprintln!("{NOTICE}");
+    }
+    let has_extras = args.is_full_run() && args.tiers != Tiers::First;
     let metadata = Metadata::load()?;
     let skips = SkipLog::create(&metadata.target_directory)?;
     let mut phases = Phases::default();
-    let mut variables = phases.require("setup", || prepare(&metadata, &args))?;
+    let mut variables = phases.require("setup", || needs::install(&metadata, &args))?;
     variables.push((skips::LOG_VARIABLE, skips.path().to_owned()));
-    let run = |mut command: Command| sh::run(command.envs(variables.iter().cloned()));
+    let run = |command: Command| {
+        // `-p` is for editing a crate and testing it again.
+        let mut command = if args.has_packages() { command } else { without_incremental(command) };
+        sh::run(command.envs(variables.iter().cloned()))
+    };
 
     if let Some(pool) = Pool::find(&metadata, &args) {
-        phases.require("build", || sh::run(&mut pool.build()))?;
+        phases.require("build", || run(pool.build()))?;
         phases.run("tests", || run(pool.tests()));
-        if args.is_full_run() {
+        if has_extras {
+            phases.run("list of the second tier", || pool.check_tiers());
             phases.run("doctests", || run(cargo_test(&["--doc"], &args)));
         }
         pool.print_slowest();
     } else {
         if args.is_full_run() {
-            phases.require("build", || sh::run(cargo(["test", "--no-run"]).args(WORKSPACE)))?;
+            phases.require("build", || run(cargo_test(&["--no-run"], &args)))?;
         }
         phases.run("tests", || run(cargo_test(&[], &args)));
     }
-    if args.is_full_run() {
-        phases.run("examples", || examples(&metadata));
+    if has_extras {
+        let profile = args.profile();
+        phases.run("code size", || sizes::check_code(&metadata.program(profile, "kvs")));
+        phases.run("examples", || examples(&metadata, profile));
         let tools = variables.iter().find(|(name, _)| *name == libraries::DIR_VARIABLE);
         let skip_log = (skips::LOG_VARIABLE, skips.path().to_owned());
         phases.run("client tests", || match tools {
-            Some((_, tools)) => clients::test(&metadata, tools, skip_log),
+            Some((_, tools)) => clients::test(&metadata, profile, tools, skip_log),
             None => skips.add("libraries", "clients", "Python or Node.js is missing"),
         });
     }
@@ -68,40 +73,10 @@ pub(crate) fn run(args: &[OsString]) -> Result {
     phases.outcome().and(skipped)
 }
 
-/// Installs what the tests need, and returns the variables that tell them where it is.
-fn prepare(metadata: &Metadata, args: &Args) -> Result<Variables> {
-    setup::ready(metadata)?;
-    setup::shell_tools::ready()?;
-    let unset = SEEDS.into_iter().filter(|seed| env::var_os(seed).is_none());
-    let mut variables: Variables = unset.map(|seed| (seed, "1".into())).collect();
-    for (name, variable, path) in [
-        ("the client libraries", libraries::DIR_VARIABLE, libraries::ready(metadata)),
-        ("Redis", redis::SERVER_VARIABLE, redis::ready(metadata)),
-        ("SeaweedFS", SEAWEEDFS.variable, SEAWEEDFS.ready(metadata)),
-        ("nginx", NGINX.variable, NGINX.ready(metadata)),
-        ("the packaging tools", packaging::PATH_VARIABLE, packaging::ready(metadata)),
-    ] {
-        match path {
-            Ok(path) => variables.push((variable, path)),
-            Err(Error::Message(why)) => eprintln!("warning: cannot install {name}: {why}"),
-            Err(Error::Exit(_)) => eprintln!("warning: cannot install {name}"),
-        }
-    }
-    // Earlier releases take long to build, and only the server's tests need them.
-    if args.is_thorough && args.selects("kvs-server") {
-        for (commit, variable) in RELEASES {
-            variables.push((variable, releases::ready(metadata, commit)?));
-        }
-        libraries::sidekiq();
-        variables.extend(setup::import_sources::ready(metadata)?);
-    }
-    Ok(variables)
-}
-
 /// Runs every example, also after one has failed.
-fn examples(metadata: &Metadata) -> Result {
+fn examples(metadata: &Metadata, profile: Profile) -> Result {
     let mut outcome = Ok(());
-    for example in metadata.examples() {
+    for example in metadata.examples(profile) {
         outcome = outcome.and(sh::run(&mut Command::new(example)));
     }
     outcome

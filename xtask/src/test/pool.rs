@@ -8,8 +8,9 @@ use std::process::Command;
 use std::{env, fs, thread};
 
 use super::args::Args;
+use super::tiers::{self, Tiers};
 use crate::cargo::{Metadata, cargo};
-use crate::sh;
+use crate::sh::{self, Result};
 
 /// A CPU-bound test takes this many slots in `.config/nextest.toml`, and a test that mostly waits takes one.
 const SLOTS_PER_CORE: usize = 3;
@@ -36,7 +37,7 @@ impl Pool {
             );
             return None;
         }
-        let profile = if args.is_thorough { "thorough" } else { "pool" };
+        let profile = if args.tiers == Tiers::All { "thorough" } else { "pool" };
         // nextest ignores `CARGO_TARGET_DIR` here.
         let report = metadata.workspace_root.join("target/nextest").join(profile).join("junit.xml");
         // An earlier run may have left a report.
@@ -66,6 +67,13 @@ impl Pool {
         let mut command = cargo(["nextest", "run", "--profile", self.profile]);
         command.args(&self.targets);
         command
+    }
+
+    /// Checks the list of the second tier against the tests that have run.
+    pub(super) fn check_tiers(&self) -> Result {
+        let report = fs::read_to_string(&self.report).unwrap_or_default();
+        let tests = by_time(&report).into_iter().map(|(_, binary, test)| (binary, test));
+        tiers::check_list(&Vec::from_iter(tests))
     }
 
     pub(super) fn print_slowest(&self) {

@@ -1,11 +1,11 @@
-//! Compiles RocksDB once per machine, because it is by far the slowest part of the build.
+//! Provides RocksDB once per machine, because it is by far the slowest part of the build.
 //!
-//! The static library is kept in the user's cache directory. [`CONFIG`], which git ignores, points cargo at it, so that
-//! every `cargo` command in this checkout links it. Without that file, cargo compiles RocksDB itself for each target
-//! directory, which takes several times as long.
+//! Our own static library is kept in the [cache]. Until that has been compiled, tests and lints use a [package] instead.
+//! [`CONFIG`], which git ignores, points cargo at one of the two, so that every `cargo` command in this checkout links it.
+//! Without that file, cargo compiles RocksDB itself for each target directory, which takes several times as long.
 
 use std::env;
-use std::fs::{self, File};
+use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,14 +13,15 @@ use std::path::{Path, PathBuf};
 use crate::cargo::{Metadata, cargo};
 use crate::sh::{self, Error, Result};
 
-use super::cxx;
+use super::{cache, cxx};
 
 use self::source::{ARCHIVE, Source};
 
+mod package;
 mod source;
 
 const NOTICE: &str = "\
-RocksDB is not compiled on this machine yet. Compiling it once takes about 7 minutes on two cores.
+RocksDB is not compiled on this machine yet. Compiling it once takes about 9 minutes on two cores.
 `cargo xtask demo` works without it.";
 
 const FALLBACK_HINT: &str = "\
@@ -32,7 +33,7 @@ const CONFIG: &str = ".cargo/rocksdb.toml";
 
 /// The variables that tell `librocksdb-sys` where a prebuilt library is, and that it is static.
 pub(crate) const LIB_DIR: &str = "ROCKSDB_LIB_DIR";
-pub(super) const STATIC: &str = "ROCKSDB_STATIC";
+pub(crate) const STATIC: &str = "ROCKSDB_STATIC";
 
 /// The variable that makes `librocksdb-sys` compile RocksDB anyway.
 const COMPILE: &str = "ROCKSDB_COMPILE";
@@ -44,17 +45,31 @@ const OPT_LEVEL: u8 = 2;
 /// counters, which kvs doesn't read.
 const FLAGS: &str = "-fno-semantic-interposition -DNPERF_CONTEXT";
 
-/// Compiles RocksDB if needed, points cargo at it, and returns its directory. Returns `None` if cargo is left to find
-/// or compile RocksDB itself.
-pub(super) fn ready(metadata: &Metadata) -> Result<Option<PathBuf>> {
+/// Which build of RocksDB a task needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Build {
+    /// Our own, for binaries that are installed, packaged or measured.
+    Own,
+    /// Whichever is ready first.
+    Any,
+}
+
+/// Provides RocksDB, points cargo at it, and returns its directory. Returns `None` if cargo is left to find or compile
+/// RocksDB itself.
+pub(super) fn ready(metadata: &Metadata, build: Build) -> Result<Option<PathBuf>> {
     let by_user = env::var_os(LIB_DIR).is_some() && !is_inherited();
     let by_cargo = by_user || env::var_os(COMPILE).is_some();
     if by_cargo || !cfg!(any(target_os = "linux", target_os = "macos")) {
         return Ok(None);
     }
     let source = Source::find(metadata)?;
-    let dir = cache(metadata).join(name(&source));
-    compile(&source, &dir)?;
+    let cache = cache::dir(metadata);
+    let own = cache.join(name(&source));
+    let may_install = build == Build::Any && !own.join(ARCHIVE).is_file();
+    let dir = match may_install.then(|| package::ready(&cache, &source.version)).flatten() {
+        Some(package) => package,
+        None => cache::fill(&own, ARCHIVE, || compile(&source, &own)).map(|()| own)?,
+    };
     let config = metadata.workspace_root.join(CONFIG);
     configure(&config, &dir).map_err(|e| Error::at(&config, e))?;
     Ok(Some(dir))
@@ -64,17 +79,7 @@ pub(super) fn ready(metadata: &Metadata) -> Result<Option<PathBuf>> {
 /// nested cargo, because the file may have changed by then.
 pub(crate) fn is_inherited() -> bool {
     let dir = env::var_os(LIB_DIR).map(PathBuf::from);
-    dir.is_some_and(|dir| dir.parent().is_some_and(|parent| parent.ends_with(CACHE)))
-}
-
-/// The project's subdirectory of the user's cache directory.
-const CACHE: &str = "kvs-build";
-
-fn cache(metadata: &Metadata) -> PathBuf {
-    let dir = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let below = if cfg!(target_os = "macos") { "Library/Caches" } else { ".cache" };
-    let cache = dir("XDG_CACHE_HOME").or_else(|| Some(dir("HOME")?.join(below)));
-    cache.unwrap_or_else(|| metadata.target_directory.clone()).join(CACHE)
+    dir.is_some_and(|dir| dir.parent().is_some_and(|parent| parent.ends_with(cache::NAME)))
 }
 
 /// Returns a cache key that covers all inputs of the build.
@@ -87,27 +92,12 @@ fn name(source: &Source) -> String {
     format!("rocksdb-{}-{:016x}", source.version, hasher.finish())
 }
 
-/// Builds the library into `dir` atomically. Safe to run concurrently.
+/// Builds the library, and moves it into `dir`.
 fn compile(source: &Source, dir: &Path) -> Result {
-    if dir.join(ARCHIVE).is_file() {
-        return Ok(());
-    }
     let failed = |e: io::Error| Error::at(dir, e);
     let part = dir.with_added_extension("part");
-    fs::create_dir_all(dir.parent().unwrap_or(dir)).map_err(failed)?;
-    let lock = File::create(dir.with_added_extension("lock")).map_err(failed)?;
-    if lock.try_lock().is_err() {
-        eprintln!("RocksDB is being compiled by another command; waiting for it");
-        lock.lock().map_err(failed)?;
-    }
-    if dir.join(ARCHIVE).is_file() {
-        return Ok(());
-    }
     eprintln!("\n{NOTICE}\n");
-    // Delete the leftovers of an interrupted build.
-    if part.exists() {
-        fs::remove_dir_all(&part).map_err(failed)?;
-    }
+    cache::remove_leftovers(&part)?;
     source.arrange(&part, OPT_LEVEL).map_err(failed)?;
     let build = ["build", "--quiet", "--offline", "--target-dir", "target"];
     let flags = format!("{FLAGS} {}", env::var("CXXFLAGS").unwrap_or_default());
@@ -117,18 +107,19 @@ fn compile(source: &Source, dir: &Path) -> Result {
             other => other,
         },
     )?;
-    fs::create_dir_all(dir).map_err(failed)?;
     fs::rename(part.join(ARCHIVE), dir.join(ARCHIVE)).map_err(failed)?;
     fs::remove_dir_all(&part).map_err(failed)
 }
 
 /// Writes the cargo configuration, unless it is unchanged.
 fn configure(config: &Path, dir: &Path) -> io::Result<()> {
-    let text = format!(
-        "# Written by `cargo xtask setup`: the RocksDB that was compiled on this machine.\n\
-         [env]\n{LIB_DIR} = {:?}\n{STATIC} = \"1\"\n",
+    let mut text = format!(
+        "# Written by `cargo xtask`: the RocksDB of this machine.\n[env]\n{LIB_DIR} = {:?}\n",
         dir.display().to_string()
     );
+    if dir.join(ARCHIVE).is_file() {
+        text += &format!("{STATIC} = \"1\"\n");
+    }
     if fs::read_to_string(config).is_ok_and(|old| old == text) {
         return Ok(());
     }
