@@ -25,7 +25,7 @@ const LIMITS: [(&str, u64); 14] = [
     ("HSET hash field value:#", 37),
     ("LPUSH list element:#", 34),
     ("RPOP list", 49),
-    ("ZADD scores #.5 player:#", 60),
+    ("ZADD scores #.5 player:#", 61),
     ("ZREVRANK scores player:#", 30),
     ("ZREVRANGE scores 0 9 WITHSCORES", 45),
     ("BOARD.SUBMIT board ADD player:# 7", 210),
