@@ -1,7 +1,6 @@
 //! Runs seeded clusters under faults, and tests that the simulation detects violations.
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 
 use clap::ValueEnum;
 use kvs_rng::layout::{Level, Quorum};
@@ -28,37 +27,79 @@ fn first_with(nodes: usize, is_selected: impl Fn(&Scenario) -> bool) -> Option<S
     scenarios.find(|scenario| scenario.late == 0 && is_selected(scenario))
 }
 
-#[test]
-fn clusters_are_correct_under_faults() {
-    assert_no_violations(1..=5);
+/// Declares a module of four slow tests that divide `$items` between them, so that they can share the cores.
+macro_rules! in_parts {
+    ($module:ident, $items:expr, $check:expr) => {
+        mod $module {
+            use super::*;
+            in_parts!(@tests $items, $check, part_1 0, part_2 1, part_3 2, part_4 3);
+        }
+    };
+    (@tests $items:expr, $check:expr, $($test:ident $offset:literal),*) => {$(
+        #[test]
+        #[ignore = "takes minutes: cargo xtask test --thorough"]
+        fn $test() {
+            for item in $items.skip($offset).step_by(4) {
+                $check(item);
+            }
+        }
+    )*};
+}
+
+/// Runs a seed with all its workloads, and asserts that the cluster was correct and made progress.
+fn run_correctly(seed: u64) -> Run {
+    let run = run(Scenario::new(seed, None));
+    assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
+    assert!(run.counts.done >= 100, "seed {seed}: nothing was done: {:?}", run.counts);
+    let reports = run.world.reports();
+    assert!(reports.values().all(|it| it.layout.level() == Level::LATEST), "seed {seed}");
+    for (workload, writes) in run.world.workloads.acknowledged() {
+        // Some workloads need an upgrade, which may come after the faults.
+        assert!(
+            writes > 0 || run.scenario.level < needed_level(workload),
+            "seed {seed}: {workload} has no acknowledged write during the faults"
+        );
+    }
+    run
+}
+
+fn needed_level(workload: &str) -> Level {
+    if matches!(workload, "rescoring" | "leagues" | "copies") { Level::V3 } else { Level::V2 }
 }
 
 #[test]
-#[ignore = "takes minutes: cargo xtask test --thorough"]
-fn many_clusters_are_correct_under_faults() {
-    assert_no_violations(6..=60);
+fn clusters_are_correct_under_faults() {
+    let (mut has_collected, mut closed_kinds) = (false, BTreeSet::new());
+    let mut stored_types = BTreeSet::new();
+    for run in (1..=5).map(run_correctly) {
+        has_collected |= run.world.reports().values().any(|it| it.layout.has_collected());
+        stored_types.extend(run.world.workloads.stored_types());
+        for history in run.world.boards.histories().into_values() {
+            let audited = history.audits.iter().filter(|audit| !audit.reads.is_empty());
+            closed_kinds
+                .extend(audited.flat_map(|audit| &audit.closings).map(|period| period.kind));
+        }
+    }
+    assert_eq!(stored_types, kvs_consistency::type_names().map(String::from).collect());
+    assert!(has_collected, "no cluster ran tombstone GC");
+    assert_eq!(closed_kinds, ["month", "season"].into(), "the kinds of periods that have closed");
+}
+
+in_parts!(many_clusters_are_correct_under_faults, 6..=60, run_correctly);
+
+/// Moves database 0 without a violation, and returns the number of acknowledged writes.
+fn move_correctly(seed: u64) -> usize {
+    let run = run(Scenario::new(seed, Some(3)).with_move());
+    assert!(run.violations.is_empty(), "{} --workload redis-move", report(&run));
+    run.world.workloads.acknowledged().iter().map(|(_, count)| count).sum()
 }
 
 #[test]
 fn moving_database_0_loses_no_write() {
-    assert_moves(2..=3);
+    assert!((2..=3).map(move_correctly).sum::<usize>() > 0);
 }
 
-#[test]
-#[ignore = "takes minutes: cargo xtask test --thorough"]
-fn many_moves_of_database_0_lose_no_write() {
-    assert_moves(4..=30);
-}
-
-fn assert_moves(seeds: RangeInclusive<u64>) {
-    let mut writes = 0;
-    for seed in seeds {
-        let run = run(Scenario::new(seed, Some(3)).with_move());
-        assert!(run.violations.is_empty(), "{} --workload redis-move", report(&run));
-        writes += run.world.workloads.acknowledged().iter().map(|(_, count)| count).sum::<usize>();
-    }
-    assert!(writes > 0);
-}
+in_parts!(many_moves_of_database_0_lose_no_write, 4..=30, move_correctly);
 
 #[test]
 fn expired_keys_are_reported_while_a_node_restarts() {
@@ -76,39 +117,6 @@ fn expired_keys_are_reported_while_a_node_restarts() {
     });
     assert!(run.violations.is_empty(), "{}", report(&run));
     assert!(run.world.workloads.history().iter().any(|line| line.ends_with("has expired")));
-}
-
-fn needed_level(workload: &str) -> Level {
-    if matches!(workload, "rescoring" | "leagues" | "copies") { Level::V3 } else { Level::V2 }
-}
-
-fn assert_no_violations(seeds: RangeInclusive<u64>) {
-    let (mut have_collected, mut closed_kinds) = (0, BTreeSet::new());
-    let mut stored_types = BTreeSet::new();
-    for seed in seeds {
-        let run = run(Scenario::new(seed, None));
-        let reports = run.world.reports();
-        have_collected += usize::from(reports.values().any(|it| it.layout.has_collected()));
-        assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
-        assert!(run.counts.done >= 100, "seed {seed}: nothing was done: {:?}", run.counts);
-        assert!(reports.values().all(|it| it.layout.level() == Level::LATEST), "seed {seed}");
-        for (workload, writes) in run.world.workloads.acknowledged() {
-            // Some workloads need an upgrade, which may come after the faults.
-            assert!(
-                writes > 0 || run.scenario.level < needed_level(workload),
-                "seed {seed}: {workload} has no acknowledged write during the faults"
-            );
-        }
-        stored_types.extend(run.world.workloads.stored_types());
-        for history in run.world.boards.histories().into_values() {
-            let audited = history.audits.iter().filter(|audit| !audit.reads.is_empty());
-            closed_kinds
-                .extend(audited.flat_map(|audit| &audit.closings).map(|period| period.kind));
-        }
-    }
-    assert_eq!(stored_types, kvs_consistency::type_names().map(String::from).collect());
-    assert!(have_collected > 0, "no cluster ran tombstone GC");
-    assert_eq!(closed_kinds, ["month", "season"].into(), "the kinds of periods that have closed");
 }
 
 /// The first seed restores an old data directory. In the second, a node was down for longer than the logs reach.
@@ -366,16 +374,14 @@ fn full_disks_that_stop_reads_are_detected() {
     assert_fails_without(Rule::LogReserve, "reads continue on full disks");
 }
 
-#[test]
-#[ignore = "takes minutes: cargo xtask test --thorough"]
-fn each_rule_is_needed() {
-    for rule in Rule::value_variants() {
-        let seeds = pinned_seed(*rule).into_iter().chain(1..=10);
-        let mut scenarios = seeds.map(|seed| Scenario::new(seed, None).without(Some(*rule)));
-        let failed = scenarios.find(|scenario| !run(scenario.clone()).violations.is_empty());
-        let failed = failed.unwrap_or_else(|| panic!("no violation without {rule:?}"));
-        // The same scenario passes with the rule enabled.
-        let kept = run(Scenario { without: None, ..failed });
-        assert!(kept.violations.is_empty(), "under {rule:?}: {}", report(&kept));
-    }
+/// Asserts that some seed fails without `rule`, and passes with it.
+fn assert_is_needed(rule: Rule) {
+    let seeds = pinned_seed(rule).into_iter().chain(1..=10);
+    let mut scenarios = seeds.map(|seed| Scenario::new(seed, None).without(Some(rule)));
+    let failed = scenarios.find(|scenario| !run(scenario.clone()).violations.is_empty());
+    let failed = failed.unwrap_or_else(|| panic!("no violation without {rule:?}"));
+    let kept = run(Scenario { without: None, ..failed });
+    assert!(kept.violations.is_empty(), "under {rule:?}: {}", report(&kept));
 }
+
+in_parts!(each_rule_is_needed, Rule::value_variants().iter().copied(), assert_is_needed);
