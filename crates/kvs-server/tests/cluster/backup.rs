@@ -104,19 +104,21 @@ async fn numbers(kvs: &Kvs, writer: usize) -> [i64; 4] {
 fn a_backup_is_point_in_time_while_clients_write() {
     let cluster = Cluster::start(3, &[]);
     let resp_addrs = cluster.resp_addrs();
-    let (written, stop) = (AtomicU64::new(0), AtomicBool::new(false));
+    let (written, stop) = (<[AtomicU64; 3]>::default(), AtomicBool::new(false));
     let files: Vec<_> = (0..3).map(|n| cluster.file(&format!("{n}.zip"))).collect();
     scope(|scope| {
         for (writer, addr) in resp_addrs.iter().copied().enumerate() {
-            let (written, stop) = (&written, &stop);
+            let (written, stop) = (&written[writer], &stop);
             scope.spawn(move || write_in_order(addr, writer, written, stop));
         }
         let _stop = StopOnDrop(&stop);
         for file in &files {
-            let before = written.load(Ordering::Relaxed);
-            until_true("the writers make no progress", || {
-                written.load(Ordering::Relaxed) > before + 5
-            });
+            for written in &written {
+                let before = written.load(Ordering::Relaxed);
+                until_true("a writer makes no progress", || {
+                    written.load(Ordering::Relaxed) > before + 1
+                });
+            }
             // With snapshots, an online backup is point-in-time too.
             let online = file.ends_with("1.zip").then_some("--online");
             let words: Vec<&str> = ["dump", "save", file].into_iter().chain(online).collect();
