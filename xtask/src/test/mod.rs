@@ -21,7 +21,7 @@ use skips::SkipLog;
 use tiers::Tiers;
 
 const NOTICE: &str = "\
-Running the first tier of the tests. The first build takes about 15 minutes on two cores.
+Running the first tier of the tests. The first run takes about 25 minutes on two cores, of which 15 are the build.
 --all adds the slower tests, and -p CRATE builds and tests one crate.";
 
 /// Runs the tests. The second tier also has the doctests, the examples and the clients' tests, unless there are arguments
