@@ -65,7 +65,7 @@ impl MessageError {
 pub(super) fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, MessageError> {
     let mut bytes = Vec::with_capacity(USUAL_BYTES);
     bytes.push(VERSION);
-    postcard::to_extend(message, bytes).map_err(MessageError::new)
+    postcard::to_io(message, bytes).map_err(MessageError::new)
 }
 
 /// Decodes a message, and rejects trailing bytes.

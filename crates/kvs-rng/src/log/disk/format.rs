@@ -193,7 +193,7 @@ fn append<T: Serialize>(
     value: &T,
 ) -> Result<Vec<u8>> {
     bytes.push(version);
-    let bytes = postcard::to_extend(value, bytes);
+    let bytes = postcard::to_io(value, bytes);
     bytes.map_err(|error| DbaError::encode(what, error))
 }
 

@@ -147,7 +147,7 @@ impl Writes {
             part.clear();
             part = write(entity, rows, part)?;
             limits::at_most(LENGTH, bytes.len() + part.len(), WRITES_BYTES_MAX)?;
-            bytes = postcard::to_extend(&Value(&part), bytes)
+            bytes = postcard::to_io(&Value(&part), bytes)
                 .map_err(|error| DbaError::encode(WHAT, error))?;
         }
         Self::of(bytes, priority)
@@ -315,7 +315,7 @@ fn write<'a>(
     for Row(_, value) in &writes.rows {
         limits::check_value(value.as_ref().map_or(&[], |value| value.0))?;
     }
-    postcard::to_extend(&writes, to).map_err(|error| DbaError::encode(WHAT, error))
+    postcard::to_io(&writes, to).map_err(|error| DbaError::encode(WHAT, error))
 }
 
 /// Validates the encoding, and rejects trailing bytes.
