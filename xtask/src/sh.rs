@@ -4,6 +4,9 @@ use std::fmt::{Display, Write as _};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
+/// A longer argument, such as a list of tests, is cut short when its command is printed.
+const SHOWN_CHARS_MAX: usize = 200;
+
 /// Why a task failed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Error {
@@ -86,9 +89,16 @@ fn shown(command: &Command) -> String {
     line += &program.file_stem().unwrap_or(program.as_os_str()).to_string_lossy();
     for arg in command.get_args() {
         line.push(' ');
-        line += &quoted(&arg.to_string_lossy());
+        line += &quoted(&shortened(&arg.to_string_lossy()));
     }
     line
+}
+
+fn shortened(arg: &str) -> String {
+    match arg.char_indices().nth(SHOWN_CHARS_MAX) {
+        Some((end, _)) => format!("{}...", &arg[..end]),
+        None => arg.to_owned(),
+    }
 }
 
 fn quoted(word: &str) -> String {
@@ -108,6 +118,13 @@ mod tests {
         let mut command = Command::new("bin/cargo");
         command.env("RUSTDOCFLAGS", "-D warnings").env_remove("GONE").args(["doc", "", "a b"]);
         assert_eq!(shown(&command), r#"RUSTDOCFLAGS="-D warnings" cargo doc "" "a b""#);
+    }
+
+    #[test]
+    fn a_long_argument_is_cut_short() {
+        let longest = "é".repeat(SHOWN_CHARS_MAX);
+        assert_eq!(shown(Command::new("a").arg(&longest)), format!("a {longest}"));
+        assert_eq!(shown(Command::new("a").arg(format!("{longest}é"))), format!("a {longest}..."));
     }
 
     #[test]
