@@ -6,6 +6,8 @@ use syn::visit_mut::{self, VisitMut};
 use syn::{Error, FnArg, ItemFn, Lifetime, Pat, ReturnType, Signature, Visibility, parse_quote};
 
 /// Returns three functions: the original signature awaits `NAME_boxed`, which boxes the future of `NAME_body`.
+///
+/// A mutex around the box makes it `Sync`, as the body's future may have been. It is never locked.
 pub(crate) fn expand(option: &str, function: ItemFn) -> syn::Result<TokenStream> {
     let refuse = |why| Err(Error::new_spanned(&function.sig, why));
     let send = match option {
@@ -37,7 +39,9 @@ pub(crate) fn expand(option: &str, function: ItemFn) -> syn::Result<TokenStream>
     };
     bind_to_future(&mut boxed);
     boxed.output = parse_quote! {
-        -> ::core::pin::Pin<::std::boxed::Box<dyn ::core::future::Future<Output = #output> #send + 'future>>
+        -> ::std::sync::Mutex<
+            ::core::pin::Pin<::std::boxed::Box<dyn ::core::future::Future<Output = #output> #send + 'future>>
+        >
     };
 
     // An attribute can't see whether it is in an `impl` block, so functions that don't mention `Self` get nested helpers.
@@ -46,7 +50,7 @@ pub(crate) fn expand(option: &str, function: ItemFn) -> syn::Result<TokenStream>
     let (visibility, boxed_name, body_name) = (function.vis, &boxed.ident, &body.sig.ident);
     let helpers = quote! {
         #[inline(never)]
-        #boxed { ::std::boxed::Box::pin(#path #body_name(#(#arguments),*)) }
+        #boxed { ::std::sync::Mutex::new(::std::boxed::Box::pin(#path #body_name(#(#arguments),*))) }
         #body
     };
     let (nested, siblings) = if is_method { (None, Some(helpers)) } else { (Some(helpers), None) };
@@ -54,7 +58,12 @@ pub(crate) fn expand(option: &str, function: ItemFn) -> syn::Result<TokenStream>
         #(#attributes)*
         #visibility #outer {
             #nested
-            #path #boxed_name(#(#arguments),*).await
+            let mut future = #path #boxed_name(#(#arguments),*);
+            ::core::future::poll_fn(move |context| {
+                let future = future.get_mut().unwrap_or_else(::std::sync::PoisonError::into_inner);
+                ::core::future::Future::poll(future.as_mut(), context)
+            })
+            .await
         }
         #siblings
     })

@@ -31,7 +31,9 @@ use syn::Error;
 ///
 /// # #[tokio::main(flavor = "current_thread")] async fn main() {
 /// let table = Table(vec!["Leicester City".into(), "Arsenal".into()]);
-/// assert_eq!(table.rank("Arsenal").await, Some(2));
+/// let rank = table.rank("Arsenal");
+/// let _: &(dyn Send + Sync) = &rank;
+/// assert_eq!(rank.await, Some(2));
 /// # }
 /// ```
 ///
