@@ -50,7 +50,7 @@ pub(crate) enum Profile {
     Thorough,
     /// Optimized, for long computations.
     Release,
-    /// With link-time optimization, like the installed binary. Used for benchmarks.
+    /// With link-time optimization, for packages and benchmarks.
     Dist,
 }
 
