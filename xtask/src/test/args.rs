@@ -79,6 +79,13 @@ impl Args {
         if self.tiers == Tiers::All { Profile::Thorough } else { Profile::Dev }
     }
 
+    /// Returns whether the user has chosen a profile. Cargo accepts only one.
+    fn has_own_profile(&self) -> bool {
+        let is_profile =
+            |flag: &str| matches!(flag, "-r" | "--release") || flag.starts_with("--profile");
+        self.cargo.iter().any(|(flag, _)| is_profile(flag))
+    }
+
     /// Returns the arguments that select packages and features. Every phase uses them, so that all share one build.
     pub(super) fn packages(&self) -> Vec<&str> {
         let mut words = Vec::from_iter(self.packages.iter().flat_map(|package| ["-p", package]));
@@ -99,6 +106,7 @@ impl Args {
             // Leaves out the examples and the doctests.
             Tiers::First => words.push("--tests"),
             Tiers::Second | Tiers::FirstTwo => {}
+            Tiers::All if self.has_own_profile() => {}
             Tiers::All => words.extend([profile_flag, self.profile().name()]),
         }
         words
@@ -158,6 +166,7 @@ mod tests {
         for (given, cargo) in [
             ("--all --no-fail-fast --expect-skips none", "--workspace --all-features --"),
             ("--thorough", "--workspace --all-features --profile thorough -- --include-ignored"),
+            ("--thorough --release", "--workspace --all-features --release -- --include-ignored"),
             ("--doc -- --list", "--workspace --all-features --doc -- --list"),
             ("--package=a --test b -- c", "-p a --all-features --test b -- c"),
         ] {
