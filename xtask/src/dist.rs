@@ -33,7 +33,7 @@ pub(crate) fn run(options: Options) -> Result {
             setup::ready(&metadata, setup::Build::Own)?;
             let binary =
                 metadata.build(Profile::Dist, "kvs", &["--locked", "--package", "kvs-server"])?;
-            sizes::check_code(&binary)?;
+            sizes::check_code(&binary, Profile::Dist)?;
             binary
         }
     };

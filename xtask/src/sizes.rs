@@ -7,15 +7,18 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use crate::cargo::cargo;
+use crate::cargo::{Profile, cargo};
 use crate::demo;
 use crate::sh::{self, Error, Result};
 
 /// The number of packages that `cargo xtask demo` compiles.
 const DEMO_PACKAGES_MAX: u64 = 130;
 
-/// The megabytes of machine code that Rust contributes to `kvs`. The unoptimized binary is the largest.
-const CODE_MB_MAX: u64 = 104;
+/// The megabytes of machine code that Rust contributes to an unoptimized `kvs`.
+const DEV_CODE_MB_MAX: u64 = 104;
+
+/// The same for an optimized one, where repeated async code makes up a much larger share.
+const OPTIMIZED_CODE_MB_MAX: u64 = 60;
 
 /// The sizes were recorded on this platform, and differ on others.
 const IS_RECORDED: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
@@ -29,13 +32,14 @@ pub(crate) fn check_demo() -> Result {
 }
 
 /// Checks the machine code of a `kvs` binary.
-pub(crate) fn check_code(binary: &Path) -> Result {
+pub(crate) fn check_code(binary: &Path, profile: Profile) -> Result {
     if !IS_RECORDED {
         return Ok(());
     }
     let symbols = ["--defined-only", "--print-size", "--radix=d"];
     let bytes = rust_code_bytes(&sh::read(Command::new("nm").args(symbols).arg(binary))?);
-    check(&binary.display().to_string(), bytes.div_ceil(1_000_000), "MB of Rust code", CODE_MB_MAX)
+    let max = if profile == Profile::Dev { DEV_CODE_MB_MAX } else { OPTIMIZED_CODE_MB_MAX };
+    check(&binary.display().to_string(), bytes.div_ceil(1_000_000), "MB of Rust code", max)
 }
 
 /// Adds up the Rust functions in the output of `nm`. It leaves out C and C++, so it doesn't matter how RocksDB is linked.

@@ -21,7 +21,8 @@ use skips::SkipLog;
 use tiers::Tiers;
 
 const NOTICE: &str = "\
-Running the first tier of the tests. The first run takes about 25 minutes on two cores, of which 15 are the build.
+Running the first tier of the tests. The first run takes about 25 minutes on two cores, of which 15 are the build,
+and longer without cargo-nextest and micromamba.
 --all adds the slower tests, and -p CRATE builds and tests one crate.";
 
 /// Runs the tests. The second tier also has the doctests, the examples and the clients' tests, unless there are arguments
@@ -59,7 +60,7 @@ pub(crate) fn run(args: &[OsString]) -> Result {
     }
     if has_extras {
         let profile = args.profile();
-        phases.run("code size", || sizes::check_code(&metadata.program(profile, "kvs")));
+        phases.run("code size", || sizes::check_code(&metadata.program(profile, "kvs"), profile));
         phases.run("examples", || examples(&metadata, profile));
         let tools = variables.iter().find(|(name, _)| *name == libraries::DIR_VARIABLE);
         let skip_log = (skips::LOG_VARIABLE, skips.path().to_owned());
