@@ -16,9 +16,10 @@ from support import DEPLOY, TIMEOUT_S, refusal, run, running, until, version_of
 
 KVS, PART, ADDRESS = sys.argv[1:]
 VERSION = version_of(KVS)
-# npm is beside this Python, and dpkg needs the administrator's commands.
 # The tests' binary may link a RocksDB from outside Debian's packages, which a real package must not.
-os.environ["KVS_SHLIBDEPS_FLAGS"] = "-l/ --ignore-missing-info"
+if "librocksdb" in run("ldd", KVS):
+    os.environ["KVS_SHLIBDEPS_FLAGS"] = "-l/ --ignore-missing-info"
+# npm is beside this Python, and dpkg needs the administrator's commands.
 os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}:/usr/sbin:/sbin"
 
 
