@@ -69,11 +69,13 @@ async fn large_geo_results_are_stored() {
 
 #[tokio::test]
 async fn a_large_value_is_restored() {
-    let listening = start(entity_server(store(51_000).await)).await;
+    // The payload has three parts of up to 1,000 members.
+    let _limit = LoweredLimit::transaction_ops(5_000);
+    let listening = start(entity_server(store(2_600).await)).await;
     let mut redis = resp2(listening.address()).await;
     let payload: Vec<u8> = query(&mut redis, "DUMP day").await;
     command_of("RESTORE copy 999000").arg(payload).exec_async(&mut redis).await.unwrap();
-    assert_eq!(query::<u32>(&mut redis, "ZRANK copy 50999").await, 50_999);
+    assert_eq!(query::<u32>(&mut redis, "ZRANK copy 2599").await, 2_599);
     assert!(query::<i64>(&mut redis, "TTL copy").await > 0);
 }
 

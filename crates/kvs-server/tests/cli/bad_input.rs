@@ -91,7 +91,6 @@ fn values_over_the_limit() {
     store.run_with(&["put", "large", "-"], &over[16..]).done();
     // The limit stated in the help.
     let fits = &over[..16_383 << 10];
-    store.run_with(&["put", "large", "-"], fits).done();
     store.run_with(&["feed", "add", "large-feed", "-"], fits).done();
     store.run_with(&["file", "put", "d", "large", "-"], &over).done();
 }

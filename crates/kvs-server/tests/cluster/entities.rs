@@ -1,7 +1,8 @@
-//! Linearizability of entities while nodes are killed and paused.
+//! Entities stay linearizable, and records keep their acknowledged writes, while nodes are killed and paused.
 
 use crate::cluster::Cluster;
-use crate::history::{History, wait_until_readable};
+use crate::history::wait_until_readable;
+use crate::membership::assert_nothing_lost;
 
 #[test]
 fn histories_are_linearizable_while_nodes_are_killed_and_paused() {
@@ -15,23 +16,29 @@ fn histories_are_linearizable_while_any_node_is_killed_or_paused() {
 }
 
 fn histories(killed: &[usize], frozen: &[usize]) {
-    let mut cluster = Cluster::start(5, &[]);
-    let resp_addrs = cluster.resp_addrs();
-    let history = History::of(&resp_addrs, |history| {
-        history.wait_for_progress();
-        for &victim in killed {
+    assert_nothing_lost(Cluster::start(5, &[]), |cluster, load, history| {
+        let wait_for_progress = || {
+            load.wait_for_progress(60);
+            history.wait_for_progress();
+        };
+        for (round, &victim) in killed.iter().enumerate() {
             cluster[victim].kill();
-            history.wait_for_progress();
+            // Every other node returns only after the others have detected its failure.
+            if round % 2 == 1 {
+                cluster.wait_until_down(victim);
+            }
+            wait_for_progress();
             cluster[victim].start();
-            history.wait_for_progress();
+            wait_for_progress();
         }
         for &frozen in frozen {
             cluster[frozen].freeze();
             wait_until_readable(&cluster.wait_until_down(frozen));
             // Fewer calls, because each client soon picks the paused node and waits for its timeout.
+            load.wait_for_progress(30);
             history.wait_for_calls(40);
             cluster[frozen].thaw();
-            history.wait_for_progress();
+            wait_for_progress();
         }
         for node in [2, 3] {
             cluster[node].kill();
@@ -39,9 +46,6 @@ fn histories(killed: &[usize], frozen: &[usize]) {
         for node in [2, 3] {
             cluster[node].start();
         }
-        history.wait_for_progress();
+        cluster.wait_for_all();
     });
-    cluster.wait_for_all();
-    history.assert_feed_matches(&resp_addrs);
-    history.assert_linearizable();
 }

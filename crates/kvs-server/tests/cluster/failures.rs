@@ -16,38 +16,6 @@ use crate::{retry, until_true};
 const WRITES_PER_STEP: u64 = 60;
 
 #[test]
-fn killed_and_paused_nodes_lose_no_acknowledged_write() {
-    let mut cluster = Cluster::start(5, &[]);
-    let load = Load::start(2, &cluster.resp_addrs());
-    load.wait_for_progress(WRITES_PER_STEP);
-
-    // Kill nodes, and restart one before and one after the others have detected the failure.
-    cluster[1].kill();
-    load.wait_for_progress(WRITES_PER_STEP);
-    cluster[1].start();
-    load.wait_for_progress(WRITES_PER_STEP);
-    cluster[0].kill();
-    cluster.wait_until_down(0);
-    load.wait_for_progress(WRITES_PER_STEP);
-    cluster.start_node(0);
-
-    // Pause a node until all others have marked it down.
-    for frozen in [3, 0] {
-        cluster[frozen].freeze();
-        cluster.wait_until_down(frozen);
-        // Fewer writes, because every fifth waits for its timeout at the paused node.
-        load.wait_for_progress(WRITES_PER_STEP / 2);
-        cluster[frozen].thaw();
-        cluster.wait_for_all();
-        load.wait_for_progress(WRITES_PER_STEP);
-    }
-
-    let written = load.stop();
-    written.assert_readable_on(&cluster.resp_addrs());
-    cluster.assert_healthy();
-}
-
-#[test]
 fn all_nodes_may_die_at_once() {
     let mut cluster = Cluster::start(5, &[]);
     let load = Load::start(2, &cluster.resp_addrs());

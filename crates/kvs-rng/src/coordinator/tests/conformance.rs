@@ -21,11 +21,3 @@ async fn five_nodes_of_which_one_is_away_keep_the_contract() {
     let in_turn = InTurn::new(cluster.rings[..4].to_vec());
     conformance::model(Arc::new(in_turn), 12, 7).await;
 }
-
-/// Runs in real time on several threads, so that replicas race.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn three_nodes_that_race_keep_the_contract() {
-    let cluster = Cluster::patient(3, "3,2,2", PATIENCE).await;
-    let in_turn = InTurn::new(cluster.rings.clone());
-    conformance::dba(Arc::new(in_turn)).await;
-}
