@@ -28,20 +28,20 @@ fn first_with(nodes: usize, is_selected: impl Fn(&Scenario) -> bool) -> Option<S
 }
 
 /// Declares a module of four slow tests that divide `$items` between them, so that they can share the cores.
+/// Each test passes its part to `$check`.
 macro_rules! in_parts {
-    ($module:ident, $items:expr, $check:expr) => {
+    ($module:ident, $item:ty, $items:expr, $check:expr) => {
         mod $module {
             use super::*;
-            in_parts!(@tests $items, $check, part_1 0, part_2 1, part_3 2, part_4 3);
+            in_parts!(@tests $item, $items, $check, part_1 0, part_2 1, part_3 2, part_4 3);
         }
     };
-    (@tests $items:expr, $check:expr, $($test:ident $offset:literal),*) => {$(
+    (@tests $item:ty, $items:expr, $check:expr, $($test:ident $offset:literal),*) => {$(
         #[test]
         #[ignore = "takes minutes: cargo xtask test --thorough"]
         fn $test() {
-            for item in $items.skip($offset).step_by(4) {
-                $check(item);
-            }
+            let check: fn(Vec<$item>) = $check;
+            check($items.skip($offset).step_by(4).collect());
         }
     )*};
 }
@@ -85,21 +85,27 @@ fn clusters_are_correct_under_faults() {
     assert_eq!(closed_kinds, ["month", "season"].into(), "the kinds of periods that have closed");
 }
 
-in_parts!(many_clusters_are_correct_under_faults, 6..=60, run_correctly);
+in_parts!(many_clusters_are_correct_under_faults, u64, 6..=60, |seeds| {
+    seeds.into_iter().map(run_correctly).for_each(drop);
+});
 
-/// Moves database 0 without a violation, and returns the number of acknowledged writes.
-fn move_correctly(seed: u64) -> usize {
-    let run = run(Scenario::new(seed, Some(3)).with_move());
-    assert!(run.violations.is_empty(), "{} --workload redis-move", report(&run));
-    run.world.workloads.acknowledged().iter().map(|(_, count)| count).sum()
+/// Moves database 0 with each seed, and asserts that no run has a violation and that some write was acknowledged.
+fn move_correctly(seeds: Vec<u64>) {
+    let mut writes = 0;
+    for seed in seeds {
+        let run = run(Scenario::new(seed, Some(3)).with_move());
+        assert!(run.violations.is_empty(), "{} --workload redis-move", report(&run));
+        writes += run.world.workloads.acknowledged().iter().map(|(_, count)| count).sum::<usize>();
+    }
+    assert!(writes > 0);
 }
 
 #[test]
 fn moving_database_0_loses_no_write() {
-    assert!((2..=3).map(move_correctly).sum::<usize>() > 0);
+    move_correctly(vec![2, 3]);
 }
 
-in_parts!(many_moves_of_database_0_lose_no_write, 4..=30, move_correctly);
+in_parts!(many_moves_of_database_0_lose_no_write, u64, 4..=30, move_correctly);
 
 #[test]
 fn expired_keys_are_reported_while_a_node_restarts() {
@@ -122,6 +128,7 @@ fn expired_keys_are_reported_while_a_node_restarts() {
 /// The first seed restores an old data directory. In the second, a node was down for longer than the logs reach.
 #[test]
 fn service_resumes_after_an_old_directory_and_a_long_absence() {
+    assert!(basic(1, 3).has(|fault| matches!(fault, Fault::PutBack(_))));
     for seed in [1, 4] {
         let run = run(basic(seed, 3));
         assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
@@ -384,4 +391,6 @@ fn assert_is_needed(rule: Rule) {
     assert!(kept.violations.is_empty(), "under {rule:?}: {}", report(&kept));
 }
 
-in_parts!(each_rule_is_needed, Rule::value_variants().iter().copied(), assert_is_needed);
+in_parts!(each_rule_is_needed, Rule, Rule::value_variants().iter().copied(), |rules| {
+    rules.into_iter().for_each(assert_is_needed);
+});

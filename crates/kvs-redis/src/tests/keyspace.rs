@@ -110,9 +110,11 @@ async fn a_scan_returns_every_key_once() {
         assert_eq!(size, 3_001);
         // `INFO` counts in the background.
         let mut info = String::new();
-        while !info.contains("\r\ndb0:keys=3001,") {
+        eventually(async || {
             info = redis::cmd("INFO").arg("keyspace").query_async(&mut redis).await.unwrap();
-        }
+            info.contains("\r\ndb0:keys=3001,")
+        })
+        .await;
         assert!(info.contains("keys=3001,expires=7,avg_ttl=0"), "{info}");
         let any: String = redis::cmd("RANDOMKEY").query_async(&mut redis).await.unwrap();
         assert!(any == "feed" || names.contains(&any), "{any}");

@@ -11,7 +11,7 @@ const RECORDS: usize = 150;
 /// Runs with a soft limit, which the node can raise, and with a hard one.
 #[test]
 fn connections_leave_file_descriptors_for_the_store() {
-    for limit in ["-S -n 256", "-n 256"] {
+    for (limit, can_be_raised) in [("-S -n 256", true), ("-n 256", false)] {
         let mut node = Node::temporary(&[]);
         node.open_files = Some(limit);
         node.start();
@@ -20,6 +20,9 @@ fn connections_leave_file_descriptors_for_the_store() {
         client.put("first", "value").unwrap();
         // The node may reject the last ones.
         let idle: Vec<_> = (0..CLIENTS).map(|_| TcpStream::connect(addr).unwrap()).collect();
+        if can_be_raised {
+            assert_eq!(node.client().get("first").unwrap().as_deref(), Some("value"));
+        }
         let value = "v".repeat(1 << 20);
         for n in 0..RECORDS {
             client.put(&format!("record {n}"), &value).unwrap();

@@ -7,6 +7,7 @@ use futures_util::TryStreamExt;
 use kvs::ExpiryCondition::Always;
 use kvs::search::{Attribute, HashQuery, HashSchema, Index, SearchError};
 use kvs::{Error, Expiry, Kvs, Raw};
+use kvs_testkit::eventually;
 use proptest::prelude::*;
 use serde_json::Value;
 
@@ -191,7 +192,7 @@ async fn expired_hashes_leave_the_index() {
     for hash in &hashes {
         hash.expire(Expiry::After(Duration::from_millis(300)), Always).await.unwrap();
     }
-    while !found(&index, "*").await.is_empty() {}
+    eventually(async || found(&index, "*").await.is_empty()).await;
     kvs.hash::<Raw>("h:3").put("n", &Raw(b"1".to_vec())).await.unwrap();
     assert_eq!(found(&index, "*").await, ["h:3"]);
     assert_eq!(index.verify().await.unwrap().documents, 1);
