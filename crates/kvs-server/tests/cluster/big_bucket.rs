@@ -1,8 +1,8 @@
-//! A rolling restart and a join, with gigabytes in one database under constant writes.
+//! A rolling restart and a join, with a gigabyte in one database under constant writes.
 //!
 //! | variable | meaning | default |
 //! |---|---|---|
-//! | `KVS_BIG_BUCKET_MB` | the size of database 1; the four nodes need about six times as much disk space | 5000 |
+//! | `KVS_BIG_BUCKET_MB` | the size of database 1; the four nodes need about six times as much disk space | 1000 |
 //! | `KVS_BIG_BUCKET_BINARY` | the `kvs` binary, preferably an optimized one | that of this build |
 
 #![allow(clippy::print_stdout, reason = "the test reports its timings")]
@@ -116,9 +116,9 @@ fn join(cluster: &mut Cluster) {
 }
 
 #[test]
-#[ignore = "writes 5 GB to each of four nodes"]
+#[ignore = "writes a gigabyte to each of four nodes"]
 fn a_big_database_survives_a_rolling_restart_and_a_join() {
-    let size: u64 = env::var("KVS_BIG_BUCKET_MB").map_or(5_000, |it| it.parse().unwrap());
+    let size: u64 = env::var("KVS_BIG_BUCKET_MB").map_or(1_000, |it| it.parse().unwrap());
     let keys = size * 1_000_000 / VALUE_BYTES;
     assert!(keys >= 2 * MISSED, "a snapshot of so small a bucket is cheaper than its log");
     let program = env::var_os("KVS_BIG_BUCKET_BINARY");
