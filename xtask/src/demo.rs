@@ -18,7 +18,7 @@ const SMALL_FLAGS: [&str; 8] =
 pub(crate) const SMALL: [&str; 2] = ["-p", "kvs-demo"];
 
 const NOTICE: &str = "\
-The demo runs on fjall, which is pure Rust. The first build takes about 3 minutes on two cores.
+The demo runs on fjall, which is pure Rust. The first run takes under 3 minutes on two cores.
 With --backend rocksdb it runs on RocksDB.";
 
 /// Builds the smallest binary that has the requested backend and flags, and runs its demo.

@@ -21,7 +21,7 @@ use skips::SkipLog;
 use tiers::Tiers;
 
 const NOTICE: &str = "\
-Running the first tier of the tests. The first run takes about 25 minutes on two cores, of which 15 are the build,
+Running the first tier of the tests. The first run takes about 30 minutes on two cores, of which 18 are the build,
 and longer without cargo-nextest and micromamba.
 --all adds the slower tests, and -p CRATE builds and tests one crate.";
 
