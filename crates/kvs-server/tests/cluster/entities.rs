@@ -23,7 +23,7 @@ fn histories(killed: &[usize], frozen: &[usize]) {
         };
         for (round, &victim) in killed.iter().enumerate() {
             cluster[victim].kill();
-            // Every other node returns only after the others have detected its failure.
+            // Every second victim restarts only after the other nodes have marked it down.
             if round % 2 == 1 {
                 cluster.wait_until_down(victim);
             }
