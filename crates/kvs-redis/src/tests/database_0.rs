@@ -2,8 +2,9 @@
 
 use std::cell::Cell;
 
+use futures_util::TryStreamExt;
 use futures_util::future::join_all;
-use kvs::{Database, RedisSettings};
+use kvs::{Database, MovePhase, RedisSettings};
 
 use super::nodes::{GROUPS, Ring};
 use super::*;
@@ -23,6 +24,51 @@ async fn move_keys(listening: &Listening) {
         state == MOVED
     })
     .await;
+}
+
+/// Returns the names in the real database 0.
+async fn left_behind(ring: &Ring) -> Vec<String> {
+    let names = ring.nodes[0].database(Database::ZERO).entities().names("");
+    names.map_ok(|it| it.name.escape_ascii().to_string()).try_collect().await.unwrap()
+}
+
+/// Starts a move that only the commands of clients advance, until [`finish_move`].
+async fn start_slow_move(ring: &mut Ring) -> Raw {
+    ring.ports.iter_mut().for_each(|port| port.tasks.clear());
+    let (database, phase) = (Database::new(1).unwrap(), MovePhase::Moving);
+    let settings = RedisSettings { database, phase, ..Default::default() };
+    let entities = ring.nodes[0].entities().all_databases();
+    let register = entities.register::<kvs::Raw>(RedisSettings::NAME);
+    register.set(&settings.encode().unwrap()).await.unwrap();
+    ring.nodes[0].refresh_redis_ports().await;
+    Raw::connect(&ring.ports[0]).await
+}
+
+/// Lets a new port of a single node move the remaining keys.
+async fn finish_move(ring: &Ring) -> (Listening, Raw) {
+    let (listening, mut raw) = start_connected(entity_server(ring.nodes[0].clone())).await;
+    eventually(async || raw.run("RING.DATABASE").await == MOVED).await;
+    (listening, raw)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_key_with_two_different_values_is_set_aside() {
+    let mut ring = Ring::start::<1>().await;
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    raw.prepare("SET n 1 EXAT 9000000000; ZADD z 1 m; RPUSH list a b; SET other old").await;
+    let entities = ring.nodes[0].entities().all_databases();
+    for key in ["n", "z", "list"] {
+        let rows = entities.rows_of(key).try_concat().await.unwrap();
+        let moved = Database::new(1).unwrap().qualify(key.as_bytes());
+        entities.load_all(vec![(moved, rows)]).await.unwrap();
+    }
+    raw.prepare("SELECT 1; SET other new").await;
+    start_slow_move(&mut ring).await;
+    let (_listening, mut raw) = finish_move(&ring).await;
+    assert_eq!(raw.run("DBSIZE; GET other").await, format!(":4\r\n{}", bulk("new")));
+    let left = left_behind(&ring).await;
+    assert!(matches!(&left[..], [only] if only.ends_with("/other")), "{left:?}");
+    ring.stop().await;
 }
 
 /// Moves counters while a command, a transaction and a script with an undeclared key increment them.
@@ -68,7 +114,7 @@ async fn assert_no_increment_is_lost(ring: Ring) {
         }
         Raw::connect(port).await.prepare(UNRELATED_KEYS).await;
     }
-    assert_eq!(ring.nodes[0].database(Database::ZERO).entities().count().await.unwrap().keys, 0);
+    assert_eq!(left_behind(&ring).await, [""; 0]);
     ring.stop().await;
 }
 

@@ -162,19 +162,36 @@ async fn move_key(server: &Arc<Server>, target: Database, key: &[u8]) -> Command
     if can_move && server.kvs.entities().type_of(key).await?.is_some_and(|kind| kind != Files::TYPE)
     {
         let call = Call::new(server.clone(), None, Protocol::Resp2, target, User::full());
-        if !move_stored(&call, key, target.qualify(key)).await? {
+        let moved = target.qualify(key);
+        if !move_stored(&call, key, moved.clone()).await?
+            && !remove_if_copied(&call, key, moved).await?
+        {
             displace(&call, key).await?;
         }
     }
     Ok(())
 }
 
-/// Sets aside a key that is in both databases. Usually an interrupted move has left it, but another front end may have written it.
-async fn displace(call: &Call, key: &[u8]) -> CommandResult {
-    // A move watches its target, and a watch on a name that is never written would stay.
-    if call.entities().all_databases().type_of(key).await?.is_none() {
-        return Ok(());
+/// Completes a move that was interrupted after its copy: deletes `key` if `moved` has the same rows. Returns whether `key` is gone.
+async fn remove_if_copied(call: &Call, key: &[u8], moved: Vec<u8>) -> Result<bool, DbaError> {
+    let (entities, options) = (call.entities().all_databases(), call.options());
+    let source = entities.transaction([key.to_vec()], &options).await?;
+    let (mut old, mut new) = (source.rows_of(key), entities.rows_of(moved));
+    let mut page = old.try_next().await?;
+    if page.is_some() {
+        while page.is_some() && page == new.try_next().await? {
+            page = old.try_next().await?;
+        }
+        if page.is_some() || new.try_next().await?.is_some() {
+            return Ok(false);
+        }
+        source.remove(key, &options).await?;
     }
+    source.commit().await.map(|()| true)
+}
+
+/// Sets aside a key that has different values in the two databases, as it does if another front end has written it.
+async fn displace(call: &Call, key: &[u8]) -> CommandResult {
     let unique = format!("{:016x}/", call.server.env.random.next_u64());
     let mut name = [DISPLACED, unique.as_bytes(), key].concat();
     name.truncate(PARTITION_BYTES_MAX);
