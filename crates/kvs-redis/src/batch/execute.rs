@@ -286,6 +286,9 @@ fn should_reroute(error: &DbaError) -> bool {
 }
 
 /// Executes the commands of a batch in `transaction`, and writes the array of their replies.
+///
+/// # Errors
+/// Fails if a command [aborts](ErrorReply::abort) the transaction, which must then be discarded.
 async fn run_steps(
     steps: &[Step],
     server: &Arc<Server>,
@@ -320,7 +323,9 @@ async fn run_steps(
                 call.deferred = Some(deferred.clone());
                 let result = match command.map(|command| (command, command.handler)) {
                     Some((command, Handler::Async(handler))) => {
-                        events::wrap(&call.server, command, handler)(call, request).await
+                        let result =
+                            events::wrap(&call.server, command, handler)(call, request).await;
+                        result.error().and_then(ErrorReply::abort).map_or(Ok(result), Err)?
                     }
                     Some((_, Handler::Script)) => {
                         Box::pin(script_host::run(call, request, locks, (started, time), placement))

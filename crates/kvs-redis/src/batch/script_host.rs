@@ -48,14 +48,14 @@ pub(super) async fn run(
                 runtime: Handle::current(),
                 is_read_only: invocation.is_read_only,
             };
-            server.scripts.run(invocation, Box::new(host), time, placement).await?
+            server.scripts.run(invocation, Box::new(host), time, placement).await
         }
-        Err(error) => Err(error),
+        Err(error) => error.abort().map_or(Ok(Err(error)), Err),
     };
     if let Some(error) = failure.get() {
         return Err(error.clone());
     }
-    match reply {
+    match reply? {
         // The commit reports the cause.
         Err(error) if locks.has_failed() => Err(error),
         reply => Ok(reply.unwrap_or_else(Response::from)),
@@ -67,7 +67,7 @@ struct ScriptHost {
     /// The context of the command that runs the script.
     call: Call,
     locks: LockSet,
-    /// Why a key could not be [pulled](Self::pull), which fails the transaction.
+    /// The error of a command that has [aborted](ErrorReply::abort) the transaction.
     failure: Arc<OnceLock<ErrorReply>>,
     /// The script's thread polls the handlers itself, which saves two context switches per command.
     runtime: Handle,
@@ -78,11 +78,15 @@ struct ScriptHost {
 impl Host for ScriptHost {
     fn execute(&self, request: Request, protocol: Protocol) -> Response {
         let _context = self.runtime.enter();
-        self.dispatch(request, protocol).unwrap_or_else(Response::from)
+        let reply = self.dispatch(request, protocol).unwrap_or_else(Response::from);
+        if let Some(error) = reply.error().and_then(ErrorReply::abort) {
+            self.failure.get_or_init(|| error);
+        }
+        reply
     }
 
     fn has_failed(&self) -> bool {
-        self.locks.has_failed()
+        self.failure.get().is_some() || self.locks.has_failed()
     }
 
     fn has_command(&self, name: &[u8]) -> bool {
@@ -108,7 +112,7 @@ impl Host for ScriptHost {
 impl ScriptHost {
     fn dispatch(&self, request: Request, protocol: Protocol) -> Result<Response, ErrorReply> {
         let command = self.check(&request)?;
-        self.pull(command, &request).inspect_err(|error| _ = self.failure.set(error.clone()))?;
+        self.pull(command, &request)?;
         show_to_monitors(&self.call.server, self.database.get(), &"lua", command, &request);
         match command.handler {
             Handler::Async(handler) if LISTINGS.contains(&command.name) => {

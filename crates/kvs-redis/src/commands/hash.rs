@@ -246,7 +246,7 @@ async fn hrandfield(call: &mut Call, request: Request) -> CommandResult {
     }
     let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
     if wanted > LIMIT_MAX {
-        return Err(ErrorReply::new(format!("ERR {count} exceeds the limit of {LIMIT_MAX}")));
+        return Err(ErrorReply::limit(format!("ERR {count} exceeds the limit of {LIMIT_MAX}")));
     }
     // With repeats, even a few draws need many fields to draw from.
     let distinct = if count < 0 { wanted.max(SAMPLE_MIN) } else { wanted };

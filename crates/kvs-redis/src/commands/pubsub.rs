@@ -134,7 +134,7 @@ async fn introspect(call: &mut Call, request: Request) -> CommandResult {
 }
 
 fn too_many_names() -> ErrorReply {
-    ErrorReply::new(
+    ErrorReply::limit(
         "ERR the names exceed 16 MiB or take too long to match; ask for fewer, with a pattern such as prefix*",
     )
 }

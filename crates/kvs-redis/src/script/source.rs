@@ -42,12 +42,12 @@ pub(crate) struct Script {
 impl Script {
     pub(super) fn parse(source: &[u8]) -> Result<Self, ErrorReply> {
         if source.len() > SOURCE_BYTES_MAX {
-            return Err(ErrorReply::new(format!(
+            return Err(ErrorReply::limit(format!(
                 "ERR a script is limited to {SOURCE_BYTES_MAX} bytes; pass data as arguments"
             )));
         }
         if has_more_jumps(source, JUMPS_MAX) {
-            return Err(ErrorReply::new(format!(
+            return Err(ErrorReply::limit(format!(
                 "ERR a script may contain the words and, or, elseif and break at most {JUMPS_MAX} times; pass data as arguments"
             )));
         }

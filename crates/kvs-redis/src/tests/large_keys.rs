@@ -145,6 +145,39 @@ async fn a_script_deletes_more_keys_than_a_transaction_has_rows() {
 }
 
 #[tokio::test]
+async fn a_limit_that_redis_lacks_discards_the_whole_transaction() {
+    let _limit = lower_limit();
+    let (_listening, mut raw) = start_connected(entity_server(store(ROWS_MAX + 1).await)).await;
+    raw.prepare("SET kept 1").await;
+    let long_field = format!("HSET h {} v", "f".repeat(2_000));
+    for command in ["ZUNIONSTORE week 1 day", "SETRANGE s 20000000 x", &long_field] {
+        let call = format!("redis.pcall('{}')", command.replace(' ', "', '"));
+        for requests in [
+            format!("MULTI; DEL kept; {command}; EXEC"),
+            format!("MULTI; {command}; DEL kept; EXEC"),
+            format!("EVAL \"redis.call('DEL', 'kept') {call} return 1\" 0"),
+        ] {
+            let replies = raw.run(&requests).await;
+            assert_eq!(raw.run("EXISTS kept").await, ":1\r\n", "{requests:.80}: {replies}");
+            assert!(
+                replies
+                    .replace("+QUEUED\r\n", "")
+                    .trim_start_matches("+OK\r\n")
+                    .starts_with("-ERR")
+            );
+        }
+    }
+    let long_script = format!("EVAL \"return 1{}\" 0", " or 1".repeat(10_001));
+    for command in [long_script.as_str(), "HRANDFIELD h -99999999"] {
+        let replies = raw.run(&format!("HSET h f v; MULTI; DEL kept; {command}; EXEC")).await;
+        assert_eq!(raw.run("EXISTS kept").await, ":1\r\n", "{command:.80}: {replies}");
+    }
+    // After Redis' own errors, the other commands are committed.
+    let replies = raw.run("MULTI; SETRANGE s 999999999 x; LPOP kept; DEL kept; EXEC").await;
+    assert!(replies.contains("*3\r\n-ERR") && replies.ends_with(":1\r\n"), "{replies}");
+}
+
+#[tokio::test]
 async fn a_transaction_refuses_a_large_result_before_reading_it() {
     let _limit = lower_limit();
     let (_listening, mut raw) = start_connected(entity_server(store(ROWS_MAX + 1).await)).await;

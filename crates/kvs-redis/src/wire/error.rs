@@ -52,6 +52,8 @@ pub(crate) enum Detail {
     Conflict,
     /// The request's idempotency key belongs to a different request.
     KeyReused,
+    /// The command has met a limit that Redis lacks, or the store has failed. Only errors from this node have this detail.
+    Limit,
 }
 
 /// The result of a handler. On success, the handler has written its complete reply.
@@ -68,7 +70,7 @@ pub(crate) struct ErrorReply {
 }
 
 impl ErrorReply {
-    /// Returns whether a size limit has refused the command. All releases use this wording.
+    /// Returns whether a command on any node was too large for a transaction. All releases use this wording.
     pub(crate) fn is_limit(&self) -> bool {
         self.text.starts_with("ERR")
             && [", the limit is ", "exceeds the size of a transaction"]
@@ -89,6 +91,23 @@ impl ErrorReply {
     pub(crate) fn new(text: impl Into<String>) -> Self {
         let text = text.into();
         Self { code: ErrorCode::of(text.as_bytes()), text, cause_start: 0, detail: Detail::None }
+    }
+
+    /// Returns the error for a limit that Redis lacks.
+    pub(crate) fn limit(text: impl Into<String>) -> Self {
+        Self::new(text).with_detail(Detail::Limit)
+    }
+
+    /// Returns the error of a transaction in which a command has failed with this one, or `None` if the transaction continues.
+    ///
+    /// It continues only after the errors that Redis has too. A program doesn't expect any other, and would lose data if
+    /// `DEL old` were committed without the `HSET` before it.
+    pub(crate) fn abort(&self) -> Option<Self> {
+        match (self.code, self.detail) {
+            (ErrorCode::Unknown, _) => Some(Self::unavailable(self.cause())),
+            (ErrorCode::Unavailable, _) | (_, Detail::Limit) => Some(self.clone()),
+            _ => None,
+        }
     }
 
     pub(super) fn with_cause(prefix: &str, cause: impl Display) -> Self {
@@ -211,7 +230,11 @@ impl From<DbaError> for ErrorReply {
                 reply.with_detail(match error {
                     DbaError::CommandReused { .. } => Detail::KeyReused,
                     DbaError::Changed { .. } => Detail::Conflict,
-                    _ => Detail::None,
+                    // These say that a value has another type, as `WRONGTYPE` does.
+                    DbaError::TypeMismatch { .. }
+                    | DbaError::Encode { .. }
+                    | DbaError::Decode { .. } => Detail::None,
+                    _ => Detail::Limit,
                 })
             }
         }
@@ -264,7 +287,7 @@ impl From<TableError> for ErrorReply {
 impl From<Overflow> for ErrorReply {
     fn from(overflow: Overflow) -> Self {
         match overflow {
-            Overflow::TooLarge { .. } => Self::new(format!("ERR {overflow}")),
+            Overflow::TooLarge { .. } => Self::limit(format!("ERR {overflow}")),
             Overflow::NoMemory => Self::unknown(overflow),
         }
     }

@@ -169,11 +169,11 @@ impl From<PayloadError> for ErrorReply {
         match error {
             PayloadError::Footer => Self::new("ERR DUMP payload version or checksum are wrong"),
             PayloadError::Format => Self::new("ERR Bad data format"),
-            PayloadError::TooLarge => Self::new(
+            PayloadError::TooLarge => Self::limit(
                 "ERR the value exceeds the size of a transaction; nothing was changed. Use `kvs import` for large keys",
             ),
             PayloadError::Loss(loss) => {
-                Self::new(format!("ERR {loss} are not supported; nothing was changed"))
+                Self::limit(format!("ERR {loss} are not supported; nothing was changed"))
             }
         }
     }

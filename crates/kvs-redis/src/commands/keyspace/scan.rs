@@ -93,7 +93,7 @@ async fn keys(call: &mut Call, request: Request) -> CommandResult {
         }
         if bytes > REPLY_BYTES_MAX {
             let limit = found.len();
-            return Err(ErrorReply::new(format!(
+            return Err(ErrorReply::limit(format!(
                 "ERR the reply is too large: only the first {limit} keys would fit; use SCAN"
             )));
         }

@@ -122,7 +122,7 @@ async fn bitop(call: &mut Call, mut request: Request) -> CommandResult {
         let source = register(call, source).get().await?.map_or_else(Vec::new, |Raw(bytes)| bytes);
         (length, total) = (source.len().max(length), total + source.len());
         if total > SOURCE_BYTES_MAX {
-            return Err(ErrorReply::new(format!(
+            return Err(ErrorReply::limit(format!(
                 "ERR the sources exceed {SOURCE_BYTES_MAX} bytes in total; nothing was changed. Combine fewer keys at once"
             )));
         }

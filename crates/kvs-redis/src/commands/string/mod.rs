@@ -190,7 +190,7 @@ async fn mget(call: &mut Call, request: Request) -> CommandResult {
         };
         call.reply.bulk_or_null(value);
         if call.reply.len() > REPLY_BYTES_MAX {
-            return Err(ErrorReply::new(format!(
+            return Err(ErrorReply::limit(format!(
                 "ERR the reply would exceed {REPLY_BYTES_MAX} bytes; request fewer keys"
             )));
         }

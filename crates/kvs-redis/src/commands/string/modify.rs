@@ -10,11 +10,15 @@ use crate::commands::string;
 use crate::commands::util::args::args;
 use crate::wire::{CommandResult, ErrorReply, Request, decimal};
 
+/// The length above which Redis refuses a string too.
+const REDIS_BYTES_MAX: usize = 512 << 20;
+
 /// Converts the error of a write that may make a string longer.
 pub(super) fn too_long(error: DbaError) -> ErrorReply {
     match error {
-        DbaError::Limit(LimitError { what: VALUE_LENGTH, .. }) => {
-            ErrorReply::new("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+        DbaError::Limit(LimitError { what: VALUE_LENGTH, found, .. }) => {
+            let text = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
+            if found > REDIS_BYTES_MAX { ErrorReply::new(text) } else { ErrorReply::limit(text) }
         }
         error => error.into(),
     }

@@ -108,7 +108,7 @@ pub(crate) fn limit(word: &[u8]) -> Result<usize, ErrorReply> {
     let limit = number(word)?;
     match usize::try_from(limit) {
         Ok(limit) if limit <= LIMIT_MAX => Ok(limit),
-        _ => Err(ErrorReply::new(format!("ERR {limit} exceeds the limit of {LIMIT_MAX}"))),
+        _ => Err(ErrorReply::limit(format!("ERR {limit} exceeds the limit of {LIMIT_MAX}"))),
     }
 }
 

@@ -47,7 +47,7 @@ pub(crate) async fn streamed<T>(
         bytes += size(&item) + OVERHEAD;
         if bytes > REPLY_BYTES_MAX {
             let count = items.len();
-            return Err(ErrorReply::new(format!(
+            return Err(ErrorReply::limit(format!(
                 "ERR the reply is too large: only the first {count} items would fit; use {option} to read them in pages"
             )));
         }

@@ -60,7 +60,7 @@ pub(crate) fn with_advice(error: ErrorReply) -> ErrorReply {
     if !error.is_limit() {
         return error;
     }
-    ErrorReply::new(format!(
+    ErrorReply::limit(format!(
         "{}; for a large key, run the command alone, outside MULTI and scripts",
         error.text()
     ))

@@ -35,8 +35,8 @@ impl Deferred {
         {
             let mut buffer = self.0.lock();
             if buffer.bytes + message.bytes() > BYTES_MAX {
-                return Err(ErrorReply::new(format!(
-                    "ERR a transaction or script can publish at most {BYTES_MAX} bytes; this message was not published"
+                return Err(ErrorReply::limit(format!(
+                    "ERR a transaction or script can publish at most {BYTES_MAX} bytes; nothing was changed"
                 )));
             }
             buffer.bytes += message.bytes();

@@ -148,7 +148,7 @@ async fn search(call: &mut Call, request: Request) -> CommandResult {
 /// Converts the error of a search that stores nothing. Its wording keeps the search from running again as a large command.
 fn too_large(error: DbaError) -> ErrorReply {
     match error {
-        DbaError::Limit(LimitError { what, limit, .. }) => ErrorReply::new(format!(
+        DbaError::Limit(LimitError { what, limit, .. }) => ErrorReply::limit(format!(
             "ERR the {what} exceeds {limit}; search a smaller area, or use COUNT with ANY"
         )),
         error => error.into(),
