@@ -69,7 +69,7 @@ pub(super) async fn commit(rows: &Rows, mut header: Header, mut batch: Batch) ->
         batch.extend(deletes);
         header.state.has_older = last.is_some();
     }
-    header.commit(rows, batch).await
+    crate::commit::write(rows, header.add_to(batch)?).await
 }
 
 /// Fails if `field` is too long for a row key.

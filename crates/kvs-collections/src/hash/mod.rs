@@ -28,8 +28,8 @@ use layout::{Header, TYPE, check_field, row_key};
 pub use page::HashPage;
 use page::PageReader;
 
-/// The maximum number of fields that one command writes. They fit into one batch.
-const FIELDS_AT_ONCE_MAX: usize = 9_000;
+/// The maximum number of fields that one command writes. They fit into one commit.
+const FIELDS_AT_ONCE_MAX: usize = 98_000;
 
 /// Where hashes keep their rows. The compact form has none.
 const LAYOUT: RowLayout = RowLayout {

@@ -120,7 +120,7 @@ impl<V: Value> Hash<V> {
     /// Sets fields atomically and returns the number of new ones.
     ///
     /// # Errors
-    /// [`Limit`](kvs_core::DbaError::Limit) for more than 9,000 fields, or more than 16 MiB in total.
+    /// [`Limit`](kvs_core::DbaError::Limit) for more than 98,000 fields, or more than 16 MiB in total.
     pub async fn put_all(
         &self,
         fields: impl IntoIterator<Item = (impl AsRef<[u8]>, V)>,
@@ -152,7 +152,7 @@ impl<V: Value> Hash<V> {
     /// Removes fields atomically and returns how many existed.
     ///
     /// # Errors
-    /// [`Limit`](kvs_core::DbaError::Limit) for more than 9,000 fields.
+    /// [`Limit`](kvs_core::DbaError::Limit) for more than 98,000 fields.
     pub async fn remove_all(
         &self,
         fields: impl IntoIterator<Item = impl AsRef<[u8]>>,

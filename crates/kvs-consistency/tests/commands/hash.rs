@@ -104,8 +104,8 @@ async fn a_large_hash_is_read_in_pages_and_deleted_atomically() {
         }
         let all: BTreeMap<_, _> = hash.all().try_collect().await.unwrap();
         assert_eq!((all.len(), all.values().sum::<i64>()), (7_500, 3 * 2_499 * 1_250));
-        let error = hash.put_all((0..9_001).map(|m| (m.to_string(), m))).await.unwrap_err();
-        assert!(error.to_string().contains("fields at once is 9001"), "{error}");
+        let error = hash.put_all((0..98_001).map(|m| (m.to_string(), m))).await.unwrap_err();
+        assert!(error.to_string().contains("fields at once is 98001"), "{error}");
         let error = hash.get(vec![0; 1_014]).await.unwrap_err().to_string();
         assert!(error.contains("is 1014, the limit is 1013"), "{error}");
 

@@ -178,6 +178,19 @@ async fn a_limit_that_redis_lacks_discards_the_whole_transaction() {
 }
 
 #[tokio::test]
+async fn a_hash_takes_more_fields_at_once_than_a_batch_has_rows() {
+    let listening = start(server(None)).await;
+    let mut redis = resp2(listening.address()).await;
+    let fields = Vec::from_iter(0..11_000);
+    let mut replace = redis::pipe();
+    replace.atomic().cmd("DEL").arg("h").cmd("HSET").arg("h");
+    replace.arg(Vec::from_iter(fields.iter().map(|n| (n, 1))));
+    assert_eq!(replace.query_async::<(u32, u32)>(&mut redis).await.unwrap(), (0, 11_000));
+    let removed: u32 = command_of("HDEL h").arg(fields).query_async(&mut redis).await.unwrap();
+    assert_eq!((removed, query::<bool>(&mut redis, "EXISTS h").await), (11_000, false));
+}
+
+#[tokio::test]
 async fn a_transaction_refuses_a_large_result_before_reading_it() {
     let _limit = lower_limit();
     let (_listening, mut raw) = start_connected(entity_server(store(ROWS_MAX + 1).await)).await;
