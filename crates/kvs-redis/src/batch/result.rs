@@ -5,7 +5,8 @@
 //! | committed | the array of the replies, or a null array if a watched key has changed |
 //! | failed | the error |
 
-use crate::wire::{ErrorReply, Response};
+use crate::script::TIMED_OUT;
+use crate::wire::{Detail, ErrorReply, Response};
 
 /// The reply of an earlier release to a batch with a command that it lacks. It has changed nothing.
 pub(super) const UNKNOWN_TO_OWNER: &[u8] = b"-ERR another node has sent an unknown command\r\n";
@@ -26,6 +27,10 @@ pub(super) fn decode(reply: Vec<u8>) -> Option<BatchResult> {
     let reply = (reply != UNKNOWN_TO_OWNER).then(|| Response::decode(reply))?;
     Some(match reply.error() {
         Some(error) if error.text() == UNSUPPORTED => return None,
+        // A script's own error is an element of the array, and never gets here.
+        Some(error) if error.text().starts_with(TIMED_OUT) => {
+            Err(error.clone().with_detail(Detail::ScriptTimeout))
+        }
         Some(error) => Err(error.clone()),
         None => Ok(reply),
     })

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::execute::{COMMIT_TIME, NO_KEY};
 use super::result::{BatchResult, UNKNOWN_TO_OWNER, decode, into_response};
 use crate::call::{Batch, Call, Owners, ReplyFuture, Server, Step};
-use crate::wire::{ErrorReply, Request, Response};
+use crate::wire::{Detail, ErrorReply, Request, Response};
 
 /// The log target, which operators' filters may name.
 const TARGET: &str = "kvs::resp::exec";
@@ -35,7 +35,11 @@ const NO_SERVER_TTL: Duration = Duration::from_secs(60);
 pub(crate) fn single(call: Call, request: Request) -> ReplyFuture {
     Box::pin(async move {
         let batch = Batch::single(&call, request, None);
-        into_response(run(batch, &call.server, &call.options()).await).only_element()
+        let is_script = batch.has_script();
+        match run(batch, &call.server, &call.options()).await {
+            Ok(replies) if is_script => replies.only_element().of_script(),
+            result => into_response(result).only_element(),
+        }
     })
 }
 
@@ -56,7 +60,7 @@ async fn run(mut batch: Batch, server: &Arc<Server>, options: &CallOptions) -> B
         (options.deadline.is_none(), Cow::Borrowed(options), FenceWait::default());
     loop {
         match attempt(&mut batch, server, &options).await {
-            Err(error) if error.is_script_timeout() && options.deadline.is_none() => {
+            Err(error) if error.detail() == Detail::ScriptTimeout && options.deadline.is_none() => {
                 options.to_mut().deadline = Some(server.scripts.long_attempt() + COMMIT_TIME);
             }
             Err(error) if error.is_fenced() && may_wait && fence.pause().await => {}

@@ -203,3 +203,23 @@ async fn forwarded_commands_lose_none_of_their_large_replies() {
     }
     join_all(nodes.iter().map(Kvs::shutdown)).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_script_runs_once_whatever_its_error_says() {
+    let ring = super::nodes::Ring::start::<3>().await;
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    raw.prepare("SELECT 1").await;
+    let fenced = format!("UNAVAILABLE {}", kvs::entities::FENCED);
+    for text in ["ERR the script ran for more than one lap", &fenced] {
+        let script = "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])";
+        // The first pipelines find out that the owner runs them.
+        for _ in 0..5 {
+            raw.prepare("SET runs 0").await;
+            let replies =
+                raw.replies_to(&array(&["EVAL", script, "1", "runs", text]).repeat(4)).await;
+            assert_eq!(replies, format!("-{text}\r\n").repeat(4));
+            assert_eq!(raw.run("GET runs").await, bulk("4"));
+        }
+    }
+    ring.stop().await;
+}

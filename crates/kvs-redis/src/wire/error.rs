@@ -54,6 +54,8 @@ pub(crate) enum Detail {
     KeyReused,
     /// The command has met a limit that Redis lacks, or the store has failed. Only errors from this node have this detail.
     Limit,
+    /// A script was stopped because of its deadline, and not for its CPU time. Its transaction was discarded.
+    ScriptTimeout,
 }
 
 /// The result of a handler. On success, the handler has written its complete reply.
@@ -76,11 +78,6 @@ impl ErrorReply {
             && [", the limit is ", "exceeds the size of a transaction"]
                 .iter()
                 .any(|it| self.text.contains(it))
-    }
-
-    /// Returns whether a script was stopped because of its deadline, and not for its CPU time.
-    pub(crate) fn is_script_timeout(&self) -> bool {
-        self.text.starts_with("ERR the script ran for more than")
     }
 
     /// Returns whether nothing was changed because a large command is using one of the keys.
@@ -107,6 +104,14 @@ impl ErrorReply {
             (ErrorCode::Unknown, _) => Some(Self::unavailable(self.cause())),
             (ErrorCode::Unavailable, _) | (_, Detail::Limit) => Some(self.clone()),
             _ => None,
+        }
+    }
+
+    /// Removes what was concluded from the text. A script can return any text, so nothing follows from its error.
+    pub(super) fn unclassify(&mut self) {
+        self.code = ErrorCode::Other;
+        if !matches!(self.detail, Detail::RefusedInScript(_)) {
+            self.detail = Detail::None;
         }
     }
 

@@ -50,6 +50,12 @@ impl Response {
         Self { bytes: only_element(self.bytes), errors: self.errors }
     }
 
+    /// Marks the reply as that of a script, so that the server doesn't take its error for one of its own.
+    pub(crate) fn of_script(mut self) -> Self {
+        self.errors.iter_mut().for_each(ErrorReply::unclassify);
+        self
+    }
+
     pub(crate) fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }

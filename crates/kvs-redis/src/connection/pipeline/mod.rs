@@ -26,6 +26,7 @@ use kvs::entities::Held;
 use tokio::time::Instant;
 
 use super::latency::Timer;
+use crate::call::Flag;
 use crate::state::{Memory, Share, reply_or_oom};
 use crate::wire::{ErrorCode, RESERVED_BYTES, Response};
 use forward::{Calls, Group};
@@ -206,7 +207,8 @@ impl Pipeline {
                 let Stage::Sent(job, _) = mem::take(&mut command.stage) else { continue };
                 match result {
                     Ok(reply) => {
-                        self.finish(index, reply);
+                        let is_script = job.command.has(Flag::RunsScript);
+                        self.finish(index, if is_script { reply.of_script() } else { reply });
                         has_finished = true;
                     }
                     Err(error) => command.stage = Stage::Lost(job, error.outcome(), error.into()),

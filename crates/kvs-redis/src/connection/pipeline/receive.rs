@@ -20,7 +20,7 @@ use crate::commands::registry;
 use crate::connection::admission::Cost;
 use crate::connection::dispatch::async_handler;
 use crate::connection::latency::Timer;
-use crate::wire::{Protocol, Request, Response};
+use crate::wire::{Detail, Protocol, Request, Response};
 
 /// The name of the sharding region.
 const REGION: &str = "redis/pipelines";
@@ -108,7 +108,7 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
 
 /// Returns whether the sender has to run a command individually, which gives it more time.
 pub(super) fn needs_more_time(reply: &Response) -> bool {
-    reply.error().is_some_and(|error| error.is_script_timeout() || error.is_fenced())
+    reply.error().is_some_and(|error| error.detail() == Detail::ScriptTimeout || error.is_fenced())
 }
 
 /// Returns the result of each command. If the replies are too large, it omits those that the sender can get again, the largest
