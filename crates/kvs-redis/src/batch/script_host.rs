@@ -154,7 +154,7 @@ impl ScriptHost {
             return Ok(());
         }
         server.known_settings()?;
-        if database_0::needs_all_keys(command) {
+        if database_0::needs_all_keys(command, request) {
             return Err(database_0::still_moving());
         }
         let keys = command.keys(request).filter(|key| !self.locks.contains(&database.qualify(key)));

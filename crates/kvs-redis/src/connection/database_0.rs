@@ -42,7 +42,8 @@ pub(super) async fn prepare(
                 from == database || matches!(it.name, "COPY" | "MOVE" | "FLUSHALL")
             };
             commands.retain(|(from, it, _)| phase != MovePhase::Idle && reaches(*from, it));
-            if phase == MovePhase::Moving && !commands.iter().any(|(_, it, _)| needs_all_keys(it)) {
+            let waits = commands.iter().any(|(_, it, request)| needs_all_keys(it, request));
+            if phase == MovePhase::Moving && !waits {
                 let keys = commands
                     .iter()
                     .flat_map(|(_, it, request)| it.keys(request))

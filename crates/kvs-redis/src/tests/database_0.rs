@@ -71,6 +71,20 @@ async fn only_a_key_with_two_different_values_is_set_aside() {
     ring.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn only_commands_on_unnamed_keys_wait_for_the_move() {
+    let mut ring = Ring::start::<1>().await;
+    Raw::connect(&ring.ports[0]).await.prepare("MSET a 1 b 10; RPUSH list 2 1").await;
+    let mut raw = start_slow_move(&mut ring).await;
+    let script = r#"EVAL "return redis.call('INCRBY', KEYS[1], redis.call('GET', 'b'))" 1 a"#;
+    assert_eq!(raw.run(script).await, ":11\r\n");
+    assert_eq!(raw.run("SORT list").await, array(&["1", "2"]));
+    assert_eq!(raw.run("TIMELINE.FOLLOW home news").await, ":1\r\n");
+    let listing = raw.run(r#"EVAL "return redis.pcall('KEYS', '*')" 0"#).await;
+    assert!(listing.starts_with("-UNAVAILABLE") && listing.contains("moving"), "{listing}");
+    ring.stop().await;
+}
+
 /// Moves counters while a command, a transaction and a script with an undeclared key increment them.
 async fn assert_no_increment_is_lost(ring: Ring) {
     let forms = [

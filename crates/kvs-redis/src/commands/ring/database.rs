@@ -90,12 +90,14 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
     server.change_settings(OPERATION, edit).await
 }
 
-/// Returns whether `command` uses keys that it doesn't name, and so has to wait until all keys have moved.
-pub(crate) fn needs_all_keys(command: &Command) -> bool {
-    command.has(ReadsOtherKeys)
-        || ["DBSIZE", "FLUSH", "KEYS", "RANDOMKEY", "SCAN", "TIMELINE."]
-            .iter()
-            .any(|it| command.name.starts_with(it))
+/// Returns whether `request` uses keys that it doesn't name, and so has to wait until all keys have moved.
+pub(crate) fn needs_all_keys(command: &Command, request: &Request) -> bool {
+    match command.name {
+        "DBSIZE" | "FLUSHALL" | "FLUSHDB" | "KEYS" | "RANDOMKEY" | "SCAN" => true,
+        "SORT" | "SORT_RO" => request.iter().skip(2).any(|word| word.contains(&b'*')),
+        // A script's host pulls the keys of each of its commands.
+        _ => command.has(ReadsOtherKeys) && !command.has(RunsScript),
+    }
 }
 
 /// Returns the error of a command that can't wait for that.
