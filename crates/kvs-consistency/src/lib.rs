@@ -73,6 +73,7 @@ mod keyspace;
 mod limits;
 mod outbox;
 mod protocol;
+mod redis_settings;
 mod registry;
 mod reply;
 mod reply_cache;
@@ -99,6 +100,7 @@ pub use protocol::{
     EntityRows, Follower, KeyCommand, LeaseCommand, LedgerCommand, Mark, Marks, Several, Together,
     Unchanged, Watched, WholeCommand,
 };
+pub use redis_settings::{MovePhase, RedisSettings};
 pub use registry::typed::Typed;
 pub use registry::{Command, Failure, type_names};
 pub use reply::Answer;

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs_core::codec::Bytes;
+use kvs_core::codec::{Bytes, Raw};
 use kvs_core::entity::Scope;
 use kvs_core::entity::operation::{LifecycleStep, Since};
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, CommandId, DbaError, EntityStore};
+use kvs_core::{CallOptions, CommandId, Database, DbaError, EntityStore, Outcome};
 use parking_lot::Mutex;
 use tokio::task::yield_now;
 
 use crate::execute;
+use crate::redis_settings::{MovePhase, RedisSettings};
 use crate::registry::{Command, DataType, Failure, FeedItem, FeedPage};
 use crate::reply::Answer;
 
@@ -83,13 +84,20 @@ impl Courier {
         let (dry_run, options) =
             (Arc::new(Scope::dry_run(name.clone(), store.rows())), CallOptions::default());
         let mut outbox: Outbox = command.apply(dry_run, name, &options, env).await?.take()?;
-        if outbox.next.is_some() {
+        if let Some(outgoing) = &outbox.next {
             let local = LocalSender(store, env);
             let sender: &dyn Sender = match &self.sender {
                 Some(sender) => &**sender,
                 None => &local,
             };
-            outbox = deliver(sender, name, data_type, &options).await.inspect_err(|error| {
+            let may_move = store.cluster().supports(name, Since::Level3);
+            if may_move {
+                check_not_moving(sender, &feed_of(name, outgoing)).await?;
+            }
+            // A move that starts now leaves an entry in database 0 behind, so its receipt needs another check.
+            let checks_moves = may_move && Database::of(name).is_zero();
+            let delivered = deliver(sender, name, data_type, &options, checks_moves).await;
+            outbox = delivered.inspect_err(|error| {
                 if error.is_refusal() {
                     let key = name.escape_ascii();
                     tracing::warn!(%key, %error, "can't add an entry to the key's feed; will retry");
@@ -114,18 +122,21 @@ impl Courier {
 }
 
 /// Delivers all entries in the outbox of the entity `name`, and returns the empty outbox. Any number of callers may do
-/// this concurrently. `options` must have no command id.
+/// this concurrently. `options` must have no command id. With `checks_moves`, no entry counts as delivered during a
+/// [move](check_not_moving).
 pub(crate) async fn deliver(
     sender: &dyn Sender,
     name: &Arc<[u8]>,
     data_type: &DataType,
     options: &CallOptions,
+    checks_moves: bool,
 ) -> Result<Outbox, Failure> {
     let mut receipt = None;
     loop {
         let outbox = advance(sender, name, data_type, receipt, options).await?;
         let Some(outgoing) = &outbox.next else { return Ok(outbox) };
-        let feed = Arc::from(outgoing.feed.0.as_slice());
+        let feed = feed_of(name, outgoing);
+        let outgoing = &Outgoing { feed: Bytes(feed.to_vec()), ..outgoing.clone() };
         if outbox.is_new || !is_delivered(sender, &feed, outgoing, options).await? {
             let once = options.clone().command(CommandId::from_bytes(outgoing.id));
             let added = sender.send(&feed, Command::deliver(name, outgoing), &once).await;
@@ -137,9 +148,43 @@ pub(crate) async fn deliver(
                 return Err(failure);
             }
         }
+        if checks_moves {
+            check_not_moving(sender, &feed).await?;
+        }
         receipt = Some(Receipt::Delivered(outgoing.id));
         yield_now().await;
     }
+}
+
+/// Returns the feed of `outgoing` in the database of the entity `name`, which may have moved since it stored the entry.
+fn feed_of(name: &[u8], outgoing: &Outgoing) -> Arc<[u8]> {
+    Database::of(name).qualify(Database::split(&outgoing.feed.0).1).into()
+}
+
+/// Fails if `feed` takes part in a move of database 0 and has not arrived. An entry would create a second feed of that name.
+async fn check_not_moving(sender: &dyn Sender, feed: &[u8]) -> Result<(), Failure> {
+    let (options, get) = (CallOptions::default(), Command::get_value());
+    let stored: Option<Bytes> =
+        sender.send(&RedisSettings::NAME.into(), get, &options).await?.take()?;
+    let settings = RedisSettings::decode(stored.map(|Bytes(bytes)| Raw(bytes)).as_ref())?;
+    let (database, key) = Database::split(feed);
+    if settings.phase == MovePhase::Idle || !database.is_zero() && database != settings.database {
+        return Ok(());
+    }
+    if !database.is_zero() {
+        let old: Option<String> =
+            sender.send(&key.into(), Command::TypeOf, &options).await?.take()?;
+        if old.is_none() {
+            return Ok(());
+        }
+    }
+    Err(DbaError::Ring {
+        operation: "adding an entry to a feed",
+        reason: "the keys of database 0 are moving".to_owned(),
+        outcome: Outcome::NotApplied,
+        is_retryable: true,
+    }
+    .into())
 }
 
 async fn advance(

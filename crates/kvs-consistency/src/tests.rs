@@ -96,7 +96,7 @@ async fn a_feed_whose_clock_is_behind_gets_a_closing_once() {
     let (name, data_type) =
         (b"b".as_slice().into(), DataType::named(kvs_sort::board::TYPE).unwrap());
     feed_clock.advance(day / 2);
-    deliver(&recorder, &name, data_type, &CallOptions::default()).await.unwrap_err();
+    deliver(&recorder, &name, data_type, &CallOptions::default(), false).await.unwrap_err();
     feed_clock.advance(day / 2);
     board.publish_closings().await.unwrap();
     let (delayed, options) = recorder.1.into_inner().remove(0);

@@ -142,9 +142,9 @@ pub use crate::database::USERS;
 pub use crate::error::{Error, Result};
 pub use crate::kvs::Kvs;
 pub use crate::options::{Backend, Options};
-#[doc(hidden)]
-pub use crate::redis_settings::{MovePhase, RedisSettings};
 pub use crate::timeline::Timeline;
+#[doc(hidden)]
+pub use kvs_consistency::{MovePhase, RedisSettings};
 
 /// The commands of the Redis data types, on plain bytes. [`Register`], [`Hash`](struct@Hash), [`List`], [`Set`] and
 /// [`ZSet`] are their typed handles.

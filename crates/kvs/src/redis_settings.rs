@@ -1,57 +1,10 @@
-//! The settings that all Redis ports of a ring share.
+//! Reads and applies the [`RedisSettings`].
 
-use std::time::Duration;
-
+use kvs_consistency::RedisSettings;
+use kvs_core::Result;
 use kvs_core::codec::Raw;
-use kvs_core::{Database, Result, Value};
-use serde::{Deserialize, Serialize};
 
 use crate::kvs::Kvs;
-
-/// The stored settings. They need feature level 3.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RedisSettings {
-    /// The database that the ports serve as database 0.
-    pub database: Database,
-    /// The progress of moving the keys of database 0 there.
-    pub phase: MovePhase,
-    /// One bit for each letter of `notify-keyspace-events`.
-    pub notifications: u16,
-}
-
-/// A step in moving the keys of database 0.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum MovePhase {
-    /// No keys are moving.
-    #[default]
-    Idle,
-    /// New commands wait until no node runs any in database 0. No key has moved yet.
-    Draining,
-    /// Each key moves before it is used, or in the background.
-    Moving,
-}
-
-impl RedisSettings {
-    /// The stored name of their register: the empty key of database 13, which no client can name.
-    pub const NAME: &[u8] = b"\xFF\xFFkvsdb\x0D";
-    /// The region in which a Redis port answers requests about them.
-    pub const REGION: &str = "redis/settings";
-    /// The request to read the register and apply the result.
-    pub const REFRESH: u8 = 0;
-    /// The timeout of that request.
-    pub const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
-
-    /// Decodes the register's value.
-    pub fn decode(stored: Option<&Raw>) -> Result<Self> {
-        stored.map_or(Ok(Self::default()), |Raw(bytes)| Self::from_bytes(bytes))
-    }
-
-    /// Encodes the register's value.
-    pub fn encode(self) -> Result<Raw> {
-        self.to_bytes().map(Raw)
-    }
-}
 
 impl Kvs {
     /// Reads the settings of the store's Redis ports.
@@ -76,22 +29,5 @@ impl Kvs {
             calls.push(owners.call(*member, RedisSettings::REGION, request, timeout));
         }
         futures_util::future::join_all(calls).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_format_is_frozen() {
-        let settings = RedisSettings {
-            database: Database::new(3).unwrap(),
-            phase: MovePhase::Moving,
-            notifications: 0x181,
-        };
-        assert_eq!(settings.encode().unwrap().0, [1, 1, 3, 2, 0x81, 3]);
-        assert_eq!(RedisSettings::decode(Some(&Raw(vec![1, 1, 3, 2, 0x81, 3]))).unwrap(), settings);
-        assert!(RedisSettings::decode(Some(&Raw(vec![2]))).is_err());
     }
 }

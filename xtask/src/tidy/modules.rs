@@ -171,10 +171,11 @@ pub(super) const COMMANDS: &[Layer] = &[
             "transaction",
         ],
     ),
+    module("redis_settings", "the settings that all Redis ports of a ring share", &[]),
     module(
         "outbox",
         "delivers the feed entries that entities have committed to, such as the closings of boards",
-        &["registry", "reply", "execute"],
+        &["registry", "reply", "execute", "redis_settings"],
     ),
     module(
         "scheduler",

@@ -1,5 +1,6 @@
 //! What type-independent code needs to know about boards and their feeds of closings.
 
+use kvs_collections::register::RegisterCommand;
 use kvs_core::CommandId;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::outbox::Outgoing;
@@ -10,6 +11,11 @@ use kvs_sort::board::{BoardCommand, BoardRefusal, closings_feed};
 use super::{Command, Failure};
 
 impl Command {
+    /// Returns the command that reads a register.
+    pub(crate) fn get_value() -> Self {
+        Self::Register(RegisterCommand::Get)
+    }
+
     /// Returns the command that adds an encoded entry to a feed.
     pub(crate) fn add_to_feed(entry: Bytes) -> Self {
         Self::Feed(FeedCommand::Add { entry })

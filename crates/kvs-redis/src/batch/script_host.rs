@@ -5,8 +5,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use kvs::Database;
 use kvs::entities::{Executor, LockSet};
-use kvs::{Database, MovePhase};
 use kvs_frontend::access::users::Denied;
 use kvs_frontend::access::users::refusals::{Context, Reason, Refusal};
 use tokio::runtime::Handle;
@@ -147,10 +147,7 @@ impl ScriptHost {
     /// While the keys of database 0 are moving, moves those of `request` that the script hasn't declared.
     fn pull(&self, command: &Command, request: &Request) -> CommandResult {
         let (server, database) = (&self.call.server, self.database.get());
-        let settings = server.settings.get();
-        if database.is_zero()
-            || settings.is_some_and(|it| it.phase == MovePhase::Idle || it.database != database)
-        {
+        if !database_0::is_moving_to(server, database) {
             return Ok(());
         }
         server.known_settings()?;

@@ -85,6 +85,56 @@ async fn only_commands_on_unnamed_keys_wait_for_the_move() {
     ring.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn closings_during_the_move_follow_the_earlier_ones() {
+    // In database 0, a pipeline keeps no order between keys.
+    async fn in_order(raw: &mut Raw, requests: &str) -> String {
+        let mut reply = String::new();
+        for request in requests.split("; ") {
+            reply = raw.run(request).await;
+            assert!(!reply.starts_with('-'), "{request}: {reply}");
+        }
+        reply
+    }
+
+    let mut ring = Ring::start::<1>().await;
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    let boards = ["direct", "background", "behind", "pending"];
+    for board in boards {
+        raw.prepare(&format!("BOARD.DECLARE {board} COLUMNS points PERIODS season")).await;
+        raw.prepare(&format!("BOARD.CLOSE {board} 1")).await;
+    }
+    // A key of another type keeps the second closing in the board's outbox.
+    in_order(
+        &mut raw,
+        "RENAME pending/closings aside; SET pending/closings x; BOARD.CLOSE pending 2",
+    )
+    .await;
+    let mut raw = start_slow_move(&mut ring).await;
+    in_order(&mut raw, "DEL pending/closings; RENAME aside pending/closings; EXISTS pending").await;
+    assert!(
+        in_order(&mut raw, "BOARD.CLOSE direct 2; FEED.LEN direct/closings")
+            .await
+            .ends_with(":2\r\n")
+    );
+
+    // In a transaction, a closing is left to the background. One board has moved without its feed, and one feed without its board.
+    raw.prepare("MULTI; BOARD.CLOSE background 2; EXEC; FEED.LEN behind/closings").await;
+    let old = ring.nodes[0].entities().transaction(["behind"], &Default::default()).await.unwrap();
+    old.existing_board::<String, i64>("behind").close_season().await.unwrap();
+    old.commit().await.unwrap();
+    // A closing whose feed has arrived is delivered during the move, so the timers have run by then.
+    raw.prepare("MULTI; BOARD.CLOSE direct 3; EXEC").await;
+    eventually(async || raw.run("FEED.LEN direct/closings").await == ":3\r\n").await;
+
+    let (_listening, mut raw) = finish_move(&ring).await;
+    for board in ["background", "behind", "pending"] {
+        eventually(async || raw.run(&format!("FEED.LEN {board}/closings")).await == ":2\r\n").await;
+    }
+    assert_eq!(left_behind(&ring).await, [""; 0]);
+    ring.stop().await;
+}
+
 /// Moves counters while a command, a transaction and a script with an undeclared key increment them.
 async fn assert_no_increment_is_lost(ring: Ring) {
     let forms = [

@@ -225,7 +225,7 @@ where
             (self.entity.without_command(), self.executor.all_databases().router());
         let Some(data_type) = DataType::named(TYPE) else { return Ok(()) };
         let name = Arc::from(self.executor.selected().qualify(entity.name()));
-        let delivered = outbox::deliver(&router, &name, data_type, entity.options()).await;
+        let delivered = outbox::deliver(&router, &name, data_type, entity.options(), false).await;
         delivered.map(drop).map_err(|failure| self.error(failure))
     }
 

@@ -14,6 +14,7 @@ use kvs_frontend::access::check_closings;
 use kvs_frontend::types::board::query::{self, PageQuery, ScoreRange, View};
 use kvs_frontend::types::board::{Board, Declaration, Score, Update, parse, reply};
 
+use super::database_0;
 use super::util::args::{Options, args, args_and_options, number, text};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
@@ -175,7 +176,15 @@ async fn clear(call: &mut Call, request: Request) -> CommandResult {
 async fn close(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "board.close")?;
     let season = options.parse_with(parse::season)?;
-    let closed = handle(call, key, Some(season)).raw().close_season().await?;
+    let board = handle(call, key, Some(season)).raw();
+    // The closing goes to a feed that the request doesn't name.
+    if database_0::is_moving_to(&call.server, call.database)
+        && call.transaction.is_none()
+        && let Some(info) = board.info().await?
+    {
+        database_0::pull(call.server.clone(), call.database, vec![info.closings]).await?;
+    }
+    let closed = board.close_season().await?;
     call.reply.shared(&reply::period(&closed));
     Ok(())
 }

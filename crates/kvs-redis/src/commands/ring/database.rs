@@ -100,6 +100,12 @@ pub(crate) fn needs_all_keys(command: &Command, request: &Request) -> bool {
     }
 }
 
+/// Returns whether keys may be moving to `database`, as they may if this node doesn't know the settings.
+pub(crate) fn is_moving_to(server: &Server, database: Database) -> bool {
+    let is_target = |it: RedisSettings| it.phase != MovePhase::Idle && it.database == database;
+    !database.is_zero() && server.settings.get().is_none_or(is_target)
+}
+
 /// Returns the error of a command that can't wait for that.
 pub(crate) fn still_moving() -> ErrorReply {
     ErrorReply::unavailable(
