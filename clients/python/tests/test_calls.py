@@ -45,6 +45,17 @@ def test_rankings(board: Board) -> None:
     assert board.clear() == 4
 
 
+def test_the_handle_of_a_period_removes_nothing_from_other_periods(kvs: Kvs, name: str) -> None:
+    board = kvs.board(name)
+    board.declare(columns=[{"name": "points", "type": "i64"}], periods=["week", "all"])
+    board.set("ann", 1)
+    week = board.period("week")
+    for call in (week.clear, lambda: week.remove("ann"), lambda: week.erase("ann")):
+        with pytest.raises(KvsError, match="other periods"):
+            call()
+    assert board.period("all").len() == 1
+
+
 def test_scores_are_exact(board: Board) -> None:
     for score in (2**53 + 1, 2**63 - 1, -(2**63)):
         assert board.set("ann", score)["score"] == [score]

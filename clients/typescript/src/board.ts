@@ -55,7 +55,10 @@ export class Board<M = string> {
     this.#view = view;
   }
 
-  /** Selects a period, such as `all`, `week:-1` or `season:3`. The default is the first that the board declares. */
+  /**
+   * Selects a period, such as `all`, `week:-1` or `season:3`. The default is the first that the board declares.
+   * `remove`, `clear` and `erase` are then refused if they would change other periods too.
+   */
   period(period: string): Board<M> {
     return new Board(this.#transport, this.name, { ...this.#view, period });
   }
@@ -127,17 +130,20 @@ export class Board<M = string> {
 
   /** Removes a member from the open periods, and returns whether it had an entry. */
   remove(member: string, options?: WriteOptions): Promise<boolean> {
-    return this.#transport.remove("remove_board_member", { path: [this.name, member] }, options);
+    const args = { path: [this.name, member], query: { period: this.#view.period } };
+    return this.#transport.remove("remove_board_member", args, options);
   }
 
   /** Removes a member from all periods, and returns those that had it. */
   async erase(member: string, options?: WriteOptions): Promise<string[]> {
-    return (await this.#transport.call("erase_member", { path: [this.name], json: { member } }, options)).periods;
+    const args = { path: [this.name], query: { period: this.#view.period }, json: { member } };
+    return (await this.#transport.call("erase_member", args, options)).periods;
   }
 
   /** Removes all members from the open periods, and returns their number. */
   async clear(options?: WriteOptions): Promise<number> {
-    return (await this.#transport.call("clear_board", { path: [this.name] }, options)).removed;
+    const args = { path: [this.name], query: { period: this.#view.period } };
+    return (await this.#transport.call("clear_board", args, options)).removed;
   }
 
   /** Closes the open season, which must have this number, and opens the next. */

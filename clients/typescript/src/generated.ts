@@ -446,7 +446,9 @@ export interface components {
             };
             clear_board: {
                 json: null;
-                query: Record<string, never>;
+                query: {
+                    period: string;
+                };
                 response: components["schemas"]["Cleared"];
             };
             close_season: {
@@ -525,7 +527,9 @@ export interface components {
             };
             erase_member: {
                 json: components["schemas"]["Erase"];
-                query: Record<string, never>;
+                query: {
+                    period: string;
+                };
                 response: components["schemas"]["MemberPeriods"];
             };
             find_table_records: {
@@ -769,7 +773,9 @@ export interface components {
             };
             remove_board_member: {
                 json: null;
-                query: Record<string, never>;
+                query: {
+                    period: string;
+                };
                 response: null;
             };
             remove_feed_entry: {

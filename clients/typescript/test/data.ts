@@ -141,6 +141,17 @@ test("listings refuse a page size of 0", async () => {
   }
 });
 
+test("the handle of a period removes nothing from other periods", async () => {
+  const board = kvs.board("periods");
+  await board.declare({ columns: [{ name: "points", type: "i64" }], periods: ["week", "all"] });
+  await board.set("ann", 1);
+  const week = board.period("week");
+  for (const call of [() => week.clear(), () => week.remove("ann"), () => week.erase("ann")]) {
+    await fails(call(), "invalid");
+  }
+  same(await board.period("all").len(), 1);
+});
+
 test("unusual names work, and bad input is refused", async () => {
   const name = "a/b ?#%2F&+$&{x}é😀";
   const board = await declared(name);

@@ -197,3 +197,28 @@ async fn a_retry_on_many_boards_applies_only_what_is_missing() {
     ];
     check(&at, "", &cases).await;
 }
+
+#[tokio::test]
+async fn a_removal_that_names_a_period_changes_no_other() {
+    let (_directory, at) = node().await;
+    let removals = [("delete", "/members/ann"), ("delete", "/members"), ("post", "/erase")];
+    for (periods, period, statuses) in [
+        (r#"["week","all"]"#, "week", [400, 400, 400]),
+        (r#"["week"]"#, "week", [204, 200, 400]),
+        (r#"["week"]"#, "all", [400, 400, 400]),
+        (r#"["all"]"#, "all", [204, 200, 200]),
+    ] {
+        ask_json(&at, "delete", "/v1/names/race", "").await;
+        let rules =
+            format!(r#"{{"columns":[{{"name":"coins","type":"i64"}}],"periods":{periods}}}"#);
+        assert_eq!(send(&at, "put", "", &rules).await.0, 201);
+        for ((method, path), status) in removals.into_iter().zip(statuses) {
+            send(&at, "post", "/members/ann", r#"{"mode":"set","score":1}"#).await;
+            let body = if method == "post" { r#"{"member":"ann"}"# } else { "" };
+            let reply = send(&at, method, &format!("{path}?period={period}"), body).await;
+            let left = send(&at, "get", "/len", "").await.1["count"].clone();
+            assert_eq!(left, u8::from(status == 400), "{periods} {path} {period}: {reply:?}");
+            assert_eq!(reply.0 >= 400, status == 400, "{periods} {path} {period}: {reply:?}");
+        }
+    }
+}

@@ -29,7 +29,10 @@ class AsyncBoard(AsyncHandle):
     _shared = False
 
     def period(self, period: str) -> Self:
-        """Returns a handle that reads and submits in a period, such as `all`, `week:-1` or `season:3`."""
+        """Returns a handle that reads and submits in a period, such as `all`, `week:-1` or `season:3`.
+
+        Its `remove`, `clear` and `erase` are refused if they would change other periods too.
+        """
         board = copy.copy(self)
         board._period = period
         return board
@@ -143,17 +146,20 @@ class AsyncBoard(AsyncHandle):
 
     async def remove(self, member: str, *, idempotency_key: str | None = None) -> bool:
         """Removes a member from all open periods, and returns whether it had an entry."""
-        return await self._transport.delete(self._member(member), idempotency_key)
+        return await self._transport.delete(self._member(member), idempotency_key, self._query())
 
     async def clear(self, *, idempotency_key: str | None = None) -> int:
         """Removes all members from all open periods, and returns their number."""
-        reply = await self._transport.write(types.Cleared, "DELETE", f"{self._path}/members", idempotency_key)
+        reply = await self._transport.write(
+            types.Cleared, "DELETE", f"{self._path}/members", idempotency_key, self._query()
+        )
         return reply["removed"]
 
     async def erase(self, member: str, *, idempotency_key: str | None = None) -> list[str]:
         """Erases a member from all periods, closed ones too, and returns those that had it."""
+        path, body = f"{self._path}/erase", {"member": member}
         reply = await self._transport.write(
-            types.MemberPeriods, "POST", f"{self._path}/erase", idempotency_key, json={"member": member}
+            types.MemberPeriods, "POST", path, idempotency_key, self._query(), json=body
         )
         return reply["periods"]
 

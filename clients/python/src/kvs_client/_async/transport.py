@@ -109,10 +109,10 @@ class AsyncTransport:
         retry = Retry(self._nodes, key, repeatable=method != "POST" or path == "/erase-all")
         return cast(T, await self._call(retry, method, path, query, headers, body, parse))
 
-    async def delete(self, path: str, key: str | None) -> bool:
+    async def delete(self, path: str, key: str | None, query: Query = NO_QUERY) -> bool:
         """Deletes an item, and returns whether it existed."""
         try:
-            await self.write(object, "DELETE", path, key)
+            await self.write(object, "DELETE", path, key, query)
         except NoItemError:
             return False
         return True

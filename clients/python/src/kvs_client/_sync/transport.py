@@ -108,10 +108,10 @@ class Transport:
         retry = Retry(self._nodes, key, repeatable=method != "POST" or path == "/erase-all")
         return cast(T, self._call(retry, method, path, query, headers, body, parse))
 
-    def delete(self, path: str, key: str | None) -> bool:
+    def delete(self, path: str, key: str | None, query: Query = NO_QUERY) -> bool:
         """Deletes an item, and returns whether it existed."""
         try:
-            self.write(object, "DELETE", path, key)
+            self.write(object, "DELETE", path, key, query)
         except NoItemError:
             return False
         return True

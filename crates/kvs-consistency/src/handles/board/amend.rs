@@ -2,7 +2,8 @@
 
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 use kvs_sort::board::{
-    Alteration, BoardCommand, BoardError, Correction, Found, Period, Score, Submission, Updated,
+    Alteration, BoardCommand, BoardError, BoardRefusal, Correction, Found, Period, Score,
+    Submission, Updated,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -84,6 +85,25 @@ where
         let step = BoardCommand::Erase { member: OrderedBytes::new(member)? };
         let first = self.run(step.clone()).await?;
         self.remaining_steps(&step, first).await
+    }
+
+    /// Fails if the handle names a period, and `call` would change others too. It changes all open periods, and the closed ones
+    /// if it `reaches_closed`.
+    #[doc(hidden)]
+    pub async fn check_only_period(&self, call: &str, reaches_closed: bool) -> Result<()> {
+        let Some(period) = self.period else { return Ok(()) };
+        let has_one_kind = self.info().await?.is_none_or(|info| info.rules.kinds().len() == 1);
+        if has_one_kind && !reaches_closed {
+            return Ok(());
+        }
+        if has_one_kind && period == Period::ALL_TIME {
+            // The read fails if the board's one kind is another.
+            return self.len().await.map(drop);
+        }
+        let problem = format!(
+            "{call} would change other periods than {period}; nothing was changed. To change them all, name no period"
+        );
+        Err(self.refused(BoardRefusal::Invalid { problem }))
     }
 
     /// Repeats `step` until no period is left, and returns the periods of all steps.

@@ -98,8 +98,10 @@ impl Board {
             .await
     }
 
+    /// Unlike a Rust handle, this refuses to erase a member from other periods than its own.
     #[boxed]
     pub async fn erase(&self, member: &str) -> Result<Vec<Period>> {
+        self.raw().check_only_period("erase", true).await?;
         self.run(|board, codec| async move { board.erase(&codec.member(member)?).await }).await
     }
 
@@ -136,8 +138,17 @@ impl Board {
         .await
     }
 
+    /// Unlike a Rust handle, this refuses to clear other periods than its own.
+    #[boxed]
+    pub async fn clear(&self) -> Result<u64> {
+        self.raw().check_only_period("clear", false).await?;
+        self.raw().clear().await
+    }
+
+    /// Unlike a Rust handle, this refuses to remove a member from other periods than its own.
     #[boxed]
     pub async fn remove(&self, member: &str) -> Result<bool> {
+        self.raw().check_only_period("remove", false).await?;
         self.run(|board, codec| async move { board.remove(&codec.member(member)?).await }).await
     }
 

@@ -78,12 +78,12 @@ struct Erase {
 async fn erase(
     Store(kvs): Store,
     Path(name): Path<String>,
+    mut parameters: Parameters,
     WriteOptions(options): WriteOptions,
     JsonBody(Erase { member }): JsonBody<Erase>,
 ) -> ApiResult<Json<MemberPeriods>> {
-    Ok(Json(reply::member_periods(
-        &query::board(kvs.entities(), name, None).with(options).erase(&member).await?,
-    )))
+    let board = query::board(kvs.entities(), name, parameters.parse("period")?).with(options);
+    Ok(Json(reply::member_periods(&board.erase(&member).await?)))
 }
 
 /// The rules to change.
@@ -137,6 +137,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_body(r#"{"data":"Ann A."}"#)
             .example_response(200, r#"{"periods":["season:1"]}"#),
         Route::post("/v1/boards/{board}/erase", "erase_member", "Removes a member from all periods, closed ones too", erase)
+            .with(&[super::ONLY_PERIOD])
             .example_url("/v1/boards/race/erase")
             .example_body(r#"{"member":"ann"}"#)
             .example_response(200, r#"{"periods":["season:1"]}"#),

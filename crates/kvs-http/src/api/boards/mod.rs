@@ -308,8 +308,10 @@ async fn remove(
     Store(kvs): Store,
     WriteOptions(options): WriteOptions,
     Path((name, member)): Path<(String, String)>,
+    mut parameters: Parameters,
 ) -> ApiResult<NoContent> {
-    match query::board(kvs.entities(), &*name, None).with(options).remove(member.as_str()).await? {
+    let board = query::board(kvs.entities(), &*name, parameters.parse("period")?).with(options);
+    match board.remove(member.as_str()).await? {
         true => Ok(NoContent),
         false => Err(missing(&name, &member)),
     }
@@ -320,9 +322,10 @@ async fn clear(
     Store(kvs): Store,
     WriteOptions(options): WriteOptions,
     Path(name): Path<String>,
+    mut parameters: Parameters,
 ) -> ApiResult<Json<Cleared>> {
-    let removed = query::board(kvs.entities(), name, None).with(options).raw().clear().await?;
-    Ok(Json(Cleared { removed }))
+    let board = query::board(kvs.entities(), name, parameters.parse("period")?).with(options);
+    Ok(Json(Cleared { removed: board.clear().await? }))
 }
 
 /// Closes a season.
@@ -393,6 +396,8 @@ fn missing(name: &str, member: &str) -> ApiError {
     ApiError::not_found(format!("the board {name:?} has no member {member:?}"))
 }
 
+const ONLY_PERIOD: Parameter =
+    Parameter::string("period", "refuses the call unless this is the only period that it changes");
 const PERIOD: Parameter = Parameter::string(
     "period",
     "all, hour, day, week, month, year, season, or a specific one such as week:-1 or day:2026-12-24; default: the first declared",
@@ -488,6 +493,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_body(r#"{"mode":"add","entries":[{"member":"bob","score":[1,0]}]}"#)
             .example_response(200, r#"{"changed":[true],"periods":[{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false,"revision":0}]}"#),
         Route::delete("/v1/boards/{board}/members/{member}", "remove_board_member", "Removes a member from the open periods", remove)
+            .with(&[ONLY_PERIOD])
             .example_url("/v1/boards/race/members/bob"),
         Route::post("/v1/boards/{board}/seasons/{season}/close", "close_season", "Closes the season with this number and opens the next one", close)
             .example_url("/v1/boards/race/seasons/1/close")
@@ -497,6 +503,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/boards/race/rewind")
             .example_response(200, r#"{"reopened":[]}"#),
         Route::delete("/v1/boards/{board}/members", "clear_board", "Removes all members from the open periods; the rules stay", clear)
+            .with(&[ONLY_PERIOD])
             .example_url("/v1/boards/race/members")
             .example_response(200, r#"{"removed":0}"#),
     ]

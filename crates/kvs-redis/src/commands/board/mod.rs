@@ -167,7 +167,7 @@ async fn remove(call: &mut Call, request: Request) -> CommandResult {
 /// `BOARD.CLEAR key`
 async fn clear(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "board.clear")?;
-    let removed = handle(call, key, None).raw().clear().await?;
+    let removed = handle(call, key, None).clear().await?;
     call.reply.count(removed);
     Ok(())
 }

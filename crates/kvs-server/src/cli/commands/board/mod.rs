@@ -81,7 +81,7 @@ pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output
         }
         BoardCommand::Clear { name } => {
             let board = query::board(target.open().await?.entities(), name, None);
-            let removed = board.raw().clear().await?;
+            let removed = board.clear().await?;
             out.line(removed, &json!({ "removed": removed }))
         }
         BoardCommand::Close { name, season } => {
