@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kvs::Database;
 use kvs::entities::Bytes;
-use kvs::key_events::{Gap, Page};
+use kvs::key_events::Page;
 use kvs_frontend::access::may_read;
 use kvs_frontend::access::users::{User, Users};
 
@@ -56,7 +56,7 @@ impl fmt::Display for Flags {
     }
 }
 
-/// Delivers events to the subscribers of this node. `database_0` is the database that the ring serves as database 0.
+/// Delivers events to the subscribers of this node, and disconnects them if any are missing. `database_0` is the database that the ring serves as database 0.
 pub(crate) fn deliver(
     page: Page,
     flags: Flags,
@@ -92,7 +92,7 @@ pub(crate) fn deliver(
             });
         }
     }
-    if page.gap == Some(Gap::Overflow) {
+    if page.gap.is_some() {
         broker.disconnect_subscribers_of(b"__key");
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kvs::cluster::Level;
+use kvs::key_events::Topic;
 use kvs_core::Scan;
 use kvs_core::entity::{Rows, changelog};
 use kvs_core::testing::SkewedClock;
@@ -242,7 +243,7 @@ async fn a_ttl_from_before_the_setting_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_subscriber_gets_the_events_of_all_nodes_also_after_a_failover() {
+async fn a_subscriber_gets_the_events_of_all_nodes_or_is_disconnected() {
     let clock = Arc::<SkewedClock>::default();
     let mut ring =
         Ring::start_configured::<3>(|_, config| config.node.env.clock = clock.clone()).await;
@@ -259,10 +260,18 @@ async fn a_subscriber_gets_the_events_of_all_nodes_also_after_a_failover() {
     }
 
     raw.prepare(&format!("SELECT 1; SET timer v PX {HOUR_MS}")).await;
+    subscriber.events_before("1 set timer").await;
+    let everything = Subscriber::connect(ring.ports[0].address(), "*").await;
     ring.stop_last().await;
+    for Subscriber(mut raw) in [subscriber, everything] {
+        raw.expect_end().await;
+    }
+
+    // The next owner has the timer.
+    let (events, _following) = ring.nodes[0].follow_keys(&[Topic::Expiries]).await;
     eventually(async || raw.run("EXISTS timer").await == ":1\r\n").await;
     clock.skew(HOUR_MS);
-    subscriber.events_before("1 expired timer").await;
+    while !events.next().await.events.iter().any(|(name, _)| name.0.ends_with(b"timer")) {}
     ring.stop().await;
 }
 

@@ -188,8 +188,13 @@ impl Broker {
     /// Disconnects the subscribers of the channels and patterns that start with `prefix`.
     pub(crate) fn disconnect_subscribers_of(&self, prefix: &[u8]) {
         let state = self.state.read();
-        let names = state.names[Kind::Channel].iter().chain(&state.names[Kind::Pattern]);
-        for (_, subscribers) in names.filter(|(name, _)| name.starts_with(prefix)) {
+        let channels = state.names[Kind::Channel].iter().filter(|(it, _)| it.starts_with(prefix));
+        let patterns = state.names[Kind::Pattern].iter().filter(|(pattern, _)| {
+            let literal = glob::literal_prefix(pattern);
+            literal.starts_with(prefix)
+                || literal.len() < pattern.len() && prefix.starts_with(literal)
+        });
+        for (_, subscribers) in channels.chain(patterns) {
             subscribers.values().for_each(|mailbox| mailbox.disconnect("missed"));
         }
     }
