@@ -2,13 +2,19 @@
 //!
 //! Their keys end with one more byte, a [`Kind`]. A write that changes a TTL moves the timer in the same log entry.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use kvs_core::entity::{Begun, Rows, header};
+use futures_util::future::join_all;
+use kvs_core::entity::{Begun, Rows, Turn, header};
 use kvs_core::key_events::Topic;
-use kvs_core::{Batch, CallOptions, EntityStore, Result};
+use kvs_core::{Batch, CallOptions, DbaError, EntityStore, Result};
 
 use crate::timers::{self, LogWrites, log_of};
+
+/// How long a timer waits for the lock of its key.
+const BUSY_KEY_WAIT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy)]
 enum Kind {
@@ -89,33 +95,81 @@ async fn missing(store: &dyn EntityStore, log: &[u8], name: &[u8]) -> Result<Opt
     Ok(Rows::new(store.rows(), log).row(&timer).await?.is_none().then_some(timer))
 }
 
-/// Deletes a due timer, and then reports its key if that has expired.
-pub(crate) async fn run(
+/// A due timer's key, and the name of its entity.
+pub(crate) type Due = (Vec<u8>, Arc<[u8]>);
+
+/// Reports the keys of these timers that have expired, and then deletes the timers in one write.
+///
+/// A busy key holds up no other. Its timer runs separately, or is left to the next check.
+pub(crate) async fn run(store: &dyn EntityStore, log: &Arc<[u8]>, timers: &[Due]) -> Result<()> {
+    let (transactions, options) = (store.transactions(), CallOptions::default());
+    // A former owner must not report keys whose TTLs have changed since.
+    transactions.submit_all(lock(store, log, &options).await?, Vec::new(), Vec::new()).await?;
+
+    let (mut turn, mut locked) = (lock(store, log, &options).await?, BTreeSet::new());
+    let (mut free, mut busy) = (Vec::new(), Vec::new());
+    for timer @ (_, name) in timers {
+        // A key that was restored from another ring may be in the wrong bucket, and has no lock.
+        if !is_in(store, log, name)
+            || locked.contains(name)
+            || transactions.try_extend(&mut turn, name).await?
+        {
+            locked.insert(name);
+            free.push(timer);
+        } else {
+            busy.push(timer);
+        }
+    }
+    let reported = report(store, log, &free, turn).await;
+    let options = &options.deadline(BUSY_KEY_WAIT);
+    let separately = busy.iter().map(|timer| async move {
+        report(store, log, &[timer], lock(store, &timer.1, options).await?).await
+    });
+    join_all(separately).await;
+    reported
+}
+
+async fn lock(store: &dyn EntityStore, name: &Arc<[u8]>, options: &CallOptions) -> Result<Turn> {
+    match store.transactions().begin_all([name.clone()].into(), options).await? {
+        Begun::Turn(turn) => Ok(turn),
+        Begun::Done(_) => {
+            Err(DbaError::Unsupported { operation: "a command id", on: "for a timer" })
+        }
+    }
+}
+
+fn is_in(store: &dyn EntityStore, log: &Arc<[u8]>, name: &[u8]) -> bool {
+    log_of(store, name).as_ref() == Some(log)
+}
+
+async fn report(
     store: &dyn EntityStore,
     log: &Arc<[u8]>,
-    name: &Arc<[u8]>,
-    timer: Vec<u8>,
+    timers: &[&Due],
+    turn: Turn,
 ) -> Result<()> {
-    // A timer that was restored from another ring may be in the wrong bucket.
-    let is_local = log_of(store, name).as_ref() == Some(log);
-    let locked = if is_local { name } else { log };
-    let Begun::Turn(turn) = store.begin(locked.clone(), &CallOptions::default()).await? else {
-        return Ok(());
-    };
-    if Rows::new(store.rows(), log).row(&timer).await?.is_none() {
-        return Ok(());
+    let (rows, mut deletes, mut expired) = (Rows::new(store.rows(), log), Batch::new(), Vec::new());
+    for (timer, name) in timers {
+        if rows.row(timer).await?.is_none() {
+            continue;
+        }
+        let is_its_timer = |header: Vec<u8>| {
+            header::expires_at_ms(&header)
+                .is_some_and(|due_ms| key(due_ms, name, Kind::Pending) == *timer)
+        };
+        if is_in(store, log, name)
+            && (timer.ends_with(&[Kind::Expired as u8])
+                || last_header(store, name).await?.is_none_or(is_its_timer))
+        {
+            expired.push(name);
+        }
+        deletes = deletes.delete(timer.clone());
     }
-    let is_its_timer = |header: Vec<u8>| {
-        header::expires_at_ms(&header)
-            .is_some_and(|due_ms| key(due_ms, name, Kind::Pending) == timer)
-    };
-    let has_expired = is_local
-        && (timer.ends_with(&[Kind::Expired as u8])
-            || last_header(store, name).await?.is_none_or(is_its_timer));
-    let writes = vec![(log.clone(), Batch::new().delete(timer).making_room())];
-    store.transactions().submit_all(turn, writes, Vec::new()).await?;
-    if let Some(events) = store.change_logs().key_events().filter(|_| has_expired) {
-        events.publish(Topic::Expiries, name, "expired");
+    // While writes are blocked, the events would be repeated with each check.
+    store.check_writable()?;
+    if let Some(events) = store.change_logs().key_events() {
+        expired.into_iter().for_each(|name| events.publish(Topic::Expiries, name, "expired"));
     }
-    Ok(())
+    let writes = vec![(log.clone(), deletes.making_room())];
+    store.transactions().submit_all(turn, writes, Vec::new()).await
 }

@@ -1,12 +1,16 @@
 //! Runs the [timers](crate::timers) that are due.
+//!
+//! The timers of outboxes and those of expiring keys have a loop each, so that a million keys that expire at midnight delay no
+//! closing. The second loop takes a bounded step in each log in turn, so that they don't delay the keys of other buckets either.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Bound;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::select;
+use futures_util::future::{join, select};
 use futures_util::stream::{StreamExt, iter};
 use kvs_core::entity::changelog::TIMERS;
 use kvs_core::entity::{Rows, header};
@@ -14,8 +18,9 @@ use kvs_core::env::Env;
 use kvs_core::key_events::{KeyEvents, Topic};
 use kvs_core::{EntityStore, Result, Scan};
 use tokio::sync::Semaphore;
+use tokio::task::yield_now;
 
-use crate::expiry_timers;
+use crate::expiry_timers::{self, Due};
 use crate::outbox::Courier;
 use crate::registry::DataType;
 use crate::timers::{KEY_BYTES, log_of, reset};
@@ -26,7 +31,7 @@ pub(crate) const PERIOD: Duration = Duration::from_secs(2);
 const EXPIRY_PERIOD: Duration = Duration::from_millis(200);
 /// The number of timers that run concurrently.
 const CONCURRENCY: usize = 32;
-/// The number of timers that are read at once, after the first.
+/// The number of timers that are read at once.
 const PAGE_TIMERS: usize = 256;
 /// The delay of a timer whose entry was refused, so that it doesn't hold up the others.
 pub(crate) const RETRY_MS: u64 = 60_000;
@@ -40,29 +45,63 @@ pub(crate) async fn run<P>(
 ) where
     P: Future<Output = io::Result<()>> + Send,
 {
-    // The version of each log, and its first due time in that version. An idle bucket then costs no read.
-    let mut known = BTreeMap::<Arc<[u8]>, (u64, u64)>::new();
-    let events = key_events(&store);
-    while next_check(&events, &pause).await.is_ok() {
-        let Some(store) = store.upgrade() else { return };
-        let _no_restore = store.catalog().block_restores().await;
-        let (now_ms, slots) = (env.clock.agreed_ms(), Semaphore::new(CONCURRENCY));
-        let check = &Check { store: &*store, courier: &courier, env: &env, now_ms, slots };
-        for (name, data_type) in courier.due(now_ms) {
-            courier.visit(&*store, &name, data_type, &env).await.ok();
+    let (store, courier, env, pause) = (&store, &courier, &env, &pause);
+    let outboxes = async {
+        let mut known = Known::new();
+        while pause(PERIOD).await.is_ok()
+            && let Some(store) = store.upgrade()
+        {
+            Check::new(&*store, courier, env).run(Kind::Outbox, &mut known).await;
         }
-        let mut logs = store.change_logs().local_logs();
-        logs.retain(|(log, version)| {
-            known.get(log).is_none_or(|(seen, due_ms)| Some(*seen) != *version || *due_ms <= now_ms)
-                && log_of(&*store, log).is_some()
-        });
-        let running = iter(logs).map(|(log, version)| async move {
-            let due_ms = check.run_log(&log).await.ok()?;
-            Some((log, (version?, due_ms)))
-        });
-        let results: Vec<_> = running.buffer_unordered(CONCURRENCY).collect().await;
-        known.extend(results.into_iter().flatten());
+    };
+    let expiries = async {
+        let (mut known, events, mut has_more) = (Known::new(), key_events(store), false);
+        while (has_more || next_check(&events, pause).await.is_ok())
+            && let Some(store) = store.upgrade()
+        {
+            has_more = Check::new(&*store, courier, env).run(Kind::Expiry, &mut known).await;
+            yield_now().await;
+        }
+    };
+    join(Box::pin(outboxes), Box::pin(expiries)).await;
+}
+
+/// What the last check has learned about each log.
+type Known = BTreeMap<Arc<[u8]>, Seen>;
+
+#[derive(Clone)]
+enum Seen {
+    /// The log's version, and its first due time in that version. An idle bucket then costs no read.
+    FirstDue { version: u64, due_ms: u64 },
+    /// The log had more due timers than one step runs.
+    Backlog(Backlog),
+}
+
+/// The position in a log's due timers. Scans continue there, because each deleted timer would slow them down.
+#[derive(Clone)]
+struct Backlog {
+    /// The last timer that has run, of the oldest ones.
+    last: Vec<u8>,
+    /// The time of that step.
+    now_ms: u64,
+}
+
+/// What a timer is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Outbox,
+    Expiry,
+}
+
+impl Kind {
+    fn of(timer: &[u8]) -> Self {
+        if timer.len() > KEY_BYTES { Self::Expiry } else { Self::Outbox }
     }
+}
+
+/// Returns the key that follows all timers that are due at `now_ms`.
+fn end_of(now_ms: u64) -> Vec<u8> {
+    [&[TIMERS][..], &now_ms.saturating_add(1).to_be_bytes()].concat()
 }
 
 /// Returns the store's events, without keeping the store open.
@@ -90,34 +129,129 @@ struct Check<'a> {
     slots: Semaphore,
 }
 
-impl Check<'_> {
-    /// Runs the due timers of `log`. Returns the time of its first timer, which may have been one of them.
-    async fn run_log(&self, log: &Arc<[u8]>) -> Result<u64> {
-        let (rows, mut first_ms) = (Rows::new(self.store.rows(), log), u64::MAX);
-        let has_timers = self.store.change_logs().open_timers(log).await?;
-        let mut next = has_timers.then(|| Scan::prefix([TIMERS]).limit(1));
-        while let Some(scan) = next {
-            let (page, mut due) = (rows.scan(&scan).await?, Vec::new());
-            for row in page.rows() {
-                let time = row.clustering.get(1..).and_then(<[u8]>::first_chunk);
-                let due_ms = time.map_or(0, |time| u64::from_be_bytes(*time));
-                first_ms = first_ms.min(due_ms);
-                if due_ms <= self.now_ms {
-                    due.push(self.run_timer(log, row.clustering.to_vec(), row.value.into()));
-                }
-            }
-            let are_all_due = due.len() == page.len();
-            next = page.resume.filter(|_| are_all_due).map(|it| scan.resume(it).limit(PAGE_TIMERS));
-            iter(due).buffer_unordered(CONCURRENCY).count().await;
-        }
-        Ok(first_ms)
+impl<'a> Check<'a> {
+    fn new(store: &'a dyn EntityStore, courier: &'a Courier, env: &'a Env) -> Self {
+        let (now_ms, slots) = (env.clock.agreed_ms(), Semaphore::new(CONCURRENCY));
+        Self { store, courier, env, now_ms, slots }
     }
 
-    async fn run_timer(&self, log: &Arc<[u8]>, key: Vec<u8>, name: Arc<[u8]>) -> Result<()> {
-        let (_slot, store, mut earliest_ms) = (self.slots.acquire().await, self.store, 0);
-        if key.len() > KEY_BYTES {
-            return expiry_timers::run(store, log, &name, key).await;
+    /// Runs due timers of one kind, and returns whether it has left some for the next check.
+    async fn run(&self, kind: Kind, known: &mut Known) -> bool {
+        let (store, now_ms) = (self.store, self.now_ms);
+        let _no_restore = store.catalog().block_restores().await;
+        if kind == Kind::Outbox {
+            for (name, data_type) in self.courier.due(now_ms) {
+                self.courier.visit(store, &name, data_type, self.env).await.ok();
+            }
         }
+        let mut logs = store.change_logs().local_logs();
+        logs.retain(|(log, version)| {
+            let is_idle = matches!(known.get(log), Some(Seen::FirstDue { version: seen, due_ms }) if Some(*seen) == *version && *due_ms > now_ms);
+            !is_idle && log_of(store, log).is_some()
+        });
+        let logs = Vec::from_iter(
+            logs.into_iter().map(|(log, version)| (known.remove(&log), log, version)),
+        );
+        let running = iter(logs).map(|(seen, log, version)| async move {
+            Some((log.clone(), self.step(kind, &log, version, seen).await.ok()??))
+        });
+        let results: Vec<_> = running.buffer_unordered(CONCURRENCY).collect().await;
+        let has_more = results.iter().any(|it| matches!(it, Some((_, Seen::Backlog(_)))));
+        known.extend(results.into_iter().flatten());
+        has_more
+    }
+
+    async fn step(
+        &self,
+        kind: Kind,
+        log: &Arc<[u8]>,
+        version: Option<u64>,
+        seen: Option<Seen>,
+    ) -> Result<Option<Seen>> {
+        if let Some(Seen::Backlog(backlog)) = seen {
+            return Ok(self.run_expiries(log, Some(backlog)).await?.map(Seen::Backlog));
+        }
+        let due_ms = self.first_due_ms(log).await?;
+        let backlog = match kind {
+            _ if due_ms > self.now_ms => None,
+            Kind::Outbox => self.run_outboxes(log).await.map(|()| None)?,
+            Kind::Expiry => self.run_expiries(log, None).await?,
+        };
+        Ok(backlog.map(Seen::Backlog).or(version.map(|version| Seen::FirstDue { version, due_ms })))
+    }
+
+    /// Returns the time of the first timer of `log`.
+    async fn first_due_ms(&self, log: &Arc<[u8]>) -> Result<u64> {
+        if !self.store.change_logs().open_timers(log).await? {
+            return Ok(u64::MAX);
+        }
+        let page = Rows::new(self.store.rows(), log).scan(&Scan::prefix([TIMERS]).limit(1)).await?;
+        Ok(page.rows().next().map_or(u64::MAX, |row| {
+            let time = row.clustering.get(1..).and_then(<[u8]>::first_chunk);
+            time.map_or(0, |time| u64::from_be_bytes(*time))
+        }))
+    }
+
+    /// Returns the scan of the due timers from the key `start` on.
+    fn due_from(&self, start: Vec<u8>) -> Scan {
+        let end = end_of(self.now_ms).max(start.clone());
+        Scan::range((Bound::Included(start), Bound::Excluded(end))).limit(PAGE_TIMERS)
+    }
+
+    /// Continues `scan` up to the next page that has timers of this kind, and returns those. `scan` is `None` at the end.
+    async fn next_page(&self, log: &[u8], scan: &mut Option<Scan>, kind: Kind) -> Result<Vec<Due>> {
+        let mut timers = Vec::new();
+        while timers.is_empty()
+            && let Some(current) = scan.take()
+        {
+            let page = Rows::new(self.store.rows(), log).scan(&current).await?;
+            let rows = page.rows().filter(|row| Kind::of(row.clustering) == kind);
+            timers.extend(rows.map(|row| (row.clustering.to_vec(), row.value.into())));
+            *scan = page.resume.map(|token| current.resume(token));
+            yield_now().await;
+        }
+        Ok(timers)
+    }
+
+    /// Runs the oldest page of due expiry timers, and the newest, so that a key that expires after many others doesn't wait for
+    /// them all. Returns the position if there may be more.
+    async fn run_expiries(
+        &self,
+        log: &Arc<[u8]>,
+        from: Option<Backlog>,
+    ) -> Result<Option<Backlog>> {
+        let (oldest, newest) = match from {
+            Some(Backlog { last, now_ms }) => ([last, vec![0]].concat(), end_of(now_ms)),
+            None => (vec![TIMERS], vec![TIMERS]),
+        };
+        let mut rest = Some(self.due_from(oldest));
+        let timers = self.next_page(log, &mut rest, Kind::Expiry).await?;
+        let Some((last, _)) = timers.last() else { return Ok(None) };
+        expiry_timers::run(self.store, log, &timers).await?;
+        if rest.is_none() {
+            return Ok(None);
+        }
+        let newest = self
+            .next_page(log, &mut Some(self.due_from(newest).descending()), Kind::Expiry)
+            .await?;
+        if !newest.is_empty() {
+            expiry_timers::run(self.store, log, &newest).await?;
+        }
+        Ok(Some(Backlog { last: last.clone(), now_ms: self.now_ms }))
+    }
+
+    async fn run_outboxes(&self, log: &Arc<[u8]>) -> Result<()> {
+        let mut rest = Some(self.due_from(vec![TIMERS]));
+        while rest.is_some() {
+            let timers = self.next_page(log, &mut rest, Kind::Outbox).await?;
+            let running = iter(timers).map(|(key, name)| self.run_outbox(log, key, name));
+            running.buffer_unordered(CONCURRENCY).count().await;
+        }
+        Ok(())
+    }
+
+    async fn run_outbox(&self, log: &Arc<[u8]>, key: Vec<u8>, name: Arc<[u8]>) -> Result<()> {
+        let (_slot, store, mut earliest_ms) = (self.slots.acquire().await, self.store, 0);
         if log_of(store, &name).as_ref() == Some(log)
             && let Some(kind) = header::type_of(&*store.rows(), &name).await?
             && let Some(data_type) = DataType::named(&kind)

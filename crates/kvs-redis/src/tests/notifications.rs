@@ -243,6 +243,23 @@ async fn a_ttl_from_before_the_setting_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_expires_after_many_others_does_not_wait_for_them() {
+    const KEYS: usize = 2_000;
+    let clock = Arc::<SkewedClock>::default();
+    let ring = Ring::start_configured::<1>(|_, config| config.node.env.clock = clock.clone()).await;
+    let (mut raw, mut subscriber) = enable(ring.ports[0].address(), "Ex").await;
+    let script = format!("for n = 1, {KEYS} do redis.call('SET', n, '', 'PX', {HOUR_MS}) end");
+    raw.prepare(&format!("SELECT 1; EVAL \"{script}\" 0; SET turn v PX {}", HOUR_MS + 1)).await;
+    clock.skew(2 * HOUR_MS);
+    let mut events = BTreeSet::from_iter(subscriber.events_before("expired turn").await);
+    assert!(events.len() < KEYS / 2, "{} came first", events.len());
+    while events.len() < KEYS {
+        assert!(events.insert(subscriber.event().await), "an event came twice");
+    }
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_subscriber_gets_the_events_of_all_nodes_or_is_disconnected() {
     let clock = Arc::<SkewedClock>::default();
     let mut ring =
