@@ -3,7 +3,7 @@
 use kvs_frontend::access::may_read;
 
 use crate::call::{Client, Command, Flag};
-use crate::wire::Request;
+use crate::wire::{Request, is};
 
 /// Handles the request with this `number` if the client tracks keys. The request must wait for the returned future.
 pub(super) fn begin(
@@ -19,7 +19,7 @@ pub(super) fn begin(
         let names = keys.map(|key| database.qualify(key));
         if command.has(Flag::Write) {
             written.extend(names.filter(|_| !command.is_blocking()));
-        } else if command.accesses_data() && !command.is_blocking() && tracker.tracks_next() {
+        } else if command.accesses_data() && !may_block(command, request) && tracker.tracks_next() {
             read.extend(names);
         }
     }
@@ -31,4 +31,10 @@ pub(super) fn begin(
     let tracker = client.tracker.as_mut()?;
     tracker.is_exception &= keeps_caching;
     Some(tracker.begin(number, read, written))
+}
+
+/// Returns whether a read may wait. It would hold back all later invalidations, so it isn't tracked.
+fn may_block(command: &Command, request: &Request) -> bool {
+    let mut options = request.iter().take_while(|word| !is(word, "STREAMS"));
+    command.is_blocking() && (command.name != "XREAD" || options.any(|word| is(word, "BLOCK")))
 }

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use kvs::key_events::Topic;
+use kvs_core::testing::SkewedClock;
+
 use super::nodes::{GROUPS, Ring};
 use super::*;
 
@@ -145,6 +148,32 @@ async fn a_broadcast_names_only_the_keys_that_the_user_may_read() {
     assert_eq!(cache.ask("AUTH app pw").await, "+OK");
     writer.prepare("SET secret v; SELECT 1; SET app:1 v; SELECT 0; SET app:0 v").await;
     assert_eq!(cache.until("app:0").await, "app:0");
+}
+
+#[tokio::test]
+async fn a_broadcast_reports_the_expiry_of_keys_that_others_have_read() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), Arc::<SkewedClock>::default());
+    let mut config = node_config(directory.path());
+    config.node.env.clock = clock.clone();
+    let node = Kvs::cluster(config).await.unwrap();
+    let (listening, mut writer) = start_connected(entity_server(node.clone())).await;
+    let mut cache = Cache::connect(&listening, "BCAST PREFIX session:").await;
+    eventually(async || node.key_events().is_wanted(Topic::Expiries)).await;
+    writer.prepare("SET session:1 v EX 3600").await;
+    assert_eq!(cache.until("session:1").await, "session:1");
+    clock.skew(3_600_000);
+    assert_eq!(cache.until("session:1").await, "session:1");
+    node.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_stream_that_was_read_is_tracked() {
+    let (listening, mut writer) = start_connected(server(None)).await;
+    let mut cache = Cache::connect(&listening, "").await;
+    cache.ask("XREAD STREAMS news 0; GET last").await;
+    writer.prepare("XADD news * f v").await;
+    writer.prepare("SET last v").await;
+    assert_eq!(cache.until("last").await, "last news");
 }
 
 #[tokio::test(flavor = "multi_thread")]

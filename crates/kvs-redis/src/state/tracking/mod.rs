@@ -64,7 +64,7 @@ impl Tracker {
         Ok(())
     }
 
-    /// Returns whether the next read enters the table. A broadcast client's does too, for the key's expiry.
+    /// Returns whether the next read enters the table. A broadcast client's does too, because a key may expire before it has a timer.
     pub(crate) fn tracks_next(&self) -> bool {
         (self.mode == Mode::OptIn) == self.is_exception
     }

@@ -148,8 +148,24 @@ impl Table {
 async fn follow(kvs: Kvs, state: Arc<Mutex<State>>, started: watch::Sender<bool>) {
     let (commits, _following) = kvs.follow_keys(&[Topic::Commits]).await;
     started.send_replace(true);
+    let mut expiries = None;
     loop {
         let page = timeout(EXPIRY_INTERVAL, commits.next()).await.unwrap_or_default();
+        let mut locked = state.lock();
+        locked.apply(page);
+        if locked.prefixes.is_empty() {
+            expiries = None;
+        } else if expiries.is_none() {
+            expiries = Some(Background::run(follow_expiries(kvs.clone(), state.clone())));
+        }
+    }
+}
+
+/// Invalidates the expired keys of broadcast clients, which may have read them on other connections.
+async fn follow_expiries(kvs: Kvs, state: Arc<Mutex<State>>) {
+    let (expiries, _following) = kvs.follow_keys(&[Topic::Expiries]).await;
+    loop {
+        let page = expiries.next().await;
         state.lock().apply(page);
     }
 }
