@@ -295,13 +295,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Buffers the invalidations whose reads have been answered.
     fn buffer_invalidations(&mut self) {
-        if let Some(tracker) = &self.client.tracker {
-            self.replies.append(&mut tracker.take(
-                self.pipeline.first_number(),
-                &self.client.user,
-                self.client.reply.protocol,
-            ));
-        }
+        self.replies.append(&mut tracking::take(&self.client, self.pipeline.first_number()));
     }
 
     /// Verifies a password. A guesser may wait long, so its connection closes if the slot is needed or the server stops.

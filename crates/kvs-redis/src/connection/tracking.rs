@@ -3,6 +3,7 @@
 use kvs_frontend::access::may_read;
 
 use crate::call::{Client, Command, Flag};
+use crate::state::tracking::Tracker;
 use crate::wire::{Request, is};
 
 /// Handles the request with this `number` if the client tracks keys. The request must wait for the returned future.
@@ -31,6 +32,19 @@ pub(super) fn begin(
     let tracker = client.tracker.as_mut()?;
     tracker.is_exception &= keeps_caching;
     Some(tracker.begin(number, read, written))
+}
+
+/// Returns the invalidations that may be sent once this many requests are `answered`. A user without any command that reads
+/// keys learns no names.
+pub(super) fn take(client: &Client, answered: usize) -> Vec<u8> {
+    let user = &client.user;
+    let may_read_any = || {
+        let mut reads = client.server.commands.all().iter().filter(|it| it.has(Flag::ReadOnly));
+        reads.any(|it| it.accesses_data() && user.check_command(&it.info_of(&Vec::new())).is_ok())
+    };
+    let take =
+        |tracker: &Tracker| tracker.take(answered, user, may_read_any, client.reply.protocol);
+    client.tracker.as_ref().map(take).unwrap_or_default()
 }
 
 /// Returns whether a read may wait. It would hold back all later invalidations, so it isn't tracked.

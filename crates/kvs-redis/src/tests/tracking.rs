@@ -146,8 +146,13 @@ async fn a_broadcast_names_only_the_keys_that_the_user_may_read() {
     let mut cache = Cache::connect(&listening, "BCAST").await;
     server.users.set_for_test("app", "reset on >pw ~app:* +@all db=0");
     assert_eq!(cache.ask("AUTH app pw").await, "+OK");
+    let mut blind = Cache::connect(&listening, "BCAST").await;
+    server.users.set_for_test("writer", "reset on >pw ~* +set +ping");
+    assert_eq!(blind.ask("AUTH writer pw").await, "+OK");
     writer.prepare("SET secret v; SELECT 1; SET app:1 v; SELECT 0; SET app:0 v").await;
     assert_eq!(cache.until("app:0").await, "app:0");
+    blind.ask("PING; PING").await;
+    assert_eq!(blind.invalidated, BTreeSet::new());
 }
 
 #[tokio::test]

@@ -99,9 +99,18 @@ impl Tracker {
     }
 
     /// Removes and encodes the invalidations that may be sent once this many requests are `answered`.
-    pub(crate) fn take(&self, answered: usize, user: &User, protocol: Protocol) -> Vec<u8> {
+    pub(crate) fn take(
+        &self,
+        answered: usize,
+        user: &User,
+        may_read_any: impl FnOnce() -> bool,
+        protocol: Protocol,
+    ) -> Vec<u8> {
         let mut push = Reply::new(protocol);
-        let keys = self.queue.take(answered).map(|names| {
+        let keys = self.queue.take(answered).map(|mut names| {
+            if !names.is_empty() && !may_read_any() {
+                names.clear();
+            }
             let keys = names.iter().map(|name| Database::split(name));
             let keys = keys.filter(|(database, key)| {
                 self.mode != Mode::Broadcast || may_read(user, *database, key)
