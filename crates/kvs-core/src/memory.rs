@@ -136,7 +136,7 @@ pools! {
     Requests:        4 %,  0..=512,       512, "incoming Redis requests";
     ReadAhead:      14 %,  0..=256,       256, "Redis requests behind unread replies";
     Replies:        18 %, 32..=512,       512, "unsent Redis replies and queued transactions";
-    Subscriptions:   1 %,  0..=256,       256, "channel names and watched names";
+    Subscriptions:   1 %,  0..=256,       256, "channel names, watched keys and tracked prefixes";
     Messages:        2 %, 17..=256,       256, "undelivered pub/sub messages";
     Scripts:         4 %, 32..=256,       256, "script interpreters and sources";
     HttpRequests:    2 %,  0..=512,       512, "HTTP request bodies";

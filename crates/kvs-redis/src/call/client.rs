@@ -12,7 +12,7 @@ use super::server::Server;
 use super::spec::ReplyFuture;
 use crate::state::pubsub::{Mailbox, Subscriber};
 use crate::state::tracking::Tracker;
-use crate::state::{Blocking, ClientInfo, Monitor};
+use crate::state::{Account, Blocking, ClientInfo, Monitor};
 use crate::wire::{ErrorReply, Limits, Protocol, Reply};
 
 /// The state of one connection, as command handlers see it.
@@ -20,6 +20,7 @@ pub(crate) struct Client {
     pub(crate) server: Arc<Server>,
     /// The details that `CLIENT LIST` shows to other connections.
     pub(crate) info: Arc<ClientInfo>,
+    pub(crate) account: Account,
     /// The reply buffer of synchronous handlers.
     pub(crate) reply: Reply,
     pub(crate) reply_mode: ReplyMode,
@@ -65,6 +66,7 @@ impl Client {
             database_0: Some(Database::ZERO),
             has_selected: false,
             tracker: None,
+            account: Account::new(&server.memory),
             server,
             info,
             reply: Reply::default(),
@@ -172,7 +174,7 @@ impl Client {
             queue.commands.iter_mut().for_each(|(_, database, _)| *database = replace(*database));
         }
         // The tokens are invalid for the new names, so `EXEC` reports a conflict.
-        self.watching.lock().iter_mut().for_each(|(name, _)| *name = rename(name).into());
+        self.watching.lock().rename(rename);
         self.tracker.iter().for_each(Tracker::invalidate_all);
         self.database = new;
         self.show_database();

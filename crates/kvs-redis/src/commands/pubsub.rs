@@ -13,17 +13,17 @@ use crate::wire::{CommandResult, ErrorReply, Request, is, shown};
 
 /// `SUBSCRIBE`, `PSUBSCRIBE`, `SSUBSCRIBE`
 fn subscribe(client: &mut Client, request: &[Vec<u8>], kind: Kind) -> CommandResult {
-    let Client { subscriber, server, info, reply, .. } = client;
+    let Client { subscriber, server, account, info, reply, .. } = client;
     let subscriber =
-        subscriber.get_or_insert_with(|| Subscriber::new(&server.pubsub, &server.memory, info));
+        subscriber.get_or_insert_with(|| Subscriber::new(&server.pubsub, account, info));
     subscriber.subscribe(kind, request.get(1..).unwrap_or_default(), reply)
 }
 
 /// `UNSUBSCRIBE`, `PUNSUBSCRIBE`, `SUNSUBSCRIBE`
 fn unsubscribe(client: &mut Client, request: &[Vec<u8>], kind: Kind) -> CommandResult {
-    let Client { subscriber, server, info, reply, .. } = client;
+    let Client { subscriber, server, account, info, reply, .. } = client;
     let subscriber =
-        subscriber.get_or_insert_with(|| Subscriber::new(&server.pubsub, &server.memory, info));
+        subscriber.get_or_insert_with(|| Subscriber::new(&server.pubsub, account, info));
     subscriber.unsubscribe(kind, request.get(1..).unwrap_or_default(), reply);
     Ok(())
 }

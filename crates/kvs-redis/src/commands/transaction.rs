@@ -20,7 +20,7 @@ use crate::call::{
     Batch, Call, Client, Command, Group, Handler, Needs, Queue, ReplyFuture, Server, Step,
     Watching, access, check_replies, database, key, ordering,
 };
-use crate::state::Share;
+use crate::state::{Account, Share};
 use crate::wire::{
     ARGUMENT_OVERHEAD_BYTES, CommandResult, ErrorReply, Limits, Protocol, Reply, Request, is,
 };
@@ -153,21 +153,22 @@ fn watch(client: &mut Client, request: Request) -> ReplyFuture {
         return reject(client, ErrorReply::new("ERR WATCH inside MULTI is not allowed"));
     }
     let (mut call, watching) = (client.call(), client.watching.clone());
+    let account = client.account.clone();
     Box::pin(async move {
-        let result = watch_keys(&mut call, &watching, request).await;
+        let result = watch_keys(&mut call, &watching, &account, request).await;
         call.reply.conclude(result)
     })
 }
 
-async fn watch_keys(call: &mut Call, watching: &Watching, request: Request) -> CommandResult {
+async fn watch_keys(
+    call: &mut Call,
+    watching: &Watching,
+    account: &Account,
+    request: Request,
+) -> CommandResult {
     for key in request.into_iter().skip(1) {
         let watched = call.entities().watch(key.as_slice(), &call.options()).await?;
-        let key = call.database.qualify(&key);
-        let mut watching = watching.lock();
-        // Watching a key again keeps its first version.
-        if watching.iter().all(|(other, _)| **other != *key) {
-            watching.push((key.into(), watched));
-        }
+        watching.lock().add(call.database.qualify(&key), watched, account)?;
     }
     call.reply.simple("OK");
     Ok(())
@@ -262,9 +263,8 @@ fn execute(
         {
             return ErrorReply::from(error).into();
         }
-        let watched = mem::take(&mut *watching.lock());
-        let unchanged = watched.into_iter().map(|(key, watched)| (Bytes(key.to_vec()), watched));
-        let batch = Batch { is_resp3, keys, unchanged: unchanged.collect(), steps };
+        let unchanged = mem::take(&mut *watching.lock()).into_unchanged();
+        let batch = Batch { is_resp3, keys, unchanged, steps };
         let reply = (server.run_batch)(batch, &server, &options).await;
         drop(share);
         reply

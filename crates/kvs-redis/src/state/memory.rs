@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::memory::Pool;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
 
-use crate::wire::{ErrorReply, RESERVED_BYTES, Response};
+use crate::wire::{CommandResult, ErrorReply, RESERVED_BYTES, Response};
 
 /// How long a large read waits for earlier replies to be sent.
 const REPLIES_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -44,8 +45,8 @@ pub(crate) struct Memory {
     replies_bytes: usize,
     /// The pool for read-ahead requests.
     pub(crate) ahead: Arc<Semaphore>,
-    /// The pool for the names of `ENTITY.WAIT` and of pub/sub subscriptions.
-    pub(crate) subscriptions: Arc<Semaphore>,
+    /// The pool behind each [`Account`].
+    subscriptions: Arc<Semaphore>,
 }
 
 impl Memory {
@@ -142,6 +143,61 @@ impl Share {
             (permits @ None, permit) => *permits = permit,
             (Some(_), None) => {}
         }
+    }
+}
+
+/// The memory of what a connection keeps between its requests: subscriptions, watched keys, tracked prefixes and unsent
+/// invalidations. Whatever a client can make grow must hold an [`Allocation`].
+#[derive(Clone, Debug)]
+pub(crate) struct Account(Arc<Mutex<(Share, usize)>>);
+
+impl Account {
+    pub(crate) fn new(memory: &Memory) -> Self {
+        Self(Arc::new(Mutex::new((Share::new(memory.subscriptions.clone()), 0))))
+    }
+
+    /// Returns an empty allocation.
+    pub(crate) fn allocation(&self) -> Allocation {
+        Allocation { account: self.clone(), bytes: 0 }
+    }
+}
+
+/// A part of an [`Account`], released on drop.
+#[derive(Debug)]
+pub(crate) struct Allocation {
+    account: Account,
+    bytes: usize,
+}
+
+impl Allocation {
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Adds `bytes`, or fails and changes nothing if the pool is used up.
+    pub(crate) fn grow(&mut self, bytes: usize) -> CommandResult {
+        let (share, total) = &mut *self.account.0.lock();
+        if !share.try_grow(*total + bytes) {
+            return Err(ErrorReply::unavailable(
+                "this node's memory for subscriptions, watched keys and tracked prefixes is used up; release some, or use \
+                 another node",
+            ));
+        }
+        (*total, self.bytes) = (*total + bytes, self.bytes + bytes);
+        Ok(())
+    }
+
+    /// Releases up to `bytes`.
+    pub(crate) fn shrink(&mut self, bytes: usize) {
+        let ((share, total), bytes) = (&mut *self.account.0.lock(), bytes.min(self.bytes));
+        (*total, self.bytes) = (*total - bytes, self.bytes - bytes);
+        share.shrink(*total);
+    }
+}
+
+impl Drop for Allocation {
+    fn drop(&mut self) {
+        self.shrink(self.bytes);
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) use budget::{Budgets, Reservation, read_bytes};
 pub(crate) use client_info::ClientInfo;
 pub(crate) use cursors::{Cursors, TOKEN_BITS};
 pub(crate) use key_count::{Count, KeyCounter};
-pub(crate) use memory::{Memory, Share, reply_or_oom};
+pub(crate) use memory::{Account, Allocation, Memory, Share, reply_or_oom};
 pub(crate) use monitor::{Backlog, Monitor, Monitors};
 pub(crate) use outage::Outage;
 pub(crate) use records::Records;

@@ -4,7 +4,7 @@ use kvs::DbaError;
 use kvs::entities::{Changed, Entities as _, Executor};
 use kvs::limits::check_partition;
 
-use super::memory::{Memory, Share};
+use super::memory::{Account, Allocation, Memory};
 use crate::wire::{CommandResult, ErrorReply};
 
 /// The estimated memory of a subscribed name, in addition to its bytes.
@@ -13,9 +13,7 @@ const NAME_OVERHEAD_BYTES: usize = 512;
 /// The names that a connection has added with `ENTITY.WAIT`.
 pub(crate) struct Subscription {
     pub(crate) changed: Changed,
-    /// The estimated memory of the names, which `share` covers.
-    bytes: usize,
-    share: Share,
+    memory: Allocation,
 }
 
 impl Subscription {
@@ -23,26 +21,22 @@ impl Subscription {
         let unsupported =
             DbaError::Unsupported { operation: "ENTITY.WAIT", on: "before `kvs ring upgrade`" };
         let changed = entities.changes().ok_or(unsupported)?.subscribe();
-        Ok(Self { changed, bytes: 0, share: Share::new(memory.subscriptions.clone()) })
+        Ok(Self { changed, memory: Account::new(memory).allocation() })
     }
 
     pub(crate) fn add(&mut self, name: &[u8]) -> CommandResult {
         check_partition(name).map_err(DbaError::from)?;
-        if self.changed.add(name) {
-            self.bytes += name.len() + NAME_OVERHEAD_BYTES;
-        }
-        match self.share.try_grow(self.bytes) {
-            true => Ok(()),
-            false => Err(ErrorReply::new(
+        if self.changed.add(name) && self.memory.grow(name.len() + NAME_OVERHEAD_BYTES).is_err() {
+            return Err(ErrorReply::new(
                 "ERR too many subscribed names on this node; this connection's subscription was dropped",
-            )),
+            ));
         }
+        Ok(())
     }
 
     pub(crate) fn remove(&mut self, name: &[u8]) {
         if self.changed.remove(name) {
-            self.bytes -= name.len() + NAME_OVERHEAD_BYTES;
-            self.share.shrink(self.bytes);
+            self.memory.shrink(name.len() + NAME_OVERHEAD_BYTES);
         }
     }
 }

@@ -122,3 +122,20 @@ async fn an_oversized_reply_becomes_an_error() {
     raw.assert_reply("", "; request fewer keys\r\n").await;
     raw.assert_reply("PING\r\n", "+PONG\r\n").await;
 }
+
+#[tokio::test]
+async fn all_state_of_a_connection_shares_one_account() {
+    // Each form has over 40 KB, and a connection's reserve is 64 KiB.
+    let names = |word: &str| String::from_iter((0..40).map(|n| format!(" {word}{n:01000}")));
+    let watch = format!("WATCH{}", names(""));
+    let tracking = format!("CLIENT TRACKING ON BCAST{}", names("PREFIX "));
+    let subscribe = watch.replacen("WATCH", "SUBSCRIBE", 1);
+    let (_listening, mut raw) = start_connected(server(None).memory(0)).await;
+    raw.prepare("HELLO 3").await;
+    assert!(raw.run(&tracking).await.contains("is used up"));
+    raw.prepare(&watch).await;
+    assert!(raw.run(&subscribe).await.contains("is used up"));
+    raw.prepare("UNWATCH").await;
+    raw.prepare(&subscribe).await;
+    assert!(raw.run(&watch).await.contains("is used up"));
+}

@@ -110,6 +110,7 @@ fn enable(
             let mut tracker = Tracker::new(
                 Table::shared(&server.tracking, &server.kvs),
                 client.info.clone(),
+                &client.account,
                 mode,
             );
             tracker.add_prefixes(prefixes).map(|()| none.insert(tracker))

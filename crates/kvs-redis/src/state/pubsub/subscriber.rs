@@ -9,7 +9,7 @@ use super::broker::{Broker, PATTERNS_MAX};
 use super::mailbox::Mailbox;
 use super::{Kind, Name, PerKind, PubSub, check_name};
 use crate::state::client_info::ClientInfo;
-use crate::state::memory::{Memory, Share};
+use crate::state::memory::{Account, Allocation};
 use crate::wire::{ErrorReply, Reply};
 
 /// A connection's subscriptions, which end when this is dropped.
@@ -18,8 +18,7 @@ pub(crate) struct Subscriber {
     mailbox: Arc<Mailbox>,
     names: PerKind<BTreeSet<Name>>,
     /// The total [`cost`] of `names`.
-    bytes: usize,
-    share: Share,
+    memory: Allocation,
     /// Whether the reply to a subscription is still in the pipeline. Messages must not overtake it.
     is_unconfirmed: bool,
     /// Whether the next reply consists of confirmations, also of unsubscribing.
@@ -32,13 +31,12 @@ fn cost(name: &[u8]) -> usize {
 }
 
 impl Subscriber {
-    pub(crate) fn new(pubsub: &PubSub, memory: &Memory, client: &Arc<ClientInfo>) -> Self {
+    pub(crate) fn new(pubsub: &PubSub, account: &Account, client: &Arc<ClientInfo>) -> Self {
         Self {
             broker: pubsub.broker.clone(),
             mailbox: Arc::new(Mailbox::new(client.clone())),
             names: PerKind::default(),
-            bytes: 0,
-            share: Share::new(memory.subscriptions.clone()),
+            memory: account.allocation(),
             is_unconfirmed: false,
             has_confirmations: false,
         }
@@ -60,17 +58,10 @@ impl Subscriber {
             )));
         }
         let new = names.iter().filter(|name| !self.names[kind].contains(name.as_slice()));
-        let bytes = self.bytes + new.map(|name| cost(name)).sum::<usize>();
-        if !self.share.try_grow(bytes) {
-            return Err(ErrorReply::new(
-                "UNAVAILABLE not applied: this node's memory for subscriptions is used up; unsubscribe, or use \
-                 another node",
-            ));
-        }
+        self.memory.grow(BTreeSet::from_iter(new).into_iter().map(|name| cost(name)).sum())?;
         for name in names {
             let name = Name::from(name.as_slice());
             if self.names[kind].insert(name.clone()) {
-                self.bytes += cost(&name);
                 subscriptions.add(kind, name.clone(), &self.mailbox);
             }
             self.confirm(kind, "subscribe", Some(&name[..]), reply);
@@ -126,7 +117,7 @@ impl Subscriber {
 
     fn remove(&mut self, kind: Kind, name: &[u8]) {
         if self.names[kind].remove(name) {
-            self.bytes -= cost(name);
+            self.memory.shrink(cost(name));
             self.broker.write().remove(kind, name, self.mailbox.client.id);
         }
     }
@@ -144,9 +135,8 @@ impl Subscriber {
         reply.count(count as u64);
     }
 
-    /// Releases unused memory, and updates what the broker and `CLIENT LIST` know about this client.
+    /// Updates what the broker and `CLIENT LIST` know about this client.
     fn update(&mut self) {
-        self.share.shrink(self.bytes);
         if self.is_empty() {
             self.broker.write().remove_client(self.mailbox.client.id);
         }
@@ -157,7 +147,7 @@ impl Subscriber {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.bytes == 0
+        self.memory.bytes() == 0
     }
 }
 

@@ -15,9 +15,13 @@ use kvs_frontend::access::may_read;
 use kvs_frontend::access::users::User;
 
 use super::client_info::ClientInfo;
+use super::memory::{Account, Allocation};
 use crate::wire::{CommandResult, Protocol, Reply};
 use queue::Queue;
 pub(crate) use table::Table;
+
+/// The estimated memory of a prefix, in addition to its bytes.
+const PREFIX_BYTES: usize = 128;
 
 /// Which keys a client tracks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,12 +45,19 @@ pub(crate) struct Tracker {
     pub(crate) prefixes: BTreeSet<Vec<u8>>,
     pub(crate) table: Arc<Table>,
     queue: Arc<Queue>,
+    /// The memory of the prefixes.
+    memory: Allocation,
 }
 
 impl Tracker {
-    pub(crate) fn new(table: Arc<Table>, client: Arc<ClientInfo>, mode: Mode) -> Self {
+    pub(crate) fn new(
+        table: Arc<Table>,
+        client: Arc<ClientInfo>,
+        account: &Account,
+        mode: Mode,
+    ) -> Self {
         client.activity().tracking = Some(mode == Mode::Broadcast);
-        let queue = Arc::new(Queue::new(client));
+        let queue = Arc::new(Queue::new(client, account));
         table.add_client(queue.clone());
         Self {
             mode,
@@ -55,11 +66,16 @@ impl Tracker {
             prefixes: BTreeSet::new(),
             table,
             queue,
+            memory: account.allocation(),
         }
     }
 
     pub(crate) fn add_prefixes(&mut self, prefixes: BTreeSet<Vec<u8>>) -> CommandResult {
-        self.table.add_prefixes(self.queue.id(), &prefixes)?;
+        // The table has a copy of each.
+        let bytes = prefixes.difference(&self.prefixes).map(|it| 2 * it.len() + PREFIX_BYTES).sum();
+        self.memory.grow(bytes)?;
+        let added = self.table.add_prefixes(self.queue.id(), &prefixes);
+        added.inspect_err(|_| self.memory.shrink(bytes))?;
         self.prefixes.extend(prefixes);
         Ok(())
     }

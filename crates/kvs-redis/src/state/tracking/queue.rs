@@ -6,8 +6,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::state::client_info::ClientInfo;
+use crate::state::memory::{Account, Allocation};
 
-/// A longer queue is replaced by an invalidation of all keys.
+/// A longer queue, or one without memory, is replaced by an invalidation of all keys.
 const BYTES_MAX: usize = 256 << 10;
 
 /// The number of requests that must be answered first, and the stored name of the key or `None` for all keys.
@@ -18,10 +19,9 @@ pub(super) struct Queue {
     state: Mutex<State>,
 }
 
-#[derive(Default)]
 struct State {
     invalidations: VecDeque<Invalidation>,
-    bytes: usize,
+    memory: Allocation,
     /// The number of requests that a new invalidation waits for.
     after: usize,
 }
@@ -31,8 +31,10 @@ fn size(invalidation: &Invalidation) -> usize {
 }
 
 impl Queue {
-    pub(super) fn new(client: Arc<ClientInfo>) -> Self {
-        Self { client, state: Mutex::default() }
+    pub(super) fn new(client: Arc<ClientInfo>, account: &Account) -> Self {
+        let state =
+            State { invalidations: VecDeque::new(), memory: account.allocation(), after: 0 };
+        Self { client, state: Mutex::new(state) }
     }
 
     pub(super) fn id(&self) -> u64 {
@@ -55,10 +57,10 @@ impl Queue {
     fn add(&self, name: Option<Vec<u8>>) {
         let mut state = self.state.lock();
         let mut invalidation = (state.after, name);
-        if state.bytes > BYTES_MAX {
-            (state.invalidations, state.bytes, invalidation.1) = (VecDeque::new(), 0, None);
+        if state.memory.bytes() > BYTES_MAX || state.memory.grow(size(&invalidation)).is_err() {
+            (state.invalidations, invalidation.1) = (VecDeque::new(), None);
+            state.memory.shrink(usize::MAX);
         }
-        state.bytes += size(&invalidation);
         state.invalidations.push_back(invalidation);
         self.client.wake.notify_one();
     }
@@ -69,7 +71,7 @@ impl Queue {
         while let Some(invalidation) =
             state.invalidations.pop_front_if(|(after, _)| *after <= answered)
         {
-            state.bytes -= size(&invalidation);
+            state.memory.shrink(size(&invalidation));
             names.push(invalidation.1);
         }
         names.into_iter().collect()

@@ -248,13 +248,13 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::client_info::ClientInfo;
+    use crate::state::{Account, ClientInfo, Memory};
 
     #[test]
     fn a_full_table_invalidates_the_keys_that_it_evicts() {
         let address = ([127, 0, 0, 1], 1).into();
-        let queue =
-            Arc::new(Queue::new(Arc::new(ClientInfo::new(1, address, address, Duration::ZERO))));
+        let client = Arc::new(ClientInfo::new(1, address, address, Duration::ZERO));
+        let queue = Arc::new(Queue::new(client, &Account::new(&Memory::default())));
         let mut state = State { clients: [(1, queue.clone())].into(), ..State::default() };
         for n in 0..100_u8 {
             state.add(1, &Name::from([n]), 10 * KEY_BYTES);
