@@ -150,6 +150,9 @@ pub struct Call {
     pub(crate) entity: Arc<[u8]>,
     pub(crate) command: Option<CommandId>,
     pub(crate) deadline: Instant,
+    /// Whether the sender gives up as soon as the entity is fenced.
+    #[cfg_attr(not(feature = "cluster"), expect(dead_code, reason = "only a cluster has fences"))]
+    pub(crate) fails_if_fenced: bool,
 }
 
 impl Call {

@@ -67,6 +67,7 @@ impl<M: Value, R: Value> Region<M, R> {
             entity: id.into(),
             command: options.command,
             deadline: Instant::now() + self.deadline(options),
+            fails_if_fenced: options.fails_if_fenced,
         };
         let reply = self.routed(call, message).await;
         reply.map_err(|cause| SendError::new(&self.name, id, cause))

@@ -405,6 +405,7 @@ impl Entities for NodeEntities {
         let (deadline, waits_for_fences) =
             (self.region.deadline(options), options.deadline.is_none());
         let (mut options, until) = (options.clone().deadline(deadline), Instant::now() + deadline);
+        options.fails_if_fenced |= waits_for_fences;
         if options.consistency != Consistency::Linearizable && command.is_shareable() {
             let nearby = Box::pin(timeout_at(
                 until - deadline / 2,

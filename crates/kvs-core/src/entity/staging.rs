@@ -14,6 +14,9 @@
 //!
 //! This module is for the other `kvs` crates, and is not a stable interface. Its functions expect the entity's lock.
 
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -43,9 +46,27 @@ pub struct FenceWait {
 impl FenceWait {
     /// Pauses after a refusal, and returns whether to try again.
     pub async fn pause(&mut self) -> bool {
+        HAS_PAUSED.set(true);
         sleep(FENCED_PAUSE).await;
         self.first_refusal.get_or_insert_with(Instant::now).elapsed() < FENCED_MAX
     }
+
+    /// Awaits `write`, and drops `guard` if the write [pauses](Self::pause). Others then don't wait for the fence too.
+    pub async fn releasing<T>(guard: &mut Option<impl Sized>, write: impl Future<Output = T>) -> T {
+        let mut write = pin!(write);
+        poll_fn(|context| {
+            HAS_PAUSED.set(false);
+            let polled = write.as_mut().poll(context);
+            guard.take_if(|_| HAS_PAUSED.get());
+            polled
+        })
+        .await
+    }
+}
+
+thread_local! {
+    /// Whether the future that is being polled has started a [pause](FenceWait::pause).
+    static HAS_PAUSED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The record of a build.

@@ -6,7 +6,6 @@
 //! A node embedded in an application owns keys but has no Redis server. A transaction on its keys runs on the node that
 //! the client is connected to, with one round trip per command.
 
-use std::borrow::Cow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -57,11 +56,12 @@ pub(crate) fn run_for_handler<'a>(
 /// Only scripts that turn out to be long get a long deadline, so that an outage still fails all others within seconds.
 async fn run(mut batch: Batch, server: &Arc<Server>, options: &CallOptions) -> BatchResult {
     let (may_wait, mut options, mut fence) =
-        (options.deadline.is_none(), Cow::Borrowed(options), FenceWait::default());
+        (options.deadline.is_none(), options.clone(), FenceWait::default());
+    options.fails_if_fenced |= may_wait;
     loop {
         match attempt(&mut batch, server, &options).await {
             Err(error) if error.detail() == Detail::ScriptTimeout && options.deadline.is_none() => {
-                options.to_mut().deadline = Some(server.scripts.long_attempt() + COMMIT_TIME);
+                options.deadline = Some(server.scripts.long_attempt() + COMMIT_TIME);
             }
             Err(error) if error.is_fenced() && may_wait && fence.pause().await => {}
             result => return result,

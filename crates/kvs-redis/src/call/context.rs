@@ -120,6 +120,8 @@ impl Call {
     pub(crate) fn options(&self) -> CallOptions {
         let mut options = CallOptions::default();
         options.deadline = self.deadline;
+        // The sender of a pipeline waits for a fence itself, and frees its reservation first.
+        options.fails_if_fenced = self.deadline.is_some();
         options.idempotency_key.clone_from(&self.idempotency_key);
         options.pending = self.pipelined.as_ref().map(|(pending, _)| pending.clone());
         match &self.session {

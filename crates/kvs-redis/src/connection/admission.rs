@@ -4,7 +4,7 @@
 //! started at once, an overloaded ring would run out of memory and finish none of them before its deadline. So a command first
 //! reserves bytes from a node-wide budget. It waits in line for a few seconds at most, and is then refused without having run.
 //!
-//! - A write reserves the size of its request.
+//! - A write reserves the size of its request. It gives that up if it has to wait for a large command on its key.
 //! - A read reserves the expected size of its reply. That size is unknown until the read has run, so it is predicted
 //!   from the connection's recent replies. The first read with each command reserves the largest possible reply. Reads that
 //!   are expected to be small reserve nothing and never wait. A reply that is larger than predicted waits briefly for memory.
@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs::entities::FenceWait;
 use kvs_frontend::port::reply_buffer::Charge;
 use tokio::time::timeout;
 
@@ -93,9 +94,11 @@ impl Cost {
         mut command: impl Future<Output = T> + Unpin,
         size: impl FnOnce(&T) -> usize,
     ) -> Result<T, ErrorReply> {
-        let reservation = self.reserve(server).await?;
+        let mut reservation = self.reserve(server).await?;
         let (reply, expected_bytes) = match self {
-            Self::Free | Self::Write(_) => return Ok(command.await),
+            Self::Free | Self::Write(_) => {
+                return Ok(FenceWait::releasing(&mut reservation, command).await);
+            }
             Self::Read(bytes) => {
                 server.memory.wait_for_replies(bytes).await;
                 (command.await, bytes)

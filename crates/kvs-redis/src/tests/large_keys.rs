@@ -76,9 +76,7 @@ async fn a_large_value_is_restored() {
     let payload: Vec<u8> = query(&mut redis, "DUMP day").await;
     let mut restore = command_of("RESTORE copy 999000");
     restore.arg(payload);
-    let mut transaction = redis::pipe();
-    transaction.cmd("MULTI").add_command(restore.clone()).cmd("EXEC");
-    let refused = transaction.exec_async(&mut redis).await;
+    let refused = redis::pipe().atomic().add_command(restore.clone()).exec_async(&mut redis).await;
     let refused = refused.unwrap_err().to_string();
     assert!(refused.contains("run the command alone"), "{refused}");
     restore.exec_async(&mut redis).await.unwrap();
@@ -223,4 +221,26 @@ async fn pipelines_keep_their_order_behind_an_abandoned_fence() {
         )
         .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writers_behind_a_fence_do_not_hold_up_other_keys() {
+    let ring = super::nodes::Ring::start::<3>().await;
+    let fence = ring.nodes[0].entities().fence([b"today".to_vec()].into(), 1).await.unwrap();
+    let (mut waiting, mut other) =
+        (Raw::connect(&ring.ports[0]).await, Raw::connect(&ring.ports[0]).await);
+    // Such a write takes the whole budget of a node that has just started.
+    let value = "v".repeat(3 << 20);
+    let writes = async {
+        waiting.send(array(&["SET", "today", &value])).await;
+        eventually(async || other.run("CLIENT LIST").await.contains("cmd=set")).await;
+        for _ in 0..3 {
+            assert_eq!(other.run("SET other 1").await, "+OK\r\n");
+        }
+        Ok::<_, kvs::DbaError>(())
+    };
+    fence.during(writes).await.unwrap();
+    drop(fence);
+    waiting.expect("+OK\r\n").await;
+    ring.stop().await;
 }

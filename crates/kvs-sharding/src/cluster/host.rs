@@ -51,7 +51,7 @@ impl<H: Handler> Host<H> {
         }
         let deadline = Instant::now() + header.remaining().min(DEADLINE_MAX);
         let command = header.command.map(CommandId::from_bytes);
-        let call = Call { entity: header.entity.into(), command, deadline };
+        let call = Call { entity: header.entity.into(), command, deadline, fails_if_fenced: false };
         let reply = self.dispatcher.deliver(call, decode_message(message)?).await?;
         encode_reply(&reply, &self.config)
     }

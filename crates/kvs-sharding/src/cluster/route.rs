@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use kvs_core::entity::staging::FENCED;
 use kvs_core::env::Random;
 use kvs_core::{Outcome, Value};
 use kvs_rng::identity::NodeId;
@@ -30,6 +31,10 @@ pub(super) struct Router<H: Handler> {
     pub(super) calls: Arc<OutboundLimits>,
     pub(super) random: Arc<dyn Random>,
     pub(super) config: Config,
+}
+
+fn is_fenced(cause: &Cause) -> bool {
+    matches!(cause, Cause::NotApplied { reason } if reason.contains(FENCED))
 }
 
 /// The result of one attempt.
@@ -102,6 +107,9 @@ impl<H: Handler> Router<H> {
                     None => return Ok(reply),
                 },
                 Attempt::Reply(reply) => return Ok(reply),
+                Attempt::Redirect { cause, .. } if call.fails_if_fenced && is_fenced(&cause) => {
+                    (cause, false)
+                }
                 Attempt::Redirect { owner, cause } => {
                     redirect = owner;
                     let is_redirected = redirect.is_some();

@@ -85,7 +85,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
         process.backup_operator().work(),
         backup::take_snapshots(world, machine, index, &kvs),
         admin_requests::carry_out(world, node, index),
-        world.probes.run(index, &kvs),
+        join(world.probes.run(index, &kvs), world.operations.run(&process.context)),
         time::keep(world, machine, node),
     ));
     // The operators never finish.

@@ -12,7 +12,7 @@ use crate::scenario::{Fault, Scenario};
 /// Longer than any simulation including its suspend, and shorter than the largest clock skew.
 const TTL: Duration = Duration::from_secs(86_400);
 
-/// Returns whether keys with a TTL are probed: a node must compact, and at most one clock may ever be past their
+/// Returns whether keys with a TTL are probed: a node must compact, database 0 must not move, and at most one clock may ever be past their
 /// expiry. Two such clocks can be a majority.
 pub(super) fn is_checked(scenario: &Scenario) -> bool {
     let is_past_expiry = |node: &usize| {
@@ -21,6 +21,7 @@ pub(super) fn is_checked(scenario: &Scenario) -> bool {
         })
     };
     scenario.has(|fault| matches!(fault, Fault::Compact(_)))
+        && scenario.home().is_zero()
         && (0..scenario.nodes).filter(is_past_expiry).count() <= 1
 }
 

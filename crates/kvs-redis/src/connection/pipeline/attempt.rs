@@ -5,7 +5,7 @@ use std::task::{Context, Poll, ready};
 
 use futures_util::future::{BoxFuture, FutureExt};
 use kvs::DbaError;
-use kvs::entities::{Held, PendingCommits};
+use kvs::entities::{FenceWait, Held, PendingCommits};
 
 use super::job::Job;
 use crate::connection::admission::Cost;
@@ -39,7 +39,9 @@ impl Attempt {
             let server = job.call.server.clone();
             Box::pin(async move {
                 match cost.reserve(&server).await {
-                    Ok(reservation) => (handling.await, reservation),
+                    Ok(mut reservation) => {
+                        (FenceWait::releasing(&mut reservation, handling).await, reservation)
+                    }
                     Err(overloaded) => (overloaded.into(), None),
                 }
             })
