@@ -355,7 +355,7 @@ impl RemoteSubscription {
     }
 }
 
-/// The maximum number of watched entities. One more invalidates all watches.
+/// The maximum number of watched entities. One more invalidates the half that was watched least recently.
 const WATCHED_MAX: usize = 65_536;
 
 /// The entities that were [watched](Self::watch) and have not [changed](Self::changed) since, each with a unique token. Stores
@@ -364,7 +364,8 @@ const WATCHED_MAX: usize = 65_536;
 /// The table is kept in memory only. An entity that is missing from the table counts as changed.
 #[derive(Debug, Default)]
 pub struct Watches {
-    tokens: Shards<HashMap<Name, u64, DefaultHashBuilder>>,
+    /// Each entity's token, and the number of the last call that watched it.
+    tokens: Shards<HashMap<Name, (u64, u64), DefaultHashBuilder>>,
     /// The number of tokens in all shards.
     len: AtomicUsize,
     last_token: AtomicU64,
@@ -378,19 +379,28 @@ impl Watches {
 
     /// Watches the entity `name`, and returns its token.
     pub fn watch(&self, name: &Arc<[u8]>) -> u64 {
-        let is_full = self.len.load(Ordering::Relaxed) >= WATCHED_MAX;
-        if is_full && !self.tokens.lock(name).contains_key(name) {
-            self.all_changed();
+        let number = self.last_token.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
+        if self.len.load(Ordering::Relaxed) >= WATCHED_MAX {
+            // The difference is negative for a concurrent call.
+            let is_recent = |last: u64| (number.wrapping_sub(last) as i64) < WATCHED_MAX as i64 / 2;
+            for mut tokens in self.tokens.lock_each() {
+                let before = tokens.len();
+                tokens.retain(|other, (_, last)| other == name || is_recent(*last));
+                self.len.fetch_sub(before - tokens.len(), Ordering::Relaxed);
+            }
         }
-        *self.tokens.lock(name).entry(name.clone()).or_insert_with(|| {
+        let mut tokens = self.tokens.lock(name);
+        let (token, last) = tokens.entry(name.clone()).or_insert_with(|| {
             self.len.fetch_add(1, Ordering::Relaxed);
-            self.last_token.fetch_add(1, Ordering::Relaxed).wrapping_add(1)
-        })
+            (number, number)
+        });
+        *last = number;
+        *token
     }
 
     /// Returns whether the entity is unchanged since `token` was issued. The caller must hold the entity's lock.
     pub fn is_unchanged(&self, name: &[u8], token: u64) -> bool {
-        self.tokens.lock(name).get(name) == Some(&token)
+        self.tokens.lock(name).get(name).is_some_and(|(first, _)| *first == token)
     }
 
     /// Invalidates the entity's token. Call this once the change is visible, and before releasing the entity's lock.
@@ -504,8 +514,11 @@ mod tests {
         assert!(!watches.is_unchanged(&one, first) && watches.is_unchanged(&one, second));
         for number in 0..WATCHED_MAX {
             watches.watch(&number.to_be_bytes().as_slice().into());
+            if number == WATCHED_MAX - 100 {
+                watches.watch(&one);
+            }
         }
-        assert!(!watches.is_unchanged(&two, other));
+        assert!(!watches.is_unchanged(&two, other) && watches.is_unchanged(&one, second));
         let len: usize = watches.tokens.lock_each().map(|tokens| tokens.len()).sum();
         assert!(len <= WATCHED_MAX && len == watches.len.load(Ordering::Relaxed));
     }
