@@ -17,6 +17,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::retry::OutageRetry;
 use crate::executor::{Entity, Executor};
 use crate::protocol::BuildCommand;
 use crate::registry::{Command, DataType, Row};
@@ -141,7 +142,13 @@ impl Build {
             BuildCommand::Add { id: self.id, rows: mem::take(&mut self.rows) },
         );
         let step = async move {
-            entity.run(Command::Build(add)).await.map_err(|it| not_applied(it.into()))
+            let mut retry = OutageRetry::new();
+            loop {
+                match entity.run(Command::Build(add.clone())).await.map_err(DbaError::from) {
+                    Err(error) if retry.pause(&error).await => {}
+                    added => return added.map_err(not_applied),
+                }
+            }
         };
         if in_background {
             self.in_flight = Some(spawn(step));
@@ -191,17 +198,26 @@ impl Build {
     #[boxed]
     pub async fn swap(mut self, executor: &Executor, expiry: Option<Expiry>) -> Result<()> {
         self.is_swapped = true;
+        self.swap_in(executor, expiry).await
+    }
+
+    /// Like [`swap`](Self::swap), for a transaction that may be repeated. Call [`committed`](Self::committed) after it.
+    pub(super) async fn swap_in(&self, executor: &Executor, expiry: Option<Expiry>) -> Result<()> {
         let swap = Command::Build(BuildCommand::Swap { id: self.id, expiry });
         Ok(executor.entity(self.entity.name()).unchecked().run(swap).await?)
     }
 
     /// Ends the build in `transaction`, whose next command makes the rows a part of the entity.
-    pub(crate) async fn keep(mut self, transaction: &Executor) -> Result<()> {
-        self.is_swapped = true;
+    pub(super) async fn keep(&self, transaction: &Executor) -> Result<()> {
         Ok(transaction
             .entity(self.entity.name())
             .run(Command::Build(BuildCommand::Keep { id: self.id }))
             .await?)
+    }
+
+    /// Drops a build whose rows are now a part of the entity.
+    pub(super) fn committed(mut self) {
+        self.is_swapped = true;
     }
 }
 

@@ -8,13 +8,17 @@ use futures_util::{Stream, TryStreamExt};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Expiry;
 use kvs_core::entity::{RankedRows, SortedRanking};
-use kvs_core::{CallOptions, DbaError, Result};
+use kvs_core::{DbaError, Outcome, Result};
 use serde::de::DeserializeOwned;
 
+use super::baseline::Baseline;
+use super::retry::OutageRetry;
 use super::{Build, Sorter};
 use crate::executor::{Entity, Executor};
-use crate::protocol::Unchanged;
 use crate::registry::{Command, Failure};
+
+/// How often the swap may find that its watch was lost, although the entries are the same.
+const LOST_WATCHES_MAX: usize = 20;
 
 /// How a data type stores a ranking with entries of the type `T`, and reports errors as `E`.
 #[async_trait]
@@ -67,7 +71,8 @@ pub(crate) trait RankedType<T, E>: Send {
 pub struct Replacement<T, E = DbaError> {
     data_type: Box<dyn RankedType<T, E>>,
     entity: Entity,
-    unchanged: Unchanged,
+    /// `None` if the replacement discards concurrent writes.
+    baseline: Option<Baseline>,
     rows: RankingRows,
 }
 
@@ -80,26 +85,29 @@ struct RankingRows {
 }
 
 impl<T, E> Replacement<T, E> {
-    /// Starts a replacement whose `build` has claimed its range.
-    pub(crate) async fn new(
+    /// Starts a [forced](Self::force) replacement whose `build` has claimed its range.
+    pub(crate) fn new(
         entity: Entity,
         build: Build,
         data_type: impl RankedType<T, E> + 'static,
-    ) -> Result<Self> {
-        let watched = entity.executor().watch(entity.name(), &CallOptions::default()).await?;
+    ) -> Self {
         let rows =
             RankingRows { build, by_rank: Sorter::default(), added: 0, progress: Box::new(drop) };
-        Ok(Self {
-            data_type: Box::new(data_type),
-            unchanged: vec![(entity.name().into(), watched)],
-            entity,
-            rows,
-        })
+        Self { data_type: Box::new(data_type), baseline: None, entity, rows }
+    }
+
+    /// Makes later writes to the key fail the replacement.
+    pub(crate) async fn guarded(mut self) -> Result<Self> {
+        // A board numbers its submissions in its header, and its other periods may be much larger than the replaced one.
+        let is_header_only = self.data_type.link(0).is_some();
+        let read = Baseline::read(&self.entity, is_header_only, &mut self.rows.build);
+        self.baseline = Some(Box::pin(read).await?);
+        Ok(self)
     }
 
     /// Lets [`finish`](Self::finish) discard what others have written to the ranking since this replacement started.
     pub fn force(self) -> Self {
-        Self { unchanged: Unchanged::new(), ..self }
+        Self { baseline: None, ..self }
     }
 
     /// Makes [`finish`](Self::finish) report the number of entries that it has written so far.
@@ -136,25 +144,14 @@ impl<T, E> Replacement<T, E> {
     ///
     /// # Errors
     /// Fails if a member was added twice. Without [`force`](Self::force), it also fails with a [conflict](DbaError::is_conflict) if
-    /// the key was written or has changed its owner since the start.
+    /// the key was written since the start.
     pub async fn finish(self) -> Result<u64, E> {
-        let Self { mut data_type, entity, unchanged, rows } = self;
+        let Self { mut data_type, entity, baseline, rows } = self;
         let finished = async {
             let (build, len) = rows.write(&mut *data_type).await?;
-            let (executor, name) = (entity.executor(), entity.name());
-            let transaction = executor
-                .transaction_if([name.to_vec()], &unchanged, entity.without_command().options())
-                .await?;
-            check_type(&transaction, name, data_type.name()).await?;
-            match data_type.link(len) {
-                Some(link) => {
-                    build.keep(&transaction).await?;
-                    entity.within(&transaction).run::<()>(link).await?;
-                }
-                None => build.swap(&transaction, Some(Expiry::Kept)).await?,
-            }
-            transaction.commit().await?;
-            Ok(len)
+            let swap =
+                Swap { entity, build, baseline, kind: data_type.name(), link: data_type.link(len) };
+            swap.run().await.map(|()| len)
         };
         Box::pin(finished).await.map_err(|failure| data_type.error(failure))
     }
@@ -163,6 +160,59 @@ impl<T, E> Replacement<T, E> {
     #[doc(hidden)]
     pub async fn into_build(mut self) -> Result<(Build, u64)> {
         self.rows.write(&mut *self.data_type).await
+    }
+}
+
+/// The last step of a replacement.
+struct Swap {
+    entity: Entity,
+    build: Build,
+    baseline: Option<Baseline>,
+    /// The name of the data type, and its [link](RankedType::link).
+    kind: &'static str,
+    link: Option<Command>,
+}
+
+impl Swap {
+    /// Commits the swap, unless the entity was written.
+    async fn run(mut self) -> Result<(), Failure> {
+        let (mut retry, mut lost_watches) = (OutageRetry::new(), 0);
+        loop {
+            match self.attempt().await {
+                Ok(()) => break,
+                Err(Failure::Dba(error))
+                    if error.is_conflict() && lost_watches < LOST_WATCHES_MAX =>
+                {
+                    lost_watches += 1;
+                    if let Some(baseline) = &mut self.baseline {
+                        baseline.renew(&self.entity, &mut self.build).await?;
+                    }
+                }
+                Err(Failure::Dba(error))
+                    if error.outcome() == Outcome::NotApplied && retry.pause(&error).await => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        self.build.committed();
+        Ok(())
+    }
+
+    async fn attempt(&self) -> Result<(), Failure> {
+        let (entity, name) = (&self.entity, self.entity.name());
+        let unchanged = self.baseline.as_ref().map(|it| it.unchanged.clone()).unwrap_or_default();
+        let transaction = entity
+            .executor()
+            .transaction_if([name.to_vec()], &unchanged, entity.without_command().options())
+            .await?;
+        check_type(&transaction, name, self.kind).await?;
+        match &self.link {
+            Some(link) => {
+                self.build.keep(&transaction).await?;
+                entity.within(&transaction).run::<()>(link.clone()).await?;
+            }
+            None => self.build.swap_in(&transaction, Some(Expiry::Kept)).await?,
+        }
+        Ok(transaction.commit().await?)
     }
 }
 

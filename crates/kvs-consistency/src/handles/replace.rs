@@ -27,8 +27,14 @@ async fn build(entity: &Entity, header: fn(u64, u64) -> Result<Vec<u8>>) -> Resu
 impl<M: Into<Vec<u8>> + Send + 'static> ZSet<M> {
     /// Starts to replace all members and scores in one step. See [`Replacement`] for an example.
     pub async fn replacement(&self) -> Result<Replacement<(M, f64)>> {
+        self.forced_replacement().await?.guarded().await
+    }
+
+    /// Like `replacement().await?.force()`, but doesn't read the old members.
+    #[doc(hidden)]
+    pub async fn forced_replacement(&self) -> Result<Replacement<(M, f64)>> {
         let build = build(&self.entity, zset::bulk::header).await?;
-        Replacement::new(self.entity.clone(), build, ZSetRows { long_members: None }).await
+        Ok(Replacement::new(self.entity.clone(), build, ZSetRows { long_members: None }))
     }
 }
 
@@ -82,7 +88,9 @@ impl<M: Serialize + DeserializeOwned + Send + 'static, Q: ?Sized> Leaderboard<M,
     /// Starts to replace all members and scores in one step. See [`Replacement`] for an example.
     pub async fn replacement(&self) -> Result<Replacement<(M, f64), LeaderboardError>> {
         let build = build(&self.entity, leaderboard_bulk::header).await?;
-        Replacement::new(self.entity.clone(), build, LeaderboardRows(self.entity.clone())).await
+        Replacement::new(self.entity.clone(), build, LeaderboardRows(self.entity.clone()))
+            .guarded()
+            .await
     }
 }
 
@@ -131,7 +139,7 @@ impl<M: Serialize + DeserializeOwned + Send + Sync + 'static, S: Score> Board<M,
         let new: NewEntries = planned.map_err(|failure| self.error(failure))?;
         let mut build = Build::begin(&entity).await?;
         build.claim(prefix_range(new.prefix.0.clone()), true).await?;
-        Ok(Replacement::new(entity, build, PeriodRows(self.clone(), new)).await?)
+        Ok(Replacement::new(entity, build, PeriodRows(self.clone(), new)).guarded().await?)
     }
 }
 

@@ -86,6 +86,8 @@ impl Board<'_> {
         }
         if changed > 0 {
             self.header.state.has_data |= !data.is_empty();
+            // A replacement that has lost its watch looks for writes in the header.
+            self.header.state.sequence += 1;
             self.commit(batch).await?;
         }
         Ok(Found { has_more: changed > STEP_PERIODS, ..found })

@@ -20,7 +20,7 @@ pub(super) struct State {
     pub(super) rules: Rules,
     /// One for each of the rules' periods, in their order.
     pub(super) series: Vec<Series>,
-    /// The sequence number of the last submission.
+    /// The sequence number of the last submission or change of data.
     pub(super) sequence: u64,
     /// Whether any entry ever had data. If not, a page needs no member rows.
     pub(super) has_data: bool,

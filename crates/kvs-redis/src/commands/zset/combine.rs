@@ -130,7 +130,7 @@ pub(super) async fn store_large(
 ) -> Built {
     large::check_destination(call, &destination).await?;
     let mut pages = result.pages().await?;
-    let mut new = zset(call, destination).replacement().await?;
+    let mut new = zset(call, destination).forced_replacement().await?;
     while let Some(page) = pages.next().await? {
         for member in page {
             new.add(member).await?;

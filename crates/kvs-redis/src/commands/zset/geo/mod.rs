@@ -169,7 +169,7 @@ async fn search_large(call: &mut Call, request: Request) -> Built {
         return search(call, request).await.map(|()| None);
     };
     large::check_destination(call, &destination).await?;
-    let mut new = zset(call, destination).replacement().await?;
+    let mut new = zset(call, destination).forced_replacement().await?;
     let mut scan = Scan::new(&query, Work::unlimited());
     if options.count.is_some() && !options.takes_any {
         for member in to_store(scan.select().await?, options) {
