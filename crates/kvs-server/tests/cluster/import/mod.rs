@@ -176,6 +176,30 @@ fn database_0_may_get_its_first_keys_after_a_snapshot_with_a_large_key() {
 }
 
 #[test]
+fn keys_expire_once_the_import_has_caught_up() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    let (node, url) = (Node::started(&[]), redis.url());
+    let keys = String::from_iter((0..2_000).map(|n| format!("SET {n} v EX 3600; ")));
+    redis.run(&format!("{keys}SET last v EX 3600"));
+    let killed = Importer::start(import(&node, &url, &["--follow"]));
+    killed.wait_for("loaded 2,001 keys");
+    drop(killed);
+    let compared = import(&node, &url, &["--verify"]).output().unwrap();
+    let text = [compared.stdout, compared.stderr].concat();
+    assert_contains(&String::from_utf8_lossy(&text), &["never expires in kvs", "001 different"]);
+
+    let importer = Importer::start(import(&node, &url, &["--follow"]));
+    importer.wait_for("resumed at offset");
+    importer.signal("-TERM");
+    importer.wait_for("caught up");
+    let connection = &mut connect(node.addresses().resp);
+    for key in (0..2_000).step_by(100) {
+        let ttl: i64 = query(connection, &format!("TTL {key}")).unwrap();
+        assert!((1..=3_600).contains(&ttl), "{key}: {ttl}");
+    }
+}
+
+#[test]
 fn a_replica_is_followed_through_its_promotion() {
     let (Some(primary), Some(replica)) = (Redis::start(&[]), Redis::start(&[])) else { return };
     replica.run(&format!("REPLICAOF {} {}", primary.address.ip(), primary.address.port()));

@@ -49,7 +49,10 @@ impl Import<'_> {
             result = lease.during(work) => result,
             failure = self.stopped(2) => Err(failure),
         };
-        conclude(&lease, result).await
+        conclude(&lease, result).await?;
+        // Before this, a client could see a key that has expired, and lose a write to it.
+        self.target.monitor.note("caught up; clients can use kvs now");
+        Ok(())
     }
 
     /// Completes once there have been `count` requests to stop.
@@ -178,7 +181,6 @@ impl Import<'_> {
             let problem = format!("{}; its last writes may be missing", one_line(&failure));
             return Err(Failure::Refused(problem).into());
         }
-        monitor.note("caught up; clients can use kvs now");
         Ok(())
     }
 }

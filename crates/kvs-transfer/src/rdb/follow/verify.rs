@@ -38,6 +38,9 @@ const READS_MAX: usize = 5;
 /// The RDB version of Redis 7.0, which was the first to replicate exact expiry times.
 const EXACT_TIMES_VERSION: u16 = 10;
 
+/// How a key differs that an import has left with a [suspended](ttl) TTL.
+const SUSPENDED: &str = "never expires in kvs";
+
 /// The result of a comparison.
 #[derive(Debug, Default)]
 pub struct Verified {
@@ -72,10 +75,11 @@ pub async fn verify(
         databases.extend(plan.destination(0));
     }
     let behind = || Failure::Refused("the import hasn't caught up; compare again later".to_owned());
-    timeout(OUTAGE_MAX, until_imported(target, &id, offset)).await.ok().ok_or_else(behind)??;
+    let imported = timeout(OUTAGE_MAX, until_imported(target, &id, offset)).await;
+    let is_importing = imported.ok().ok_or_else(behind)??;
 
-    let mut comparison =
-        Comparison { target, databases, suspects: BTreeMap::new(), result: Verified::default() };
+    let (suspects, result) = Default::default();
+    let mut comparison = Comparison { target, is_importing, databases, suspects, result };
     Box::pin(comparison.compare(&snapshot, &plan)).await?;
     let (head_id, head) = source.head().await?;
     if head_id != id {
@@ -89,18 +93,18 @@ pub async fn verify(
     Ok(result)
 }
 
-/// Waits until a running import of the same stream has reached `offset`.
-async fn until_imported(target: &Target, id: &str, offset: u64) -> Result {
+/// Waits until a running import of the same stream has reached `offset`, and returns whether one is running.
+async fn until_imported(target: &Target, id: &str, offset: u64) -> Result<bool> {
     while let Some(state) = State::read(target).await? {
         if !state.is_renewed(target).await? {
             target.monitor.note("an import was interrupted, so its keys don't expire; resume it, or run `kvs import --finish`");
             break;
         }
         if state.cursor.is_some_and(|cursor| state.id != id || cursor.offset >= offset) {
-            break;
+            return Ok(true);
         }
     }
-    Ok(())
+    Ok(false)
 }
 
 fn overtaken() -> Failure {
@@ -111,6 +115,8 @@ fn overtaken() -> Failure {
 
 struct Comparison<'a> {
     target: &'a Target,
+    /// Whether an import is running, so that TTLs are meant to be suspended.
+    is_importing: bool,
     databases: BTreeSet<Database>,
     /// The keys that differ from the snapshot, and how.
     suspects: BTreeMap<(Database, Vec<u8>), &'static str>,
@@ -120,6 +126,7 @@ struct Comparison<'a> {
 impl Comparison<'_> {
     async fn compare(&mut self, snapshot: &Source, plan: &Plan) -> Result {
         let (target, is_exact) = (self.target, snapshot.preamble()?.version >= EXACT_TIMES_VERSION);
+        let is_importing = self.is_importing;
         let mut batches = snapshot.batches(plan.now_ms, &target.monitor.pass(Phase::Verifying));
         let (mut names, mut digest) = (HashSet::new(), Digest::default());
         while let Some(batch) = batches.next().await? {
@@ -138,7 +145,7 @@ impl Comparison<'_> {
                     let entities = target.kvs.entities().database(database);
                     let mut attempts = 1;
                     loop {
-                        match difference(&entities, &key, digest, is_exact).await {
+                        match difference(&entities, &key, digest, is_exact, is_importing).await {
                             Err(DbaError::Ring { .. }) if attempts < READS_MAX => attempts += 1,
                             how => return how.map(|how| (database, key, how)),
                         }
@@ -151,7 +158,7 @@ impl Comparison<'_> {
                     key.expires_at_ms.is_some_and(|at_ms| at_ms <= target.kvs.now_ms());
                 match how {
                     None => self.result.equal += 1,
-                    Some(_) if has_expired => self.result.changed += 1,
+                    Some(how) if has_expired && how != SUSPENDED => self.result.changed += 1,
                     Some(how) => self.suspect(database, key.name, how),
                 }
             }
@@ -208,10 +215,14 @@ async fn difference(
     key: &Key,
     expected: Digest,
     has_exact_time: bool,
+    is_importing: bool,
 ) -> Result<Option<&'static str>, DbaError> {
     let Some(lifetime) = entities.lifetime(&*key.name, &CallOptions::default()).await? else {
         return Ok(Some("missing in kvs"));
     };
+    if !is_importing && lifetime.end_ms.and_then(ttl::original).is_some() {
+        return Ok(Some(SUSPENDED));
+    }
     let at_ms = lifetime.end_ms.map(|at_ms| ttl::original(at_ms).unwrap_or(at_ms));
     let is_same_ttl = match has_exact_time {
         true => at_ms == key.expires_at_ms,
