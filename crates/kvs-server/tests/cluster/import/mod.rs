@@ -200,6 +200,22 @@ fn keys_expire_once_the_import_has_caught_up() {
 }
 
 #[test]
+fn a_replica_without_its_primary_has_not_caught_up() {
+    let (Some(primary), Some(replica)) = (Redis::start(&[]), Redis::start(&[])) else { return };
+    replica.run(&format!("REPLICAOF {} {}", primary.address.ip(), primary.address.port()));
+    until_contains("master_link_status:up", || replica.info());
+    let node = Node::started(&[]);
+    let importer = Importer::start(import(&node, &replica.url(), &["--follow"]));
+    importer.wait_for("loaded 0 keys");
+    drop(primary);
+    until_contains("master_link_status:down", || replica.info());
+    importer.signal("-TERM");
+    let output = importer.exit(false);
+    assert_contains(&output, &["may lag", "has lost its primary", "last writes may be missing"]);
+    assert!(!output.contains("caught up"), "{output}");
+}
+
+#[test]
 fn a_replica_is_followed_through_its_promotion() {
     let (Some(primary), Some(replica)) = (Redis::start(&[]), Redis::start(&[])) else { return };
     replica.run(&format!("REPLICAOF {} {}", primary.address.ip(), primary.address.port()));

@@ -120,6 +120,10 @@ impl Endpoint {
     /// Returns the replication id and the offset that the source has reached.
     pub(super) async fn head(&self) -> Result<(String, u64)> {
         let (_, info) = self.open().await.map_err(|error| self.failure(error))?;
+        // A replica without its primary has an offset too, but not the latest writes.
+        if info.field("master_link_status").is_some_and(|status| status != "up") {
+            return Err(self.failure(refused("is a replica that has lost its primary")));
+        }
         let id = info.field("master_replid").map(str::to_owned);
         id.zip(info.number("master_repl_offset")).ok_or_else(|| self.failure(not_redis()))
     }

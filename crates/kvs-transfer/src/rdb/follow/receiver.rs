@@ -4,10 +4,10 @@
 //! however slow the target is, and reconnects while the source's backlog still covers the gap.
 
 use std::fs::File;
-use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{io, mem};
 
 use kvs::env::{Background, Backoff, Env, blocking};
 use kvs_frontend::error::{Failure, Result, one_line};
@@ -85,7 +85,8 @@ impl Receiver {
         let offset = resume.as_ref().map_or(0, |resume| resume.offset);
         monitor.update(|it| (it.is_connected, it.received, it.applied) = (false, offset, offset));
         let (endpoint, monitor) = (endpoint.clone(), monitor.clone());
-        let task = Task { endpoint, resume, monitor, sender, files: Arc::new(()) };
+        let task =
+            Task { endpoint, resume, monitor, sender, files: Arc::new(()), has_warned: false };
         Self { events, _task: Background::run(task.run()) }
     }
 
@@ -106,6 +107,8 @@ struct Task {
     monitor: Monitor,
     sender: mpsc::Sender<Result<Event, Box<Failure>>>,
     files: Arc<()>,
+    /// Whether the user knows that the source is a replica.
+    has_warned: bool,
 }
 
 impl Task {
@@ -137,6 +140,9 @@ impl Task {
     async fn connect(&mut self) -> Result<(), LinkError> {
         let (mut link, info) = self.endpoint.open().await?;
         link.ask("REPLCONF", &["capa", "eof", "capa", "psync2"]).await?;
+        if info.field("role") == Some("slave") && !mem::replace(&mut self.has_warned, true) {
+            self.monitor.note("the source is a replica, and may lag; before the cutover, check that it has its primary's offset");
+        }
         let resume = self.resume.as_ref().filter(|resume| {
             info.field("master_replid") == Some(resume.id.as_str())
                 || info.number("second_repl_offset") > Some(resume.sent)
