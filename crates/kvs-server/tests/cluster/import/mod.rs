@@ -216,6 +216,21 @@ fn a_replica_without_its_primary_has_not_caught_up() {
 }
 
 #[test]
+fn a_failover_of_the_source_never_picks_the_importer() {
+    let (Some(primary), Some(replica)) = (Redis::start(&[]), Redis::start(&[])) else { return };
+    let node = Node::started(&[]);
+    let importer = Importer::start(import(&node, &primary.url(), &["--follow"]));
+    importer.wait_for("loaded 0 keys");
+    let source = &mut connect(primary.address);
+    assert_eq!(query::<u32>(source, "SET a 1; WAIT 1 0").unwrap(), 1);
+    replica.run(&format!("REPLICAOF {} {}", primary.address.ip(), primary.address.port()));
+    assert_eq!(query::<u32>(source, "SET a 2; WAIT 2 0").unwrap(), 2);
+    primary.run("FAILOVER");
+    until_contains("role:slave", || primary.info());
+    assert_contains(&primary.info(), &[&format!("master_port:{}\r", replica.address.port())]);
+}
+
+#[test]
 fn a_replica_is_followed_through_its_promotion() {
     let (Some(primary), Some(replica)) = (Redis::start(&[]), Redis::start(&[])) else { return };
     replica.run(&format!("REPLICAOF {} {}", primary.address.ip(), primary.address.port()));

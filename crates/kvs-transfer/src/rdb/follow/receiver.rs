@@ -206,10 +206,11 @@ impl Task {
         let (mut arrived, mut next_ack) = (Instant::now(), Instant::now());
         loop {
             if Instant::now() >= next_ack {
-                // `WAIT` on the source therefore counts only what kvs has stored.
+                // `WAIT` on the source therefore counts only what kvs has stored. `FAILOVER` promotes the first replica whose
+                // offset equals the source's, and no command ends one byte after another.
                 let status = self.monitor.status();
                 let applied = if status.applied <= status.received { status.applied } else { 0 };
-                link.send("REPLCONF", &["ACK", &applied.to_string()]).await?;
+                link.send("REPLCONF", &["ACK", &(applied + 1).to_string()]).await?;
                 next_ack = Instant::now() + ACK_PERIOD;
             }
             let bytes = match timeout(ACK_PERIOD, link.read(u64::MAX)).await {
