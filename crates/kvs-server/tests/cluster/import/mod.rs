@@ -231,6 +231,18 @@ fn a_failover_of_the_source_never_picks_the_importer() {
 }
 
 #[test]
+#[ignore = "needs Valkey"]
+fn a_snapshot_of_valkey_may_have_ttls_on_hash_fields() {
+    let Some(valkey) = Redis::start_version("TEST_VALKEY", &[]) else { return };
+    valkey.run("HSET session token abc; HEXPIRE session 3600 FIELDS 1 token");
+    let node = Node::started(&[]);
+    let importer =
+        Importer::start(import(&node, &valkey.url(), &["--follow", "--skip-unsupported"]));
+    importer.wait_for("loaded 1 key");
+    assert_contains(&valkey.info(), &["sync_full:1\r"]);
+}
+
+#[test]
 fn a_replica_is_followed_through_its_promotion() {
     let (Some(primary), Some(replica)) = (Redis::start(&[]), Redis::start(&[])) else { return };
     replica.run(&format!("REPLICAOF {} {}", primary.address.ip(), primary.address.port()));

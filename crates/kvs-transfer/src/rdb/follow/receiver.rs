@@ -28,6 +28,9 @@ const SMALL_CHUNK_BYTES: usize = 8 << 10;
 const GATHER_TIME: Duration = Duration::from_millis(5);
 const ACK_PERIOD: Duration = Duration::from_millis(100);
 const BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
+const SNAPSHOT_ATTEMPTS: u32 = 4;
+/// The latest release of Valkey whose snapshots kvs reads.
+const VALKEY_VERSION: &str = "9.0.0";
 
 /// Where to continue a stream.
 pub(super) struct Resume {
@@ -85,8 +88,15 @@ impl Receiver {
         let offset = resume.as_ref().map_or(0, |resume| resume.offset);
         monitor.update(|it| (it.is_connected, it.received, it.applied) = (false, offset, offset));
         let (endpoint, monitor) = (endpoint.clone(), monitor.clone());
-        let task =
-            Task { endpoint, resume, monitor, sender, files: Arc::new(()), has_warned: false };
+        let task = Task {
+            endpoint,
+            resume,
+            monitor,
+            sender,
+            files: Arc::new(()),
+            has_warned: false,
+            failed_snapshots: 0,
+        };
         Self { events, _task: Background::run(task.run()) }
     }
 
@@ -109,6 +119,8 @@ struct Task {
     files: Arc<()>,
     /// Whether the user knows that the source is a replica.
     has_warned: bool,
+    /// The number of snapshots in a row that the source has not completed.
+    failed_snapshots: u32,
 }
 
 impl Task {
@@ -140,6 +152,12 @@ impl Task {
     async fn connect(&mut self) -> Result<(), LinkError> {
         let (mut link, info) = self.endpoint.open().await?;
         link.ask("REPLCONF", &["capa", "eof", "capa", "psync2"]).await?;
+        // Valkey sends its newer formats only to a replica that names its version, and otherwise fails the snapshot.
+        if info.field("valkey_version").and_then(|it| it.split('.').next()?.parse().ok())
+            >= Some(9_u32)
+        {
+            link.ask("REPLCONF", &["version", VALKEY_VERSION]).await?;
+        }
         if info.field("role") == Some("slave") && !mem::replace(&mut self.has_warned, true) {
             self.monitor.note("the source is a replica, and may lag; before the cutover, check that it has its primary's offset");
         }
@@ -165,7 +183,11 @@ impl Task {
                 while self.sender.capacity() < CHUNKS_MAX {
                     sleep(ACK_PERIOD).await;
                 }
-                let source = Box::new(self.download(&mut link).await?);
+                let source = match self.download(&mut link).await {
+                    Err(LinkError::Broken(error)) => return Err(self.snapshot_failed(error).await),
+                    downloaded => Box::new(downloaded?),
+                };
+                self.failed_snapshots = 0;
                 self.emit(Event::Snapshot { id: (*id).to_owned(), offset, source })?;
                 self.resume = None;
                 ((*id).to_owned(), offset)
@@ -176,6 +198,19 @@ impl Task {
         self.resume = Some(Resume { id, offset, sent });
         self.monitor.update(|status| (status.is_connected, status.received) = (true, offset));
         self.stream(&mut link).await
+    }
+
+    /// Pauses before the next snapshot, or gives up, because each one forks the source.
+    async fn snapshot_failed(&mut self, error: io::Error) -> LinkError {
+        self.failed_snapshots += 1;
+        let problem =
+            format!("the source has not completed its snapshot ({error}); its log says why");
+        if self.failed_snapshots == SNAPSHOT_ATTEMPTS {
+            return LinkError::Fatal(Failure::Refused(problem));
+        }
+        self.monitor.note(&problem);
+        sleep(Duration::from_secs(1 << self.failed_snapshots)).await;
+        error.into()
     }
 
     /// Saves a snapshot. A diskless one has no length, but ends with a marker, and the source then waits for an `ACK`.
