@@ -16,6 +16,7 @@ pub(super) fn rewrite(words: Words, now_ms: u64) -> (Vec<Words>, Option<Loss>) {
     let borrowed = Vec::from_iter(words.iter().map(Vec::as_slice));
     let mut loss = None;
     let replaced = keys(&borrowed, now_ms)
+        .or_else(|| pops(&borrowed))
         .or_else(|| hashes(&borrowed, &mut loss))
         .or_else(|| streams(&borrowed, &mut loss));
     (replaced.unwrap_or_else(|| vec![words]).into_iter().flat_map(split).collect(), loss)
@@ -53,6 +54,7 @@ fn keys(words: &[&[u8]], now_ms: u64) -> Option<Vec<Words>> {
             let time = expiry(unit.as_bytes(), time, now_ms)?;
             Some(vec![command(&[b"RESTORE", key, &time, payload, b"REPLACE", b"ABSTTL"], &[])])
         }
+        [b"DELEX" | b"DELIFEQ", key, ..] => Some(vec![command(&[b"DEL", key], &[])]),
         [b"DEL" | b"UNLINK", ref keys @ ..] => {
             Some(keys.chunks(1).map(|key| command(&[b"DEL"], key)).collect())
         }
@@ -85,6 +87,21 @@ fn expiry(unit: &[u8], time: &[u8], now_ms: u64) -> Option<Vec<u8>> {
     };
     let at_ms = base_ms.saturating_add_signed(number::<i64>(time)?.saturating_mul(factor));
     Some(suspended(at_ms).to_string().into_bytes())
+}
+
+/// Replaces a pop of many items, whose reply could exceed a limit, with a removal.
+fn pops(words: &[&[u8]]) -> Option<Vec<Words>> {
+    let [name, key, count] = *words else { return None };
+    let count = number::<i64>(count).filter(|count| *count > 0)?;
+    let (removal, start, stop) = match name {
+        b"ZPOPMIN" => ("ZREMRANGEBYRANK", 0, count - 1),
+        b"ZPOPMAX" => ("ZREMRANGEBYRANK", -count, -1),
+        b"LPOP" => ("LTRIM", count, -1),
+        b"RPOP" => ("LTRIM", 0, -1 - count),
+        _ => return None,
+    };
+    let [start, stop] = [start, stop].map(|index| index.to_string());
+    Some(vec![command(&[removal.as_bytes(), key, start.as_bytes(), stop.as_bytes()], &[])])
 }
 
 /// Replaces the hash commands of Redis 8 and Valkey 9. Redis 8 also replicates `HINCRBYFLOAT` as `HSETEX`.
@@ -201,6 +218,11 @@ mod tests {
             ("RESTORE a 3000 bytes", "RESTORE a T bytes REPLACE ABSTTL"),
             ("RESTORE a 0 bytes", "RESTORE a 0 bytes"),
             ("UNLINK a b", "DEL a; DEL b"),
+            ("DELEX a IFEQ 1", "DEL a"),
+            ("ZPOPMIN z 60000", "ZREMRANGEBYRANK z 0 59999"),
+            ("ZPOPMAX z 2", "ZREMRANGEBYRANK z -2 -1"),
+            ("LPOP l 2", "LTRIM l 2 -1"),
+            ("RPOP l 2", "LTRIM l 0 -3"),
             ("HSETEX h KEEPTTL FIELDS 1 ex 1.5", "HSET h ex 1.5"),
             ("HGETDEL h fields 2 f g", "HDEL h f g"),
             ("XADD x keepref maxlen = 3 limit 10 7-0 limit 1", "XADD x maxlen = 3 7-0 limit 1"),
