@@ -170,3 +170,20 @@ fn columns_are_found_in_any_case() {
 "#,
     );
 }
+
+#[test]
+fn a_file_without_rows_replaces_a_ranking_only_if_it_has_the_columns() {
+    let store = Store::new();
+    store.write("p.csv", POINTS);
+    store.kvs("board declare board --columns score").done();
+    for kind in ["leaderboard", "board", "zset"] {
+        store.kvs(&format!("import {kind} p.csv --as {kind}")).noted("replaced");
+        for (text, left) in [("404: Not Found", 2), ("city,population\n", 2), ("member,score\n", 0)]
+        {
+            store.write("new.csv", text);
+            store.kvs(&format!("import {kind} new.csv --as {kind} --replace"));
+            let rows = store.kvs(&format!("export {kind} --bare")).json();
+            assert_eq!(rows.len(), left, "{kind}: {text}");
+        }
+    }
+}

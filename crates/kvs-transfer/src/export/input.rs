@@ -68,6 +68,10 @@ impl Input {
         let file = spec.open(self.source.clone()).map_err(|problem| self.refused(problem))?;
         let first = file.records().next().transpose().map_err(|problem| self.refused(problem))?;
         self.names = first.map(|record| record.fields.into_iter().map(|(name, _)| name).collect());
+        // One line of an error page is a CSV file without rows, and must not replace the data with nothing.
+        if self.names.is_none() && options.replace {
+            self.names = file.header();
+        }
         self.notes.extend(file.notes.clone());
         self.file = Some(Arc::new(file));
         Ok(())

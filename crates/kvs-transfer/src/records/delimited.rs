@@ -26,7 +26,7 @@ pub(super) struct Layout {
     header: StringRecord,
     titles: usize,
     /// The distinct, non-empty names of the columns.
-    names: Vec<String>,
+    pub(super) names: Vec<String>,
 }
 
 impl Layout {

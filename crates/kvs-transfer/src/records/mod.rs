@@ -174,6 +174,14 @@ impl RecordFile {
         }
     }
 
+    /// Returns the names of the columns, if the file is CSV.
+    pub(crate) fn header(&self) -> Option<Vec<String>> {
+        match &self.format {
+            Format::Json(_) => None,
+            Format::Delimited(layout) => Some(layout.names.clone()),
+        }
+    }
+
     /// Returns the `name` field of the JSON object that wraps the records, as in OpenFootball files.
     pub fn title(&self) -> Option<&str> {
         match &self.format {
