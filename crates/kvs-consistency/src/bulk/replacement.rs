@@ -3,6 +3,8 @@
 //! The caller sorts the entries twice, by rank and by member. So the owner receives the rows in key order and with their stored
 //! counts, and writes them without reading anything.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use futures_util::{Stream, TryStreamExt};
 use kvs_core::codec::Bytes;
@@ -10,6 +12,7 @@ use kvs_core::entity::expiry::Expiry;
 use kvs_core::entity::{RankedRows, SortedRanking};
 use kvs_core::{DbaError, Outcome, Result};
 use serde::de::DeserializeOwned;
+use tokio::time::timeout;
 
 use super::baseline::Baseline;
 use super::retry::OutageRetry;
@@ -114,6 +117,18 @@ impl<T, E> Replacement<T, E> {
     pub fn on_progress(mut self, report: impl Fn(u64) + Send + Sync + 'static) -> Self {
         self.rows.progress = Box::new(report);
         self
+    }
+
+    /// Awaits `work` that adds no entries, and keeps the replacement from being abandoned.
+    #[doc(hidden)]
+    pub async fn during<R>(&mut self, work: impl Future<Output = R>) -> Result<R> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            match timeout(Duration::from_secs(10), &mut work).await {
+                Ok(done) => return Ok(done),
+                Err(_elapsed) => Box::pin(self.rows.build.renew()).await?,
+            }
+        }
     }
 
     /// Adds an entry.

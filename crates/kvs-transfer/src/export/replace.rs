@@ -1,7 +1,7 @@
 //! Replaces all entries of a ranking with those of a file, in one step.
 
+use kvs::Replacement;
 use kvs::env::blocking;
-use kvs::{CallOptions, DbaError, Replacement};
 use kvs_frontend::error::{Failure, Result};
 
 use super::import::{Importer, Job, next_batch, parse};
@@ -12,7 +12,7 @@ use crate::progress::Update;
 const BATCH_ROWS: usize = 4_000;
 
 impl Job {
-    /// Validates the file, starts a replacement with `begin`, and adds the `entry` of each item.
+    /// Starts a replacement with `begin`, validates the file, and adds the `entry` of each item.
     pub(super) async fn replace<I: Importer, T, E, F>(
         &mut self,
         mut importer: I,
@@ -20,12 +20,12 @@ impl Job {
         entry: fn(I::Item) -> T,
     ) -> Result<Counts>
     where
-        Failure: From<E> + From<F>,
+        Failure: From<E> + From<F> + From<kvs::DbaError>,
     {
-        let (entities, name, options) =
-            (self.kvs.entities().clone(), self.name.clone(), CallOptions::default());
-        let before = entities.watch(&*name, &options).await?;
-        let (total, repeats, mut rows) = self.validate(importer.clone()).await?;
+        // The replacement starts first, so that it notices the writes during the validation.
+        let new = begin.await?;
+        let mut new = if self.options.force { new.force() } else { new };
+        let (total, repeats, mut rows) = new.during(self.validate(importer.clone())).await??;
         if let Some(note) =
             repeats.note(total, "records repeat a member, which a replacement doesn't allow")
         {
@@ -34,12 +34,7 @@ impl Job {
         // Reading the file takes about a quarter of the time.
         let (progress, mut read) = (self.progress.clone(), 0);
         let report = move |written| progress.report(Update::Position((total + 3 * written) / 4));
-
-        if !self.options.force && entities.watch(&*name, &options).await? != before {
-            return Err(DbaError::Changed { name }.into());
-        }
-        let new = begin.await?.on_progress(report);
-        let mut new = if self.options.force { new.force() } else { new };
+        let mut new = new.on_progress(report);
         loop {
             let batch;
             (batch, rows) = blocking(move || (next_batch(&mut rows, BATCH_ROWS), rows)).await;
