@@ -131,6 +131,8 @@ mod redis_settings;
 mod remove;
 #[cfg(feature = "search")]
 pub mod search;
+#[doc(hidden)]
+pub mod suspended_ttl;
 pub mod timeline;
 mod transact;
 mod versions;

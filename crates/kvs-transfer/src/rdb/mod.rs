@@ -45,7 +45,6 @@ mod stream;
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]
-pub mod ttl;
 mod value;
 mod write;
 
@@ -59,3 +58,5 @@ pub use plan::{Existing, OptionNames, Options};
 pub use redis_type::RedisType;
 #[doc(hidden)]
 pub use source::{Source, is_rdb_file};
+
+pub use kvs::suspended_ttl as ttl;

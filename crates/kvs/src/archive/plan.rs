@@ -4,17 +4,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::TryStreamExt;
+use kvs_core::entity::header;
 use kvs_core::env::Clock;
 use kvs_core::file::chunk_keys;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{BoxStream, Database, Result, RowKind, RowRef, StoredRow};
 
-use super::live_rows::LiveRows;
+use super::live_rows::{LiveRows, is_header};
 use super::orphans::is_directory;
 use super::read::Visitor;
 use super::selection::Selection;
 use super::users;
+use crate::suspended_ttl;
 
 /// The clustering key and value of an entity's row.
 pub(super) type Row = (Vec<u8>, Vec<u8>);
@@ -62,6 +64,7 @@ impl Plan {
                 Ok((RowKind::Chunk, key)) if chunks.contains(key.partition()) => true,
                 _ => !selection.is_partial(),
             });
+            rows.iter_mut().for_each(resume_ttl);
             rows
         }))
     }
@@ -71,6 +74,18 @@ impl Plan {
         let keys = chunk_keys(rows.iter().map(|(clustering, value)| RowRef { clustering, value }))?;
         self.chunks.extend(keys.iter().map(|key| key.partition().to_vec()));
         Ok(())
+    }
+}
+
+/// Gives a key its real TTL if it was saved during an import, whose state no archive has.
+fn resume_ttl(row: &mut StoredRow) {
+    if row.key.first() == Some(&(RowKind::Entity as u8))
+        && is_header(&row.key)
+        && let Ok(Envelope { payload, .. }) = Envelope::decode(&row.value)
+        && let Some(at_ms) = header::expires_at_ms(payload).and_then(suspended_ttl::original)
+    {
+        let resumed = header::with_expiry(payload.to_vec(), Some(at_ms));
+        row.value = Envelope::of_entity(&header::CLUSTERING, &resumed).encode();
     }
 }
 

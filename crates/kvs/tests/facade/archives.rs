@@ -284,3 +284,27 @@ async fn a_cluster_round_trips_through_an_archive() {
     let names: Vec<_> = copy.names("").map_ok(|found| found.kind).try_collect().await.unwrap();
     assert_eq!(names, ["leaderboard", "feed", "directory", "hash", "feed", "feed", "register"]);
 }
+
+#[tokio::test]
+async fn keys_that_were_saved_during_an_import_get_their_real_ttls() {
+    // An import adds this to each expiry time until it finishes.
+    const SHIFT_MS: u64 = 3 << 50;
+    let (directory, kvs, options) =
+        (tempfile::tempdir().unwrap(), Kvs::memory(), Default::default());
+    let (path, at_ms) = (directory.path().join("a.zip"), 9_000_000_000_000);
+    kvs.register::<u8>("string").set(&1).await.unwrap();
+    for name in ["set", "expired"] {
+        kvs.set::<String>(name).add_all(["a"]).await.unwrap();
+    }
+    for (name, at_ms) in [("string", at_ms), ("set", at_ms), ("expired", 1)] {
+        let (expiry, always) = (kvs::Expiry::AtMs(at_ms + SHIFT_MS), kvs::ExpiryCondition::Always);
+        kvs.entities().expire(name, expiry, always, &options).await.unwrap();
+    }
+    kvs.save(&path, ignore).await.unwrap();
+    let copy = Kvs::memory();
+    copy.load(&path, ignore).await.unwrap();
+    for (name, expected) in [("string", Some(at_ms)), ("set", Some(at_ms)), ("expired", None)] {
+        let lifetime = copy.entities().lifetime(name, &options).await.unwrap();
+        assert_eq!(lifetime.and_then(|it| it.end_ms), expected, "{name}");
+    }
+}

@@ -1,10 +1,12 @@
-//! Suspends expiry times by moving them about 107,000 years ahead, from where they can be recognized and moved back.
+//! Suspends expiry times by moving them about 107,000 years ahead, from where they can be recognized and moved back. An import
+//! that follows Redis does that until it finishes.
 
 const SHIFT_MS: u64 = 3 << 50;
 /// Later times, from the year 2527 on, stay as they are.
 const TIME_MS_MAX: u64 = 1 << 44;
 
-pub(super) fn suspended(at_ms: u64) -> u64 {
+/// Returns the suspended form of a Unix time in milliseconds.
+pub fn suspended(at_ms: u64) -> u64 {
     if at_ms < TIME_MS_MAX { at_ms + SHIFT_MS } else { at_ms }
 }
 
