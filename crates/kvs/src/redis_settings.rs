@@ -17,6 +17,13 @@ impl Kvs {
         RedisSettings::decode(register.get().await?.as_ref())
     }
 
+    /// Deletes the stored settings, so that the defaults apply.
+    #[cfg(any(feature = "cluster", feature = "client"))]
+    pub(crate) async fn reset_redis_settings(&self) -> Result<()> {
+        let register = self.entities().all_databases().register::<Raw>(RedisSettings::NAME);
+        register.delete().await.map(drop)
+    }
+
     /// Makes the ring's Redis ports apply the stored settings. A port that misses the request applies them at its next poll.
     #[cfg(feature = "cluster")]
     #[doc(hidden)]

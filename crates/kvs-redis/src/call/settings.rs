@@ -129,7 +129,8 @@ impl Server {
             .any(|(peer, reply)| Some(*peer) < own && matches!(reply.as_deref(), Ok([_, ..])))
     }
 
-    async fn refresh_settings(self: &Arc<Self>) -> Result<(), DbaError> {
+    /// Reads the stored settings, and applies them on this node.
+    pub(crate) async fn refresh_settings(self: &Arc<Self>) -> Result<(), DbaError> {
         let mut delivery = self.settings.delivery.lock().await;
         let is_default = self.settings.get().unwrap_or_default() == RedisSettings::default();
         let settings = match !is_default

@@ -135,6 +135,19 @@ async fn closings_during_the_move_follow_the_earlier_ones() {
     ring.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replacing_restore_from_before_the_move_serves_database_0_again() {
+    let (ring, archive) = (Ring::start::<1>().await, tempfile::tempdir().unwrap());
+    let (mut raw, path) = (Raw::connect(&ring.ports[0]).await, archive.path().join("a.zip"));
+    raw.prepare("SET wallet 100").await;
+    ring.nodes[0].save(&path, |_| {}).await.unwrap();
+    move_keys(&ring.ports[0]).await;
+    let options = kvs::archive::RestoreOptions::default().replace(true);
+    ring.nodes[0].restore(&path, &options, |_| {}).await.unwrap();
+    assert_eq!(raw.run("GET wallet; RING.DATABASE").await, bulk("100") + "*2\r\n:0\r\n:0\r\n");
+    ring.stop().await;
+}
+
 /// Moves counters while a command, a transaction and a script with an undeclared key increment them.
 async fn assert_no_increment_is_lost(ring: Ring) {
     let forms = [

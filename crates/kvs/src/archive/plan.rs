@@ -28,6 +28,8 @@ pub(super) struct Plan {
     pub(super) databases: BTreeSet<Database>,
     /// The archive's encoded users, if it has any.
     pub(super) users: Option<Vec<u8>>,
+    /// Whether the selected keys include the Redis settings.
+    pub(super) has_redis_settings: bool,
     #[cfg(feature = "search")]
     pub(super) index_keys: super::index_keys::IndexKeys,
     /// In a partial restore, the partitions of the selected files' chunks. A chunk doesn't name its file, and may come before it.
@@ -43,6 +45,7 @@ impl Plan {
             databases: BTreeSet::from_iter((!selection.is_partial()).then_some(Database::ZERO)),
             selection,
             users: None,
+            has_redis_settings: false,
             #[cfg(feature = "search")]
             index_keys: Default::default(),
             chunks: BTreeSet::new(),
@@ -106,6 +109,7 @@ impl Visitor for Plan {
                 self.index_keys.add(name, clustering);
                 if clustering.is_empty() {
                     self.databases.insert(Database::of(name));
+                    self.has_redis_settings |= name == crate::RedisSettings::NAME;
                     self.end_directory()?;
                     let needs_chunks = self.selection.is_partial() && is_directory(value);
                     self.directory = needs_chunks.then(Vec::new);

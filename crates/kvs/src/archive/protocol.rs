@@ -112,7 +112,11 @@ mod node {
                     node.begin_restore(id, &client, is_partial).await.map_err(of_layout)?;
                 }
                 Request::Keep { id } => node.keep_stopped(id).await.map_err(of_layout)?,
-                Request::Finish { id } => node.finish_restore(id).await.map_err(of_layout)?,
+                Request::Finish { id } => {
+                    // No write may use the settings from before the restore.
+                    self.refresh_redis_ports().await;
+                    node.finish_restore(id).await.map_err(of_layout)?;
+                }
                 Request::Interrupt { id } => node.interrupt_restore(id).await.map_err(of_layout)?,
                 Request::Abort => {
                     let was_interrupted = node.abort_restore().await.map_err(of_layout)?;

@@ -233,6 +233,10 @@ impl Kvs {
                 let replaced = async {
                     let writer = self.restoring(lock.id);
                     writer.clear_cluster(&lock, &plan.selection).await?;
+                    // Other settings could point Redis clients at a database that the archive doesn't use.
+                    if !plan.selection.is_partial() && !plan.has_redis_settings {
+                        writer.reset_redis_settings().await?;
+                    }
                     let loaded = writer.load_selected(plan, pages).await?;
                     lock.finish().await?;
                     Ok::<_, Error>(loaded)

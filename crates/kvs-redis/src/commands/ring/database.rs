@@ -228,7 +228,8 @@ pub(crate) fn run_moves(server: Arc<Server>) -> Background {
 
 /// Completes the current phase of a move.
 async fn step(server: &Arc<Server>) -> CommandResult {
-    let RedisSettings { database, phase, .. } = server.kvs.redis_settings().await?;
+    server.refresh_settings().await?;
+    let RedisSettings { database, phase, .. } = server.known_settings()?;
     let next = match phase {
         MovePhase::Idle => (database, phase),
         MovePhase::Draining if server.refresh_all().await => (database, MovePhase::Moving),
@@ -237,8 +238,21 @@ async fn step(server: &Arc<Server>) -> CommandResult {
             (Database::ZERO, MovePhase::Idle)
         }
         MovePhase::Moving => {
-            let keys = server.database(Database::ZERO).names(b"").map_ok(|found| found.name);
-            move_all(server, database, keys.boxed()).await?;
+            let passes = async {
+                // The second pass finds the keys that a restore has brought back during the first.
+                for _ in 0..2 {
+                    let keys = server.database(Database::ZERO).names(b"").map_ok(|it| it.name);
+                    move_all(server, database, keys.boxed()).await?;
+                }
+                Ok::<_, ErrorReply>(())
+            };
+            // A restore may also bring back other settings.
+            let replaced = server.settings.until(|it| (it.database, it.phase) != (database, phase));
+            tokio::select! {
+                biased;
+                moved = passes => moved?,
+                () = replaced => return Ok(()),
+            }
             tracing::info!(%database, "moved the keys of database 0");
             (database, MovePhase::Idle)
         }
