@@ -46,6 +46,10 @@ pub(super) async fn check(
         return refuse(error);
     }
     if let Err(error) = users.known().await {
+        // Monitoring must see a node that can't join. It has no password, and its metrics name no key or user.
+        if request.uri().path() == "/metrics" && origin::check(&request, false).is_ok() {
+            return next.run(request).await;
+        }
         return ApiError::from_outcome(&error, Outcome::NotApplied, true).into_response();
     }
     let header = request.headers().get(AUTHORIZATION);

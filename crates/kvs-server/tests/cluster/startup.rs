@@ -27,6 +27,8 @@ fn a_joining_node_is_healthy_but_not_ready() {
     assert!(get(http, "/healthz").starts_with("HTTP/1.1 200 "));
     assert_contains(&get(http, "/readyz"), &["HTTP/1.1 503 ", "waiting to join"]);
     assert_contains(&get(http, "/metrics"), &["\nkvs_ready 0\n"]);
+    // The ring may have users, so nobody counts as logged in.
+    assert_contains(&get(http, "/v1/users"), &["HTTP/1.1 503 ", "hasn't read the users"]);
 
     founder.start();
     assert_eq!(joiner.wait_until_serving().http, http);

@@ -84,11 +84,13 @@ fn write_privately(file: &Path, bytes: &[u8]) -> std::io::Result<()> {
 }
 
 impl Users {
-    /// Creates the users of a node, from the copy in its data directory if it has one.
+    /// Creates the users of a node, from the copy in its data directory. Without one, they are unknown until it
+    /// [follows](Self::follow) the ring.
     #[boxed]
     pub async fn open(passwords: Passwords, data_dir: Option<&Path>) -> Self {
         let file = data_dir.map(|directory| directory.join(FILE));
         let users = Self::new(passwords, file.clone());
+        users.set_list(None);
         let problem = match file.map(std::fs::read) {
             Some(Ok(bytes)) => match UserList::decode(&bytes) {
                 Ok(list) => {
@@ -106,7 +108,6 @@ impl Users {
             _ => return users,
         };
         tracing::warn!(target: TARGET, problem, "cannot read the users in the data directory; asking the ring");
-        users.set_list(None);
         users
     }
 
@@ -122,7 +123,6 @@ impl Users {
                 tracing::warn!(
                     target: TARGET, "the users are unknown until the ring responds; only the password files work"
                 );
-                self.set_list(None);
             }
         }
         if let Some(node) = kvs.node() {
