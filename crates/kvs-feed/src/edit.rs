@@ -167,6 +167,9 @@ impl<T: Value> Feed<T> {
         let Some(item) = self.find(&view, target).await? else { return Ok(None) };
         let (mut state, eid) = (view.state, item.eid);
         self.upgrade(&mut state);
+        if item.revision > 1 {
+            self.delete_revisions(&state, eid).await?;
+        }
         state.len = state.len.saturating_sub(1);
         if eid.0 == state.floor + 1 {
             // Scans stop at the floor, so a feed that is used as a queue never scans its deleted entries.

@@ -72,6 +72,19 @@ impl<T: Value> Feed<T> {
         self.write(&state, batch).await
     }
 
+    /// Deletes the replaced revisions of an entry. No reader gets them once it is removed.
+    pub(crate) async fn delete_revisions(&self, state: &State, eid: Eid) -> Result<()> {
+        let (mut start, end) =
+            (Included(state.revision_row(eid, 0)), state.revision_row(eid, u64::MAX));
+        loop {
+            let scan = Scan::range((start, Included(end.clone()))).limit(STEP);
+            let (deletes, last) = self.rows.deletes(&scan).await?;
+            self.rows.write(deletes.making_room()).await?;
+            let Some(last) = last else { return Ok(()) };
+            start = Excluded(last);
+        }
+    }
+
     /// Returns up to `limit` records after the number `after`, each with its number.
     pub(crate) async fn log_after(
         &self,

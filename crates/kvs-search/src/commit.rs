@@ -176,7 +176,7 @@ impl Shared {
         Ok((writer, refused))
     }
 
-    async fn take(self: &Arc<Self>) -> Result<Writer> {
+    pub(crate) async fn take(self: &Arc<Self>) -> Result<Writer> {
         let _copying = self.copying.lock().await;
         self.local.disown_all();
         let writer = Writer::take(&self.name, &self.files, &self.env, &self.local).await?;

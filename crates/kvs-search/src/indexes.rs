@@ -369,6 +369,13 @@ impl Indexes {
         self.existing(name, files).await?.downgrade().await
     }
 
+    /// Removes the deleted documents of the index `name` from its files.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn purge(&self, name: &str, files: Files) -> Result<()> {
+        self.existing(name, files).await?.purge().await
+    }
+
     /// Deletes the local copies of indexes that other processes dropped. `names` lists all existing indexes.
     #[boxed]
     pub async fn retain(&self, names: &[String]) -> Result<()> {

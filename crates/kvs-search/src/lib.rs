@@ -76,6 +76,7 @@ mod index;
 mod indexes;
 mod local;
 mod published;
+mod purge;
 mod query;
 mod rebuild;
 mod replacement;

@@ -10,10 +10,11 @@ use kvs_macros::boxed;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
+use tantivy::index::SegmentMeta;
 use tantivy::indexer::{IndexWriterOptions, LogMergePolicy};
 use tantivy::query::AllQuery;
 use tantivy::schema::Schema;
-use tantivy::{Index, IndexWriter, TantivyDocument, Term};
+use tantivy::{FutureResult, Index, IndexWriter, TantivyDocument, Term};
 
 use crate::analysis::{Analysis, FOR_DOCUMENTS};
 use crate::batch::Batch;
@@ -203,6 +204,17 @@ impl Writer {
             local.publishing(BTreeSet::new());
         }
         Ok((Self { publisher, indexer }, refused))
+    }
+
+    /// Starts to rewrite each segment that has deleted documents.
+    pub(crate) fn merge_deletes(&mut self) -> Result<Vec<FutureResult<Option<SegmentMeta>>>> {
+        let writer = &mut self.indexer.index;
+        let segments = writer.index().searchable_segment_metas()?;
+        Ok(segments
+            .iter()
+            .filter(|it| it.has_deletes())
+            .map(|it| writer.merge(&[it.id()]))
+            .collect())
     }
 
     /// Returns whether segments are being merged.

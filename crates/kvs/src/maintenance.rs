@@ -11,9 +11,14 @@ impl Kvs {
     /// connection compacts the first node that it can reach. This may take minutes; reads and writes continue. Dropping
     /// the future stops the compaction after the part in progress.
     ///
-    /// It first garbage-collects the rows of deleted entities. A cluster node does that for the buckets that it owns.
+    /// It first garbage-collects the rows of deleted entities, and removes deleted documents from the files of search indexes. A
+    /// cluster node does that for the buckets and indexes that it owns.
     #[boxed]
     pub async fn compact(&self) -> Result<()> {
+        #[cfg(feature = "search")]
+        if !self.is_client() {
+            self.purge_indexes().await;
+        }
         match &self.mode {
             Mode::Embedded { store, entities } => {
                 kvs_consistency::collect_garbage(entities, &self.env).await;

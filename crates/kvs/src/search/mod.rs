@@ -303,6 +303,25 @@ impl Kvs {
         Ok(emptied)
     }
 
+    /// Removes the deleted documents from the indexes of all databases. That needs disk space and a quorum, and a compaction must
+    /// not, so a failure is only logged.
+    #[boxed]
+    pub(crate) async fn purge_indexes(&self) {
+        for kvs in kvs_core::Database::all().map(|database| self.database(database)) {
+            let names = match kvs.indexes().await {
+                Ok(names) => names,
+                // Below feature level 2, there is only database 0.
+                Err(error) if !error.is_retryable() => return,
+                Err(error) => return tracing::warn!(%error, "deleted documents remain in search indexes"),
+            };
+            for name in names {
+                if let Err(error) = kvs.open_indexes().purge(&name, kvs.index_files(&name)).await {
+                    tracing::warn!(index = name, %error, "deleted documents remain in a search index");
+                }
+            }
+        }
+    }
+
     /// Indexes the sources of emptied indexes, and waits until they are complete.
     #[boxed]
     pub(crate) async fn build_indexes(&self, emptied: Vec<String>) {

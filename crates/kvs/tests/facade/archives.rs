@@ -308,3 +308,36 @@ async fn keys_that_were_saved_during_an_import_get_their_real_ttls() {
         assert_eq!(lifetime.and_then(|it| it.end_ms), expected, "{name}");
     }
 }
+
+#[tokio::test]
+async fn erased_text_is_in_no_backup_after_a_compaction() {
+    const NAME: &str = "qzxwvkjplm";
+    let (directory, kvs) = (tempfile::tempdir().unwrap(), Kvs::memory());
+    let path = directory.path().join("a.zip");
+    let is_saved = async || {
+        kvs.save(&path, ignore).await.unwrap();
+        let mut zip = zip::ZipArchive::new(std::fs::File::open(&path).unwrap()).unwrap();
+        let mut rows = Vec::new();
+        std::io::copy(&mut zip.by_name("rows/00000000").unwrap(), &mut rows).unwrap();
+        rows.windows(NAME.len()).any(|it| it == NAME.as_bytes())
+    };
+    let feed = kvs.feed::<String>("chat");
+    let eid = feed.add(&NAME.to_owned()).await.unwrap();
+    feed.edit(eid, &"edited".to_owned()).await.unwrap();
+    assert!(is_saved().await);
+    feed.remove_item(eid).await.unwrap();
+    assert!(!is_saved().await, "the feed keeps the earlier text");
+
+    #[cfg(feature = "search")]
+    {
+        let fields = kvs::search::Fields::new().text("name");
+        let index = kvs.index::<serde_json::Value>("players", &fields).await.unwrap();
+        let player = |n| serde_json::json!({ "name": if n == 7 { NAME } else { "other" } });
+        index.put((0..20).map(|n| (n.to_string(), player(n)))).await.unwrap();
+        index.delete(["7"]).await.unwrap();
+        assert!(is_saved().await);
+        kvs.compact().await.unwrap();
+        assert!(!is_saved().await, "the index keeps the document");
+        assert_eq!(index.len().await.unwrap(), 19);
+    }
+}
