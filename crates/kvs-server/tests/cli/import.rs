@@ -187,3 +187,11 @@ fn a_file_without_rows_replaces_a_ranking_only_if_it_has_the_columns() {
         }
     }
 }
+
+#[test]
+fn old_times_do_not_fit_behind_the_entries_of_a_live_feed() {
+    let store = Store::new();
+    store.kvs("feed add laps live").done();
+    store.write("laps.csv", "at,value\n2020-01-01T00:00:00Z,old\n");
+    store.kvs("import laps laps.csv --time at").failed(1, "import into a new feed");
+}

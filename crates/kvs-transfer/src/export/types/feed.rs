@@ -127,6 +127,16 @@ impl Times {
     }
 }
 
+/// Converts the error of entries that don't fit behind those of the feed.
+fn explain_order(error: kvs::DbaError) -> Failure {
+    match error {
+        kvs::DbaError::Encode { detail, .. } => Failure::Refused(format!(
+            "{detail}. A feed's numbers and times only rise; import into a new feed, or without the file's times"
+        )),
+        error => error.into(),
+    }
+}
+
 /// Restores an export.
 #[derive(Clone)]
 struct Restore {
@@ -190,7 +200,12 @@ impl Importer for Restore {
             }
         }
         match new.first() {
-            Some(first) if !matches!(self.feed.restore(new).await?, Added::New(_)) => {
+            Some(first)
+                if !matches!(
+                    self.feed.restore(new).await.map_err(explain_order)?,
+                    Added::New(_)
+                ) =>
+            {
                 Err(number_taken(first.eid))
             }
             _ => Ok(new.len() as u64),
@@ -348,7 +363,9 @@ impl Append {
                 value: value.clone(),
             });
         }
-        match items.is_empty() || matches!(self.feed.restore(&items).await?, Added::New(_)) {
+        match items.is_empty()
+            || matches!(self.feed.restore(&items).await.map_err(explain_order)?, Added::New(_))
+        {
             true => Ok(items.len()),
             false => {
                 Err(Failure::Refused("another client added an entry during the import".to_owned()))
