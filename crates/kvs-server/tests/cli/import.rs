@@ -195,3 +195,13 @@ fn old_times_do_not_fit_behind_the_entries_of_a_live_feed() {
     store.write("laps.csv", "at,value\n2020-01-01T00:00:00Z,old\n");
     store.kvs("import laps laps.csv --time at").failed(1, "import into a new feed");
 }
+
+#[test]
+fn an_error_page_does_not_replace_the_documents_of_an_index() {
+    let store = Store::new();
+    store.write("page.csv", "404: Not Found");
+    store.kvs("index create i --text member").done();
+    store
+        .kvs("index put i page.csv --key member --replace")
+        .failed(1, "no line has the columns member");
+}
