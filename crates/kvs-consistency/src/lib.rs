@@ -101,6 +101,8 @@ pub use protocol::{
     Unchanged, Watched, WholeCommand,
 };
 pub use redis_settings::{MovePhase, RedisSettings};
+#[doc(hidden)]
+pub use registry::check_header;
 pub use registry::typed::Typed;
 pub use registry::{Command, Failure, type_names};
 pub use reply::Answer;

@@ -6,12 +6,13 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::header::{self, LOADING};
 use kvs_core::entity::lifecycle::{self, MARKER};
 use kvs_core::entity::operation::Context;
+use kvs_core::entity::staging::Staged;
 use kvs_core::entity::{Rows, changelog, staging};
 use kvs_core::limits::{PAGE_BYTES_MAX, PAGE_ROWS_MAX};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Result, RowRef, Scan};
 
 use crate::protocol::{EntityRows, WholeCommand};
-use crate::registry::{DataType, Failure, is_dumped_in_one_page};
+use crate::registry::{DataType, Failure, check_header, is_dumped_in_one_page};
 use crate::reply::Answer;
 
 /// The maximum number of rows in a page, [for most types](is_dumped_in_one_page). A page also ends after 4 MiB.
@@ -22,6 +23,13 @@ pub(crate) const FIRST_ROW: u8 = 0x01;
 impl WholeCommand {
     pub(crate) async fn apply(self, context: Context<'_>) -> Result<Answer, Failure> {
         let Context { rows, name, env, .. } = context.clone();
+        if let Self::Write { rows }
+        | Self::Put { rows }
+        | Self::Replace { rows }
+        | Self::Add { rows, .. } = &self
+        {
+            check_loaded(rows)?;
+        }
         let (new, may_put) = match self {
             Self::Read { after } => {
                 return Ok(Answer::value(read(&Rows::new(rows, name), after).await?));
@@ -55,6 +63,17 @@ impl WholeCommand {
         }
         Ok(Answer::value(may_put))
     }
+}
+
+/// Refuses the rows that code for all keys would fail on. Any user who may write a key can load rows into it.
+fn check_loaded(rows: &[(Bytes, Bytes)]) -> Result<()> {
+    rows.iter().try_for_each(|(Bytes(clustering), Bytes(value))| match clustering.first() {
+        None => check_header(value),
+        Some(first) if *first < FIRST_ROW || Staged::is_key(clustering) => {
+            Err(DbaError::decode("a loaded row", "its key is reserved"))
+        }
+        Some(_) => Ok(()),
+    })
 }
 
 /// Returns `None` if the entity isn't being loaded, and otherwise the id of the load, if it has one.

@@ -2,13 +2,13 @@
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Lifetime;
-use kvs_core::entity::header::{self, LOADING};
+use kvs_core::entity::header;
 use kvs_core::entity::operation::Context;
 use kvs_core::entity::{Rows, idempotency, lifecycle, typed};
 use kvs_core::{Batch, DbaError, Result};
 
 use crate::protocol::KeyCommand;
-use crate::registry::DataType;
+use crate::registry::{DataType, check_header};
 use crate::reply::Answer;
 
 impl KeyCommand {
@@ -44,6 +44,7 @@ impl KeyCommand {
             }
             Self::Overwrite { must_exist: true, .. } if stored.is_none() => Answer::value(false),
             Self::Overwrite { header: new, expiry, .. } => {
+                check_header(&new.0)?;
                 let new_type = registered(&header::kind(&new.0)?)?;
                 if let Some(found) = stored.map(header::kind).transpose()?
                     && !DataType::is_replaced_by_set(&found)
@@ -84,21 +85,22 @@ impl KeyCommand {
 
 /// Deletes an existing entity with this header. A type without a layout has data elsewhere, so it must be empty.
 async fn delete(rows: &Rows, header: &[u8]) -> Result<()> {
-    let kind = header::kind(header)?;
+    let kind = header::kind(header).unwrap_or_default();
     let layout = DataType::layout_of(&kind);
     if layout.is_some_and(|layout| layout.is_header_only(header)) {
         return lifecycle::delete_header(rows).await;
     }
-    if kind == LOADING || layout.is_some() {
+    // That includes an entity that is being loaded, and one whose header is malformed.
+    if layout.is_some() || DataType::named(&kind).is_none() {
         return lifecycle::delete(rows).await;
     }
-    if DataType::named(&kind).is_some() && header::vacate(rows.dba(), rows.name(), &kind).await? {
+    if header::vacate(rows.dba(), rows.name(), &kind).await? {
         return Ok(());
     }
     Err(not_deletable(rows.name(), kind))
 }
 
-/// Returns the error for deleting a non-empty directory, or an entity of an unregistered type.
+/// Returns the error for deleting a non-empty directory, or replacing an entity of an unregistered type.
 pub(crate) fn not_deletable(name: &[u8], kind: String) -> DbaError {
     wrong_type(name, kind, "a key that can be deleted as a whole")
 }

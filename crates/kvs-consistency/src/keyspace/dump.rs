@@ -5,6 +5,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Lifetime;
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::MARKER;
+use kvs_core::entity::staging::Staged;
 use kvs_core::entity::typed;
 use kvs_core::{BoxStream, DbaError, Outcome, Result, stream};
 use kvs_macros::boxed;
@@ -197,6 +198,7 @@ impl EntityLoader {
         if self.header.is_none()
             || self.is_complete
             || clustering.first().is_none_or(|first| *first < FIRST_ROW)
+            || Staged::is_key(&clustering)
         {
             return Ok(());
         }

@@ -145,6 +145,13 @@ pub fn type_names() -> impl Iterator<Item = &'static str> {
     DataType::ALL.iter().map(|data_type| data_type.name)
 }
 
+/// Fails unless `header` names a type, and says where the entity's rows are. Listings, backups and garbage collection need both.
+#[doc(hidden)]
+pub fn check_header(header: &[u8]) -> kvs_core::Result<()> {
+    let layout = DataType::layout_of(&kvs_core::entity::header::kind(header)?);
+    layout.map_or(Ok(()), |layout| (layout.live_rows)(header).map(drop))
+}
+
 /// A row's clustering key and value.
 pub(crate) type Row = (Vec<u8>, Vec<u8>);
 

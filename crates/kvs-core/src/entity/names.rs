@@ -71,7 +71,9 @@ impl Names {
             if is_live(&envelope, now_ms) {
                 names.push(EntityName {
                     name: name(&row.key)?,
-                    kind: header::kind(envelope.payload)?,
+                    // One malformed header must not hide the other keys.
+                    kind: header::kind(envelope.payload)
+                        .unwrap_or_else(|_| "unreadable".to_owned()),
                 });
             }
         }

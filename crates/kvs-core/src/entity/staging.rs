@@ -95,11 +95,14 @@ impl Staged {
         [&MARKER[..], &id.to_be_bytes()].concat()
     }
 
+    /// Returns whether a row with this clustering key is a record.
+    pub fn is_key(clustering: &[u8]) -> bool {
+        clustering.strip_prefix(&MARKER).is_some_and(|id| id.len() == size_of::<u64>())
+    }
+
     /// Decodes a row if it is a record.
     pub fn in_row(clustering: &[u8], value: &[u8]) -> Result<Option<Self>> {
-        let is_record =
-            clustering.strip_prefix(&MARKER).is_some_and(|id| id.len() == size_of::<u64>());
-        is_record.then(|| Self::from_bytes(value)).transpose()
+        Self::is_key(clustering).then(|| Self::from_bytes(value)).transpose()
     }
 
     /// Reads the records under a name.

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
+use kvs::archive::ArchiveError;
 use kvs::cluster::ClusterId;
 use kvs::env::{Env, blocking};
 use kvs::{DbaError, Kvs};
@@ -160,7 +161,7 @@ impl Runner {
         };
         let attempt = self.attempt(&name, claim, interrupted).await;
         let error = match (attempt, interruption) {
-            (Ok(good), _) => {
+            (Ok((good, omission)), _) => {
                 tracing::info!(
                     target: TARGET,
                     archive = good.location,
@@ -168,8 +169,15 @@ impl Runner {
                     rows = good.rows,
                     "backup stored"
                 );
-                self.release(claim.id, |state| state.record_good(&good)).await;
-                return self.apply_retention(&name, stop).await;
+                let Some(omission) = omission else {
+                    self.release(claim.id, |state| state.record_good(&good)).await;
+                    return self.apply_retention(&name, stop).await;
+                };
+                // Retention would delete the archives that still have those keys, so this counts as a failure.
+                format!(
+                    "{} was stored without keys that can't be read: {omission}; delete them",
+                    good.location
+                )
             }
             (Err(_), Some(Interruption::Shutdown)) => return self.release(claim.id, |_| ()).await,
             (Err(_), Some(Interruption::TakenOver)) => {
@@ -207,20 +215,20 @@ impl Runner {
         Some(BackupName { time: first.time, ..last.unwrap_or(first) })
     }
 
-    /// Writes, verifies and stores one archive, unless `stop` completes first.
+    /// Writes, verifies and stores one archive, unless `stop` completes first. Also returns the keys that it lacks, if any.
     async fn attempt(
         &self,
         name: &BackupName,
         claim: &Claim,
         stop: impl Future<Output = ()>,
-    ) -> io::Result<GoodBackup> {
+    ) -> io::Result<(GoodBackup, Option<String>)> {
         let (mut stop, name) = (pin!(stop), name.to_string());
         // An embedded store has no node id, but it finds the claim again after a crash.
         let staged = StagedFile(match self.kvs.node() {
             Some(node) => self.staging_path(node.id()),
             None => self.staging_path(claim.id),
         });
-        let (rows, size) = until(stop.as_mut(), self.write(&staged)).await?;
+        let (rows, size, omission) = until(stop.as_mut(), self.write(&staged)).await?;
         let location = match &self.schedule.to {
             Destination::Directory { location, .. } => {
                 let location = location.join(&name);
@@ -235,7 +243,10 @@ impl Runner {
             }
         };
         let (started_ms, finished_ms) = (claim.backup.started_ms, self.backups.now_ms());
-        Ok(GoodBackup { location, node: self.node.clone(), started_ms, finished_ms, size, rows })
+        Ok((
+            GoodBackup { location, node: self.node.clone(), started_ms, finished_ms, size, rows },
+            omission,
+        ))
     }
 
     /// Returns the file in which the node or claim `id` writes an archive. Several stores may share the directory.
@@ -249,8 +260,8 @@ impl Runner {
         drop([staged.with_extension("zip.partial"), staged].map(StagedFile));
     }
 
-    /// Writes and verifies the archive, without ever blocking writes. Returns its numbers of rows and bytes.
-    async fn write(&self, StagedFile(path): &StagedFile) -> io::Result<(u64, u64)> {
+    /// Writes and verifies the archive, without ever blocking writes. Returns its numbers of rows and bytes, and the keys that it lacks.
+    async fn write(&self, StagedFile(path): &StagedFile) -> io::Result<(u64, u64, Option<String>)> {
         let dir = self.schedule.staging_dir.clone();
         blocking(move || kvs::env::private::create_dir_all(&dir)).await.map_err(|error| {
             io::Error::other(format!(
@@ -258,9 +269,14 @@ impl Runner {
                 self.schedule.staging_dir.display()
             ))
         })?;
-        let rows = self.kvs.save_online(path.clone(), |_| {}).await.map_err(io::Error::other)?;
+        let (rows, omission) = match self.kvs.save_online(path.clone(), |_| {}).await {
+            Err(kvs::Error::Archive(ArchiveError::Incomplete { rows, keys, .. })) => {
+                (rows, Some(keys))
+            }
+            saved => (saved.map_err(io::Error::other)?, None),
+        };
         local::verify(path.clone()).await?;
-        Ok((rows, std::fs::metadata(path)?.len()))
+        Ok((rows, std::fs::metadata(path)?.len(), omission))
     }
 
     /// Renews the claim `id`, and returns once it is lost. A cluster that doesn't answer doesn't stop the backup.

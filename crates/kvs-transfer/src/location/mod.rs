@@ -93,6 +93,7 @@ impl LocalArchive {
         if let kvs::Error::Archive(
             ArchiveError::Refused { path, .. }
             | ArchiveError::Stopped { path }
+            | ArchiveError::Incomplete { path, .. }
             | ArchiveError::NotFound { path, .. }
             | ArchiveError::Interrupted { path, .. },
         ) = &mut error

@@ -92,7 +92,13 @@ impl Kvs {
             let mut pages = entities.rows_of(found.name.clone());
             // This holds the entity's lock, so it must continue while another entity is being written out.
             uncancelled(async move {
-                let first = pages.try_next().await?;
+                let first = match pages.try_next().await {
+                    // An empty header makes the writer name the key, and leave it out.
+                    Err(DbaError::Decode { .. }) => {
+                        return Ok((bucket, found, Some(vec![Row::default()])));
+                    }
+                    first => first?,
+                };
                 let is_single_page = pages.try_next().await?.is_none();
                 Ok((bucket, found, first.filter(|_| is_single_page)))
             })

@@ -44,6 +44,7 @@ mod staged_rows;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod unreadable;
 mod users;
 mod write;
 
@@ -88,6 +89,16 @@ pub enum ArchiveError {
     Stopped {
         /// The archive's path.
         path: PathBuf,
+    },
+    /// The archive was saved and can be restored, but lacks keys whose stored form is malformed.
+    #[error("archive {} was saved without keys that can't be read: {keys}; delete them, and save again", path.display())]
+    Incomplete {
+        /// The archive's path.
+        path: PathBuf,
+        /// The number of saved rows.
+        rows: u64,
+        /// The first of those keys.
+        keys: String,
     },
     /// The name or prefix of a restore selects nothing, or only data that has expired. Nothing was loaded.
     #[error("archive {} has no {what}, or it has expired; nothing was changed", path.display())]

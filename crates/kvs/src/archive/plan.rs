@@ -1,7 +1,7 @@
 //! What a restore learns about an archive while it is verified, before anything is written.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use futures_util::TryStreamExt;
 use kvs_core::entity::header;
@@ -15,6 +15,7 @@ use super::live_rows::{LiveRows, is_header};
 use super::orphans::is_directory;
 use super::read::Visitor;
 use super::selection::Selection;
+use super::unreadable::Unreadable;
 use super::users;
 use crate::suspended_ttl;
 
@@ -37,11 +38,13 @@ pub(super) struct Plan {
     /// The rows of the selected directory that is being read.
     directory: Option<Vec<Row>>,
     live: LiveRows,
+    unreadable: Arc<Mutex<Unreadable>>,
 }
 
 impl Plan {
     pub(super) fn new(selection: Selection, clock: Arc<dyn Clock>) -> Self {
         Self {
+            unreadable: Arc::default(),
             databases: BTreeSet::from_iter((!selection.is_partial()).then_some(Database::ZERO)),
             selection,
             users: None,
@@ -54,13 +57,22 @@ impl Plan {
         }
     }
 
+    /// Names the keys that [`select`](Self::select) has left out because they can't be read.
+    pub(super) fn unreadable(&self) -> Option<String> {
+        self.unreadable.lock().unwrap_or_else(PoisonError::into_inner).description()
+    }
+
     /// Filters the archive's rows to the selected ones. Call it only once.
     pub(super) fn select(
         &mut self,
         pages: BoxStream<'static, Vec<StoredRow>>,
     ) -> BoxStream<'static, Vec<StoredRow>> {
         let (selection, chunks) = (self.selection.clone(), std::mem::take(&mut self.chunks));
+        let unreadable = self.unreadable.clone();
         Box::pin(pages.map_ok(move |mut rows| {
+            // Only an earlier release has saved such keys, and it couldn't read them either.
+            let mut unreadable = unreadable.lock().unwrap_or_else(PoisonError::into_inner);
+            rows.retain(|row| !unreadable.includes(row));
             rows.retain(|row| match stored_key::decode(&row.key) {
                 Ok((RowKind::Entity, key)) => selection.has_entity(key.partition()),
                 Ok((RowKind::Plain, key)) => selection.has_record(&key),

@@ -34,6 +34,9 @@ pub struct RestoreReport {
     /// What became of the archive's users, or `None` if it has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users: Option<RestoredUsers>,
+    /// The names of the archive's keys that were left out because their rows are malformed, as one line of text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unreadable: Option<String>,
 }
 
 /// The result of step 3.
@@ -153,7 +156,8 @@ impl Kvs {
             true => store.replace_with(path, &plan, pages).await?,
             false => store.load_selected(&plan, pages).await?,
         };
-        let mut report = RestoreReport { rows: loaded.rows, users: None };
+        let mut report =
+            RestoreReport { rows: loaded.rows, users: None, unreadable: plan.unreadable() };
         if let Some(list) = plan.users {
             let users = store.load_users(list, load_users).await.map_err(halfway)?;
             report.rows += u64::from(users != RestoredUsers::Kept);

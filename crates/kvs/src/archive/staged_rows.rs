@@ -1,6 +1,6 @@
 //! Keeps unfinished [builds](kvs_core::entity::staging) out of archives.
 
-use kvs_core::entity::lifecycle::{KeyRange, MARKER};
+use kvs_core::entity::lifecycle::KeyRange;
 use kvs_core::entity::staging::Staged;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
@@ -19,13 +19,11 @@ impl StagedRows {
             return Ok(false);
         };
         self.0.retain(|range| range.start.starts_with(entity));
-        if clustering.starts_with(&MARKER)
-            && let Some(Staged { rows, is_exclusive, .. }) =
-                Staged::in_row(clustering, Envelope::decode(&row.value)?.payload)?
-        {
-            self.0.extend(
-                is_exclusive.then(|| [entity, &rows.start].concat()..[entity, &rows.end].concat()),
-            );
+        if Staged::is_key(clustering) {
+            // A malformed record has no rows.
+            let record = Staged::in_row(clustering, Envelope::decode(&row.value)?.payload);
+            let rows = record.ok().flatten().filter(|it| it.is_exclusive).map(|it| it.rows);
+            self.0.extend(rows.map(|it| [entity, &it.start].concat()..[entity, &it.end].concat()));
             return Ok(true);
         }
         Ok(self.0.iter().any(|range| range.contains(&row.key)))

@@ -17,6 +17,7 @@ use super::counts::Counter;
 use super::manifest::{self, Group, Manifest, Part};
 use super::output::OutputFile;
 use super::staged_rows::StagedRows;
+use super::unreadable::Unreadable;
 use super::{ArchiveError, part};
 use crate::error::Result;
 
@@ -36,6 +37,7 @@ pub(super) struct ArchiveWriter {
     groups: BTreeMap<Option<u32>, (Counter, Vec<Part>)>,
     parts: usize,
     staged: StagedRows,
+    unreadable: Unreadable,
     rows: u64,
     began_ms: u64,
 }
@@ -59,6 +61,7 @@ impl ArchiveWriter {
                 groups: BTreeMap::new(),
                 parts: 0,
                 staged: StagedRows::default(),
+                unreadable: Unreadable::default(),
                 rows: 0,
                 began_ms: Env::system().clock.now_ms(),
             }))
@@ -81,7 +84,9 @@ impl ArchiveWriter {
                 self.bucket = bucket;
             }
             for row in &rows {
-                if self.staged.includes(row).map_err(io::Error::other)? {
+                if self.unreadable.includes(row)
+                    || self.staged.includes(row).map_err(io::Error::other)?
+                {
                     continue;
                 }
                 part::push(&mut self.part, row).map_err(io::Error::other)?;
@@ -102,7 +107,7 @@ impl ArchiveWriter {
     /// Writes the remaining rows and the manifest, seals the archive, and renames it into place.
     #[boxed]
     pub(super) async fn finish(mut self: Box<Self>) -> Result<u64> {
-        let path = self.path.clone();
+        let (path, unreadable) = (self.path.clone(), self.unreadable.description());
         let finished = blocking(move || {
             self.close_part()?;
             let mut this = *self;
@@ -124,7 +129,11 @@ impl ArchiveWriter {
             this.draft.keep(&file)?;
             Ok(this.rows)
         });
-        finished.await.map_err(|source| ArchiveError::Io { path, source }.into())
+        match (finished.await, unreadable) {
+            (Ok(rows), None) => Ok(rows),
+            (Ok(rows), Some(keys)) => Err(ArchiveError::Incomplete { path, rows, keys }.into()),
+            (Err(source), _) => Err(ArchiveError::Io { path, source }.into()),
+        }
     }
 
     fn close_part(&mut self) -> io::Result<()> {

@@ -312,7 +312,9 @@ impl Kvs {
                 Ok(names) => names,
                 // Below feature level 2, there is only database 0.
                 Err(error) if !error.is_retryable() => return,
-                Err(error) => return tracing::warn!(%error, "deleted documents remain in search indexes"),
+                Err(error) => {
+                    return tracing::warn!(%error, "deleted documents remain in search indexes");
+                }
             };
             for name in names {
                 if let Err(error) = kvs.open_indexes().purge(&name, kvs.index_files(&name)).await {

@@ -341,3 +341,48 @@ async fn erased_text_is_in_no_backup_after_a_compaction() {
         assert_eq!(index.len().await.unwrap(), 19);
     }
 }
+
+/// A row where the record of a build belongs, a header that is cut off, and one without a type.
+fn malformed_rows() -> [(Vec<u8>, Vec<u8>); 3] {
+    let record = kvs_core::entity::staging::Staged::key(0);
+    [(record, b"junk".to_vec()), (Vec::new(), b"\x01\x04zset\x01".to_vec()), (Vec::new(), vec![9])]
+}
+
+#[tokio::test]
+async fn malformed_rows_are_not_loaded() {
+    let kvs = Kvs::memory();
+    for row in malformed_rows() {
+        kvs.entities().load_all(vec![(b"a".to_vec(), vec![row])]).await.unwrap_err();
+    }
+}
+
+#[cfg(feature = "fs")]
+#[tokio::test]
+async fn a_backup_names_the_keys_that_it_cannot_read_and_saves_the_rest() {
+    use kvs_core::env::Env;
+    use kvs_core::{Dba, Durability, Key, RowKind, Store};
+
+    let directory = tempfile::tempdir().unwrap();
+    let engine = || kvs_core::engine::fs::Fs::open(&directory.path().join("rows")).unwrap();
+    let store = Store::new(engine(), Durability::Os, Env::system());
+    let path = directory.path().join("a.zip");
+    let unknown_type = (Vec::new(), b"\x01\x04oops\x01\x01".to_vec());
+    for (name, (clustering, value)) in
+        ["a", "b", "c", "d"].into_iter().zip(malformed_rows().into_iter().chain([unknown_type]))
+    {
+        store.rows(RowKind::Entity).put(&Key::new(name, clustering), value).await.unwrap();
+    }
+    drop(store);
+    let kvs = Kvs::on(engine(), Durability::Os);
+    kvs.register::<u8>("good").set(&7).await.unwrap();
+    let error = kvs.save(&path, ignore).await.unwrap_err().to_string();
+    assert!(error.contains(r#""b" in database 0, "c" in database 0; delete them"#), "{error}");
+    let copy = Kvs::memory();
+    copy.load(&path, ignore).await.unwrap();
+    assert_eq!(copy.register::<u8>("good").get().await.unwrap(), Some(7));
+
+    for name in ["b", "c", "d"] {
+        assert!(kvs.entities().remove(name, &Default::default()).await.unwrap(), "{name}");
+    }
+    kvs.save(&path, ignore).await.unwrap();
+}

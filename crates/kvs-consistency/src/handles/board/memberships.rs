@@ -154,7 +154,9 @@ where
                             .then_some(Membership { board: name, periods }),
                     );
                 }
-                Err(BoardError::Dba(DbaError::TypeMismatch { .. })) => report.skipped.push(name),
+                Err(BoardError::Dba(DbaError::TypeMismatch { .. } | DbaError::Decode { .. })) => {
+                    report.skipped.push(name)
+                }
                 // The key was deleted or replaced since the listing.
                 Err(BoardError::Dba(DbaError::WrongType { found, .. })) if found != LOADING => {}
                 Err(BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => {}

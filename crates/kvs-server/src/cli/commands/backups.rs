@@ -50,7 +50,13 @@ pub(super) async fn save(args: SaveArgs, target: &Target, out: &mut Output) -> R
     } else {
         kvs.save_until(local.path(), progress, stop.as_mut()).await
     };
-    let rows = saved.map_err(|error| local.explain(error))?;
+    // An incomplete archive is still sent.
+    let rows = match saved {
+        Err(error @ kvs::Error::Archive(ArchiveError::Incomplete { .. })) => {
+            Err(local.explain(error))
+        }
+        saved => Ok(saved.map_err(|error| local.explain(error))?),
+    };
     drop(bar);
     if !is_in_place {
         let _spinner = progress::spinner(out.is_json(), "verifying and sending");
@@ -59,6 +65,7 @@ pub(super) async fn save(args: SaveArgs, target: &Target, out: &mut Output) -> R
         // A pipe or S3 uses no disk space.
         location.store(local.path(), &s3, ReserveGuard::default(), stop).await?;
     }
+    let rows = rows?;
     let summary = format!("saved {} rows", HumanCount(rows));
     if is_stdout {
         error::note(&summary, out.is_json());

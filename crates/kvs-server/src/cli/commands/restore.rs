@@ -50,7 +50,12 @@ pub(crate) async fn load(args: RestoreArgs, target: &Target, out: &mut Output) -
         }
         Some(_) => "\nusers: kept as they are. To restore the archive's users, add --replace-users",
     };
-    out.line(format_args!("loaded {} rows{users}", HumanCount(report.rows)), &report)
+    let unreadable = report
+        .unreadable
+        .as_ref()
+        .map(|names| format!("\nleft out, because they are malformed: {names}"));
+    let unreadable = unreadable.unwrap_or_default();
+    out.line(format_args!("loaded {} rows{users}{unreadable}", HumanCount(report.rows)), &report)
 }
 
 /// Fetches the archive, and opens the store.
