@@ -36,6 +36,7 @@ pub struct Builder<Store = Kvs> {
 struct Options {
     redis_address: Option<SocketAddr>,
     redis: kvs_redis::Options,
+    sentinel_address: Option<SocketAddr>,
     http_address: Option<SocketAddr>,
     http: kvs_http::Options,
     security: Security,
@@ -53,6 +54,12 @@ impl<Store> Builder<Store> {
     /// Sets the options of the Redis port.
     pub fn redis_options(mut self, options: kvs_redis::Options) -> Self {
         self.options.redis = options;
+        self
+    }
+
+    /// Opens a port that is only a Redis Sentinel, for clients that refuse a sentinel with keys. It needs a Redis port on a cluster node.
+    pub fn redis_sentinel(mut self, address: SocketAddr) -> Self {
+        self.options.sentinel_address = Some(address);
         self
     }
 
@@ -92,8 +99,14 @@ impl<Store> Builder<Store> {
     pub async fn open(self) -> Result<Starting, ServeError> {
         let options = self.options;
         options.backups.as_ref().map_or(Ok(()), BackupSchedule::check_destination)?;
-        let addresses =
-            Vec::from_iter(options.redis_address.into_iter().chain(options.http_address));
+        if options.sentinel_address.is_some() && options.redis_address.is_none() {
+            return Err(ServeError::InvalidOption {
+                option: "redis_sentinel",
+                problem: "needs a Redis port",
+            });
+        }
+        let addresses = [options.redis_address, options.sentinel_address, options.http_address];
+        let addresses = Vec::from_iter(addresses.into_iter().flatten());
         let users_dir = options.users_dir.as_deref();
         let shared = Shared::new(options.security.clone(), &addresses, users_dir).await?;
         let open = |address| {
@@ -145,13 +158,20 @@ impl Starting {
     }
 
     async fn start_parts(self, kvs: Kvs, node_name: String) -> Result<Server, ServeError> {
-        let Self { options, shared, .. } = self;
+        let Self { mut options, shared, .. } = self;
+        options.redis.sentinel |= options.sentinel_address.is_some();
         let users = shared.follow_users(&kvs).await?;
         let (scheduler, backups) = Scheduler::start(&kvs, options.backups, node_name);
         let member = Member(kvs.clone(), backups);
         let redis = match options.redis_address {
             Some(at) => {
-                Some(kvs_redis::serve_shared(member.clone(), at, &shared, options.redis).await?)
+                let mut port =
+                    kvs_redis::serve_shared(member.clone(), at, &shared, options.redis).await?;
+                if let Some(address) = options.sentinel_address {
+                    let opened = port.open_sentinel_port(address);
+                    opened.map_err(|source| ServeError::Bind { address, source })?;
+                }
+                Some(port)
             }
             None => None,
         };

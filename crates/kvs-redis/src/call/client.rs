@@ -25,6 +25,8 @@ pub(crate) struct Client {
     pub(crate) reply: Reply,
     pub(crate) reply_mode: ReplyMode,
     pub(crate) authenticated: bool,
+    /// Whether the client has connected to the port that is only a sentinel.
+    pub(crate) is_sentinel_only: bool,
     /// The client's rights. Until it has authenticated, it has none.
     pub(crate) user: Arc<User>,
     /// The version of the users that `user` was last compared with.
@@ -72,6 +74,7 @@ impl Client {
             reply: Reply::default(),
             reply_mode: ReplyMode::On,
             authenticated: false,
+            is_sentinel_only: false,
             user: User::nobody(),
             users_version: None,
             next_error: None,
@@ -88,6 +91,15 @@ impl Client {
         };
         client.log_in_anonymously();
         client
+    }
+
+    /// Returns the mode that `HELLO` and `INFO` report.
+    pub(crate) fn mode(&self) -> &'static str {
+        match (self.is_sentinel_only, &self.server.topology) {
+            (true, _) => "sentinel",
+            (false, Some(_)) => "cluster",
+            (false, None) => "standalone",
+        }
     }
 
     /// Returns the request size limits, which are lower before authentication.

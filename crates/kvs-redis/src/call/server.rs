@@ -228,11 +228,6 @@ impl Server {
         both.is_some_and(|(topology, node)| topology.is_replica(node.id()))
     }
 
-    /// Returns the mode that `HELLO` and `INFO` report.
-    pub(crate) fn mode(&self) -> &'static str {
-        if self.topology.is_some() { "cluster" } else { "standalone" }
-    }
-
     /// Returns the number of clients with a blocked command.
     pub(crate) fn blocked_clients(&self) -> u64 {
         self.blocked_clients.load(Ordering::Relaxed)

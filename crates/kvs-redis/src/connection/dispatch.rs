@@ -28,6 +28,23 @@ pub(super) struct Dispatcher {
     meter: Meter,
 }
 
+/// The commands of the port that is only a sentinel.
+const SENTINEL_COMMANDS: [&str; 13] = [
+    "AUTH",
+    "CLIENT",
+    "COMMAND",
+    "HELLO",
+    "INFO",
+    "PING",
+    "PSUBSCRIBE",
+    "PUNSUBSCRIBE",
+    "QUIT",
+    "ROLE",
+    "SENTINEL",
+    "SUBSCRIBE",
+    "UNSUBSCRIBE",
+];
+
 /// A request that has been checked.
 #[expect(clippy::large_enum_variant, reason = "it is only returned, and never stored")]
 pub(super) enum Dispatched {
@@ -176,7 +193,9 @@ fn check(
     if !client.authenticated && !command.is_some_and(|command| command.has(Flag::NoAuth)) {
         return Err(ErrorReply::new("NOAUTH Authentication required."));
     }
-    let Some(command) = command else {
+    let is_offered =
+        |it: &&Command| !client.is_sentinel_only || SENTINEL_COMMANDS.contains(&it.name);
+    let Some(command) = command.filter(is_offered) else {
         return Err(unknown(client, request));
     };
     if !command.accepts_arity(request.len()) {

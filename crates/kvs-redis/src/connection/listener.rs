@@ -69,7 +69,7 @@ pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Resu
         .chain([outage::watch(server.clone()), run_moves(server.clone())])
         .chain(settings)
         .collect();
-    let task = env::spawn(accept(listener, address, server.clone()));
+    let task = env::spawn(accept(listener, address, server.clone(), false));
     Ok(Listening { address, server, task, tasks, _diagnostics })
 }
 
@@ -77,6 +77,23 @@ impl Listening {
     /// Returns the bound address.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Opens a second port that is only a sentinel, and returns its address.
+    ///
+    /// # Errors
+    /// Fails if the server is no [sentinel](crate::Options::sentinel), or if the address can't be bound.
+    #[doc(hidden)]
+    pub fn open_sentinel_port(&mut self, address: SocketAddr) -> io::Result<SocketAddr> {
+        let server = self.server.clone();
+        let (Some(sentinel), Some(node)) = (&server.sentinel, server.kvs.node()) else {
+            return Err(io::Error::other("a sentinel port needs the option `sentinel`"));
+        };
+        let listener = env::net::bind(address)?;
+        let address = listener.local_addr()?;
+        sentinel.topology.announce_sentinel_port(node.id(), address.port());
+        self.tasks.push(Background::run(accept(listener, address, server, true)));
+        Ok(address)
     }
 
     /// Stops accepting, answers the requests already received, and closes all connections. Connections still busy after
@@ -94,7 +111,12 @@ impl Drop for Listening {
     }
 }
 
-async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>) {
+async fn accept(
+    listener: TcpListener,
+    address: SocketAddr,
+    server: Arc<Server>,
+    is_sentinel_only: bool,
+) {
     let mut stop = server.stop.subscribe();
     let mut clients = JoinSet::new();
     let mut unauthenticated = WaitingRoom::new(server.unauthenticated_max);
@@ -114,7 +136,7 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
             Ok(()) = user_changes.changed() => {
                 server.clients().values().for_each(|client| client.wake.notify_one());
             }
-            _ = gauge_ticks.tick() => {
+            _ = gauge_ticks.tick(), if !is_sentinel_only => {
                 server.stats.tick();
                 server.diagnostics.tick(server.stats.commands_per_second.get(), clients.len());
                 metrics::gauge!("kvs_redis_blocked_clients").set(server.blocked_clients() as f64);
@@ -126,7 +148,7 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
                 Ok((stream, from)) => {
                     let slot = server.users.anonymous().is_none().then(|| unauthenticated.enter());
                     let (server, stop) = (server.clone(), connections_stop.clone());
-                    clients.spawn(serve_connection(stream, from, address, server, slot, stop));
+                    clients.spawn(serve_connection(stream, from, (address, is_sentinel_only), server, slot, stop));
                 }
                 Err(error) => {
                     tracing::warn!(target: TARGET, %error, "failed to accept a connection");
@@ -149,7 +171,7 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
 async fn serve_connection(
     stream: TcpStream,
     from: SocketAddr,
-    address: SocketAddr,
+    (address, is_sentinel_only): (SocketAddr, bool),
     server: Arc<Server>,
     slot: Option<Place>,
     stop: watch::Receiver<bool>,
@@ -158,11 +180,12 @@ async fn serve_connection(
     // that is registered again is polled first.
     let Ok(mut stream) = stream.into_std().and_then(TcpStream::from_std) else { return };
     let local_address = stream.local_addr().unwrap_or(address);
-    let Some((client, registration)) = server.register(from, local_address) else {
+    let Some((mut client, registration)) = server.register(from, local_address) else {
         // Best effort: the connection is closed either way.
         let _ = stream.write_all(b"-ERR max number of clients reached\r\n").await;
         return;
     };
+    client.is_sentinel_only = is_sentinel_only;
     // Otherwise Nagle's algorithm can delay a reply until the previous one is acknowledged.
     let nodelay = stream.set_nodelay(true);
     // Otherwise a client whose host has died would hold its connection slot forever.

@@ -195,7 +195,7 @@ mod tests {
         let servers = online.iter().map(|n| {
             let endpoint = Endpoint::parse(&format!("host:{n}")).unwrap();
             let owns = Vec::from_iter(owners.contains(n).then_some(database));
-            (id(*n), Announcement { endpoint, owns })
+            (id(*n), Announcement { endpoint, owns, sentinel_port: None })
         });
         let replicas = [id(3), id(2)];
         let events =

@@ -71,6 +71,9 @@ pub(super) struct Announcement {
     /// The databases that a sentinel owns, or would take over with their next command.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) owns: Vec<Database>,
+    /// The port that is only a sentinel, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) sentinel_port: Option<u16>,
 }
 
 /// The servers of the ring that have `--redis-cluster` set, or those that have `--redis-sentinel` set.
@@ -89,6 +92,8 @@ pub(crate) struct ClusterNode {
     pub(crate) id: String,
     pub(crate) host: String,
     pub(crate) port: u16,
+    /// Where it answers as a sentinel.
+    pub(crate) sentinel_port: u16,
     pub(crate) is_online: bool,
     pub(crate) is_myself: bool,
 }
@@ -147,9 +152,17 @@ impl Topology {
         let peer_ip = node.layout().and_then(|it| Some(it.member(me)?.address.ip()));
         let endpoint = self.advertised.clone();
         let endpoint = endpoint.unwrap_or_else(|| Endpoint::of_listener(bound, peer_ip));
-        self.servers.lock().insert(me, (Announcement { endpoint, owns: Vec::new() }, 0));
+        self.servers
+            .lock()
+            .insert(me, (Announcement { endpoint, owns: Vec::new(), sentinel_port: None }, 0));
         let announcer = Announcer { topology: self.clone(), me, stop };
         node.owners().on_call(self.region, Arc::new(announcer));
+    }
+
+    pub(crate) fn announce_sentinel_port(&self, me: NodeId, port: u16) {
+        if let Some((announcement, _)) = self.servers.lock().get_mut(&me) {
+            announcement.sentinel_port = Some(port);
+        }
     }
 
     /// Changes what the server `me` announces. While it is down, all servers count it as failed.
@@ -214,6 +227,7 @@ impl Topology {
             id: format!("{:032x}00000000", u128::from_be_bytes(*id.as_bytes())),
             host: server.endpoint.host(local_ip),
             port: server.endpoint.port,
+            sentinel_port: server.sentinel_port.unwrap_or(server.endpoint.port),
             is_online: is_online(id, *misses),
             is_myself: *id == me,
         };

@@ -105,3 +105,29 @@ async fn the_master_is_the_owner_whenever_the_owner_is_a_sentinel() {
         node.shutdown().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sentinel_port_says_so_and_has_no_keys() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes = start_nodes::<2>(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let mut ports = [start(sentinel(&nodes[0])).await, start(sentinel(&nodes[1])).await];
+    let addresses =
+        ports.each_mut().map(|it| it.open_sentinel_port("127.0.0.1:0".parse().unwrap()).unwrap());
+    let mut raw = Raw::connect_to(addresses[0]).await;
+    let mut ask = async |request: &str, end: &str| {
+        raw.send(format!("{request}\r\nPING\r\n")).await;
+        let mut lines = Vec::new();
+        while lines.last().is_none_or(|it| it != "+PONG") {
+            lines.push(raw.line().await);
+        }
+        lines.join(" ").contains(end)
+    };
+    assert!(ask("INFO server", "redis_mode:sentinel").await);
+    assert!(ask("ROLE", "*2 $8 sentinel").await);
+    assert!(ask("GET k", "unknown command").await);
+    let other = addresses[1].port().to_string();
+    eventually(async || ask("SENTINEL SENTINELS jobs", &other).await).await;
+    assert!(
+        Raw::connect(&ports[0]).await.run("INFO server").await.contains("redis_mode:standalone")
+    );
+}

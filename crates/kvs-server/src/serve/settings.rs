@@ -228,6 +228,9 @@ pub(super) struct Settings {
     #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[arg(action = ArgAction::Set, default_value = "false")]
     pub(super) redis_sentinel: bool,
+    /// Listen address of a port that is only a sentinel, which StackExchange.Redis needs; implies --redis-sentinel [default: none]
+    #[arg(long, env = "KVS_REDIS_SENTINEL_ADDR", hide_env_values = true, value_name = "ADDRESS")]
+    pub(super) redis_sentinel_addr: Option<Listen>,
     /// Additional Sentinel service name and its database, e.g. jobs=1; repeatable [default: only db0 to db15 and mymaster]
     #[arg(
         long,
@@ -433,6 +436,9 @@ impl Settings {
             id_window: self.id_window.0,
         };
         let mut server = Builder::<()>::default().redis(self.resp_addr.0).http(self.http_addr.0);
+        if let Some(address) = &self.redis_sentinel_addr {
+            server = server.redis_sentinel(address.0);
+        }
         if !self.is_in_memory() {
             server = server.users_dir(&self.data_dir);
         }

@@ -178,13 +178,13 @@ fn hello(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
 /// Writes the reply to `HELLO`.
 fn write_hello(client: &mut Client) {
     let id = i64::try_from(client.info.id).unwrap_or(i64::MAX);
-    let (zone, reply) = (client.server.zone(), &mut client.reply);
+    let (zone, mode, reply) = (client.server.zone(), client.mode(), &mut client.reply);
     reply.map(8 + usize::from(zone.is_some()));
     for (name, value) in [
         ("server", "redis"),
         ("version", REDIS_VERSION),
         ("kvs_version", env!("CARGO_PKG_VERSION")),
-        ("mode", client.server.mode()),
+        ("mode", mode),
         ("role", "master"),
     ] {
         reply.bulk(name);

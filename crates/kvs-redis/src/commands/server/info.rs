@@ -84,7 +84,7 @@ fn general(client: &Client) -> Lines {
     lines![
         "redis_version": REDIS_VERSION,
         "kvs_version": env!("CARGO_PKG_VERSION"),
-        "redis_mode": server.mode(),
+        "redis_mode": client.mode(),
         "availability_zone": server.zone().unwrap_or_default().replace(char::is_control, " "),
         "os": std::env::consts::OS,
         "arch_bits": usize::BITS,

@@ -14,6 +14,12 @@ use crate::wire::{CommandResult, ErrorReply, Request};
 
 /// `ROLE`. Every node accepts writes, so each is a primary.
 fn role(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
+    if let Some(sentinel) = client.server.sentinel.as_ref().filter(|_| client.is_sentinel_only) {
+        client.reply.array(2);
+        client.reply.bulk("sentinel");
+        client.reply.strings(Vec::from_iter(sentinel.services.keys()));
+        return Ok(());
+    }
     client.reply.array(3);
     client.reply.bulk("master");
     client.reply.count(0);

@@ -170,7 +170,7 @@ fn describe(name: &str, role: &str, server: &ClusterNode, is_connected: bool) ->
     vec![
         ("name", name.to_owned()),
         ("ip", server.host.clone()),
-        ("port", server.port.to_string()),
+        ("port", if role == "sentinel" { server.sentinel_port } else { server.port }.to_string()),
         ("runid", server.id.clone()),
         ("flags", flags),
     ]
