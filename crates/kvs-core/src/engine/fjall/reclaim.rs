@@ -37,6 +37,12 @@ impl Lsm for Fjall {
         self.with(Wait::Allowed, |database| Ok(database.deletes(kind)))
     }
 
+    fn unflushed_bytes(&self, kind: RowKind) -> EngineResult<u64> {
+        self.with(Wait::Allowed, |database| {
+            Ok(database.keyspace(&[kind as u8])?.tree.active_memtable().size())
+        })
+    }
+
     fn compact_tables(
         &self,
         kind: RowKind,

@@ -22,6 +22,8 @@ use crate::scan::Order;
 const GARBAGE_SHARE_MIN: f64 = 1.0 / 3.0;
 /// Garbage below this fraction (1/n) of a write buffer is not compacted.
 const BUFFER_PART_MIN: u64 = 16;
+/// A memtable that hardly grows is flushed once it has this many times that size.
+const IDLE_FLUSH_FACTOR: u64 = 2;
 /// How often a key range is halved for sampling, which gives up to 32 samples.
 const SAMPLE_DEPTH: u32 = 4;
 /// The maximum number of passes to skip after compactions that failed or freed little.
@@ -61,6 +63,9 @@ pub(super) trait Lsm: Engine {
 
     /// Returns the approximate number of unflushed tombstones of a kind.
     fn unflushed_tombstones(&self, kind: RowKind) -> EngineResult<u64>;
+
+    /// Returns the approximate size of a kind's memtable.
+    fn unflushed_bytes(&self, kind: RowKind) -> EngineResult<u64>;
 
     /// Rewrites the tables of `candidate` down to the last level. May stop early once `proceed` returns false.
     fn compact_tables(
@@ -129,6 +134,8 @@ struct KindState {
     samples: BTreeMap<u64, Vec<Sample>>,
     /// The unflushed tombstones in the previous pass.
     unflushed_tombstones: u64,
+    /// The size of the memtable in the previous pass.
+    unflushed_bytes: u64,
     backoff_passes: u32,
     passes_to_skip: u32,
 }
@@ -173,6 +180,14 @@ impl Reclaimer {
         state: &mut KindState,
         proceed: &dyn Fn() -> bool,
     ) -> EngineResult<Freed> {
+        // Only rows in tables are sampled and compacted, and a quiet node may take days to fill its memtable.
+        let unflushed = engine.unflushed_bytes(kind)?;
+        if state.is_quiet(unflushed)
+            && unflushed >= self.garbage_bytes_min * IDLE_FLUSH_FACTOR
+            && expiry::KINDS.contains(&kind)
+        {
+            engine.flush_all()?;
+        }
         let mut tables = engine.tables(kind)?;
         let bytes = |tables: &[Table]| tables.iter().map(|table| table.bytes).sum::<u64>();
         if bytes(&tables) < self.garbage_bytes_min {
@@ -210,6 +225,12 @@ enum Freed {
 }
 
 impl KindState {
+    /// Returns whether the memtable has grown by less than a hundredth since the previous pass.
+    fn is_quiet(&mut self, bytes: u64) -> bool {
+        let before = std::mem::replace(&mut self.unflushed_bytes, bytes);
+        bytes.abs_diff(before) <= before / 100
+    }
+
     /// Returns whether many rows were deleted and the deletes have stopped. Tombstones are small, and may never fill a
     /// write buffer.
     fn has_idle_deletes(&mut self, tombstones: u64, tables: &[Table]) -> bool {

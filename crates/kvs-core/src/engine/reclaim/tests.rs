@@ -47,6 +47,7 @@ on_each_engine!(
     rows_that_expired_before_a_restart_are_dropped,
     deleted_rows_are_dropped_without_a_full_buffer,
     a_few_expired_rows_cause_no_compaction,
+    expired_rows_are_dropped_without_a_full_buffer,
 );
 
 fn key(n: u32) -> Vec<u8> {
@@ -103,6 +104,21 @@ fn expired_rows_are_dropped_at_the_horizon<E: Lsm>(open: fn(&Path) -> E) {
     shrinks_below(&engine, ROWS / 4);
     let keys: Vec<_> = all(&engine).unwrap().into_iter().map(|(key, _)| key).collect();
     assert!((0..ROWS).step_by(7).all(|n| keys.contains(&key(n))));
+}
+
+fn expired_rows_are_dropped_without_a_full_buffer<E: Lsm>(open: fn(&Path) -> E) {
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path());
+    set_horizon(&engine, EXPIRY_MS - 1);
+    let (random, mut payload) = (SeededRandom::new(1), vec![0; VALUE_BYTES]);
+    for n in 0..(WRITE_BUFFER_BYTES / VALUE_BYTES) as u32 {
+        random.fill(&mut payload);
+        let row = Envelope { expires_at_ms: Some(EXPIRY_MS), payload: &payload };
+        put(&engine, &key(n), &row.encode()).unwrap();
+    }
+    set_horizon(&engine, EXPIRY_MS);
+    run_passes(&engine);
+    assert_eq!(all(&engine).unwrap().len(), 0);
 }
 
 fn rows_that_expired_before_a_restart_are_dropped<E: Lsm>(open: fn(&Path) -> E) {

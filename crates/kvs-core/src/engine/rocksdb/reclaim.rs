@@ -41,6 +41,13 @@ impl Lsm for RocksDb {
         Ok(count.map_err(EngineError::read)?.unwrap_or(0))
     }
 
+    fn unflushed_bytes(&self, kind: RowKind) -> EngineResult<u64> {
+        let db = &*self.database.to_read()?;
+        let family = family(db, &[kind as u8])?;
+        let bytes = db.property_int_value_cf(family, properties::CUR_SIZE_ACTIVE_MEM_TABLE);
+        Ok(bytes.map_err(EngineError::read)?.unwrap_or(0))
+    }
+
     fn compact_tables(
         &self,
         kind: RowKind,
