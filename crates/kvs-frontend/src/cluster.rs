@@ -9,9 +9,8 @@ use kvs::{DbaError, Kvs};
 /// Returns `false` if the entity `name`, which needs feature level 2, can't exist yet. Unlike a read, this needs no owner
 /// for its bucket, and no quorum. So a node can poll a reserved entity, and an empty ring stays empty.
 pub async fn may_exist(kvs: &Kvs, name: &[u8]) -> Result<bool, DbaError> {
-    let Some(store) = kvs.node().map(|node| node.entities()) else { return Ok(true) };
-    let Some(bucket) = store.part_of(name) else { return Ok(true) };
-    Ok(store.is_upgraded() && store.part(bucket).await?.is_some_and(|(used, _)| used == bucket))
+    let Some(node) = kvs.node() else { return Ok(true) };
+    Ok(node.entities().is_upgraded() && node.logs().is_used(name).await?)
 }
 
 /// Returns whether a server's store has the features of level 3, as an embedded one does.

@@ -53,7 +53,12 @@ impl Server {
         }
         let server = self.clone();
         Some(Background::run(async move {
-            let _may_time_out = timeout(FETCH_TIMEOUT, server.refresh_settings()).await;
+            let first_read = async {
+                while server.refresh_settings().await.is_err() {
+                    sleep(FETCH_TIMEOUT / 20).await;
+                }
+            };
+            let _may_time_out = timeout(FETCH_TIMEOUT, first_read).await;
             loop {
                 if server.settings.get().is_none() {
                     server.fetch_settings().await;

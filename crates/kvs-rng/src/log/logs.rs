@@ -130,6 +130,15 @@ impl Logs {
         self.driver.buckets.ranks.bytes()
     }
 
+    /// Returns whether the bucket of `name` has a log. Unlike a read, this elects no owner, so an empty ring stays empty.
+    ///
+    /// # Errors
+    /// Fails if too few replicas know.
+    #[doc(hidden)]
+    pub async fn is_used(&self, name: &[u8]) -> Result<bool, kvs_core::DbaError> {
+        Box::pin(self.driver.is_used(name)).await
+    }
+
     /// Returns whether gossip reports `node` as up.
     #[doc(hidden)]
     pub fn is_up(&self, node: NodeId) -> bool {

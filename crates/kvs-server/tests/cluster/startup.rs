@@ -78,3 +78,19 @@ fn status_warns_of_unreplicated_data_until_the_quorum_changes() {
     });
     assert_eq!(client.get("greeting").unwrap().as_deref(), Some("hello"));
 }
+
+#[test]
+fn a_ring_without_data_grows_without_a_rebalance() {
+    let mut cluster = Cluster::start_single();
+    for name in ["second", "third"] {
+        cluster.join(name);
+        cluster.wait_for_all();
+        // The node has read the ring's settings once it answers this.
+        let joined = cluster.nodes().last().unwrap();
+        crate::until_contains("*2\r\n", || joined.redis("RING.DATABASE"));
+    }
+    assert_contains(&cluster[0].log(), &["version=3 members=3"]);
+    for node in cluster.nodes() {
+        assert_contains(&node.get("/metrics"), &["\nkvs_entity_take_overs_total 0\n"]);
+    }
+}

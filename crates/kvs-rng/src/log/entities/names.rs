@@ -147,12 +147,33 @@ impl Driver {
                 }
                 unsure.push((id, contents));
             }
-            if let Some(id) = self.first_not_empty(&unsure, &layout).await.or(found) {
+            if let Some(id) = self.first_not_empty(&unsure, &layout).await.map(|it| it.0).or(found)
+            {
                 return Ok(Some((id.0, name_in(id, hashing))));
             }
             (from, round_size) = (end, (round_size * 4).min(HOLDS_MAX as u32));
         }
         Ok(None)
+    }
+
+    /// Returns whether the bucket of `name` has a log, without electing an owner.
+    ///
+    /// # Errors
+    /// Fails if too few replicas know.
+    pub(crate) async fn is_used(&self, name: &[u8]) -> Result<bool> {
+        let Some(layout) = self.layouts.current() else {
+            return Err(error::unavailable("it has not joined a ring yet"));
+        };
+        let id = layout.bucket_of(name);
+        let own = self.trusted_contents(id, &layout).await?;
+        if own > LogContents::Empty {
+            return Ok(true);
+        }
+        match self.first_not_empty(&[(id, own)], &layout).await {
+            None => Ok(false),
+            Some((_, has_log)) if has_log || layout.has_moved() => Ok(true),
+            Some(_) => Err(error::unavailable("too few replicas have answered")),
+        }
     }
 
     /// Returns the state of the local log, or `Unknown` if it may have lost entries.
@@ -164,13 +185,13 @@ impl Driver {
         }
     }
 
-    /// Returns the first of these buckets that a majority doesn't report as empty. `unsure` has the local state of
+    /// Returns the first of these buckets that a majority doesn't report as empty, and whether any replica has its log. `unsure` has the local state of
     /// each.
     async fn first_not_empty(
         &self,
         unsure: &[(Bucket, LogContents)],
         layout: &Layout,
-    ) -> Option<Bucket> {
+    ) -> Option<(Bucket, bool)> {
         let mut replies: BTreeMap<Bucket, Vec<LogContents>> =
             unsure.iter().map(|(id, contents)| (*id, vec![*contents])).collect();
         let is_empty = |id: Bucket, replies: &[LogContents]| {
@@ -190,6 +211,9 @@ impl Driver {
         for (id, contents) in answers.into_iter().flatten() {
             replies.entry(id).or_default().push(contents);
         }
-        replies.into_iter().find(|(id, replies)| !is_empty(*id, replies)).map(|(id, _)| id)
+        replies
+            .into_iter()
+            .find(|(id, replies)| !is_empty(*id, replies))
+            .map(|(id, replies)| (id, replies.iter().any(|it| *it > LogContents::Empty)))
     }
 }
