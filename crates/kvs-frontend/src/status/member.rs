@@ -87,7 +87,10 @@ impl Node for Member {
             };
             let problems = node.problems().await.into_iter().map(|problem| problem.to_string());
             let problems: Vec<_> = problems.chain(blocking(open_files_warning).await).collect();
-            if problems.is_empty() { Ok(()) } else { Err(problems.join(". Also: ")) }
+            if problems.is_empty() {
+                return Ok(());
+            }
+            Err(Vec::from_iter(problems.into_iter().chain(node.voter_warning())).join(". Also: "))
         }
         .boxed()
     }

@@ -223,6 +223,12 @@ impl Node {
         self.health.problems().await
     }
 
+    /// Returns advice for the operator if too few voters are up to change the layout.
+    #[doc(hidden)]
+    pub fn voter_warning(&self) -> Option<String> {
+        self.health.voter_warning()
+    }
+
     /// Returns `Ok` if clients should be sent to this node. Unlike [`ready`](Self::ready), it tolerates a full disk, data
     /// that is still catching up, and buckets without a quorum as long as they are fewer than half.
     ///

@@ -33,7 +33,9 @@ fn the_survivor_recovers_and_accepts_new_voters() {
 
     // Recovery is refused while the node runs.
     recover(&cluster[2], &confirmation, 1, &[]);
-    cluster.nodes_mut().iter_mut().for_each(Node::kill);
+    cluster.nodes_mut()[..2].iter_mut().for_each(Node::kill);
+    cluster[2].wait_for_http("/readyz", "recover-voters");
+    cluster[2].kill();
     cluster.nodes()[..2].iter().for_each(Node::wipe);
     // The survivor has no quorum without the others, which will rejoin through it.
     let joins: Vec<_> = cluster.nodes().iter().map(|node| node.addresses().rpc).collect();
