@@ -31,7 +31,8 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
-      terminationGracePeriodSeconds: 40
+      # The preStop hook's wait, and time for its last request and for the node's shutdown.
+      terminationGracePeriodSeconds: 170
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -86,7 +87,7 @@ spec:
             httpGet: { path: /healthz, port: http }
             timeoutSeconds: 5
             failureThreshold: 6
-          # A restarted pod counts as ready only after /readyz has passed once, so a rollout waits until the pod has caught up
+          # A restarted pod counts as ready only after /readyz has passed once, when it has caught up
           # and every bucket has a quorum. The threshold is about a year, because a restart would not help.
           startupProbe:
             httpGet: { path: /readyz, port: http }
@@ -99,8 +100,47 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
-            # Keeps serving until the service has stopped sending new clients.
-            preStop: { sleep: { seconds: 5 } }
+            # Waits until it is safe to stop a node. Kubernetes would stop this pod while another is down.
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -euc
+                  - |
+                    # Sets $reasons to the reasons not to stop a node, one per line. Fails if the node gives no status.
+                    ask() {
+                      if ! status=$(timeout 10 kvs ring status "$@" 2>&1); then
+                        reasons=${status:-the node does not answer}
+                        return 1
+                      fi
+                      reasons=
+                      if printf '%s\n' "$status" | grep -q '^safe to stop  *yes'; then return; fi
+                      # Waiting can't change the quorum or the feature level. Such rings wait for the other reasons, and for all members to be up.
+                      reasons=$(
+                        printf '%s\n' "$status" | sed -n 's/^safe to stop  *no: //p' | sed 's/; /\n/g' |
+                          sed '/the quorum needs every replica/d; /kvs ring upgrade/d'
+                        printf '%s\n' "$status" | sed -En 's/^not ready +//p; s/^([^ ]+) .* [0-9]+ +(suspect|down|recovering) .*/\1 is \2/p'
+                      )
+                    }
+                    # Keeps serving until the service has stopped sending new clients. This comes last, so that pods that are deleted together
+                    # all ask before the first one stops.
+                    trap 'sleep 5' EXIT
+                    deadline=$(($(date +%s) + 120))
+                    # A node that gives no status is not waited for.
+                    while ask --connect=127.0.0.1:6380 --password-file=/etc/kvs/password && [ -n "$reasons" ]; do
+                      case $reasons in
+                        *'this node has left the cluster'*) break ;;
+                        *' does not answer'*) ;;
+                        # The others are up, and this node is the broken one.
+                        *"$POD_NAME is recovering, or can't write"*) break ;;
+                      esac
+                      if [ "$(date +%s)" -ge "$deadline" ]; then
+                        # Kubernetes records this in a FailedPreStopHook event, and stops the pod.
+                        printf 'stopping although it is not safe:\n%s\n' "$reasons"
+                        exit 1
+                      fi
+                      sleep 1
+                    done
           resources:
             limits:
               memory: 2Gi

@@ -1,4 +1,4 @@
-"""Renders the Helm chart, and runs its pods and its users job as processes, with all options on.
+"""Renders the Helm chart, and runs its pods and its hooks as processes, with all options on.
 
 As in containers.py, loopback addresses stand for host names, and directories for volumes.
 """
@@ -9,10 +9,12 @@ import os
 import re
 import shutil
 import ssl
+import subprocess
 import sys
 import tempfile
 import urllib.request
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +25,7 @@ sys.path.append(str(Path(__file__).parent))
 from support import DEPLOY, TIMEOUT_S, refusal, run, running, until, version_of
 
 Object = dict[str, Any]
+Process = tuple[list[str], dict[str, str]]
 KVS, *ADDRESSES = sys.argv[1:]
 CHART = DEPLOY / "helm/kvs"
 TEMPLATE = ("helm", "template", "scores", str(CHART), "--namespace=games", "--set=image.repository=kvs")
@@ -53,6 +56,7 @@ def check_templates() -> None:
         "image.repository=": "set image.repository",
         "replica=5": "replica",
         "replicas=2": "needs 3 pods",
+        "safeToStop.podSeconds=-1": "podSeconds",
         "backup.to=/backups": "backup.claim",
         "settings.data-dir=/x": "remove settings.data-dir",
         "users.game.access=all": "access",
@@ -60,11 +64,14 @@ def check_templates() -> None:
         "users.game.access=admin,users.game.home=0": "read or write",
     }.items():
         assert message in refusal(*TEMPLATE, "--set", setting), setting
+    assert "scores-safe-to-stop" not in render({"safeToStop": {"upgradeSeconds": 0}})
+    assert "scores-safe-to-stop" not in render({"replicas": 1, "quorum": "1,1,1"})
 
 
 def render(values: Object) -> Object:
-    """Returns the objects by kind."""
-    return {it["kind"]: it for it in yaml.safe_load_all(run(*TEMPLATE, "--values=-", input=json.dumps(values)))}
+    """Returns the objects by kind, and the jobs by name."""
+    objects = yaml.safe_load_all(run(*TEMPLATE, "--values=-", input=json.dumps(values)))
+    return {it["metadata"]["name"] if it["kind"] == "Job" else it["kind"]: it for it in objects}
 
 
 def certificate(names: str) -> dict[str, str]:
@@ -91,13 +98,14 @@ def provide(volume: Object) -> Path:
     return directory
 
 
-def process_of(workload: Object, ordinal: int) -> tuple[list[str], dict[str, str]]:
-    """Returns the command line and the environment of a pod."""
+def process_of(workload: Object, ordinal: int, pre_stop: bool = False) -> Process:
+    """Returns the command line and the environment of a pod, or of its preStop hook."""
     pod = workload["spec"]["template"]["spec"]
     [container] = pod["containers"]
     claims = [claim["metadata"] for claim in workload["spec"].get("volumeClaimTemplates", [])]
     volumes = {volume["name"]: provide(volume) for volume in pod["volumes"] + claims}
-    local = HOSTS | {"0.0.0.0": ADDRESSES[ordinal], "$$": "$"}
+    aliases = [name for it in pod.get("hostAliases", []) if it["ip"] == "127.0.0.1" for name in it["hostnames"]]
+    local = HOSTS | dict.fromkeys(["0.0.0.0", "127.0.0.1", *aliases], ADDRESSES[ordinal]) | {"$$": "$"}
     local |= {mount["mountPath"]: str(volumes[mount["name"]]) for mount in container["volumeMounts"]}
 
     def substitute(text: str) -> str:
@@ -114,6 +122,10 @@ def process_of(workload: Object, ordinal: int) -> tuple[list[str], dict[str, str
     for it in container["env"]:
         value = substitute(it["value"]) if "value" in it else fields[it["valueFrom"]["fieldRef"]["fieldPath"]]
         env[it["name"]] = local[f"$({it['name']})"] = value
+    if pre_stop:
+        # No service needs the hook's final delay here.
+        command = container["lifecycle"]["preStop"]["exec"]["command"]
+        return [substitute(word).replace("sleep 5", ":") for word in command], env
     return container.get("command", [KVS]) + [substitute(arg) for arg in container["args"]], env
 
 
@@ -151,7 +163,7 @@ def check_nodes(objects: Object) -> None:
 
 
 def run_job(objects: Object) -> None:
-    command, env = process_of(objects["Job"], 0)
+    command, env = process_of(objects["scores-users"], 0)
 
     def succeeds() -> bool:
         with running(command, env) as job:
@@ -189,6 +201,41 @@ def check_metrics(objects: Object) -> None:
         assert "kvs_build_info" in until("a scrape", lambda: get(address, endpoint, ca, headers))
 
 
+@contextmanager
+def waiting(job: Process, reason: str) -> Iterator["subprocess.Popen[bytes]"]:
+    """Starts a job, and waits until it prints the reason."""
+    log = root / "job.log"
+    with log.open("w") as output, running(*job, stdout=output) as process:
+        until(f"the job prints: {reason}", lambda: reason in log.read_text())
+        yield process
+
+
+def check_rollout(last_node: "subprocess.Popen[bytes]", last_pod: Process) -> None:
+    """The upgrade job and the preStop hook wait while the last pod is down, but not past their deadlines."""
+
+    def hooks(seconds: int) -> tuple[Process, Process, Process]:
+        objects = render(VALUES | {"safeToStop": {"upgradeSeconds": seconds, "podSeconds": seconds}})
+        job, workload = objects["scores-safe-to-stop"], objects["StatefulSet"]
+        assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade,pre-rollback"
+        assert workload["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] > seconds
+        return process_of(job, 0), process_of(workload, 1, pre_stop=True), process_of(workload, 2, pre_stop=True)
+
+    last_node.terminate()
+    last_node.wait(TIMEOUT_S)
+    reason = "scores-2 does not answer"
+    for command, env in hooks(1)[:2]:
+        done = subprocess.run(command, env=env, text=True, capture_output=True, timeout=TIMEOUT_S)
+        assert done.returncode == 1 and reason in done.stdout, done
+
+    job, stop_healthy, stop_broken = hooks(10 * TIMEOUT_S)
+    with running(*stop_broken) as broken:
+        assert broken.wait(TIMEOUT_S) == 0
+    with running(*stop_healthy) as healthy, waiting(job, reason) as upgrade:
+        assert healthy.poll() is None and upgrade.poll() is None
+        pods.enter_context(running(*last_pod))
+        assert healthy.wait(TIMEOUT_S) == 0 and upgrade.wait(TIMEOUT_S) == 0
+
+
 with tempfile.TemporaryDirectory() as scratch, ExitStack() as pods:
     root = Path(scratch)
     check_templates()
@@ -200,10 +247,11 @@ with tempfile.TemporaryDirectory() as scratch, ExitStack() as pods:
         "s3": {"AWS_ACCESS_KEY_ID": "unused", "AWS_SECRET_ACCESS_KEY": "unused"},
     }
     release = render(VALUES)
-    for index in range(release["StatefulSet"]["spec"]["replicas"]):
-        pods.enter_context(running(*process_of(release["StatefulSet"], index)))
+    processes = [process_of(release["StatefulSet"], n) for n in range(release["StatefulSet"]["spec"]["replicas"])]
+    nodes = [pods.enter_context(running(*process)) for process in processes]
     # Helm starts the job before the pods are ready.
     run_job(release)
     check_nodes(release)
     check_users()
     check_metrics(release)
+    check_rollout(nodes[-1], processes[-1])

@@ -39,9 +39,9 @@ def refusal(*command: str | Path, **options: Any) -> str:
 
 
 @contextmanager
-def running(command: list[str], env: dict[str, str]) -> Iterator["subprocess.Popen[bytes]"]:
+def running(command: list[str], env: dict[str, str], **options: Any) -> Iterator["subprocess.Popen[bytes]"]:
     # Few buckets keep joins quick.
-    with subprocess.Popen(command, env=env | {"KVS_BUCKETS": "16"}) as process:
+    with subprocess.Popen(command, env=env | {"KVS_BUCKETS": "16"}, **options) as process:
         try:
             yield process
         finally:

@@ -13,6 +13,15 @@ replicas: 3
 # N,W,R of a new cluster: replicas of each key, write quorum and read quorum.
 quorum: 3,2,2
 
+# How long to wait until `kvs ring status` shows `safe to stop  yes`. 0 turns a wait off.
+safeToStop:
+  # Before `helm upgrade` or `helm rollback` changes anything. Then the command fails. Keep this below Helm's --timeout.
+  # Set it to 0 for an upgrade that repairs a broken pod, or that changes `tls.clients` or `secret`: the job would ask the old
+  # pods with the new settings.
+  upgradeSeconds: 240
+  # Before each pod stops. Then the pod stops anyway.
+  podSeconds: 120
+
 # The secret with the entries `cluster.key` and `password`. It is mounted at /etc/kvs. Default: NAME.
 secret: ""
 
@@ -43,7 +52,7 @@ tls:
   clients:
     # Makes the Redis and HTTP ports accept only TLS.
     secret: ""
-    # A name in the certificate that leads to the service, for the users job and Prometheus. Default: NAME.NAMESPACE.svc.
+    # A name in the certificate that leads to the service, for the jobs and Prometheus. Default: NAME.NAMESPACE.svc.
     serverName: ""
   nodes:
     # Mutual TLS between nodes. The certificate must be valid for the name `kvs`, as a server and as a client.

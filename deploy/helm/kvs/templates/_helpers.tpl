@@ -16,7 +16,7 @@
 {{ range until (int (min 3 .Values.replicas)) }}{{ if . }},{{ end }}{{ $.Release.Name }}-{{ . }}.{{ $.Release.Name }}-nodes:4343{{ end }}
 {{- end }}
 
-{{/* What the pods of the nodes and of the users job share. */}}
+{{/* What the pods of the nodes and of the jobs share. */}}
 {{- define "kvs.pod" -}}
 automountServiceAccountToken: false
 # Service links would add variables that start with KVS_, like the node's settings.
@@ -51,6 +51,127 @@ securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/*
+The pod of a job that runs a shell script as a client with all rights. Takes `root`, the container's `name`, the `script`, and
+optionally a quoted `secret` to mount at /NAME.
+*/}}
+{{- define "kvs.jobPod" -}}
+{{- $tls := .root.Values.tls.clients.secret -}}
+{{ include "kvs.pod" .root }}
+restartPolicy: Never
+containers:
+  - name: {{ .name }}
+    {{- include "kvs.container" .root | nindent 4 }}
+    command: [sh, -euc]
+    args:
+      - |
+        {{- .script | nindent 8 }}
+    env:
+      - { name: KVS_PASSWORD_FILE, value: /etc/kvs/password }
+      {{- if $tls }}
+      - { name: KVS_CONNECT_CA, value: /tls/clients/ca.crt }
+      {{- end }}
+    resources:
+      requests: { cpu: 100m, memory: 256Mi }
+      limits: { memory: 256Mi }
+    volumeMounts:
+      - { name: password, mountPath: /etc/kvs, readOnly: true }
+      {{- if .secret }}
+      - { name: {{ .name }}, mountPath: /{{ .name }}, readOnly: true }
+      {{- end }}
+      {{- if $tls }}
+      - { name: ca, mountPath: /tls/clients, readOnly: true }
+      {{- end }}
+volumes:
+  - name: password
+    secret: { secretName: {{ include "kvs.secret" .root }}, defaultMode: 0440, items: [{ key: password, path: password }] }
+  {{- if .secret }}
+  - name: {{ .name }}
+    secret: { secretName: {{ .secret }}, defaultMode: 0440 }
+  {{- end }}
+  {{- if $tls }}
+  - name: ca
+    secret: { secretName: {{ quote $tls }}, items: [{ key: ca.crt, path: ca.crt }] }
+  {{- end }}
+{{- end }}
+
+{{/* The shell function that the upgrade job and the preStop hook share. */}}
+{{- define "kvs.ask" -}}
+# Sets $reasons to the reasons not to stop a node, one per line. Fails if the node gives no status.
+ask() {
+  if ! status=$(timeout 10 kvs ring status "$@" 2>&1); then
+    reasons=${status:-the node does not answer}
+    return 1
+  fi
+  reasons=
+  if printf '%s\n' "$status" | grep -q '^safe to stop  *yes'; then return; fi
+  # Waiting can't change the quorum or the feature level. Such rings wait for the other reasons, and for all members to be up.
+  reasons=$(
+    printf '%s\n' "$status" | sed -n 's/^safe to stop  *no: //p' | sed 's/; /\n/g' |
+      sed '/the quorum needs every replica/d; /kvs ring upgrade/d'
+    printf '%s\n' "$status" | sed -En 's/^not ready +//p; s/^([^ ]+) .* [0-9]+ +(suspect|down|recovering) .*/\1 is \2/p'
+  )
+}
+{{- end }}
+
+{{/* The script of the upgrade job. It asks any node behind the service. */}}
+{{- define "kvs.beforeUpgrade" -}}
+{{ include "kvs.ask" . }}
+deadline=$(($(date +%s) + {{ int .Values.safeToStop.upgradeSeconds }}))
+printed=
+until ask --connect={{ include "kvs.host" . }}:6380 && [ -z "$reasons" ]; do
+  [ "$reasons" = "$printed" ] || printf 'waiting until it is safe to stop a pod:\n%s\n' "$reasons"
+  printed=$reasons
+  if [ "$(date +%s)" -ge "$deadline" ]; then
+    echo 'It is not safe to stop a pod, so nothing was changed. To repair a broken pod, or to change tls.clients or secret,'
+    echo 'run helm upgrade with --set safeToStop.upgradeSeconds=0, or helm rollback with --no-hooks.'
+    exit 1
+  fi
+  sleep 1
+done
+{{- end }}
+
+{{/* The script of the preStop hook. It asks the pod's own node. */}}
+{{- define "kvs.beforeStop" -}}
+{{- $node := "--connect=127.0.0.1:6380" }}
+{{- if .Values.tls.clients.secret }}
+  {{- $node = printf "--connect=%s:6380 --connect-ca=/tls/clients/ca.crt" (include "kvs.host" .) }}
+{{- end -}}
+{{ include "kvs.ask" . }}
+# Keeps serving until the service has stopped sending new clients. This comes last, so that pods that are deleted together
+# all ask before the first one stops.
+trap 'sleep 5' EXIT
+deadline=$(($(date +%s) + {{ int .Values.safeToStop.podSeconds }}))
+# A node that gives no status is not waited for.
+while ask {{ $node }} --password-file=/etc/kvs/password && [ -n "$reasons" ]; do
+  case $reasons in
+    *'this node has left the cluster'*) break ;;
+    *' does not answer'*) ;;
+    # The others are up, and this node is the broken one.
+    *"$POD_NAME is recovering, or can't write"*) break ;;
+  esac
+  if [ "$(date +%s)" -ge "$deadline" ]; then
+    # Kubernetes records this in a FailedPreStopHook event, and stops the pod.
+    printf 'stopping although it is not safe:\n%s\n' "$reasons"
+    exit 1
+  fi
+  sleep 1
+done
+{{- end }}
+
+{{/* The script of the users job. Takes `root` and `users`. */}}
+{{- define "kvs.applyUsers" -}}
+user() { kvs user --connect={{ include "kvs.host" .root }}:6380 "$@"; }
+apply() {
+  if user show "$1" > /dev/null 2>&1; then verb=set; else verb=add; fi
+  user "$verb" "$@" --new-password-file="/users/$1"
+}
+until user list > /dev/null; do sleep 2; done
+{{- range $name, $user := .users }}
+apply {{ $name }}{{ include "kvs.rights" $user }}
+{{- end }}
 {{- end }}
 
 {{/* A user's flags, quoted for the shell. They state every right, because `kvs user set` keeps those that are left out. */}}

@@ -1,5 +1,6 @@
 {{- include "kvs.validate" . -}}
 {{- $scheme := ternary "" ", scheme: HTTPS" (empty .Values.tls.clients.secret) -}}
+{{- $wait := ternary (int .Values.safeToStop.podSeconds) 0 (gt (int .Values.replicas) 1) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -26,7 +27,13 @@ spec:
       {{- with .Values.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}
-      terminationGracePeriodSeconds: 40
+      # The preStop hook's wait, and time for its last request and for the node's shutdown.
+      terminationGracePeriodSeconds: {{ add $wait 50 }}
+      {{- if .Values.tls.clients.secret }}
+      # Lets commands in the pod reach its own node under the name in the certificate.
+      hostAliases:
+        - { ip: 127.0.0.1, hostnames: [{{ include "kvs.host" . | lower | trimSuffix "." | quote }}] }
+      {{- end }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -105,7 +112,7 @@ spec:
             httpGet: { path: /healthz, port: http{{ $scheme }} }
             timeoutSeconds: 5
             failureThreshold: 6
-          # A restarted pod counts as ready only after /readyz has passed once, so a rollout waits until the pod has caught up
+          # A restarted pod counts as ready only after /readyz has passed once, when it has caught up
           # and every bucket has a quorum. The threshold is about a year, because a restart would not help.
           startupProbe:
             httpGet: { path: /readyz, port: http{{ $scheme }} }
@@ -118,8 +125,19 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
+            {{- if $wait }}
+            # Waits until it is safe to stop a node. Kubernetes would stop this pod while another is down.
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -euc
+                  - |
+                    {{- include "kvs.beforeStop" . | nindent 20 }}
+            {{- else }}
             # Keeps serving until the service has stopped sending new clients.
             preStop: { sleep: { seconds: 5 } }
+            {{- end }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
