@@ -3,6 +3,7 @@
 import gzip
 import os
 import re
+import shlex
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -45,10 +46,17 @@ def check_files(prefix: Path) -> None:
 
 @contextmanager
 def service() -> Iterator[redis.Redis]:
-    """Runs the unit's command line, with each path inside the scratch root."""
-    [line] = re.findall(r"^ExecStart=(.*)", (root / "usr/lib/systemd/system/kvs.service").read_text(), re.MULTILINE)
-    with running([f"{root}{word}" if word.startswith("/") else word for word in line.split()], {}) as node:
+    """Starts a node as the unit does, with each path inside the scratch root. Afterwards, reloads and stops it."""
+    unit = dict(re.findall(r"^(Exec\w+)=(.*)", (root / "usr/lib/systemd/system/kvs.service").read_text(), re.MULTILINE))
+    start = [f"{root}{word}" if word.startswith("/") else word for word in unit["ExecStart"].split()]
+    log = root / "kvs.log"
+    with log.open("w") as output, running(start, {}, stderr=output) as node:
         yield redis.Redis(ADDRESS, 6380, decode_responses=True)
+        # A minimal system has a shell, but no kill binary.
+        reload = shlex.split(unit["ExecReload"].replace("${MAINPID}", str(node.pid)))
+        assert reload[0] == "/bin/sh"
+        run(*reload, env={"PATH": "/nonexistent"})
+        until("a reload", lambda: "reload finished" in log.read_text())
         node.terminate()
         assert node.wait(TIMEOUT_S) == 0
 
