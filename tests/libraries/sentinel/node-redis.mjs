@@ -10,7 +10,8 @@ const ignore = () => {};
 const redis = createSentinel({
   name: "jobs",
   sentinelRootNodes: sentinels,
-  sentinelClientOptions: { username: "discovery", password: "pw" },
+  // The timeout leaves a frozen sentinel, and the pings keep an idle connection from timing out.
+  sentinelClientOptions: { username: "discovery", password: "pw", pingInterval: 1000, socket: { socketTimeout: 3000 } },
   nodeClientOptions: { username: "app", password: "pw", database: 1 },
 });
 await redis.on("error", ignore).connect();
