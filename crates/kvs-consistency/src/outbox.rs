@@ -9,6 +9,7 @@ use kvs_core::entity::Scope;
 use kvs_core::entity::operation::{LifecycleStep, Since};
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::env::Env;
+use kvs_core::simulated::Safeguard;
 use kvs_core::{CallOptions, CommandId, Database, DbaError, EntityStore, Outcome};
 use parking_lot::Mutex;
 use tokio::task::yield_now;
@@ -90,7 +91,8 @@ impl Courier {
                 Some(sender) => &**sender,
                 None => &local,
             };
-            let may_move = store.cluster().supports(name, Since::Level3);
+            let may_move =
+                store.cluster().supports(name, Since::Level3) && Safeguard::ClosingsWait.is_on();
             if may_move {
                 check_not_moving(sender, &feed_of(name, outgoing)).await?;
             }

@@ -49,6 +49,8 @@ pub mod scan;
 pub mod session;
 #[doc(hidden)]
 pub mod shards;
+#[doc(hidden)]
+pub mod simulated;
 pub mod store;
 pub mod stream;
 #[cfg(any(test, feature = "conformance"))]

@@ -84,11 +84,10 @@ pub fn check_transaction(batches: &[(Arc<[u8]>, Batch)]) -> Result<(), LimitErro
 /// [`TRANSACTION_OPS_MAX`].
 #[doc(hidden)]
 pub fn transaction_ops_max(partitions: usize) -> usize {
+    let lowered = crate::simulated::transaction_ops();
     #[cfg(any(test, feature = "conformance"))]
-    let least = LOWERED_TRANSACTION_OPS.get().unwrap_or(TRANSACTION_OPS_MAX);
-    #[cfg(not(any(test, feature = "conformance")))]
-    let least = TRANSACTION_OPS_MAX;
-    least.max(partitions.saturating_mul(2))
+    let lowered = LOWERED_TRANSACTION_OPS.get().or(lowered);
+    lowered.unwrap_or(TRANSACTION_OPS_MAX).max(partitions.saturating_mul(2))
 }
 
 #[cfg(any(test, feature = "conformance"))]

@@ -49,7 +49,7 @@ impl Plan {
     pub(crate) fn draw(world: &World) -> Option<Self> {
         let layout = world
             .newest_layout()
-            .filter(|_| is_drawn(&world.scenario) && !world.scenario.has_move())?;
+            .filter(|_| is_drawn(&world.scenario) && world.scenario.operations.is_empty())?;
         let replicas = layout.replicas(layout.bucket_of(FEED.as_bytes()));
         let reports = world.reports().into_iter();
         let holders = reports.filter(|(_, report)| replicas.contains(&report.status.node));

@@ -27,8 +27,10 @@
 //! For [leaderboards](boards): every rank equals that of a sort, every idempotency key counts once, and every period closes
 //! once, and only when a majority of the clocks has reached its end.
 //!
-//! Each seed also selects a few [workloads]: a model of each data type, transactions, job queues and waiters. Three more
+//! Each seed also selects a few [workloads]: a model of each data type, transactions, job queues and waiters. Others
 //! use pipelines, transactions, scripts and blocking pops through real Redis servers, over in-memory streams.
+//!
+//! A scenario may run all workloads during [long operations](operations), such as a move of database 0 and a backup.
 //!
 //! A key with a TTL survives a compaction under a wrong clock. A large bucket becomes
 //! available again even if its only majority first needs a slow snapshot transfer.
@@ -51,6 +53,7 @@
 //! cargo xtask sim --seeds 1..200      one cluster and fault schedule per seed
 //! cargo xtask sim --seed 42           replay one seed
 //! cargo xtask sim --workload NAME     run this workload with every seed
+//! cargo xtask sim --during-any        run all workloads during long operations
 //! cargo xtask sim --without RULE      expect a violation
 //! ```
 
@@ -68,6 +71,7 @@ pub mod history;
 mod host;
 mod isolation;
 pub mod net;
+pub mod operations;
 mod probes;
 pub mod random;
 mod redis;

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use clap::builder::PossibleValuesParser;
 use clap::{Parser, ValueEnum};
 use kvs_core::env::{Clock, SystemClock};
+use kvs_sim::operations::Operation;
 use kvs_sim::rules::Rule;
 use kvs_sim::scenario::NODES;
 use kvs_sim::{Run, Scenario, run, workloads};
@@ -31,6 +32,12 @@ struct Cli {
     /// Run only this workload besides records, entities and boards. Repeatable. By default the seed selects a few.
     #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(workloads::names()))]
     workload: Vec<String>,
+    /// Run all workloads during this long operation. Repeatable.
+    #[arg(long, value_name = "OPERATION")]
+    during: Vec<Operation>,
+    /// Run all workloads during two to four long operations, which the seed selects.
+    #[arg(long, conflicts_with = "during")]
+    during_any: bool,
     /// Print every operation and the nodes' logs (filtered by `RUST_LOG`).
     #[arg(long)]
     verbose: bool,
@@ -59,7 +66,11 @@ fn main() -> ExitCode {
     for seed in seeds {
         let start = clock.monotonic();
         let mut scenario = Scenario::new(seed, cli.nodes.map(usize::from)).without(cli.without);
-        if cli.workload.iter().any(|name| name == workloads::MOVE) {
+        let operations = if cli.during_any { Operation::of_seed(seed) } else { cli.during.clone() };
+        if !operations.is_empty() {
+            scenario = scenario.during(&operations);
+        }
+        if scenario.operations.is_empty() && cli.workload.iter().any(|it| it == workloads::MOVE) {
             scenario = scenario.with_move();
         } else if !cli.workload.is_empty() {
             let is_named = |name: &&str| cli.workload.iter().any(|named| named == name);
@@ -72,6 +83,7 @@ fn main() -> ExitCode {
             done.world.history.operations().iter().for_each(|it| println!("  {it}"));
             done.world.calls.all().iter().for_each(|it| println!("  {it}"));
             done.world.workloads.history().iter().for_each(|it| println!("  {it}"));
+            done.world.operations.history().iter().for_each(|it| println!("  {it}"));
             for (kind, history) in done.world.boards.histories() {
                 history.submits.iter().for_each(|it| println!("  {}: {it:?}", kind.name()));
             }
@@ -115,6 +127,9 @@ fn print_summary(run: &Run, wall_ms: u128) {
     let drill = drill.map_or("no drill".to_owned(), |drill| format!("drill {drill:?}"));
     let snapshots = run.world.backups.snapshots().len();
     println!("  {zones} zones, started at level {level}, {snapshots} snapshots, {drill}");
+    for (operation, ms) in run.world.operations.spans() {
+        println!("  {operation:?} from {} to {} ms", ms.start, ms.end);
+    }
     let acknowledged = run.world.workloads.acknowledged().into_iter();
     let acknowledged: Vec<_> =
         acknowledged.map(|(name, count)| format!("{name} {count}")).collect();
@@ -147,7 +162,14 @@ fn print_violations(run: &Run, cli: &Cli) {
     let without = without.map_or(String::new(), |rule| format!(" --without {}", rule.get_name()));
     let workloads: String =
         cli.workload.iter().flat_map(|name| [" --workload ", name.as_str()]).collect();
-    println!("  to replay: cargo xtask sim --seed {seed}{nodes}{without}{workloads} --verbose");
+    let operations = run.scenario.operations.iter().filter(|_| cli.without.is_none());
+    let during: String = operations
+        .filter_map(ValueEnum::to_possible_value)
+        .flat_map(|it| [" --during ".to_owned(), it.get_name().to_owned()])
+        .collect();
+    println!(
+        "  to replay: cargo xtask sim --seed {seed}{nodes}{without}{during}{workloads} --verbose"
+    );
 }
 
 /// The maximum number of violations printed per run.

@@ -23,6 +23,7 @@ use crate::disk::SimDisk;
 use crate::entities::{Calls, ENTITIES};
 use crate::history::History;
 use crate::net::{Links, Noise};
+use crate::operations::Operations;
 use crate::probes::Probes;
 use crate::scenario::Scenario;
 use crate::workloads::Workloads;
@@ -141,6 +142,8 @@ pub struct World {
     pub boards: Boards,
     /// The workloads that the scenario selects.
     pub workloads: Workloads,
+    /// The long operations that the scenario selects.
+    pub operations: Operations,
     /// The versions assigned to writes.
     pub mints: Mints,
     /// The network links.
@@ -194,6 +197,7 @@ impl World {
                     .collect(),
             ),
             workloads: Workloads::new(&scenario.workloads),
+            operations: Operations::new(&scenario.operations),
             scenario: Arc::new(scenario),
             time,
             calls: Calls::new(history.clone()),

@@ -381,6 +381,21 @@ fn full_disks_that_stop_reads_are_detected() {
     assert_fails_without(Rule::LogReserve, "reads continue on full disks");
 }
 
+#[test]
+fn a_transaction_that_commits_up_to_a_limit_is_detected() {
+    assert_fails_without(Rule::LimitsAbort, "a DEL was committed alone");
+}
+
+#[test]
+fn closings_that_a_move_displaces_are_detected() {
+    assert_fails_without(Rule::ClosingsWait, "but its closings are");
+}
+
+#[test]
+fn a_replacement_that_a_new_owner_fails_is_detected() {
+    assert_fails_without(Rule::LostWatches, "nobody wrote");
+}
+
 /// Asserts that some seed fails without `rule`, and passes with it.
 fn assert_is_needed(rule: Rule) {
     let seeds = pinned_seed(rule).into_iter().chain(1..=10);

@@ -157,8 +157,6 @@ pub use kvs_consistency::{
     RegisterError, Registers, Set, SortedSet, Table, TableQuery, TableRow, Transaction, ZSet,
 };
 pub use kvs_consistency::{ConsumerGroup, XStream, type_names};
-#[doc(hidden)]
-pub use kvs_core::RowRef;
 pub use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 pub use kvs_core::codec::{Encoded, Initial, Json, JsonRecord, Raw, Record, Shapes};
 pub use kvs_core::entity::EntityName;
@@ -172,6 +170,8 @@ pub use kvs_core::{
     IdempotencyKey, Key, Order, Outcome, RecordPage, RecordPlace, RecordRow, Scan, Schema, Session,
     Value, Versioned,
 };
+#[doc(hidden)]
+pub use kvs_core::{RowRef, simulated::Safeguard};
 pub use kvs_feed::{
     AddOptions, Added, ChangePage, ENTRY_KEY_BYTES_MAX, Eid, Entry, EntryRef, EntryStamp,
     FeedChange, FeedEvent, FeedInfo, FeedItem, FeedPosition, FeedRange, FeedStart, ItemPage,

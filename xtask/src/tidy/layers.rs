@@ -146,6 +146,7 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-sharding",
             "kvs-consistency",
             "kvs-store",
+            "kvs-transfer",
             "kvs-redis",
             "kvs-check",
         ],

@@ -286,7 +286,8 @@ pub(super) const REDIS: &[Layer] = &[
 /// The modules of `kvs-core`, in the same order.
 pub(super) const CORE: &[Layer] = &[
     module("batch", "atomic batches of puts and deletes", &[]),
-    module("limits", "size limits of keys, values, batches and pages", &["batch"]),
+    module("simulated", "the lower limit and the switches that the simulation sets", &[]),
+    module("limits", "size limits of keys, values, batches and pages", &["batch", "simulated"]),
     module("memory", "the memory budget of the process, and its pools", &[]),
     module("error", "`DbaError`, and whether a failed write may have been applied", &["limits"]),
     module("key", "partition and clustering keys", &["limits"]),

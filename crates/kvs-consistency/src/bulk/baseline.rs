@@ -4,6 +4,7 @@
 //! a write. It costs one read of the old value at the start, and another after each loss.
 
 use futures_util::TryStreamExt;
+use kvs_core::simulated::Safeguard;
 use kvs_core::{CallOptions, DbaError, Result};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -61,7 +62,7 @@ impl Baseline {
     /// Watches the entity again, or fails with a [conflict](DbaError::is_conflict) if it has changed.
     pub(super) async fn renew(&mut self, entity: &Entity, build: &mut Build) -> Result<()> {
         let now = Self::read(entity, self.is_header_only, build).await?;
-        if now.digest != self.digest {
+        if now.digest != self.digest || !Safeguard::LostWatches.is_on() {
             return Err(DbaError::Changed { name: entity.name().escape_ascii().to_string() });
         }
         *self = now;

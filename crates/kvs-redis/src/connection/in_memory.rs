@@ -45,7 +45,12 @@ impl InMemoryPort {
         let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
         let Some((client, _registration)) = self.server.register(nowhere, nowhere) else { return };
         let (pops, stop) = (Arc::default(), self.server.stop.subscribe());
-        let is_broken = serve(stream, client, None, Arc::clone(&pops), stop).await.is_err();
+        let info = client.info.clone();
+        let is_broken = tokio::select! {
+            biased;
+            () = info.killed() => false,
+            served = serve(stream, client, None, Arc::clone(&pops), stop) => served.is_err(),
+        };
         undelivered::undo(&self.server, &pops, is_broken || is_reset()).await;
     }
 }

@@ -102,7 +102,8 @@ impl ErrorReply {
     pub(crate) fn abort(&self) -> Option<Self> {
         match (self.code, self.detail) {
             (ErrorCode::Unknown, _) => Some(Self::unavailable(self.cause())),
-            (ErrorCode::Unavailable, _) | (_, Detail::Limit) => Some(self.clone()),
+            (ErrorCode::Unavailable, _) => Some(self.clone()),
+            (_, Detail::Limit) if kvs::Safeguard::LimitsAbort.is_on() => Some(self.clone()),
             _ => None,
         }
     }

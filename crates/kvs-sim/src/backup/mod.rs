@@ -17,7 +17,7 @@ use crate::history::Event;
 pub(crate) use blocking::Operator;
 pub(crate) use contents::Contents;
 pub use snapshot::Snapshot;
-pub(crate) use snapshot::{Archive, Saved, take_snapshots};
+pub(crate) use snapshot::{Archive, Saved, take_snapshot, take_snapshots};
 
 /// The polling interval for backup requests, and the pause after a failed backup.
 const PERIOD: Duration = Duration::from_millis(200);

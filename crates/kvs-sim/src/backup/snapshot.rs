@@ -65,9 +65,11 @@ impl Snapshot {
                 let value = kvs.records().get(&key).await?;
                 records.insert(key, value.as_deref().and_then(id_of));
             }
+            let home = kvs.entities().database(world.scenario.home());
             for (name, kind) in ENTITIES {
-                entities.push((name, read_whole(kvs.entities(), name, kind).await?));
+                entities.push((name, read_whole(&home, name, kind).await?));
             }
+            world.operations.check_backup(&kvs, self.start_ms).await;
             let Self { node, start_ms, taken, .. } = self.clone();
             Ok(Saved { node, start_ms, taken, records, entities })
         })
@@ -81,17 +83,15 @@ pub(crate) async fn take_snapshots(world: &World, machine: &Machine, node: usize
         if !machine.takes_snapshot.load(Ordering::SeqCst) || world.phase() != Phase::Working {
             continue;
         }
-        match take(world, node, kvs).await {
-            Ok(snapshot) => {
-                machine.takes_snapshot.store(false, Ordering::SeqCst);
-                world.backups.add_snapshot(snapshot);
-            }
+        match take_snapshot(world, node, kvs).await {
+            Ok(()) => machine.takes_snapshot.store(false, Ordering::SeqCst),
             Err(error) => tracing::info!(node, %error, "a snapshot failed"),
         }
     }
 }
 
-async fn take(world: &World, node: usize, kvs: &Kvs) -> Probed<Snapshot> {
+/// Saves an archive through `node`, and keeps it for the checks.
+pub(crate) async fn take_snapshot(world: &World, node: usize, kvs: &Kvs) -> Probed {
     let (archive, start_ms, start) = (Archive::new()?, world.time.ms(), world.history.event());
     let is_blocked = || kvs.node().and_then(Node::layout).is_some_and(|it| it.saver().is_some());
     let (mut end, mut blocked_writes) = (None, false);
@@ -111,5 +111,6 @@ async fn take(world: &World, node: usize, kvs: &Kvs) -> Probed<Snapshot> {
     };
     kvs.save_until(archive.path(), progress, too_late).await?;
     let taken = start..end.unwrap_or_else(|| world.history.event());
-    Ok(Snapshot { node, start_ms, taken, blocked_writes, archive })
+    world.backups.add_snapshot(Snapshot { node, start_ms, taken, blocked_writes, archive });
+    Ok(())
 }

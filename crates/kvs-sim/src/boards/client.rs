@@ -41,8 +41,12 @@ impl BoardClient {
         let Scenario { seed, once, without, .. } = *world.scenario;
         let draw = Draw::new(seed, &format!("board client {name}"));
         let (world, entities) = (world.clone(), entities.clone());
-        (!once && !world.scenario.has_move() && matches!(without, None | Some(Rule::ConfirmedTime)))
-            .then_some(Self { world, entities, node, draw })
+        (!once && matches!(without, None | Some(Rule::ConfirmedTime))).then_some(Self {
+            world,
+            entities,
+            node,
+            draw,
+        })
     }
 
     /// Makes calls until the faults end.

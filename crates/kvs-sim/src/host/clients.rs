@@ -48,6 +48,7 @@ impl Process<'_> {
         reader.read_all(round).await;
         if round == ROUNDS {
             reader.read_copies().await;
+            self.world.operations.check(&self.context).await;
         }
     }
 

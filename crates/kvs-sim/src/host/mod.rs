@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::{join5, select};
+use futures_util::future::{join, join5, select};
 use kvs_core::env::Env;
 use kvs_core::{Durability, Store};
 use kvs_rng::log::Owner;
@@ -146,8 +146,9 @@ impl Process<'_> {
         let may_be_unready = matches!(world.phase(), Phase::Forming | Phase::Working);
         let unready = if may_be_unready { None } else { node.ready().await.err() };
         let unready = unready.map(|unready| unready.to_string());
-        let owners = node.owners();
-        let owns = ENTITIES.map(|(name, _)| owners.owner(name.as_bytes()) == Owner::Here);
+        let (owners, home) = (node.owners(), world.scenario.home());
+        let owns =
+            ENTITIES.map(|(name, _)| owners.owner(&home.qualify(name.as_bytes())) == Owner::Here);
         let misplaced = node.logs().misplaced_buckets();
         world.report(self.index, Report { layout, status, unready, owns, misplaced, serves, read });
     }

@@ -41,7 +41,11 @@ impl Patience {
 
 /// Returns the databases that a run uses: 0 and one other.
 pub(super) fn databases(context: &Context) -> [u64; 2] {
-    [0, Draw::new(context.world.scenario.seed, "Redis database").between(1, 15)]
+    let (draw, others) = (
+        Draw::new(context.world.scenario.seed, "Redis database"),
+        context.world.scenario.databases(),
+    );
+    [0, draw.between(others.start.into(), u64::from(others.end) - 1)]
 }
 
 /// A client of one database on its node's server. It connects on demand.

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::pin::pin;
-use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::future::{join_all, select};
 use parking_lot::Mutex;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::client::{Client, Patience};
 use super::log::Log;
-use super::resp::{Reply, encode, request};
+use super::resp::{Reply, request};
+use super::subscriber::Subscriber;
 use crate::workloads::{Context, Workload};
 
 const PREFIX: &str = "timer/";
@@ -26,19 +25,10 @@ pub(crate) struct Expiry {
 impl Expiry {
     /// Records events until the server closes the connection.
     async fn subscribe(&self, context: &Context) -> Option<()> {
-        let mut stream = context.redis.clone()?.connect(Arc::default(), || ());
-        let subscription = encode(&[request("PSUBSCRIBE __keyevent@*__:expired")]);
-        stream.write_all(subscription.as_bytes()).await.ok()?;
-        let mut input = Vec::<u8>::new();
+        let mut subscriber = Subscriber::connect(context).await?;
         loop {
-            let mut rest = input.as_slice();
-            if let Some(message) = Reply::parse(&mut rest) {
-                input = rest.to_vec();
-                let key = message.strings().pop().filter(|it| it.starts_with(PREFIX));
-                self.expired.lock().extend(key.map(str::to_owned));
-            } else if stream.read_buf(&mut input).await.ok()? == 0 {
-                return None;
-            }
+            let key = subscriber.next_expired().await?;
+            self.expired.lock().extend(key.starts_with(PREFIX).then_some(key));
         }
     }
 }

@@ -32,7 +32,8 @@ impl Port {
         kvs: &Kvs,
         env: &Env,
     ) -> Option<Arc<Self>> {
-        let is_used = scenario.workloads.iter().any(|name| name.starts_with("redis-"));
+        let is_used = scenario.workloads.iter().any(|name| name.starts_with("redis-"))
+            || !scenario.operations.is_empty();
         // One seed in four has such a node.
         let embedded = Draw::new(scenario.seed, "embedded node").index(scenario.nodes * 4);
         (is_used && node != embedded).then(|| {

@@ -18,7 +18,7 @@ pub(super) fn encode(requests: &[Request]) -> String {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Reply {
+pub(crate) enum Reply {
     /// A simple or bulk string.
     Text(String),
     Integer(i64),
@@ -53,7 +53,7 @@ impl Reply {
     }
 
     /// Returns the elements of an array. Any other reply has none.
-    pub(super) fn elements(&self) -> &[Self] {
+    pub(crate) fn elements(&self) -> &[Self] {
         match self {
             Self::Array(elements) => elements,
             _ => &[],
@@ -61,7 +61,7 @@ impl Reply {
     }
 
     /// Returns an integer, or the value of a key that holds one. A missing key counts as 0.
-    pub(super) fn number(&self) -> Option<i64> {
+    pub(crate) fn number(&self) -> Option<i64> {
         match self {
             Self::Text(digits) => digits.parse().ok(),
             Self::Integer(number) => Some(*number),

@@ -1,7 +1,7 @@
 //! Safety rules that can be disabled. A check fails without any one of them.
 //!
-//! Production code has no such switches, so a rule is disabled in the node's environment: in the
-//! [entities](crate::entities), in other nodes' requests, on the disk, or by interfering with the node's time. Each rule
+//! Most rules are disabled in the node's environment: in the [entities](crate::entities), in other nodes' requests, on the
+//! disk, or by interfering with the node's time. Three have a switch, which only builds of the simulation contain. Each rule
 //! has a scenario that shows why it is needed. For some rules, that is the ordinary scenario of the seed.
 
 mod entities;
@@ -10,6 +10,7 @@ mod scenarios;
 
 use clap::ValueEnum;
 use kvs_core::RowKind;
+use kvs_core::simulated::Safeguard;
 
 use crate::disk::SimDisk;
 
@@ -62,9 +63,25 @@ pub enum Rule {
     AbandonedPops,
     /// Identical reads share only a call that starts after they have all arrived.
     FreshSharedReads,
+    /// A command that meets a size limit discards its whole transaction or script.
+    LimitsAbort,
+    /// While database 0 moves, a board's closing waits until its feed has moved.
+    ClosingsWait,
+    /// A replacement that has lost its watch fails only if the contents have changed.
+    LostWatches,
 }
 
 impl Rule {
+    /// Returns the rule's switch in the product, if it has one.
+    pub(crate) fn safeguard(self) -> Option<Safeguard> {
+        match self {
+            Self::LimitsAbort => Some(Safeguard::LimitsAbort),
+            Self::ClosingsWait => Some(Safeguard::ClosingsWait),
+            Self::LostWatches => Some(Safeguard::LostWatches),
+            _ => None,
+        }
+    }
+
     /// Disables the rule from now on, if it depends on the disk.
     pub(crate) fn leave_out(self, disk: &SimDisk) {
         let row = |name: &str| [&[RowKind::Meta as u8], name.as_bytes()].concat();

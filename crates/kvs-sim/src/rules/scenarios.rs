@@ -10,6 +10,7 @@ use kvs_rng::layout::{Level, Quorum};
 use super::Rule;
 use crate::big_bucket;
 use crate::disk::Room;
+use crate::operations::Operation;
 use crate::random::Draw;
 use crate::scenario::{Fault, Scenario};
 
@@ -40,6 +41,8 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         short_logs: false,
         drill: None,
         workloads: Vec::new(),
+        operations: Vec::new(),
+        transaction_ops: None,
         without: Some(rule),
         faults: Vec::new(),
     };
@@ -52,6 +55,14 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         late_stores: true,
         faults: vec![(leave, Fault::Leave(1))],
         ..calm.clone()
+    };
+    // The faults of the ordinary seed, without the clients that only add time.
+    let with_workload = |workload, operations: &[Operation]| Scenario {
+        workloads: vec![workload],
+        clients: 0,
+        drill: None,
+        without: Some(rule),
+        ..Scenario::new(seed, Some(3)).during(operations)
     };
     match rule {
         // The node that takes over has just been overwritten with the stale rows of a node that was down.
@@ -95,6 +106,9 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         | Rule::LogReserve => {
             Scenario { workloads: Vec::new(), without: Some(rule), ..Scenario::new(seed, None) }
         }
+        Rule::LimitsAbort => with_workload("redis-limits", &[]),
+        Rule::LostWatches => with_workload("rescoring", &[]),
+        Rule::ClosingsWait => with_workload("redis-closings", &[Operation::Move]),
         // The layout changes while a disk is full.
         Rule::Patience => {
             let faults = vec![

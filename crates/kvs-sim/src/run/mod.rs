@@ -6,8 +6,11 @@ mod expiry;
 mod faults;
 mod stages;
 
+use kvs_core::simulated;
+
 use crate::check::{self, Violation};
 use crate::isolation::isolate;
+use crate::rules::Rule;
 use crate::scenario::Scenario;
 use crate::world::World;
 use driver::Driver;
@@ -45,6 +48,8 @@ pub struct Counts {
 /// Runs a scenario, after waiting for other simulations in this process to finish.
 pub fn run(scenario: Scenario) -> Run {
     let _isolation = isolate();
+    let limit = scenario.transaction_ops.and_then(|it| usize::try_from(it).ok());
+    simulated::set(limit, scenario.without.and_then(Rule::safeguard));
     let world = World::new(scenario.clone());
     let mut driver = Driver::new(world.clone());
     let observed = driver.run();
@@ -53,6 +58,8 @@ pub fn run(scenario: Scenario) -> Run {
         Ok(observed) => violations.extend(check::all(&world, &observed)),
         Err(violation) => violations.push(violation),
     }
+    violations.extend(world.operations.violations());
+    simulated::set(None, None);
     let hash = world.hash();
     Run { scenario, hash, counts: count(&world), calls: count_calls(&world), violations, world }
 }

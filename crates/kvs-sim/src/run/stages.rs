@@ -18,6 +18,8 @@ const DRAIN_MS: u64 = 4_000;
 const SERVING_MS: u64 = 15_000;
 /// The timeout for pending ring changes. Quorum changes run one after another.
 const RING_CHANGES_MS: u64 = 120_000;
+/// The timeout for the long operations, some of which wait for each other.
+const OPERATIONS_MS: u64 = 120_000;
 /// The time within which each node reports its status.
 const REPORTING_MS: u64 = 1_000;
 /// The timeout for the layout change that a renamed node requests.
@@ -85,6 +87,9 @@ impl Driver<'_> {
         if self.world.scenario.level < Level::LATEST {
             self.apply(Fault::Upgrade(Level::LATEST));
         }
+        self.until("an operation did not finish", OPERATIONS_MS, |it| {
+            it.operations.have_finished()
+        })?;
         self.finish_ring_changes()?;
         self.until("some entity is not served again", SERVING_MS, |world| {
             world.all_reports().is_some_and(|all| all.values().all(|report| report.serves))

@@ -5,6 +5,7 @@ mod clients;
 mod clocks;
 mod drill;
 mod fault;
+mod operations;
 mod operator;
 mod plan;
 mod zones;
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 use kvs_rng::layout::{Level, Quorum};
 
+use crate::operations::Operation;
 use crate::random::Draw;
 use crate::rules::{self, Rule};
 use crate::workloads;
@@ -28,6 +30,9 @@ pub const DURATION_MS: u64 = 16_000;
 
 /// The range of cluster sizes.
 pub const NODES: std::ops::RangeInclusive<usize> = 3..=7;
+
+/// The range to which seeds lower the number of operations in a transaction.
+pub const TRANSACTION_OPS: std::ops::RangeInclusive<u64> = 1_300..=1_600;
 
 /// A cluster configuration and its fault schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,6 +73,10 @@ pub struct Scenario {
     pub drill: Option<Drill>,
     /// The names of the [workloads] that run besides records, entities and boards.
     pub workloads: Vec<&'static str>,
+    /// The long operations that run during them.
+    pub operations: Vec<Operation>,
+    /// The lowered limit on the operations in a transaction, if any.
+    pub transaction_ops: Option<u64>,
     /// The disabled rule, if any.
     pub without: Option<Rule>,
     /// The faults in order, each with its time in milliseconds after the clients start.
@@ -149,6 +158,10 @@ impl Scenario {
             short_logs,
             drill: Drill::draw(seed, zones),
             workloads: workloads::of_seed(seed),
+            operations: Vec::new(),
+            transaction_ops: Some(
+                Draw::new(seed, "limits").between(*TRANSACTION_OPS.start(), *TRANSACTION_OPS.end()),
+            ),
             without: None,
             faults: plan.faults,
         }
@@ -162,17 +175,6 @@ impl Scenario {
             Some(rule) => rules::scenario(self.seed, rule),
             None => self,
         }
-    }
-
-    /// Returns this scenario with the workload that moves database 0, and without the other users of that database.
-    #[must_use]
-    pub fn with_move(mut self) -> Self {
-        self.faults.retain(|(_, fault)| !matches!(fault, Fault::Compact(_) | Fault::Save(_)));
-        Self { workloads: vec![workloads::MOVE], clients: 0, drill: None, ..self }
-    }
-
-    pub(crate) fn has_move(&self) -> bool {
-        self.workloads.contains(&workloads::MOVE)
     }
 
     /// Returns whether any of the faults `matches`.

@@ -10,10 +10,11 @@
 //! | `list-queue`, `stream-queue` | blocked consumers in databases 1 to 15 get every job once |
 //! | `waiters` | a waiter or a feed's watcher misses no commit |
 //! | `hot-reads` | shared reads are linearizable, and cached replies are within their maximum age |
-//! | `rescoring` | each page of a replaced ranking belongs to one version, and no acknowledged version is lost |
+//! | `rescoring` | each page of a replaced ranking belongs to one version, and no acknowledged version is lost, and only a write fails a replacement |
 //! | `leagues` | cohorts keep their size, tiers follow the moves, and each submit, correction and closing counts once |
 //! | `copies` | a swap loses no concurrent write, even after its fence expires |
 //! | `redis-pipelines`, `redis-transfers`, `redis-queues` | pipelines, transactions, scripts and blocking pops keep their guarantees through real Redis servers |
+//! | `redis-limits`, `redis-closings` | a transaction above the limit changes nothing, and each closing reaches its feed |
 //! | `redis-expiry`, `redis-move` | no `expired` event is false, and moving database 0 loses no write |
 
 mod copies;
@@ -69,13 +70,15 @@ const ALL: &[Row] = &[
     ("redis-pipelines", new::<redis::Pipelines>),
     ("redis-transfers", new::<redis::Transfers>),
     ("redis-queues", new::<redis::Queues>),
+    ("redis-limits", new::<redis::Limits>),
+    ("redis-closings", new::<redis::Closings>),
     (EXPIRY, new::<redis::Expiry>),
-    (MOVE, new::<redis::Move>),
+    (MOVE, new::<redis::Pushes>),
 ];
 
 /// Runs in the seeds of `redis-pipelines`.
 const EXPIRY: &str = "redis-expiry";
-/// Moves the keys of all other clients too, so no seed selects it. See [`Scenario::with_move`](crate::Scenario::with_move).
+/// Runs only during [long operations](crate::operations).
 pub const MOVE: &str = "redis-move";
 
 fn new<W: Workload + Default + 'static>() -> Arc<dyn Workload> {

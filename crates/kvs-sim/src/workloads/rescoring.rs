@@ -1,9 +1,10 @@
 //! Clients replace a board's entries with numbered versions, while others read it from the owner and from replicas.
+//! They also replace boards that nobody else writes, which must never conflict.
 
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use futures_util::future::join;
+use futures_util::future::join3;
 use kvs_consistency::Board;
 use kvs_core::{Consistency, Outcome};
 use kvs_sort::board::{BoardError, Column, Rules, Submission};
@@ -56,6 +57,22 @@ impl Rescoring {
         self.versions.lock().insert(version, Version { began_ms, result });
     }
 
+    /// Replaces a new board slowly, so that its bucket may get another owner before the end.
+    async fn replace_unshared(&self, context: &Context) -> Result<(), BoardError> {
+        let name = format!("unshared {}", context.world.next_id());
+        let board = context.entities.existing_board::<i64, i64>(name.as_str());
+        board.declare(&Rules::new([Column::int("points")])).await?;
+        let mut new = board.replacement().await?;
+        new.add(Submission::new(1, 1)).await?;
+        context.pause(4_000).await;
+        if let Err(BoardError::Dba(error)) = new.finish().await
+            && error.is_conflict()
+        {
+            self.problems.lock().push(format!("nobody wrote {name}: {error}"));
+        }
+        Ok(())
+    }
+
     async fn page(&self, context: &Context, consistency: Consistency) -> Result<(), BoardError> {
         let began_ms = (consistency == Consistency::Linearizable).then(|| context.world.time.ms());
         let page = board(context).with(context.options().consistency(consistency)).top(100).await?;
@@ -93,7 +110,14 @@ impl Workload for Rescoring {
                 context.pause(300).await;
             }
         };
-        join(writer, reader).await;
+        let unshared = async {
+            let context = context.named("unshared");
+            while context.is_working() {
+                self.replace_unshared(&context).await.ok();
+                context.pause(500).await;
+            }
+        };
+        join3(writer, reader, unshared).await;
     }
 
     async fn read(&self, context: &Context) {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use kvs_check::history::Outcome;
 use kvs_consistency::{Executor, Transaction};
-use kvs_core::{Database, Result};
+use kvs_core::Result;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
@@ -61,7 +61,11 @@ struct Transfer {
 }
 
 fn bank_of(context: &Context, bank: usize) -> Executor {
-    context.entities.database(if bank == 0 { Database::ZERO } else { context.database(bank) })
+    context.entities.database(if bank == 0 {
+        context.entities.selected()
+    } else {
+        context.database(bank)
+    })
 }
 
 fn account(number: usize) -> String {

@@ -52,7 +52,7 @@ pub(crate) struct Context {
     pub(crate) world: World,
     /// The node's index.
     pub(crate) node: usize,
-    /// The node's store.
+    /// The node's store, in the [home](crate::Scenario::home) database.
     pub(crate) kvs: Kvs,
     pub(crate) entities: Executor,
     /// The node's Redis server, if it has one.
@@ -68,11 +68,12 @@ impl Context {
     pub(crate) fn new(world: &World, node: usize, start: u64, kvs: &Kvs, env: &Env) -> Self {
         let name = format!("workloads of node {node} start {start}");
         let draw = Draw::new(world.scenario.seed, &name);
+        let home = kvs.database(world.scenario.home());
         Self {
             world: world.clone(),
             node,
-            kvs: kvs.clone(),
-            entities: kvs.entities().clone(),
+            entities: home.entities().clone(),
+            kvs: home,
             redis: Port::start(&world.scenario, node, kvs, env),
             env: env.clone(),
             draw,
@@ -91,11 +92,11 @@ impl Context {
         self.world.phase() == Phase::Working
     }
 
-    /// Returns one of the databases 1 to 15. All nodes get the same one for an `offset`, and the seed shifts them.
+    /// Returns one of the [other databases](crate::Scenario::databases). All nodes get the same one for an `offset`, and the seed shifts them.
     pub(crate) fn database(&self, offset: usize) -> Database {
-        let index =
-            self.world.scenario.seed.wrapping_add(offset as u64) % (Database::COUNT as u64 - 1);
-        Database::new(1 + index as u8).unwrap_or_default()
+        let others = self.world.scenario.databases();
+        let index = self.world.scenario.seed.wrapping_add(offset as u64) % others.len() as u64;
+        Database::new(others.start + index as u8).unwrap_or_default()
     }
 
     /// Returns options with a random deadline.

@@ -147,7 +147,7 @@ impl<T: DataType> TypeWorkload<T> {
     async fn create_with_ttl(&self, context: &Context, lasts: bool) -> Result<(), Failure> {
         let Context { world, draw, .. } = context;
         let name = format!("{} {}", T::NAME, world.next_id());
-        let key = target(context, Database::ZERO, &name);
+        let key = target(context, context.entities.selected(), &name);
         T::declare(&key).await?;
         T::run(&key, T::insert(draw, world.next_id())).await?;
         let ttl_ms = if lasts { LONG_TTL_MS } else { draw.below(SHORT_TTL_MS_MAX) };
@@ -257,7 +257,8 @@ impl<T: DataType> Workload for TypeWorkload<T> {
 
 /// Returns a key with a history. All have the same name, in different databases.
 fn shared_key<T: DataType>(context: &Context, key: usize) -> Target<'_> {
-    let database = if key == 0 { Database::ZERO } else { context.database(T::NAME.len() + key) };
+    let database =
+        if key == 0 { context.entities.selected() } else { context.database(T::NAME.len() + key) };
     target(context, database, T::NAME)
 }
 

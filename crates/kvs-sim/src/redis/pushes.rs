@@ -1,7 +1,6 @@
-//! Pushes to lists in database 0 while its keys move to database 1.
+//! Pushes to lists in database 0, also from scripts that don't declare their key. During a move, such a key moves on first use.
 
 use async_trait::async_trait;
-use futures_util::future::join;
 use kvs_check::history::Outcome;
 
 use super::client::{Client, Patience};
@@ -14,45 +13,20 @@ const LISTS: u64 = 12;
 const SCRIPT: &str = "return(redis.call(unpack(ARGV)))";
 
 #[derive(Debug, Default)]
-pub(crate) struct Move(Log);
-
-impl Move {
-    /// Starts the move, unless it is running or done. Returns whether this node has nothing left to do.
-    async fn request_move(&self, context: &Context) -> bool {
-        let Some(mut client) = Client::new(context, &self.0, "operator", 0) else { return true };
-        let requests = ["RING.DATABASE 1 MOVE", "RING.DATABASE"].map(request);
-        let replies = client.send(requests.into(), Patience::Unlimited).await.unwrap_or_default();
-        replies.last().is_some_and(|it| it.elements() == [Reply::Integer(1), Reply::Integer(0)])
-    }
-}
+pub(crate) struct Pushes(Log);
 
 #[async_trait]
-impl Workload for Move {
+impl Workload for Pushes {
     async fn work(&self, context: &Context) {
         let Some(mut client) = Client::new(context, &self.0, "client", 0) else { return };
-        let pushing = async {
-            while context.is_working() {
-                let mut line =
-                    format!("RPUSH list/{} {}", context.draw.below(LISTS), context.world.next_id());
-                if context.draw.chance(30) {
-                    line = format!("EVAL {SCRIPT} 0 {line}");
-                }
-                client.send(vec![request(&line)], Patience::draw(&context.draw, 0)).await;
-                context.pause(150).await;
+        while context.is_working() {
+            let mut line =
+                format!("RPUSH list/{} {}", context.draw.below(LISTS), context.world.next_id());
+            if context.draw.chance(30) {
+                line = format!("EVAL {SCRIPT} 0 {line}");
             }
-        };
-        let moving = async {
-            context.pause(context.world.scenario.lasts_ms).await;
-            while context.is_working() && !self.request_move(context).await {
-                context.pause(8_000).await;
-            }
-        };
-        join(pushing, moving).await;
-    }
-
-    async fn settle(&self, context: &Context) {
-        while !self.request_move(context).await {
-            context.pause(1_000).await;
+            client.send(vec![request(&line)], Patience::draw(&context.draw, 0)).await;
+            context.pause(150).await;
         }
     }
 
@@ -107,7 +81,7 @@ mod tests {
     #[test]
     fn a_push_must_be_neither_lost_nor_repeated() {
         let holds = |push, list| {
-            Move(Log::of(&[("RPUSH l a", push), ("LRANGE l", list)])).violations().is_empty()
+            Pushes(Log::of(&[("RPUSH l a", push), ("LRANGE l", list)])).violations().is_empty()
         };
         assert!(holds(":1", "*1 +a") && holds("-UNKNOWN", "*0"));
         assert!(!holds(":1", "*0") && !holds(":1", "*2 +a +a") && !holds("-UNAVAILABLE", "*1 +a"));

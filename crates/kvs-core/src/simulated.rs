@@ -1,0 +1,47 @@
+//! What the simulation changes in the product: a lower size limit, and a safeguard that is switched off.
+//!
+//! Both apply to the whole process, because scripts run on their own threads. Without the feature `simulation`, the limit
+//! is the usual one and every safeguard is on.
+
+#[cfg(feature = "simulation")]
+use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering::Relaxed};
+
+#[cfg(feature = "simulation")]
+static TRANSACTION_OPS: AtomicUsize = AtomicUsize::new(0);
+#[cfg(feature = "simulation")]
+static SWITCHED_OFF: AtomicU8 = AtomicU8::new(0);
+
+/// A safeguard that no change to a node's environment can disable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Safeguard {
+    /// A command that meets a limit discards its whole transaction.
+    LimitsAbort = 1,
+    /// A board's closing waits until its feed has moved to the new database.
+    ClosingsWait,
+    /// A replacement that has lost its watch compares the contents.
+    LostWatches,
+}
+
+impl Safeguard {
+    /// Returns `true`, unless the simulation has switched the safeguard off.
+    pub fn is_on(self) -> bool {
+        #[cfg(feature = "simulation")]
+        return SWITCHED_OFF.load(Relaxed) != self as u8;
+        #[cfg(not(feature = "simulation"))]
+        true
+    }
+}
+
+/// Replaces [`TRANSACTION_OPS_MAX`](crate::limits::TRANSACTION_OPS_MAX) and switches off a safeguard, until the next call.
+#[cfg(feature = "simulation")]
+pub fn set(transaction_ops: Option<usize>, switched_off: Option<Safeguard>) {
+    TRANSACTION_OPS.store(transaction_ops.unwrap_or(0), Relaxed);
+    SWITCHED_OFF.store(switched_off.map_or(0, |it| it as u8), Relaxed);
+}
+
+pub(crate) fn transaction_ops() -> Option<usize> {
+    #[cfg(feature = "simulation")]
+    return Some(TRANSACTION_OPS.load(Relaxed)).filter(|max| *max > 0);
+    #[cfg(not(feature = "simulation"))]
+    None
+}

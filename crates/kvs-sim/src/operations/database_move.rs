@@ -1,0 +1,60 @@
+//! Moves the keys of database 0 to database 1, while the Redis clients use them.
+
+use async_trait::async_trait;
+use futures_util::TryStreamExt;
+use kvs::Kvs;
+use kvs_core::Database;
+
+use super::{POLL_MS_MAX, Steps, expect};
+use crate::probes::Probed;
+use crate::redis::{Reply, ask};
+use crate::workloads::Context;
+
+const TARGET: u8 = 1;
+/// The number of keys that no client uses. They make the move last.
+const KEYS: usize = 200;
+
+#[derive(Debug)]
+pub(super) struct Move;
+
+fn keys() -> impl Iterator<Item = String> {
+    (0..KEYS).map(|n| format!("ballast/{n}"))
+}
+
+#[async_trait(?Send)]
+impl Steps for Move {
+    async fn prepare(&self, context: &Context) -> Probed {
+        ask(context, 0, keys().map(|key| format!("SET {key} 1"))).await.map(drop)
+    }
+
+    async fn run(&self, context: &Context) -> Probed {
+        let mut request = "RING.DATABASE".to_owned();
+        loop {
+            let replies = ask(context, 0, [request]).await?;
+            request = match replies.first().map(Reply::elements) {
+                Some([Reply::Integer(0), _]) => format!("RING.DATABASE {TARGET} MOVE"),
+                Some([_, Reply::Integer(0)]) => return Ok(()),
+                _ => "RING.DATABASE".to_owned(),
+            };
+            context.pause(POLL_MS_MAX).await;
+        }
+    }
+
+    async fn check(&self, context: &Context) -> Probed {
+        let exists = format!("EXISTS {}", Vec::from_iter(keys()).join(" "));
+        expect("moved keys", ask(context, 0, [exists]).await?, vec![Reply::Integer(KEYS as i64)])?;
+        let names = context.entities.database(Database::ZERO).names("");
+        let left = names.map_ok(|it| it.name.escape_ascii().to_string()).try_collect().await?;
+        expect("keys in database 0", left, Vec::<String>::new())
+    }
+
+    async fn check_backup(&self, loaded: &Kvs) -> Probed {
+        let target = loaded.database(Database::try_from(TARGET)?);
+        for key in keys() {
+            if loaded.type_of(&key).await?.is_none() && target.type_of(&key).await?.is_none() {
+                return Err(format!("{key} is in neither database").into());
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,55 @@
+//! The operations on the whole ring. The checks of records, entities and snapshots cover their results.
+
+use std::sync::atomic::Ordering::SeqCst;
+
+use async_trait::async_trait;
+use kvs_rng::layout::Level;
+
+use super::{POLL_MS_MAX, Steps};
+use crate::backup;
+use crate::probes::Probed;
+use crate::workloads::Context;
+
+/// Adds the last machine to the ring.
+#[derive(Debug)]
+pub(super) struct Rebalance;
+
+#[async_trait(?Send)]
+impl Steps for Rebalance {
+    async fn run(&self, context: &Context) -> Probed {
+        let (world, index) = (&context.world, context.world.scenario.nodes - 1);
+        let machine = world.machines.get(index).ok_or("the scenario has no nodes")?;
+        machine.is_there.store(true, SeqCst);
+        let has_joined =
+            || world.reports().get(&index).is_some_and(|it| it.status.moving.is_none());
+        // An operator may cancel the join.
+        while !has_joined() && !machine.has_left.load(SeqCst) {
+            context.pause(POLL_MS_MAX).await;
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Upgrade;
+
+#[async_trait(?Send)]
+impl Steps for Upgrade {
+    async fn run(&self, context: &Context) -> Probed {
+        context.kvs.node().ok_or("the store has no node")?.upgrade().await?;
+        while context.world.reports().values().any(|it| it.layout.level() < Level::LATEST) {
+            context.pause(POLL_MS_MAX).await;
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Backup;
+
+#[async_trait(?Send)]
+impl Steps for Backup {
+    async fn run(&self, context: &Context) -> Probed {
+        backup::take_snapshot(&context.world, context.node, &context.kvs).await
+    }
+}

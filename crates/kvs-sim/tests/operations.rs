@@ -1,0 +1,54 @@
+//! Runs all workloads during every long operation, and during every pair of them.
+
+use clap::ValueEnum;
+use kvs_sim::operations::Operation::{self, *};
+use kvs_sim::{Scenario, run, workloads};
+
+/// Declares a test for each pinned seed, and the list of their operations.
+macro_rules! pinned {
+    ($($test:ident: $seed:literal during $operations:expr,)*) => {
+        const PINNED: &[&[Operation]] = &[$(&$operations),*];
+        $(
+            #[test]
+            #[ignore = "takes a minute: cargo xtask test --thorough"]
+            fn $test() {
+                run_during($seed, &$operations);
+            }
+        )*
+    };
+}
+
+pinned! {
+    move_import_rebalance_upgrade: 107 during [Move, Import, Rebalance, Upgrade],
+    move_import_backup_restore: 107 during [Move, Import, Backup, Restore],
+    move_import_builds_expiry: 107 during [Move, Import, Builds, MassExpiry],
+    rebalance_upgrade_backup_restore: 107 during [Rebalance, Upgrade, Backup, Restore],
+    rebalance_upgrade_builds_expiry: 107 during [Rebalance, Upgrade, Builds, MassExpiry],
+    backup_restore_builds_expiry: 107 during [Backup, Restore, Builds, MassExpiry],
+}
+
+/// Asserts that the run is correct, that all operations overlapped under load, and that every workload made progress.
+fn run_during(seed: u64, operations: &[Operation]) {
+    let run = run(Scenario::new(seed, Some(3)).during(operations));
+    let violations = Vec::from_iter(run.violations.iter().map(ToString::to_string));
+    assert!(violations.is_empty(), "seed {seed} with 3 nodes:\n{}", violations.join("\n"));
+
+    let spans = run.world.operations.spans();
+    assert_eq!(spans.len(), operations.len(), "some started after the clients: {spans:?}");
+    let last_start = spans.iter().map(|(_, ms)| ms.start).max();
+    assert!(spans.iter().all(|(_, ms)| Some(ms.end) > last_start), "pin another seed: {spans:?}");
+
+    let acknowledged = run.world.workloads.acknowledged().into_iter();
+    let active = acknowledged.filter(|(_, writes)| *writes > 0).map(|(name, _)| name);
+    assert_eq!(Vec::from_iter(active), Vec::from_iter(workloads::names()));
+}
+
+#[test]
+fn every_pair_of_operations_has_a_pinned_seed() {
+    for first in Operation::value_variants() {
+        for second in Operation::value_variants() {
+            let is_covered = PINNED.iter().any(|it| it.contains(first) && it.contains(second));
+            assert!(is_covered, "no pinned seed runs {first:?} during {second:?}");
+        }
+    }
+}
