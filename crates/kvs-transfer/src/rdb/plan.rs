@@ -4,7 +4,7 @@ use futures_util::TryStreamExt;
 use kvs::entities::{Command, Executor};
 use kvs::env::Env;
 use kvs::limits::PARTITION_BYTES_MAX;
-use kvs::{Database, DbaError, Kvs, MovePhase};
+use kvs::{Database, DbaError, Kvs, MovePhase, RedisSettings};
 use kvs_frontend::error::{Failure, Result};
 
 use super::loss::Loss;
@@ -97,17 +97,19 @@ impl Plan {
         names: &'static OptionNames,
     ) -> Result<Self> {
         let now_ms = kvs.map_or_else(|| Env::system().clock.now_ms(), Kvs::now_ms);
-        let zero = match kvs {
-            Some(kvs) if options.database.is_none() => {
-                let settings = kvs.redis_settings().await?;
-                if settings.phase != MovePhase::Idle {
-                    let problem = "`kvs ring redis-database` is moving keys; import when it is done. Nothing was changed";
-                    return Err(Failure::Refused(problem.to_owned()));
-                }
-                settings.database
-            }
-            _ => Database::ZERO,
+        let settings = match kvs {
+            Some(kvs) => kvs.redis_settings().await,
+            None => Ok(RedisSettings::default()),
         };
+        // An import into a named database needs no right to read the settings.
+        let settings =
+            if options.database.is_some() { settings.unwrap_or_default() } else { settings? };
+        let is_moved = |database: Database| database.is_zero() || database == settings.database;
+        if settings.phase != MovePhase::Idle && options.database.is_none_or(is_moved) {
+            let problem = "`kvs ring redis-database` is moving keys; import when it is done. Nothing was changed";
+            return Err(Failure::Refused(problem.to_owned()));
+        }
+        let zero = if options.database.is_none() { settings.database } else { Database::ZERO };
         Ok(Self { options, now_ms, names, zero, is_live: false })
     }
 

@@ -14,6 +14,7 @@ use kvs::limits::{PARTITION_BYTES_MAX, check_partition};
 use kvs::{Database, DbaError, Files, MovePhase, RedisSettings};
 use kvs_frontend::access::is_internal;
 use kvs_frontend::access::users::{Denied, User};
+use kvs_transfer::rdb::follow::uses_database_0_or;
 use tokio::time::{Instant, sleep};
 
 use crate::call::Flag::*;
@@ -61,6 +62,9 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
             "Grant it that database first",
         );
     }
+    if database != server.database_0() && is_importing(server, database).await? {
+        return refuse("an import is unfinished", "Let it finish, or run `kvs import --finish`");
+    }
     let has_keys = moves
         && server.has_level_3()
         && server.database(database).names(b"").try_next().await?.is_some();
@@ -88,6 +92,11 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
         Ok(())
     };
     server.change_settings(OPERATION, edit).await
+}
+
+/// Returns whether a live import would write to the wrong database once `database` is served as database 0.
+async fn is_importing(server: &Server, database: Database) -> Result<bool, DbaError> {
+    Ok(server.has_level_3() && uses_database_0_or(&server.kvs, database).await?)
 }
 
 /// Returns whether `request` uses keys that it doesn't name, and so has to wait until all keys have moved.
@@ -232,6 +241,10 @@ async fn step(server: &Arc<Server>) -> CommandResult {
     let RedisSettings { database, phase, .. } = server.known_settings()?;
     let next = match phase {
         MovePhase::Idle => (database, phase),
+        MovePhase::Draining if is_importing(server, database).await? => {
+            tracing::warn!("an import has started, so the keys of database 0 are not moved");
+            (Database::ZERO, MovePhase::Idle)
+        }
         MovePhase::Draining if server.refresh_all().await => (database, MovePhase::Moving),
         MovePhase::Draining => {
             tracing::warn!("a member doesn't respond, so the keys of database 0 are not moved");

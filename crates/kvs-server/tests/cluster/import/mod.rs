@@ -176,6 +176,23 @@ fn database_0_may_get_its_first_keys_after_a_snapshot_with_a_large_key() {
 }
 
 #[test]
+fn database_0_does_not_move_during_an_import() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    let node = Node::started(&[]);
+    redis.run("SET a 1");
+    let importer = Importer::start(import(&node, &redis.url(), &["--follow"]));
+    importer.wait_for("loaded 1 key");
+    let connection = &mut connect(node.addresses().resp);
+    for request in ["RING.DATABASE 1 MOVE", "RING.DATABASE 1"] {
+        let refusal = query::<Vec<u8>>(connection, request).unwrap_err().to_string();
+        assert_contains(&refusal, &["an import is unfinished; nothing was changed"]);
+    }
+    importer.signal("-TERM");
+    importer.wait_for("caught up");
+    query::<redis::Value>(connection, "RING.DATABASE 1 MOVE").unwrap();
+}
+
+#[test]
 fn keys_expire_once_the_import_has_caught_up() {
     let Some(redis) = Redis::start(&[]) else { return };
     let (node, url) = (Node::started(&[]), redis.url());

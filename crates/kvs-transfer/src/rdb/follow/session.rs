@@ -72,8 +72,6 @@ impl Import<'_> {
         // An empty request checks the release, the feature level and the user's rights.
         let action = Action::Apply { writes: Vec::new(), skips: false };
         target.send(&Request { epoch: 0, action }).await?;
-        let plan = Plan::new(Some(&target.kvs), self.options, self.names).await?.live();
-        let mapping = (self.options.source_database, self.options.database, plan.zero);
         let stored = State::read(target).await?;
         if stored.is_none() {
             // A wrong address fails at once. Only an import that has begun waits for its source.
@@ -83,6 +81,12 @@ impl Import<'_> {
         let early = stored.as_ref().filter(|state| state.cursor.is_some());
         let early = early.map(|it| ((it.id.clone(), it.cursor, it.sent), self.receiver(it)));
         let lease = Lease::acquire(target, stored).await?;
+        // The plan follows the lease, so that a move of database 0 either sees this import or is seen by it.
+        let plan = match Plan::new(Some(&target.kvs), self.options, self.names).await {
+            Ok(plan) => plan.live(),
+            Err(failure) => return lease.release().await.and(Err(failure)),
+        };
+        let mapping = (self.options.source_database, self.options.database, plan.zero);
         let state = lease.state();
         if lease.has_begun() && (state.is_finishing || state.mapping != mapping) {
             lease.release().await?;

@@ -60,14 +60,23 @@ fn register(kvs: &Kvs) -> Register<Raw> {
 
 /// Returns whether an unfinished import is in `epoch`. `kvs` must be in database 0.
 pub async fn is_current(kvs: &Kvs, epoch: u64) -> Result<bool, DbaError> {
-    let Some(Raw(bytes)) = register(kvs).get().await? else { return Ok(false) };
-    Ok(State::from_bytes(&bytes)?.epoch == epoch)
+    Ok(stored(kvs).await?.is_some_and(|state| state.epoch == epoch))
+}
+
+/// Returns whether an unfinished import may write to database 0, to where that is served, or to `other`. `kvs` must be in
+/// database 0.
+pub async fn uses_database_0_or(kvs: &Kvs, other: Database) -> Result<bool, DbaError> {
+    let is_used = |database: Database| database.is_zero() || database == other;
+    Ok(stored(kvs).await?.is_some_and(|state| state.mapping.1.is_none_or(is_used)))
+}
+
+async fn stored(kvs: &Kvs) -> Result<Option<State>, DbaError> {
+    register(kvs).get().await?.map(|Raw(bytes)| State::from_bytes(&bytes)).transpose()
 }
 
 impl State {
     pub(super) async fn read(target: &Target) -> Result<Option<Self>> {
-        let stored = target.retry(async || Ok(register(&target.kvs).get().await?)).await?;
-        Ok(stored.map(|Raw(bytes)| Self::from_bytes(&bytes)).transpose()?)
+        target.retry(async || Ok(stored(&target.kvs).await?)).await
     }
 
     /// Waits until the stored state changes or the lease lapses, and returns whether an importer is running.
