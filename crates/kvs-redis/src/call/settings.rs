@@ -174,8 +174,13 @@ impl Server {
         settings: RedisSettings,
     ) {
         let has_new_database = self.database_0() != settings.database;
+        let was_moving = self.settings.get().is_some_and(|it| it.phase != MovePhase::Idle);
         if self.settings.get() != Some(settings) {
             self.settings.set(Some(settings));
+        }
+        // A key that has expired doesn't move, and from now on its event belongs to the real database 0.
+        if was_moving && settings.phase == MovePhase::Idle {
+            notifications::report_gap(&self.pubsub.broker);
         }
         if has_new_database || settings.phase == MovePhase::Draining {
             self.drain(settings.database).await;
@@ -228,13 +233,8 @@ impl Server {
 
 async fn deliver(server: Weak<Server>, events: Arc<Subscription>) {
     while let (page, Some(server)) = (events.next().await, server.upgrade()) {
-        notifications::deliver(
-            page,
-            server.settings.notifications(),
-            server.database_0(),
-            &server.pubsub.broker,
-            &server.users,
-        );
+        let settings = server.settings.get().unwrap_or_default();
+        notifications::deliver(page, settings, &server.pubsub.broker, &server.users);
     }
 }
 

@@ -6,9 +6,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use kvs::Database;
 use kvs::entities::Bytes;
 use kvs::key_events::Page;
+use kvs::{Database, MovePhase, RedisSettings};
 use kvs_frontend::access::may_read;
 use kvs_frontend::access::users::{User, Users};
 
@@ -56,19 +56,17 @@ impl fmt::Display for Flags {
     }
 }
 
-/// Delivers events to the subscribers of this node, and disconnects them if any are missing. `database_0` is the database that the ring serves as database 0.
-pub(crate) fn deliver(
-    page: Page,
-    flags: Flags,
-    database_0: Database,
-    broker: &Broker,
-    users: &Users,
-) {
+/// Delivers events to the subscribers of this node, and disconnects them if any are missing.
+pub(crate) fn deliver(page: Page, settings: RedisSettings, broker: &Broker, users: &Users) {
+    let (flags, database_0) = (Flags(settings.notifications), settings.database);
     let user_of = |client: &ClientInfo| -> Option<Arc<User>> {
         users.current(client.activity().user.as_ref()?)
     };
     for (Bytes(name), event) in page.events.into_iter().take_while(|_| broker.subscribers() > 0) {
         let ((database, key), event) = (Database::split(&name), event.to_ascii_lowercase());
+        // A key that has yet to move already belongs to its new database.
+        let is_moving = database.is_zero() && settings.phase != MovePhase::Idle;
+        let database = if is_moving { database_0 } else { database };
         let forms =
             [('K', "keyspace", key, event.as_bytes()), ('E', "keyevent", event.as_bytes(), key)];
         for (_, form, suffix, payload) in
@@ -93,6 +91,11 @@ pub(crate) fn deliver(
         }
     }
     if page.gap.is_some() {
-        broker.disconnect_subscribers_of(b"__key");
+        report_gap(broker);
     }
+}
+
+/// Disconnects the subscribers of this node, because they may have missed an event.
+pub(crate) fn report_gap(broker: &Broker) {
+    broker.disconnect_subscribers_of(b"__key");
 }

@@ -33,7 +33,7 @@ async fn left_behind(ring: &Ring) -> Vec<String> {
 }
 
 /// Starts a move that only the commands of clients advance, until [`finish_move`].
-async fn start_slow_move(ring: &mut Ring) -> Raw {
+pub(super) async fn start_slow_move(ring: &mut Ring) -> Raw {
     ring.ports.iter_mut().for_each(|port| port.tasks.clear());
     let (database, phase) = (Database::new(1).unwrap(), MovePhase::Moving);
     let settings = RedisSettings { database, phase, ..Default::default() };

@@ -260,6 +260,17 @@ async fn a_key_that_expires_after_many_others_does_not_wait_for_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_expires_before_it_has_moved_is_reported() {
+    let mut ring = Ring::start::<1>().await;
+    super::database_0::start_slow_move(&mut ring).await;
+    let (_raw, mut subscriber) = enable(ring.ports[0].address(), "Ex").await;
+    let (always, soon) = (kvs::Condition::Always, kvs::Expiry::After(Duration::from_millis(1)));
+    ring.nodes[0].register::<u8>("behind").set_until(&1, always, soon).await.unwrap();
+    assert_eq!(subscriber.event().await, "0 expired behind");
+    ring.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_subscriber_gets_the_events_of_all_nodes_or_is_disconnected() {
     let clock = Arc::<SkewedClock>::default();
     let mut ring =
