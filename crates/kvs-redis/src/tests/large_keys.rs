@@ -76,9 +76,11 @@ async fn a_large_value_is_restored() {
     let payload: Vec<u8> = query(&mut redis, "DUMP day").await;
     let mut restore = command_of("RESTORE copy 999000");
     restore.arg(payload);
-    let refused = redis::pipe().atomic().add_command(restore.clone()).exec_async(&mut redis).await;
+    let mut transaction = redis::pipe();
+    transaction.cmd("MULTI").add_command(restore.clone()).cmd("EXEC");
+    let refused = transaction.exec_async(&mut redis).await;
     let refused = refused.unwrap_err().to_string();
-    assert!(refused.contains("run the command alone"), "{refused}");
+    assert!(refused.contains("on a large key alone"), "{refused}");
     restore.exec_async(&mut redis).await.unwrap();
     assert_eq!(query::<u32>(&mut redis, "ZRANK copy 2599").await, 2_599);
     assert!(query::<i64>(&mut redis, "TTL copy").await > 0);
