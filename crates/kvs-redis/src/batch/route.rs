@@ -118,7 +118,8 @@ async fn forward(
     if owner.is_some_and(has_no_server) {
         return batch.execute_on_remote_keys(server, options, retry_for).await;
     }
-    let within = CallOptions::default().deadline(retry_for);
+    let mut within = CallOptions::default().deadline(retry_for);
+    within.fails_if_fenced = options.fails_if_fenced;
     let error = match owners
         .region
         .send_with(first, batch.clone(), &within)

@@ -107,7 +107,9 @@ impl<H: Handler> Router<H> {
                     None => return Ok(reply),
                 },
                 Attempt::Reply(reply) => return Ok(reply),
-                Attempt::Redirect { cause, .. } if call.fails_if_fenced && is_fenced(&cause) => {
+                Attempt::Redirect { cause, .. }
+                    if call.fails_if_fenced && !is_unknown && is_fenced(&cause) =>
+                {
                     (cause, false)
                 }
                 Attempt::Redirect { owner, cause } => {
