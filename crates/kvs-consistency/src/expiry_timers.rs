@@ -121,8 +121,10 @@ pub(crate) async fn run(store: &dyn EntityStore, log: &Arc<[u8]>, timers: &[Due]
         }
     }
     let reported = report(store, log, &free, turn).await;
-    let options = &options.deadline(BUSY_KEY_WAIT);
+    let (options, briefly) = (&options, &options.clone().deadline(BUSY_KEY_WAIT));
     let separately = busy.iter().map(|timer| async move {
+        // A deadline covers the commit too, which must not fail after the event is out.
+        drop(lock(store, &timer.1, briefly).await?);
         report(store, log, &[timer], lock(store, &timer.1, options).await?).await
     });
     join_all(separately).await;
