@@ -179,14 +179,14 @@ impl Server {
             self.settings.set(Some(settings));
         }
         // A key that has expired doesn't move, and from now on its event belongs to the real database 0.
-        if was_moving && settings.phase == MovePhase::Idle {
+        let flags = Flags(settings.notifications);
+        if was_moving && settings.phase == MovePhase::Idle && flags.publishes("x") {
             notifications::report_gap(&self.pubsub.broker);
         }
         if has_new_database || settings.phase == MovePhase::Draining {
             self.drain(settings.database).await;
             self.kvs.node().inspect(|node| node.logs().clear_join_warning());
         }
-        let flags = Flags(settings.notifications);
         let topics = [(Topic::Commands, notifications::LETTERS), (Topic::Expiries, "x")];
         let topics =
             Vec::from_iter(topics.into_iter().filter(|it| flags.publishes(it.1)).map(|it| it.0));
