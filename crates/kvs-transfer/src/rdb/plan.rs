@@ -102,8 +102,12 @@ impl Plan {
             None => Ok(RedisSettings::default()),
         };
         // An import into a named database needs no right to read the settings.
-        let settings =
-            if options.database.is_some() { settings.unwrap_or_default() } else { settings? };
+        let settings = match settings {
+            Err(error) if options.database.is_some() && !error.is_retryable() => {
+                RedisSettings::default()
+            }
+            settings => settings?,
+        };
         let is_moved = |database: Database| database.is_zero() || database == settings.database;
         if settings.phase != MovePhase::Idle && options.database.is_none_or(is_moved) {
             let problem = "`kvs ring redis-database` is moving keys; import when it is done. Nothing was changed";
