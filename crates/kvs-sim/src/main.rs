@@ -43,6 +43,12 @@ struct Cli {
     verbose: bool,
 }
 
+impl Cli {
+    fn operations(&self, seed: u64) -> Vec<Operation> {
+        if self.during_any { Operation::of_seed(seed) } else { self.during.clone() }
+    }
+}
+
 fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
     let wrong = || format!("{text:?} is not a range of seeds, such as 1..200");
     let (first, last) = text.split_once("..").ok_or_else(wrong)?;
@@ -66,7 +72,7 @@ fn main() -> ExitCode {
     for seed in seeds {
         let start = clock.monotonic();
         let mut scenario = Scenario::new(seed, cli.nodes.map(usize::from)).without(cli.without);
-        let operations = if cli.during_any { Operation::of_seed(seed) } else { cli.during.clone() };
+        let operations = cli.operations(seed);
         if !operations.is_empty() {
             scenario = scenario.during(&operations);
         }
@@ -162,8 +168,9 @@ fn print_violations(run: &Run, cli: &Cli) {
     let without = without.map_or(String::new(), |rule| format!(" --without {}", rule.get_name()));
     let workloads: String =
         cli.workload.iter().flat_map(|name| [" --workload ", name.as_str()]).collect();
-    let operations = run.scenario.operations.iter().filter(|_| cli.without.is_none());
+    let operations = cli.operations(seed);
     let during: String = operations
+        .iter()
         .filter_map(ValueEnum::to_possible_value)
         .flat_map(|it| [" --during ".to_owned(), it.get_name().to_owned()])
         .collect();

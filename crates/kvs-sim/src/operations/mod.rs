@@ -4,7 +4,7 @@
 //! one node at a time, and is repeated after any failure until it has finished. So an operation that the product refuses
 //! during another one follows it.
 //!
-//! To add one, implement `Steps`, add it to [`Operation`], and pin seeds for its pairs in `tests/seeds.rs`.
+//! To add one, implement `Steps`, add it to [`Operation`], and pin seeds for its pairs in `tests/operations.rs`.
 
 mod builds;
 mod database_move;
