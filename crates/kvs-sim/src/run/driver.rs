@@ -73,13 +73,18 @@ impl Driver<'_> {
 
     /// Runs `probe` to its end. A failure violates `check`.
     pub(super) fn probe(&mut self, probe: Probe, check: &'static str) -> Result<(), Violation> {
+        let failure = self.failure_of(probe)?;
+        self.violations.extend(failure.map(|what| Violation::new(check, None, what)));
+        Ok(())
+    }
+
+    /// Runs `probe` to its end, and returns its failure.
+    pub(super) fn failure_of(&mut self, probe: Probe) -> Result<Option<String>, Violation> {
         self.world.probes.begin(probe);
         self.until("some node did not finish a probe", PROBING_MS, |world| {
             world.reports().into_keys().all(|node| world.probes.is_done_at(node))
         })?;
-        let failure = self.world.probes.end().err();
-        self.violations.extend(failure.map(|what| Violation::new(check, None, what)));
-        Ok(())
+        Ok(self.world.probes.end().err())
     }
 
     pub(super) fn until_healthy(&mut self) -> Result<(), Violation> {

@@ -47,6 +47,11 @@ impl Driver<'_> {
         self.apply(Fault::Start(first));
         self.until_healthy()?;
         self.collect_garbage()?;
+        // A walk leaves its failures to the next one, for example while a bucket changes its owner.
+        if self.failure_of(with(&saved, compare).at(first))?.is_none() {
+            return Ok(());
+        }
+        self.collect_garbage()?;
         self.probe(with(&saved, compare).at(first), "a replacing restore yields what was saved")
     }
 
