@@ -5,6 +5,8 @@
 
 mod command;
 
+use std::cell::OnceCell;
+
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::header;
 use kvs_core::env::Clock;
@@ -32,6 +34,8 @@ struct Register<'a> {
     name: &'a [u8],
     stored: Option<Stored<'a>>,
     clock: &'a dyn Clock,
+    /// The time of the command. With two readings, a short TTL could pass before the value is stored.
+    now_ms: OnceCell<u64>,
 }
 
 /// A stored value and its expiry time in Unix milliseconds.
@@ -50,7 +54,7 @@ impl<'a> Register<'a> {
             let (value, end_ms) = header::read_bytes(header, name, Self::TYPE)?;
             Ok::<_, DbaError>(Stored { value, end_ms })
         });
-        Ok(Self { name, stored: stored.transpose()?, clock })
+        Ok(Self { name, stored: stored.transpose()?, clock, now_ms: OnceCell::new() })
     }
 
     fn stored(&self) -> Option<Stored<'a>> {
@@ -64,14 +68,14 @@ impl<'a> Register<'a> {
             Condition::IfAbsent => self.stored.is_none(),
             Condition::IfPresent => self.stored.is_some(),
         };
-        let end_ms = || expiry.end_ms(self.end_ms(), || self.clock.now_ms());
+        let end_ms = || expiry.end_ms(self.end_ms(), || self.now_ms());
         is_met.then(|| self.write(Some(value), end_ms())).transpose()
     }
 
     /// Changes the expiry time. Returns `None` if there is no value or the condition isn't met.
     fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<Option<Batch>> {
         let Some(Stored { value, end_ms }) = self.stored else { return Ok(None) };
-        let end_after_ms = expiry.end_ms(end_ms, || self.clock.now_ms());
+        let end_after_ms = expiry.end_ms(end_ms, || self.now_ms());
         if !condition.is_met(end_ms, end_after_ms) {
             return Ok(None);
         }
@@ -111,13 +115,17 @@ impl<'a> Register<'a> {
         Ok((sum, self.write(Some(&integers.write(sum)?), self.end_ms())?))
     }
 
+    fn now_ms(&self) -> u64 {
+        *self.now_ms.get_or_init(|| self.clock.now_ms())
+    }
+
     fn end_ms(&self) -> Option<u64> {
         self.stored.and_then(|stored| stored.end_ms)
     }
 
     /// Sets or removes the value. An expiry time in the past also removes it.
     fn write(&self, value: Option<&[u8]>, end_ms: Option<u64>) -> Result<Batch> {
-        let lasts = |end_ms: &u64| *end_ms > self.clock.now_ms();
+        let lasts = |end_ms: &u64| *end_ms > self.now_ms();
         let Some(value) = value.filter(|_| end_ms.as_ref().is_none_or(lasts)) else {
             return Ok(Batch::new().delete(header::CLUSTERING));
         };
@@ -128,11 +136,40 @@ impl<'a> Register<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
     use std::time::Duration;
 
     use kvs_core::env::Env;
 
     use super::*;
+
+    /// A clock that advances by a millisecond whenever it is read.
+    #[derive(Debug, Default)]
+    struct Ticking(AtomicU64);
+
+    impl Clock for Ticking {
+        fn now_ms(&self) -> u64 {
+            self.0.fetch_add(1, Ordering::Relaxed)
+        }
+
+        fn monotonic(&self) -> Duration {
+            Duration::ZERO
+        }
+    }
+
+    /// Otherwise the key would never be reported as expired.
+    #[test]
+    fn a_value_is_stored_even_if_its_ttl_passes_during_the_command() {
+        let (clock, soon) = (Ticking::default(), Expiry::After(Duration::from_millis(1)));
+        let register = |header| Register::read(b"name", header, &clock).unwrap();
+        for writes in [
+            register(None).set(b"on", Condition::Always, soon),
+            register(Some(b"\x01\x08registeron")).expire(soon, ExpiryCondition::Always),
+        ] {
+            let writes = writes.unwrap().unwrap();
+            assert!(writes.ops()[0].value().is_some(), "{writes:?}");
+        }
+    }
 
     #[test]
     fn stored_format_is_stable() {
