@@ -9,6 +9,8 @@ use redis::cmd;
 
 use crate::client::{Client, connect};
 use crate::cluster::Cluster;
+use crate::history::History;
+use crate::load::Load;
 use crate::membership::assert_nothing_lost;
 use crate::raw::Raw;
 use crate::support::{assert_fails, stdout_of};
@@ -30,6 +32,20 @@ fn a_ring_of_the_second_release_is_upgraded_and_grows() {
 #[ignore = "`cargo xtask test --thorough` builds the release for it"]
 fn a_ring_of_the_third_release_is_upgraded_and_grows() {
     upgrade_from(&release("KVS_THIRD_RELEASE"), 2);
+}
+
+#[test]
+#[ignore = "`cargo xtask test --thorough` builds the release for it"]
+fn a_ring_of_the_fourth_release_is_upgraded_and_grows() {
+    let (old, new) = (&*release("KVS_FOURTH_RELEASE"), Path::new(env!("CARGO_BIN_EXE_kvs")));
+    assert_nothing_lost(Cluster::start_program(old, 3), |cluster, load, history| {
+        // The feature level is the same, so a node can be rolled back at any time.
+        for (n, binary) in [(0, new), (1, new), (2, new), (1, old), (1, new)] {
+            restart_under_load(cluster, n, binary, load, history);
+        }
+        cluster.join("n3");
+        cluster.wait_for_rebalance();
+    });
 }
 
 #[test]
@@ -85,6 +101,21 @@ fn restart_with_this_build(cluster: &mut Cluster, n: usize) {
     cluster.start_node(n);
 }
 
+fn restart_under_load(
+    cluster: &mut Cluster,
+    n: usize,
+    binary: &Path,
+    load: &Load,
+    history: &History,
+) {
+    cluster[n].terminate();
+    cluster[n].program = binary.to_owned();
+    history.wait_for_progress();
+    cluster.start_node(n);
+    load.wait_for_progress(100);
+    history.wait_for_progress();
+}
+
 fn release(variable: &str) -> PathBuf {
     env::var_os(variable).expect("`cargo xtask test --thorough` sets it").into()
 }
@@ -108,13 +139,8 @@ fn upgrade_from(old: &Path, level: u16) {
     let new = Path::new(env!("CARGO_BIN_EXE_kvs"));
     assert_nothing_lost(Cluster::start_program(old, 3), |cluster, load, history| {
         let resp_addrs = cluster.resp_addrs();
-        let restart = |cluster: &mut Cluster, n: usize, binary: &Path| {
-            cluster[n].terminate();
-            cluster[n].program = binary.to_owned();
-            history.wait_for_progress();
-            cluster.start_node(n);
-            load.wait_for_progress(100);
-            history.wait_for_progress();
+        let restart = |cluster: &mut Cluster, n, binary| {
+            restart_under_load(cluster, n, binary, load, history)
         };
         restart(cluster, 0, new);
         assert_hashes_work_or_name_the_upgrade(resp_addrs[0]);
