@@ -13,6 +13,7 @@ use kvs_rng::layout::Level;
 use super::client::{Client, Patience};
 use super::log::{Call, Log};
 use super::resp::{Reply, Request, request};
+use crate::operations::Operation;
 use crate::scenario::Fault;
 use crate::workloads::{Context, Workload};
 
@@ -107,9 +108,10 @@ async fn work(mut client: Client) {
 /// Sends `requests`. If they end with `EXEC ID`, it may repeat them, even while the first attempt is running.
 async fn send(client: &mut Client, requests: Vec<Request>, patience: Patience) {
     let has_id = requests.last().is_some_and(|last| last.iter().any(|word| word == "ID"));
-    // A suspend may outlast the window of an id.
-    let may_repeat =
-        has_id && !client.context.world.scenario.has(|it| matches!(it, Fault::Sleep(_)));
+    let scenario = &client.context.world.scenario;
+    // A suspend may outlast the window of an id, and ids don't move with database 0.
+    let may_move = client.database == 0 && scenario.operations.contains(&Operation::Move);
+    let may_repeat = has_id && !may_move && !scenario.has(|it| matches!(it, Fault::Sleep(_)));
     let replies = client.send(requests.clone(), patience).await;
     let is_done = replies.is_some_and(|all| all.iter().all(|it| it.error_code().is_none()));
     if may_repeat && client.context.is_working() && (!is_done || client.context.draw.chance(20)) {
