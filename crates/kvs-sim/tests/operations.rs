@@ -18,8 +18,10 @@ macro_rules! pinned {
     };
 }
 
+// A move and an import wait for an upgrade, so one seed runs them during a rebalance alone.
 pinned! {
     move_import_rebalance_upgrade: 107 during [Move, Import, Rebalance, Upgrade],
+    move_import_rebalance: 107 during [Move, Import, Rebalance],
     move_import_backup_restore: 107 during [Move, Import, Backup, Restore],
     move_import_builds_expiry: 107 during [Move, Import, Builds, MassExpiry],
     rebalance_upgrade_backup_restore: 107 during [Rebalance, Upgrade, Backup, Restore],
