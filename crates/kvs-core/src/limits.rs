@@ -90,6 +90,12 @@ pub fn transaction_ops_max(partitions: usize) -> usize {
     lowered.unwrap_or(TRANSACTION_OPS_MAX).max(partitions.saturating_mul(2))
 }
 
+/// Returns the maximum size of what the commands of a transaction write: [`BATCH_BYTES_MAX`], unless a simulation lowers it.
+#[doc(hidden)]
+pub fn transaction_bytes_max() -> usize {
+    crate::simulated::transaction_bytes().unwrap_or(BATCH_BYTES_MAX)
+}
+
 #[cfg(any(test, feature = "conformance"))]
 thread_local! {
     /// What a test has [put in the place of](crate::testing::LoweredLimit) [`TRANSACTION_OPS_MAX`].

@@ -1,13 +1,15 @@
-//! What the simulation changes in the product: a lower size limit, and a safeguard that is switched off.
+//! What the simulation changes in the product: lower size limits, and a safeguard that is switched off.
 //!
-//! Both apply to the whole process, because scripts run on their own threads. Without the feature `simulation`, the limit
-//! is the usual one and every safeguard is on.
+//! Both apply to the whole process, because scripts run on their own threads. Without the feature `simulation`, the limits
+//! are the usual ones and every safeguard is on.
 
 #[cfg(feature = "simulation")]
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering::Relaxed};
 
 #[cfg(feature = "simulation")]
 static TRANSACTION_OPS: AtomicUsize = AtomicUsize::new(0);
+#[cfg(feature = "simulation")]
+static TRANSACTION_BYTES: AtomicUsize = AtomicUsize::new(0);
 #[cfg(feature = "simulation")]
 static SWITCHED_OFF: AtomicU8 = AtomicU8::new(0);
 
@@ -32,16 +34,35 @@ impl Safeguard {
     }
 }
 
-/// Replaces [`TRANSACTION_OPS_MAX`](crate::limits::TRANSACTION_OPS_MAX) and switches off a safeguard, until the next call.
+/// Lowered limits on a transaction.
 #[cfg(feature = "simulation")]
-pub fn set(transaction_ops: Option<usize>, switched_off: Option<Safeguard>) {
-    TRANSACTION_OPS.store(transaction_ops.unwrap_or(0), Relaxed);
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Limits {
+    /// Replaces [`TRANSACTION_OPS_MAX`](crate::limits::TRANSACTION_OPS_MAX).
+    pub ops: usize,
+    /// Replaces [`BATCH_BYTES_MAX`](crate::limits::BATCH_BYTES_MAX) for the commands of a transaction.
+    pub bytes: usize,
+}
+
+/// Lowers the limits and switches off a safeguard, until the next call.
+#[cfg(feature = "simulation")]
+pub fn set(limits: Option<Limits>, switched_off: Option<Safeguard>) {
+    let Limits { ops, bytes } = limits.unwrap_or_default();
+    TRANSACTION_OPS.store(ops, Relaxed);
+    TRANSACTION_BYTES.store(bytes, Relaxed);
     SWITCHED_OFF.store(switched_off.map_or(0, |it| it as u8), Relaxed);
 }
 
 pub(crate) fn transaction_ops() -> Option<usize> {
     #[cfg(feature = "simulation")]
     return Some(TRANSACTION_OPS.load(Relaxed)).filter(|max| *max > 0);
+    #[cfg(not(feature = "simulation"))]
+    None
+}
+
+pub(crate) fn transaction_bytes() -> Option<usize> {
+    #[cfg(feature = "simulation")]
+    return Some(TRANSACTION_BYTES.load(Relaxed)).filter(|max| *max > 0);
     #[cfg(not(feature = "simulation"))]
     None
 }

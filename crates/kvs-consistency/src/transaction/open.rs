@@ -9,7 +9,7 @@ use std::sync::Arc;
 use kvs_core::entity::operation::{Context, LifecycleStep, Since};
 use kvs_core::entity::{Begun, Marked, Rows, Scope, Submitted, Turn, header, lifecycle, whole};
 use kvs_core::env::Env;
-use kvs_core::limits::{BATCH_BYTES_MAX, at_most, transaction_ops_max};
+use kvs_core::limits::{at_most, transaction_bytes_max, transaction_ops_max};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result};
 
 use super::growth::Growth;
@@ -229,7 +229,7 @@ impl Open {
         self.ops = self.ops.saturating_add_signed(marked.rows);
         self.bytes = self.bytes.saturating_add_signed(marked.bytes);
         at_most("operations in a transaction", self.ops, transaction_ops_max(self.scopes.len()))?;
-        Ok(at_most("bytes in a transaction", self.bytes, BATCH_BYTES_MAX)?)
+        Ok(at_most("bytes in a transaction", self.bytes, transaction_bytes_max())?)
     }
 
     /// Replaces `to` with `from` or a copy of it. Returns `false` if `from` doesn't exist.
@@ -394,7 +394,7 @@ mod tests {
         let opened = Open::begin(&store, names, &Unchanged::new(), &options).await.unwrap();
         let Opened::Open(mut open) = opened else { panic!("the transaction has no command id") };
         let scope = open.scope(&Arc::from(*b"a")).unwrap();
-        let half = |row| Batch::new().put([row], vec![7; BATCH_BYTES_MAX / 2]);
+        let half = |row| Batch::new().put([row], vec![7; transaction_bytes_max() / 2]);
         for _ in 0..3 {
             open.add(&scope, half(0x10)).unwrap();
         }

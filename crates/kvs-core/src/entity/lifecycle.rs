@@ -47,7 +47,7 @@ use super::{Rows, changelog};
 use crate::batch::{Batch, Op};
 use crate::error::{DbaError, Result};
 use crate::format::typed;
-use crate::limits::{BATCH_BYTES_MAX, at_most, transaction_ops_max};
+use crate::limits::{at_most, transaction_bytes_max, transaction_ops_max};
 use crate::scan::{Scan, prefix_end};
 
 /// The clustering key of the [garbage marker](self#the-garbage-marker). Its value is empty.
@@ -201,7 +201,7 @@ pub async fn copy(source: &Rows, header: &[u8], layout: RowLayout, target: &Rows
     let mut write = |batch: Batch| {
         (ops, bytes) = (ops + batch.len(), bytes + batch.bytes());
         at_most("operations in a transaction", ops, transaction_ops_max(1))?;
-        at_most("bytes in a transaction", bytes, BATCH_BYTES_MAX)?;
+        at_most("bytes in a transaction", bytes, transaction_bytes_max())?;
         Ok::<_, DbaError>(target.write(batch))
     };
     // Garbage in the new live range would become visible.

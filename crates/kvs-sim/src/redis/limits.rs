@@ -1,4 +1,4 @@
-//! Replaces a hash in transactions and scripts, some of which exceed the [limit](crate::Scenario::transaction_ops) of a transaction.
+//! Replaces a hash in transactions and scripts, some of which exceed the [limits](crate::Scenario::limits) of a transaction.
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
@@ -41,10 +41,15 @@ impl Workload for Limits {
 
 async fn work(mut client: Client) {
     let context = client.context.clone();
-    let (draw, limit) = (&context.draw, context.world.scenario.transaction_ops);
+    let (draw, limits) = (&context.draw, context.world.scenario.limits);
     while context.is_working() {
-        let count = limit.filter(|_| draw.chance(20)).unwrap_or(0) + 1;
-        let fields = Vec::from_iter((0..count).map(|field| format!("{field} 1"))).join(" ");
+        let fields = match limits.filter(|_| draw.chance(20)) {
+            Some(limits) if draw.chance(30) => format!("0 {}", "1".repeat(limits.bytes)),
+            limits => {
+                let last = limits.map_or(0, |it| it.ops);
+                Vec::from_iter((0..=last).map(|field| format!("{field} 1"))).join(" ")
+            }
+        };
         let lines = match draw.chance(50) {
             true => format!("MULTI; DEL replaced; HSET replaced {fields}; EXEC"),
             false => format!("EVAL {SCRIPT} 1 replaced {fields}"),

@@ -42,7 +42,7 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         drill: None,
         workloads: Vec::new(),
         operations: Vec::new(),
-        transaction_ops: None,
+        limits: None,
         without: Some(rule),
         faults: Vec::new(),
     };

@@ -48,8 +48,7 @@ pub struct Counts {
 /// Runs a scenario, after waiting for other simulations in this process to finish.
 pub fn run(scenario: Scenario) -> Run {
     let _isolation = isolate();
-    let limit = scenario.transaction_ops.and_then(|it| usize::try_from(it).ok());
-    simulated::set(limit, scenario.without.and_then(Rule::safeguard));
+    simulated::set(scenario.limits, scenario.without.and_then(Rule::safeguard));
     let world = World::new(scenario.clone());
     let mut driver = Driver::new(world.clone());
     let observed = driver.run();

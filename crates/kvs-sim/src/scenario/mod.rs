@@ -10,8 +10,10 @@ mod operator;
 mod plan;
 mod zones;
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use kvs_core::simulated::Limits;
 use kvs_rng::layout::{Level, Quorum};
 
 use crate::operations::Operation;
@@ -32,7 +34,9 @@ pub const DURATION_MS: u64 = 16_000;
 pub const NODES: std::ops::RangeInclusive<usize> = 3..=7;
 
 /// The range to which seeds lower the number of operations in a transaction.
-pub const TRANSACTION_OPS: std::ops::RangeInclusive<u64> = 1_300..=1_600;
+pub const TRANSACTION_OPS: RangeInclusive<u64> = 1_300..=1_600;
+/// The same for its size in bytes.
+const TRANSACTION_BYTES: RangeInclusive<u64> = 200_000..=250_000;
 
 /// A cluster configuration and its fault schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,8 +79,8 @@ pub struct Scenario {
     pub workloads: Vec<&'static str>,
     /// The long operations that run during them.
     pub operations: Vec<Operation>,
-    /// The lowered limit on the operations in a transaction, if any.
-    pub transaction_ops: Option<u64>,
+    /// The lowered limits on a transaction, if any.
+    pub limits: Option<Limits>,
     /// The disabled rule, if any.
     pub without: Option<Rule>,
     /// The faults in order, each with its time in milliseconds after the clients start.
@@ -159,9 +163,7 @@ impl Scenario {
             drill: Drill::draw(seed, zones),
             workloads: workloads::of_seed(seed),
             operations: Vec::new(),
-            transaction_ops: Some(
-                Draw::new(seed, "limits").between(*TRANSACTION_OPS.start(), *TRANSACTION_OPS.end()),
-            ),
+            limits: Some(limits_of(seed)),
             without: None,
             faults: plan.faults,
         }
@@ -197,6 +199,13 @@ fn quorum(draw: &Draw, nodes: usize) -> Quorum {
         3 | 4 if nodes >= 5 => quorum(5, 3, 3),
         _ => quorum(3, 2, 2),
     }
+}
+
+fn limits_of(seed: u64) -> Limits {
+    let draw = Draw::new(seed, "limits");
+    let [ops, bytes] = [TRANSACTION_OPS, TRANSACTION_BYTES]
+        .map(|range| draw.between(*range.start(), *range.end()) as usize);
+    Limits { ops, bytes }
 }
 
 #[cfg(test)]
