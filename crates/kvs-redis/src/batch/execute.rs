@@ -63,15 +63,15 @@ impl Batch {
         loop {
             let mut reply = self.reply();
             let committed = self.write(server, options, &mut reply).await;
-            if let Ok(Err(error)) = &committed
-                && may_retry(error)
-                && Instant::now() < deadline
-            {
-                // Back off, because the owner may be refusing all writes.
-                backoff.wait().await;
-                continue;
+            let is_retryable = matches!(&committed, Ok(Err(error)) if may_retry(error));
+            let result = conclude(reply, committed);
+            let caller_waits =
+                options.fails_if_fenced && result.as_ref().is_err_and(ErrorReply::is_fenced);
+            if !is_retryable || caller_waits || Instant::now() >= deadline {
+                return result;
             }
-            return conclude(reply, committed);
+            // Back off, because the owner may be refusing all writes.
+            backoff.wait().await;
         }
     }
 

@@ -227,6 +227,16 @@ async fn pipelines_keep_their_order_behind_an_abandoned_fence() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn writers_behind_a_fence_do_not_hold_up_other_keys() {
+    write_behind_a_fence("", "", "+OK\r\n").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_behind_a_fence_do_not_hold_up_other_keys() {
+    write_behind_a_fence("MULTI\r\n", "EXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n").await;
+}
+
+/// Sends a large write to a fenced key between two other requests, and writes another key while it waits.
+async fn write_behind_a_fence(before: &str, after: &str, replies: &str) {
     let ring = super::nodes::Ring::start::<3>().await;
     let fence = ring.nodes[0].entities().fence([b"today".to_vec()].into(), 1).await.unwrap();
     let (mut waiting, mut other) =
@@ -234,8 +244,9 @@ async fn writers_behind_a_fence_do_not_hold_up_other_keys() {
     // Such a write takes the whole budget of a node that has just started.
     let value = "v".repeat(3 << 20);
     let writes = async {
-        waiting.send(array(&["SET", "today", &value])).await;
-        eventually(async || other.run("CLIENT LIST").await.contains("cmd=set")).await;
+        waiting.send([before, &array(&["SET", "today", &value]), after].concat()).await;
+        let last = if after.is_empty() { "cmd=set" } else { "cmd=exec" };
+        eventually(async || other.run("CLIENT LIST").await.contains(last)).await;
         for _ in 0..3 {
             assert_eq!(other.run("SET other 1").await, "+OK\r\n");
         }
@@ -243,6 +254,6 @@ async fn writers_behind_a_fence_do_not_hold_up_other_keys() {
     };
     fence.during(writes).await.unwrap();
     drop(fence);
-    waiting.expect("+OK\r\n").await;
+    waiting.expect(replies).await;
     ring.stop().await;
 }
