@@ -386,3 +386,14 @@ async fn a_backup_names_the_keys_that_it_cannot_read_and_saves_the_rest() {
     }
     kvs.save(&path, ignore).await.unwrap();
 }
+
+/// Earlier releases saved a key even if its header was cut off.
+#[tokio::test]
+async fn a_restore_names_the_keys_that_it_cannot_read_and_loads_the_rest() {
+    let (temp, kvs) = (tempfile::tempdir().unwrap(), Kvs::memory());
+    let path = temp.path().join("old.zip");
+    std::fs::write(&path, include_bytes!("archive.malformed.zip")).unwrap();
+    let report = kvs.restore_with_report(&path, &Default::default(), ignore).await.unwrap();
+    assert_eq!((report.rows, report.unreadable.as_deref()), (1, Some(r#""bad" in database 0"#)));
+    assert_eq!(kvs.type_of("good").await.unwrap().as_deref(), Some("register"));
+}
