@@ -196,6 +196,17 @@ impl FeedCommand {
         State::read(b"", Some(header)).is_ok_and(|state| state.is_upgraded())
     }
 
+    /// Returns the header that a copy of this feed has in `epoch`, without a TTL.
+    #[doc(hidden)]
+    pub fn with_epoch(header: &[u8], epoch: u64) -> Result<Vec<u8>> {
+        let mut state = State::read(b"", Some(header))?;
+        if state.is_upgraded() {
+            state.fork_with(|| (epoch as u32).max(1));
+        }
+        state.expires_at_ms = None;
+        state.header()
+    }
+
     /// Returns the command without [`BeforeUpgrade`](Self::BeforeUpgrade).
     fn inner(&self) -> &Self {
         match self {

@@ -123,12 +123,17 @@ impl State {
 
     /// Starts a new history, in a copy.
     pub(crate) fn fork(&mut self, env: &Env) {
-        self.epoch = random_id(env).into();
+        self.fork_with(|| random_id(env));
+    }
+
+    /// Like [`fork`](Self::fork), with ids from `new_id`.
+    pub(crate) fn fork_with(&mut self, new_id: impl Fn() -> u32) {
+        self.epoch = new_id().into();
         // The replaced feed may have left entries below the floor.
         self.swept = 0;
         // An earlier copy may have left rows under this generation, outside the range that this copy has replaced.
         if !self.has_generation_rows() {
-            self.generation = random_id(env);
+            self.generation = new_id();
         }
     }
 

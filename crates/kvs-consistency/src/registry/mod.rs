@@ -17,7 +17,7 @@ mod wire_error;
 use futures_util::future::BoxFuture;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::Place;
-use kvs_core::entity::lifecycle::RowLayout;
+use kvs_core::entity::lifecycle::{RowLayout, WithGeneration};
 use kvs_core::entity::operation::{Context, LifecycleStep, Operation, Since};
 use kvs_core::entity::typed::{TypeCheck, ValueUse};
 
@@ -38,6 +38,7 @@ registry! {
     Feed: kvs_feed::FeedCommand {
         since: Since::FirstRelease,
         needs_level_2: kvs_feed::FeedCommand::needs_level_2,
+        with_epoch: Some(kvs_feed::FeedCommand::with_epoch),
     },
     /// A sorted-set command.
     Sorted: kvs_sort::SortedCommand { since: Since::FirstRelease },
@@ -176,6 +177,8 @@ pub(crate) struct DataType {
     pub(crate) has_changelog: bool,
     /// Whether all of its data is in its own rows, so that it can be renamed, copied and overwritten. Default: yes.
     pub(crate) is_movable: bool,
+    /// For a type whose copies get their own epochs: returns the same header in a given epoch.
+    pub(crate) with_epoch: Option<WithGeneration>,
     /// Whether a build may stage rows within the entity's live range. Default: no.
     pub(crate) has_replaceable_parts: bool,
     /// For a type with an outbox: returns when the entity with this header has an entry there.
@@ -225,6 +228,7 @@ impl DataType {
             is_replaced_by_set: false,
             has_changelog: false,
             is_movable: true,
+            with_epoch: None,
             due_ms: None,
             has_replaceable_parts: false,
             layout: O::LAYOUT,

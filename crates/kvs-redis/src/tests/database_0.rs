@@ -1,6 +1,7 @@
 //! Serving another database as database 0, and moving the keys there.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 
 use futures_util::TryStreamExt;
 use futures_util::future::join_all;
@@ -45,7 +46,7 @@ pub(super) async fn start_slow_move(ring: &mut Ring) -> Raw {
 }
 
 /// Lets a new port of a single node move the remaining keys.
-async fn finish_move(ring: &Ring) -> (Listening, Raw) {
+pub(super) async fn finish_move(ring: &Ring) -> (Listening, Raw) {
     let (listening, mut raw) = start_connected(entity_server(ring.nodes[0].clone())).await;
     eventually(async || raw.run("RING.DATABASE").await == MOVED).await;
     (listening, raw)
@@ -55,19 +56,30 @@ async fn finish_move(ring: &Ring) -> (Listening, Raw) {
 async fn only_a_key_with_two_different_values_is_set_aside() {
     let mut ring = Ring::start::<1>().await;
     let mut raw = Raw::connect(&ring.ports[0]).await;
-    raw.prepare("SET n 1 EXAT 9000000000; ZADD z 1 m; RPUSH list a b; SET other old").await;
+    raw.prepare("SET n 1 EXAT 9000000000; ZADD z 1 m; RPUSH list a b; XADD stream * a 1").await;
+    raw.prepare("FEED.ADD feed a; LEADERBOARD.SET top m 1").await;
+    raw.prepare("BOARD.DECLARE cup COLUMNS points; BOARD.SET cup m 1").await;
+    raw.prepare(r#"TABLE.CREATE table KEY id; TABLE.PUT table 1 '{"id":1}'"#).await;
+    // Both ways to copy a key are interrupted before they delete it.
     let entities = ring.nodes[0].entities().all_databases();
-    for key in ["n", "z", "list"] {
-        let rows = entities.rows_of(key).try_concat().await.unwrap();
-        let moved = Database::new(1).unwrap().qualify(key.as_bytes());
-        entities.load_all(vec![(moved, rows)]).await.unwrap();
+    for key in ["n", "z", "list", "stream", "feed", "top", "cup", "table"] {
+        raw.prepare(&format!("COPY {key} {key} DB 1; COPY {key} large/{key}")).await;
+        let large = format!("large/{key}");
+        let moved = Database::new(1).unwrap().qualify(large.as_bytes());
+        entities.replace_rows(moved, entities.rows_of(large)).await.unwrap();
     }
-    raw.prepare("SELECT 1; SET other new").await;
+    // These differ in their value, in a row, and only in their header.
+    raw.prepare(
+        "SET other old; FEED.ADD news old; FEED.PUT cleared k v; COPY cleared cleared DB 1",
+    )
+    .await;
+    raw.prepare("SELECT 1; SET other new; FEED.ADD news new; FEED.CLEAR cleared").await;
     start_slow_move(&mut ring).await;
     let (_listening, mut raw) = finish_move(&ring).await;
-    assert_eq!(raw.run("DBSIZE; GET other").await, format!(":4\r\n{}", bulk("new")));
+    assert_eq!(raw.run("DBSIZE; GET other").await, format!(":19\r\n{}", bulk("new")));
     let left = left_behind(&ring).await;
-    assert!(matches!(&left[..], [only] if only.ends_with("/other")), "{left:?}");
+    let keys = BTreeSet::from_iter(left.iter().filter_map(|name| name.splitn(4, '/').nth(3)));
+    assert_eq!((left.len(), keys), (3, ["cleared", "news", "other"].into()));
     ring.stop().await;
 }
 

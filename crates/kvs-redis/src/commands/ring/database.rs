@@ -189,17 +189,12 @@ async fn move_key(server: &Arc<Server>, target: Database, key: &[u8]) -> Command
     Ok(())
 }
 
-/// Completes a move that was interrupted after its copy: deletes `key` if `moved` has the same rows. Returns whether `key` is gone.
+/// Completes a move that was interrupted after its copy: deletes `key` if `moved` has the same contents. Returns whether `key` is gone.
 async fn remove_if_copied(call: &Call, key: &[u8], moved: Vec<u8>) -> Result<bool, DbaError> {
     let (entities, options) = (call.entities().all_databases(), call.options());
     let source = entities.transaction([key.to_vec()], &options).await?;
-    let (mut old, mut new) = (source.rows_of(key), entities.rows_of(moved));
-    let mut page = old.try_next().await?;
-    if page.is_some() {
-        while page.is_some() && page == new.try_next().await? {
-            page = old.try_next().await?;
-        }
-        if page.is_some() || new.try_next().await?.is_some() {
+    if source.type_of(key).await?.is_some() {
+        if !source.has_same_contents(key, &entities, &moved).await? {
             return Ok(false);
         }
         source.remove(key, &options).await?;

@@ -1,0 +1,59 @@
+//! Recognizes a copy of an entity. Its rows may be in another generation, and a copied feed has its own epoch.
+
+use futures_util::{StreamExt, TryStreamExt};
+use kvs_core::entity::header;
+use kvs_core::entity::lifecycle::{KeyRange, RowLayout};
+use kvs_core::{BoxStream, Result};
+use kvs_macros::boxed;
+
+use crate::executor::Executor;
+use crate::registry::{DataType, Row};
+
+impl Executor {
+    /// Returns whether the entity `name` has the same contents as `other_name` in `other`.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn has_same_contents(
+        &self,
+        name: &[u8],
+        other: &Self,
+        other_name: &[u8],
+    ) -> Result<bool> {
+        let (mut ours, mut theirs) = (self.contents(name), other.contents(other_name));
+        loop {
+            match (ours.try_next().await?, theirs.try_next().await?) {
+                (None, None) => return Ok(true),
+                (ours, theirs) if ours != theirs => return Ok(false),
+                _ => {}
+            }
+        }
+    }
+
+    /// Streams the header and the live rows, without their generation and epoch.
+    fn contents(&self, name: &[u8]) -> BoxStream<'static, Row> {
+        let rows = self.rows_of(name).map_ok(|page| futures_util::stream::iter(page).map(Ok));
+        let mut live = None::<KeyRange>;
+        Box::pin(rows.try_flatten().try_filter_map(move |(clustering, value)| {
+            std::future::ready(match &live {
+                None => shared_header(value).map(|(header, rows)| {
+                    live = Some(rows);
+                    Some((clustering, header))
+                }),
+                Some(live) => Ok(live.contains(&clustering).then(|| {
+                    (clustering.strip_prefix(&*live.start).unwrap_or(&clustering).to_vec(), value)
+                })),
+            })
+        }))
+    }
+}
+
+/// Returns the part of a header that all copies share, and the range of the entity's live rows.
+fn shared_header(stored: Vec<u8>) -> Result<(Vec<u8>, KeyRange)> {
+    let data_type = DataType::named(&header::kind(&stored)?);
+    let Some((data_type, layout)) = data_type.and_then(|it| Some((it, it.layout?))) else {
+        return Ok((stored, Vec::new()..vec![u8::MAX]));
+    };
+    let (live, with_generation) =
+        ((layout.live_rows)(&stored)?, data_type.with_epoch.or(layout.with_generation));
+    Ok((RowLayout { with_generation, ..layout }.regenerate(stored, 0)?, live))
+}
