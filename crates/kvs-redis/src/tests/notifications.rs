@@ -263,10 +263,15 @@ async fn a_key_that_expires_after_many_others_does_not_wait_for_them() {
 async fn a_key_that_expires_before_it_has_moved_is_reported() {
     let mut ring = Ring::start::<1>().await;
     super::database_0::start_slow_move(&mut ring).await;
-    let (_raw, mut subscriber) = enable(ring.ports[0].address(), "Ex").await;
+    let (mut raw, mut subscriber) = enable(ring.ports[0].address(), "Ex").await;
     let (always, soon) = (kvs::Condition::Always, kvs::Expiry::After(Duration::from_millis(1)));
     ring.nodes[0].register::<u8>("behind").set_until(&1, always, soon).await.unwrap();
     assert_eq!(subscriber.event().await, "0 expired behind");
+
+    // Once the move has ended, such an event would be lost.
+    let _port = super::database_0::finish_move(&ring).await;
+    raw.prepare("CONFIG SET notify-keyspace-events Ex").await;
+    subscriber.0.expect_end().await;
     ring.stop().await;
 }
 
