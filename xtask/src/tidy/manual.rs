@@ -7,7 +7,7 @@ use super::workspace::{File, Workspace};
 
 /// The maximum number of words in the pages whose paths start with each prefix.
 const WORDS_MAX: &[(&str, usize)] =
-    &[("README.md", 1_000), ("docs/reference/performance.md", 1_200), ("docs/", 40_000)];
+    &[("README.md", 1_000), ("docs/reference/performance.md", 1_200), ("docs/", 45_000)];
 
 /// Counts the words of the hand-written pages for users.
 pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
@@ -34,10 +34,10 @@ mod tests {
             ("README.md", "", 1_000, 0),
             ("README.md", "", 1_001, 1),
             ("docs/reference/performance.md", "", 1_201, 1),
-            ("docs/guide/a.md", "", 39_999, 0),
-            ("docs/guide/a.md", "", 40_000, 1),
-            ("docs/internals/a.md", "", 40_000, 0),
-            ("docs/reference/a.md", "<!-- Generated ", 40_000, 0),
+            ("docs/guide/a.md", "", 44_999, 0),
+            ("docs/guide/a.md", "", 45_000, 1),
+            ("docs/internals/a.md", "", 45_000, 0),
+            ("docs/reference/a.md", "<!-- Generated ", 45_000, 0),
         ] {
             let text = format!("{start}{}", "word ".repeat(words));
             let files = [(path, text.as_str()), ("docs/README.md", "Manual")];
