@@ -11,6 +11,7 @@ use super::client::{Client, Patience};
 use super::log::Log;
 use super::resp::{Reply, request};
 use super::subscriber::Subscriber;
+use crate::scenario::Fault;
 use crate::workloads::{Context, Workload};
 
 const PREFIX: &str = "timer/";
@@ -72,12 +73,15 @@ impl Workload for Expiry {
 
 async fn work(mut client: Client) {
     let context = client.context.clone();
+    // After a suspend the key has expired, although an owner with a wrong clock may still find it.
+    let cancels = !context.world.scenario.has(|it| matches!(it, Fault::Sleep(_)));
     while context.is_working() {
         let key = format!("{PREFIX}{}", context.world.next_id());
         let set = format!("SET {key} v PX {}", context.draw.between(100, 3_000));
         let cancel = format!("{} {key}", if context.draw.chance(50) { "PERSIST" } else { "DEL" });
         // The setting fails below feature level 3, so it is repeated.
-        for line in [set.as_str(), "CONFIG SET notify-keyspace-events Ex", cancel.as_str()] {
+        let lines = [set.as_str(), "CONFIG SET notify-keyspace-events Ex"];
+        for line in lines.into_iter().chain(cancels.then_some(cancel.as_str())) {
             client.send(vec![request(line)], Patience::draw(&context.draw, 0)).await;
             context.pause(1_000).await;
         }
