@@ -24,7 +24,7 @@ pinned! {
     move_import_rebalance: 107 during [Move, Import, Rebalance],
     move_import_backup_restore: 107 during [Move, Import, Backup, Restore],
     move_import_builds_expiry: 107 during [Move, Import, Builds, MassExpiry],
-    rebalance_upgrade_backup_restore: 107 during [Rebalance, Upgrade, Backup, Restore],
+    rebalance_upgrade_backup_restore: 108 during [Rebalance, Upgrade, Backup, Restore],
     rebalance_upgrade_builds_expiry: 107 during [Rebalance, Upgrade, Builds, MassExpiry],
     backup_restore_builds_expiry: 107 during [Backup, Restore, Builds, MassExpiry],
 }
