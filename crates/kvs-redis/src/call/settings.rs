@@ -119,9 +119,15 @@ impl Server {
         let others = call_others(&self.kvs, REGION, REFRESH, RedisSettings::REFRESH_TIMEOUT)
             .collect::<Vec<_>>();
         let (own, others) = futures_util::future::join(self.refresh_settings(), others).await;
+        // A node that hasn't heard of an upgrade yet replies with the defaults.
+        let has_same_database = |stored: Vec<u8>| {
+            RedisSettings::decode(Some(&Raw(stored)))
+                .is_ok_and(|it| it.database == self.database_0())
+        };
         own.is_ok()
-            && others.iter().all(|(_, reply)| {
-                matches!(reply.as_deref(), Ok([_, ..]) | Err(OwnerCallError::NoRegion { .. }))
+            && others.into_iter().all(|(_, reply)| match reply {
+                Ok(stored) => has_same_database(stored),
+                Err(error) => matches!(error, OwnerCallError::NoRegion { .. }),
             })
     }
 

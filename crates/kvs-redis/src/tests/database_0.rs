@@ -83,6 +83,29 @@ async fn only_a_key_with_two_different_values_is_set_aside() {
     ring.stop().await;
 }
 
+/// Replies as a node does that hasn't heard of an upgrade yet, and so doesn't read the settings.
+struct Outdated;
+
+#[async_trait::async_trait]
+impl kvs::cluster::RegionHandler for Outdated {
+    async fn call(&self, _: kvs::cluster::NodeId, _: Vec<u8>) -> Vec<u8> {
+        RedisSettings::default().encode().unwrap().0
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_key_moves_while_a_node_still_uses_database_0() {
+    let ring = Ring::start::<2>().await;
+    for kvs in &ring.nodes {
+        kvs.node().unwrap().owners().on_call(RedisSettings::REGION, Arc::new(Outdated));
+    }
+    let mut raw = Raw::connect(&ring.ports[0]).await;
+    raw.prepare("SET k v; RING.DATABASE 1 MOVE").await;
+    eventually(async || raw.run("RING.DATABASE").await.ends_with(":0\r\n")).await;
+    assert_eq!(left_behind(&ring).await, ["k"]);
+    ring.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn only_commands_on_unnamed_keys_wait_for_the_move() {
     let mut ring = Ring::start::<1>().await;
