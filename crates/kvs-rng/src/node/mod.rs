@@ -270,6 +270,15 @@ impl Node {
         self.layouts.current()
     }
 
+    /// Asks the other members for their layouts, and returns whether this node then uses the newest.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn catch_up_layout(&self) -> bool {
+        self.layouts.fetch_newest(self.id).await;
+        let version = self.layouts.newest().map_or(0, |newest| newest.version());
+        timeout(ENTER_MAX, self.layouts.reach(version)).await.is_ok()
+    }
+
     /// Returns whether the ring may use the features of `level`.
     ///
     /// ```

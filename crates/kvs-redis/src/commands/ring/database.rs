@@ -240,7 +240,7 @@ async fn step(server: &Arc<Server>) -> CommandResult {
             tracing::warn!("an import has started, so the keys of database 0 are not moved");
             (Database::ZERO, MovePhase::Idle)
         }
-        MovePhase::Draining if server.refresh_all().await => (database, MovePhase::Moving),
+        MovePhase::Draining if drain_all(server).await => (database, MovePhase::Moving),
         MovePhase::Draining => {
             tracing::warn!("a member doesn't respond, so the keys of database 0 are not moved");
             (Database::ZERO, MovePhase::Idle)
@@ -272,6 +272,17 @@ async fn step(server: &Arc<Server>) -> CommandResult {
         Ok(())
     };
     server.change_settings(OPERATION, advance).await
+}
+
+/// Returns whether all members have stopped using database 0.
+async fn drain_all(server: &Arc<Server>) -> bool {
+    // A node that has just joined may have read the settings before the move began.
+    if let Some(node) = server.kvs.node()
+        && !node.catch_up_layout().await
+    {
+        return false;
+    }
+    server.refresh_all().await
 }
 
 fn is_query(request: &Request) -> bool {
