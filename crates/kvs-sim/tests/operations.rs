@@ -23,6 +23,7 @@ pinned! {
     move_import_rebalance_upgrade: 107 during [Move, Import, Rebalance, Upgrade],
     move_import_rebalance: 107 during [Move, Import, Rebalance],
     a_node_joins_as_the_move_begins: 1154 during [Move, Rebalance, MassExpiry, Builds],
+    nodes_restart_after_the_move: 3003 during [MassExpiry, Move],
     move_import_backup_restore: 107 during [Move, Import, Backup, Restore],
     move_import_builds_expiry: 107 during [Move, Import, Builds, MassExpiry],
     rebalance_upgrade_backup_restore: 108 during [Rebalance, Upgrade, Backup, Restore],

@@ -2,6 +2,7 @@
 //!
 //! The node that changes them asks all others to read them again. Each node also polls them, for requests that it has missed.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -21,11 +22,15 @@ use crate::state::notifications::{self, Flags};
 use crate::wire::{CommandResult, ErrorReply};
 
 const REGION: &str = RedisSettings::REGION;
-/// The request to read the ring and apply the result. The reply to either request is the node's copy, or empty.
+/// The request to read the ring and apply the result. The reply to either request is the node's confirmed copy, or empty.
 const REFRESH: u8 = RedisSettings::REFRESH;
 /// The request for that copy alone.
 const FETCH: u8 = 1;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The same while the node has no confirmed settings.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a starting node that reaches a majority waits for a quorum, before it uses its local replica.
+const QUORUM_WAIT: Duration = Duration::from_secs(5);
 /// How long a starting node waits for each source of the settings.
 const FETCH_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a connection may take to finish its commands in database 0 before it is closed.
@@ -59,11 +64,13 @@ impl Server {
                 }
             };
             let _may_time_out = timeout(FETCH_TIMEOUT, first_read).await;
+            let started = Instant::now();
             loop {
                 if server.settings.get().is_none() {
-                    server.fetch_settings().await;
+                    server.fetch_settings(started.elapsed() > QUORUM_WAIT).await;
                 }
-                sleep(POLL_INTERVAL).await;
+                let is_confirmed = server.confirmed_settings().is_some();
+                sleep(if is_confirmed { POLL_INTERVAL } else { RETRY_INTERVAL }).await;
                 if let Err(error) = server.refresh_settings().await {
                     tracing::debug!(%error, "cannot read the Redis settings");
                 }
@@ -151,17 +158,28 @@ impl Server {
             false => RedisSettings::default(),
         };
         self.install(&mut delivery, settings).await;
+        self.settings.is_unconfirmed.store(false, Ordering::SeqCst);
         Ok(())
     }
 
+    fn confirmed_settings(&self) -> Option<RedisSettings> {
+        self.settings.get().filter(|_| !self.settings.is_unconfirmed.load(Ordering::SeqCst))
+    }
+
     /// Takes the settings from another node or from the local replica, because their bucket has no quorum.
-    async fn fetch_settings(self: &Arc<Self>) -> Option<()> {
+    ///
+    /// That replica may have missed a move. So until `is_overdue`, only a node that is cut off uses it, since it can't write.
+    async fn fetch_settings(self: &Arc<Self>, is_overdue: bool) -> Option<()> {
         let replies: Vec<_> = call_others(&self.kvs, REGION, FETCH, FETCH_TIMEOUT).collect().await;
         let mut stored = replies
             .into_iter()
             .find_map(|(_, reply)| reply.ok().filter(|it| !it.is_empty()))
             .map(Raw);
-        if stored.is_none() {
+        let is_local = stored.is_none();
+        if is_local {
+            if !is_overdue && self.kvs.node()?.reaches_entities().await {
+                return None;
+            }
             let options =
                 CallOptions::default().consistency(Consistency::Eventual).deadline(FETCH_TIMEOUT);
             stored =
@@ -169,6 +187,7 @@ impl Server {
         }
         let mut delivery = self.settings.delivery.lock().await;
         if self.settings.get().is_none() {
+            self.settings.is_unconfirmed.store(is_local, Ordering::SeqCst);
             self.install(&mut delivery, RedisSettings::decode(stored.as_ref()).ok()?).await;
         }
         Some(())
@@ -255,8 +274,7 @@ impl RegionHandler for Handler {
             return Vec::new();
         }
         server
-            .settings
-            .get()
+            .confirmed_settings()
             .and_then(|it| it.encode().ok())
             .map(|Raw(bytes)| bytes)
             .unwrap_or_default()

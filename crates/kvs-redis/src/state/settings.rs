@@ -1,6 +1,6 @@
 //! A node's copy of the ring's [`RedisSettings`], which every command reads without a lock.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use kvs::env::Background;
 use kvs::key_events::Topic;
@@ -14,6 +14,8 @@ const UNKNOWN: u32 = u32::MAX;
 #[derive(Default)]
 pub(crate) struct Settings {
     packed: AtomicU32,
+    /// Whether they come from the local replica, which may be outdated.
+    pub(crate) is_unconfirmed: AtomicBool,
     /// Unlike a `watch` channel, this wakes its waiters in a fixed order, which the simulation needs.
     changes: Notify,
     /// The topics of the notifications, and the tasks that deliver them. Locked from a read of the ring until its result is
