@@ -268,7 +268,7 @@ async fn a_key_that_expires_before_it_has_moved_is_reported() {
     ring.nodes[0].register::<u8>("behind").set_until(&1, always, soon).await.unwrap();
     assert_eq!(subscriber.event().await, "0 expired behind");
 
-    // Once the move has ended, such an event would be lost.
+    // After the move, such an event would be lost.
     let _port = super::database_0::finish_move(&ring).await;
     raw.prepare("CONFIG SET notify-keyspace-events Ex").await;
     subscriber.0.expect_end().await;
