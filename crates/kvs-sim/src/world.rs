@@ -264,11 +264,10 @@ impl World {
         shared.reports.get(&node).map(|report| (report.status.node, report.layout.clone()))
     }
 
-    /// Returns whether the newest layout among the running nodes' and `own` lacks `node`, and follows the version `after`.
-    pub(crate) fn is_without(&self, node: NodeId, own: &Arc<Layout>, after: u64) -> bool {
+    /// Returns whether `node` is absent from the newest layout among the running nodes' and `own`.
+    pub(crate) fn is_without(&self, node: NodeId, own: &Arc<Layout>) -> bool {
         let newest = self.newest_layout().filter(|newest| newest.version() >= own.version());
-        let newest = newest.as_ref().unwrap_or(own);
-        newest.version() > after && newest.member(node).is_none()
+        newest.as_ref().unwrap_or(own).member(node).is_none()
     }
 
     /// Returns the range of expiry times for which an operation on `node` that started at `since_ms` and ends now may

@@ -58,8 +58,6 @@ struct Process<'a> {
     /// The number of earlier starts.
     start: u64,
     node: &'a Node,
-    /// The version of the node's first layout, which may precede its join.
-    first_layout: u64,
     context: Context,
 }
 
@@ -82,8 +80,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     let kvs = entities::start(node, world.scenario.without);
     let node = kvs.node().ok_or("the store has no node")?;
     let context = Context::new(world, index, start, &kvs, &env);
-    let first_layout = node.layout().map_or(0, |layout| layout.version());
-    let process = Process { world, machine, index, start, node, first_layout, context };
+    let process = Process { world, machine, index, start, node, context };
     let operators = pin!(join5(
         process.backup_operator().work(),
         backup::take_snapshots(world, machine, index, &kvs),
@@ -140,8 +137,9 @@ impl Process<'_> {
         }
         // A node whose join was cancelled must exit, and may never be notified.
         let is_late = self.index >= world.scenario.nodes - world.scenario.late;
-        is_late
-            && node.layout().is_some_and(|own| world.is_without(node.id(), &own, self.first_layout))
+        let is_absent = || node.layout().is_some_and(|own| world.is_without(node.id(), &own));
+        // A retry of its request may have added the node again since then.
+        is_late && is_absent() && node.catch_up_layout().await && is_absent()
     }
 
     async fn report(&self, serves: bool, read: u64) {
