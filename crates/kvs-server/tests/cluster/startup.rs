@@ -89,7 +89,7 @@ fn a_ring_without_data_grows_without_a_rebalance() {
         let joined = cluster.nodes().last().unwrap();
         crate::until_contains("*2\r\n", || joined.redis("RING.DATABASE"));
     }
-    assert_contains(&cluster[0].log(), &["version=3 members=3"]);
+    crate::until_contains("version=3 members=3", || cluster[0].log());
     for node in cluster.nodes() {
         assert_contains(&node.get("/metrics"), &["\nkvs_entity_take_overs_total 0\n"]);
     }
