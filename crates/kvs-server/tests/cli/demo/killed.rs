@@ -36,56 +36,60 @@ fn bytes_below(dir: &Path) -> u64 {
     metadata.map(|metadata| metadata.len().min(512 * metadata.blocks())).sum()
 }
 
-/// Starts a load, and kills it once the directory has grown by `growth` bytes.
+/// Starts a load, and kills it once the directory has grown by `growth` bytes, unless it finishes first.
 fn load_and_kill(load: &mut Command, dir: &Path, growth: u64) {
     let until = bytes_below(dir) + growth;
     let mut child = load.spawn().unwrap();
     until_true("the load writes nothing", || {
-        assert_eq!(child.try_wait().unwrap(), None, "all was loaded in less than {until} bytes");
-        bytes_below(dir) >= until
+        child.try_wait().unwrap().is_some() || bytes_below(dir) >= until
     });
     child.kill().unwrap();
-    assert_eq!(child.wait().unwrap().code(), None, "all was loaded before it could be killed");
+    assert!(matches!(child.wait().unwrap().code(), None | Some(0)), "the load has failed");
 }
 
 #[test]
 fn a_killed_load_resumes_without_duplicates() {
-    let store = Store::new();
     for backend in backends() {
         // The `fs` backend, with one file per row, is slow.
         let count = if backend == "fs" { 300 } else { 2_500 };
-        store.write("matches.json", serde_json::to_vec(&records(count)).unwrap());
-        let count = count as u64;
-        let on = |dir: &str| store.with(&["--json", "--backend", backend, "--data-dir", dir]);
-        let demo = ["demo", "--file", "matches.json"];
-        let (clean, killed) = (format!("{backend}-clean"), format!("{backend}-killed"));
-        let shown = DemoOutput::of(on(&clean).run(demo));
-        assert_eq!(shown.loaded(), [count, count, 3 * count], "{backend}");
-
-        let bytes = bytes_below(&store.path(&clean));
-        for _ in 0..3 {
-            load_and_kill(&mut on(&killed).command(demo), &store.path(&killed), bytes / 8);
-        }
-        let [found, loaded, entries] = DemoOutput::of(on(&killed).run(demo)).loaded();
-        assert!(
-            found == count && 0 < loaded && entries < 3 * count,
-            "{backend}: {loaded} {entries}"
-        );
-
-        let again = DemoOutput::of(on(&killed).run(demo));
-        assert_eq!(again.loaded(), [count, 0, 0], "{backend}");
-        // With a file of one match, a run reads few feeds.
-        store.write("first.json", serde_json::to_vec(&records(1)).unwrap());
-        for team in ["Team 0-0", "Team 1-7", "Team 2-19"] {
-            let demo = ["demo", "--file", "first.json", "--team", team];
-            let shown = |dir: &str| DemoOutput::of(on(dir).run(demo)).0.split_off(1);
-            assert_eq!(shown(&clean), shown(&killed), "{backend} {team}");
-        }
-        for feed in ["division/Division 0", "division/Division 2", "team/Team 0-0", "team/Team 1-7"]
-        {
-            let [clean, killed] = [&clean, &killed]
-                .map(|dir| store.run(["feed", "len", feed, "--data-dir", dir]).done().out);
-            assert_eq!(clean, killed, "{backend} {feed}");
-        }
+        // On a busy machine, a load may finish before this process gets to kill it.
+        let was_killed = [1, 2, 4, 8].into_iter().any(|it| check_killed_load(backend, it * count));
+        assert!(was_killed, "{backend}: every load finished before it could be killed");
     }
+}
+
+/// Kills a load of `count` matches three times, and compares the result with that of a clean load. Returns `false` if
+/// nothing was left to load after the last kill.
+fn check_killed_load(backend: &str, count: usize) -> bool {
+    let store = Store::new();
+    store.write("matches.json", serde_json::to_vec(&records(count)).unwrap());
+    let count = count as u64;
+    let on = |dir: &str| store.with(&["--json", "--backend", backend, "--data-dir", dir]);
+    let demo = ["demo", "--file", "matches.json"];
+    let (clean, killed) = (format!("{backend}-clean"), format!("{backend}-killed"));
+    let shown = DemoOutput::of(on(&clean).run(demo));
+    assert_eq!(shown.loaded(), [count, count, 3 * count], "{backend}");
+
+    let bytes = bytes_below(&store.path(&clean));
+    for _ in 0..3 {
+        load_and_kill(&mut on(&killed).command(demo), &store.path(&killed), bytes / 8);
+    }
+    let [found, loaded, entries] = DemoOutput::of(on(&killed).run(demo)).loaded();
+    assert!(found == count && entries < 3 * count, "{backend}: {loaded} {entries}");
+
+    let again = DemoOutput::of(on(&killed).run(demo));
+    assert_eq!(again.loaded(), [count, 0, 0], "{backend}");
+    // With a file of one match, a run reads few feeds.
+    store.write("first.json", serde_json::to_vec(&records(1)).unwrap());
+    for team in ["Team 0-0", "Team 1-7", "Team 2-19"] {
+        let demo = ["demo", "--file", "first.json", "--team", team];
+        let shown = |dir: &str| DemoOutput::of(on(dir).run(demo)).0.split_off(1);
+        assert_eq!(shown(&clean), shown(&killed), "{backend} {team}");
+    }
+    for feed in ["division/Division 0", "division/Division 2", "team/Team 0-0", "team/Team 1-7"] {
+        let [clean, killed] = [&clean, &killed]
+            .map(|dir| store.run(["feed", "len", feed, "--data-dir", dir]).done().out);
+        assert_eq!(clean, killed, "{backend} {feed}");
+    }
+    loaded > 0
 }
