@@ -42,7 +42,8 @@ fn usage_errors_exit_with_code_2() {
         ("fly", "unrecognized subcommand 'fly'"),
         ("put k", "<VALUE>"),
         ("feed", "Usage: kvs feed"),
-        ("feed get f one", "invalid value 'one' for '<EID>'"),
+        ("feed get f one", "invalid value 'one' for '[EID]'"),
+        ("feed remove f", "required arguments were not provided"),
         ("feed get f -1", "-1"),
         ("feed add f hello world", "contains spaces, e.g. 'hello world'"),
         (

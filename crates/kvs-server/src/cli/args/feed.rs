@@ -182,8 +182,8 @@ pub(crate) enum FeedCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct EntryArgs {
-    /// Entry ID
-    #[arg(required = true, conflicts_with = "key")]
+    /// Entry ID; required unless --key is given
+    #[arg(required_unless_present = "key", conflicts_with = "key")]
     eid: Option<u64>,
     /// Select the entry by its key instead of EID
     #[arg(long)]
