@@ -65,6 +65,7 @@ pub(crate) use top::TopArgs;
 #[command(
     name = "kvs",
     version = crate::binary::Binary::current().version,
+    next_help_heading = "Global options",
     after_help = "Commands run against the embedded store in --data-dir, or against a server with --connect.\n\
                   Values are UTF-8. `-` as a value or path means stdin or stdout, byte for byte.\n\
                   Exit codes: 0 success, 1 failure, 2 usage error, 3 not found."
