@@ -12,6 +12,7 @@ pub(crate) enum FeedCommand {
     /// Append VALUE to a feed and print its entry ID (EID)
     Add {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Value of up to 16,383 KiB, or - for stdin
         #[arg(allow_hyphen_values = true)]
@@ -28,6 +29,7 @@ pub(crate) enum FeedCommand {
     /// Replace the value of the entry with KEY, or append an entry; print its ID and revision
     Put {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Key of up to 512 bytes
         key: String,
@@ -40,6 +42,7 @@ pub(crate) enum FeedCommand {
     /// Replace the value of an existing entry; print its ID and revision
     Edit {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Entry ID, or its key with --key
         entry: String,
@@ -55,6 +58,7 @@ pub(crate) enum FeedCommand {
     /// Print all entries with their IDs, newest first
     All {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Start at this entry
         #[arg(long, value_name = "EID")]
@@ -78,6 +82,7 @@ pub(crate) enum FeedCommand {
     /// Print new entries as they are added, until Ctrl-C
     Watch {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Start with the entries newer than EID; 0 starts with the oldest
         #[arg(long, value_name = "EID")]
@@ -87,6 +92,7 @@ pub(crate) enum FeedCommand {
     #[command(group = ArgGroup::new("start"))]
     Changes {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Resume after the change with this position
         #[arg(long, value_name = "POSITION", group = "start")]
@@ -101,6 +107,7 @@ pub(crate) enum FeedCommand {
     /// Print an entry
     Get {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         #[command(flatten)]
         entry: EntryArgs,
@@ -111,11 +118,13 @@ pub(crate) enum FeedCommand {
     /// Print the newest entry
     Head {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
     },
     /// Print the next entry older than EID
     Next {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Entry ID
         eid: u64,
@@ -123,6 +132,7 @@ pub(crate) enum FeedCommand {
     /// Print the next entry newer than EID
     Prev {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Entry ID
         eid: u64,
@@ -130,17 +140,20 @@ pub(crate) enum FeedCommand {
     /// Print the number of entries
     Len {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
     },
     /// Print the length, the head, the retention and the position of the latest change
     Info {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
     },
     /// Replace the retention and print the number of entries that this trims
     #[command(group = ArgGroup::new("limits").required(true).multiple(true))]
     Retain {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Keep only the N newest entries
         #[arg(long, value_name = "N", group = "limits")]
@@ -155,6 +168,7 @@ pub(crate) enum FeedCommand {
     /// Remove an entry
     Remove {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         #[command(flatten)]
         entry: EntryArgs,
@@ -164,6 +178,7 @@ pub(crate) enum FeedCommand {
     /// Remove all entries older than EID and print the number removed
     RemoveAfter {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Entry ID
         eid: u64,
@@ -171,11 +186,13 @@ pub(crate) enum FeedCommand {
     /// Remove all entries and print the number removed
     Clear {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
     },
     /// Garbage-collect the rows of removed entries and print the number deleted
     Cleanup {
         /// Feed name
+        #[arg(value_name = "NAME")]
         id: String,
     },
 }

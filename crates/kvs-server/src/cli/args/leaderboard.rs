@@ -10,6 +10,7 @@ pub(crate) enum LeaderboardCommand {
     /// Set a member's score
     Set {
         /// Leaderboard name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Member name of up to 1,000 bytes
         member: String,
@@ -20,6 +21,7 @@ pub(crate) enum LeaderboardCommand {
     /// Add DELTA to a member's score (0 for a new member) and print the new score
     Add {
         /// Leaderboard name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Member name of up to 1,000 bytes
         member: String,
@@ -32,6 +34,7 @@ pub(crate) enum LeaderboardCommand {
     /// Print the members with the highest scores
     Top {
         /// Leaderboard name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Number of members to print
         #[arg(short, default_value_t = 10)]
@@ -40,6 +43,7 @@ pub(crate) enum LeaderboardCommand {
     /// Print a member's rank (1 is the highest score)
     Rank {
         /// Leaderboard name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Member name
         member: String,
@@ -47,6 +51,7 @@ pub(crate) enum LeaderboardCommand {
     /// Print a member and its neighbours in the ranking
     Around {
         /// Leaderboard name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Member name
         member: String,
@@ -57,6 +62,7 @@ pub(crate) enum LeaderboardCommand {
     /// Remove a member
     Remove {
         /// Leaderboard name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Member name
         member: String,

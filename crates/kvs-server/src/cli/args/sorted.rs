@@ -7,6 +7,7 @@ pub(crate) enum SortedCommand {
     /// Add VALUE; does nothing if it is already in the set
     Insert {
         /// Sorted set name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Value of up to 1,000 bytes, or - for stdin
         #[arg(allow_hyphen_values = true)]
@@ -15,6 +16,7 @@ pub(crate) enum SortedCommand {
     /// Remove VALUE
     Remove {
         /// Sorted set name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Value to remove, or - for stdin
         #[arg(allow_hyphen_values = true)]
@@ -23,6 +25,7 @@ pub(crate) enum SortedCommand {
     /// Print all values in order
     Flatten {
         /// Sorted set name
+        #[arg(value_name = "NAME")]
         id: String,
         /// Print at most N values
         #[arg(long, value_name = "N")]
@@ -34,6 +37,7 @@ pub(crate) enum SortedCommand {
     /// Print the number of values
     Len {
         /// Sorted set name
+        #[arg(value_name = "NAME")]
         id: String,
     },
 }
