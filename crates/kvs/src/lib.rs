@@ -118,6 +118,8 @@ mod database;
 mod error;
 #[cfg(feature = "cluster")]
 mod flush;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(feature = "cluster")]
 #[doc(hidden)]
 pub mod key_events;

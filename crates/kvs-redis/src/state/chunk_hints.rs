@@ -5,22 +5,19 @@
 
 use std::collections::HashMap;
 use std::mem;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt};
-use kvs::cluster::{NodeId, RegionHandler};
+use futures_util::stream::{BoxStream, StreamExt};
 use kvs::entities::Bytes;
 use kvs::file::{FileId, RunRef};
+use kvs::internal::Service;
 use kvs::{DbaError, Kvs, Value as _};
 use kvs_frontend::cluster::has_level_3;
 use parking_lot::Mutex;
 
-/// The region that replies with the hint for a run. Needs feature level 3.
-const REGION: &str = "redis/chunks";
-/// How long another node may take to reply.
-const TIMEOUT: Duration = Duration::from_secs(1);
+/// Replies with the hint for a run. Needs feature level 3.
+const SERVICE: Service = Service { region: "redis/chunks", timeout: Duration::from_secs(1) };
 /// The number of hints in a generation.
 const GENERATION_HINTS: usize = 4_096;
 
@@ -63,43 +60,24 @@ impl Hints {
     pub(crate) fn get(&self, run: FileId) -> Option<Hint> {
         self.0.lock().iter().find_map(|hints| hints.get(&run)).cloned()
     }
+
+    /// Replies to the other nodes' requests for hints.
+    pub(crate) fn serve_peers(self: &Arc<Self>, kvs: &Kvs) {
+        if let Some(node) = kvs.node() {
+            SERVICE.serve_weak(&*node.owners(), self, |hints, run| async move {
+                hints.get(FileId::from_array(run.try_into().ok()?))?.encode().ok()
+            });
+        }
+    }
 }
 
 /// Asks all other members for their hints, and streams those in the order of their arrival.
 pub(crate) fn of_peers(kvs: &Kvs, run: FileId) -> BoxStream<'_, Hint> {
-    let calls = FuturesUnordered::new();
-    if let Some(node) = kvs.node().filter(|_| has_level_3(kvs))
-        && let Some(layout) = node.layout()
-    {
-        for &peer in layout.members().keys().filter(|id| **id != node.id()) {
-            calls.push(async move {
-                let reply = node.owners().call(peer, REGION, run.to_array().into(), TIMEOUT).await;
-                Hint::decode(&reply.ok()?).ok().filter(|hint| hint.run.run == run)
-            });
-        }
-    }
-    calls.filter_map(std::future::ready).boxed()
-}
-
-impl Hints {
-    /// Replies to the other nodes' requests for hints.
-    pub(crate) fn serve_peers(self: &Arc<Self>, kvs: &Kvs) {
-        if let Some(node) = kvs.node() {
-            node.owners().on_call(REGION, Arc::new(Handler(Arc::downgrade(self))));
-        }
-    }
-}
-
-/// The node owns its handler, and may outlive the server.
-struct Handler(Weak<Hints>);
-
-#[async_trait]
-impl RegionHandler for Handler {
-    async fn call(&self, _from: NodeId, body: Vec<u8>) -> Vec<u8> {
-        let run = body.try_into().ok().map(FileId::from_array);
-        let hint = self.0.upgrade().zip(run).and_then(|(hints, run)| hints.get(run));
-        hint.and_then(|hint| hint.encode().ok()).unwrap_or_default()
-    }
+    let replies = SERVICE.call_all(kvs.node().filter(|_| has_level_3(kvs)), &run.to_array());
+    let hints = replies.filter_map(move |(_, reply)| async move {
+        Hint::decode(&reply.ok()?).ok().filter(|hint| hint.run.run == run)
+    });
+    hints.boxed()
 }
 
 #[cfg(test)]

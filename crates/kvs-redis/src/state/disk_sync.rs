@@ -1,20 +1,18 @@
 //! Syncs the disks of all members on demand, for `WAITAOF`.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures_util::future::{BoxFuture, FutureExt};
 use futures_util::stream::FuturesUnordered;
 use kvs::Kvs;
-use kvs::cluster::{Node, NodeId, RegionHandler};
+use kvs::cluster::{Node, NodeId};
+use kvs::internal::Service;
 
-/// The region that syncs a node's disk. A node that lacks it counts as not synced.
-const REGION: &str = "redis/sync";
+/// Syncs a node's disk. A node that doesn't serve it counts as not synced.
+const SERVICE: Service = Service { region: "redis/sync", timeout: Duration::from_secs(10) };
 /// The reply after a successful sync.
 const SYNCED: &[u8] = &[1];
-/// How long another node may take to reply.
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Syncs this node's disk, and asks the other members to sync theirs.
 pub(crate) struct DiskSync(Kvs);
@@ -45,7 +43,10 @@ impl DiskSync {
     /// Replies to the other nodes' requests.
     pub(crate) fn serve_peers(self: &Arc<Self>) {
         if let Some(node) = self.0.node() {
-            node.owners().on_call(REGION, Arc::new(Handler(Arc::downgrade(self))));
+            SERVICE.serve_weak(&*node.owners(), self, |disk, _| async move {
+                let node = disk.0.node()?;
+                sync(node, node.id()).await.then(|| SYNCED.to_vec())
+            });
         }
     }
 }
@@ -58,17 +59,5 @@ async fn sync(node: &Node, member: NodeId) -> bool {
     if member == node.id() {
         return has_disk(node) && node.store().synced().raw().synced().await.is_ok();
     }
-    node.owners().call(member, REGION, Vec::new(), TIMEOUT).await.is_ok_and(|it| it == SYNCED)
-}
-
-/// The node owns its handler, so a strong reference would keep the store open forever.
-struct Handler(Weak<DiskSync>);
-
-#[async_trait]
-impl RegionHandler for Handler {
-    async fn call(&self, _from: NodeId, _body: Vec<u8>) -> Vec<u8> {
-        let Some(disk) = self.0.upgrade() else { return Vec::new() };
-        let Some(node) = disk.0.node() else { return Vec::new() };
-        if sync(node, node.id()).await { SYNCED.to_vec() } else { Vec::new() }
-    }
+    SERVICE.call(&*node.owners(), member, Vec::new()).await.is_ok_and(|it| it == SYNCED)
 }

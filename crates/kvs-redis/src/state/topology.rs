@@ -8,14 +8,15 @@
 //! and that the other side is online.
 
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures_util::future::join_all;
-use kvs::cluster::{Node, NodeId, OwnerCallError, RegionHandler};
+use futures_util::StreamExt;
+use kvs::cluster::{Node, NodeId, OwnerCallError};
 use kvs::env::Background;
+use kvs::internal::Service;
 use kvs::{Database, Kvs};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -24,9 +25,9 @@ use tokio::time::sleep;
 
 use super::outage::Outage;
 
-/// The regions that reply with a server's [`Announcement`], as JSON. A server may have either setting without the other.
-const CLUSTER_REGION: &str = "redis-endpoint";
-const SENTINEL_REGION: &str = "redis-sentinel";
+/// The services that reply with a server's [`Announcement`], as JSON. A server may have either setting without the other.
+const CLUSTER: Service = Service { region: "redis-endpoint", timeout: TIMEOUT };
+const SENTINEL: Service = Service { region: "redis-sentinel", timeout: TIMEOUT };
 /// How long a poll waits for a reply.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// A server counts as failed once it has missed this many polls in a row.
@@ -78,7 +79,7 @@ pub(super) struct Announcement {
 
 /// The servers of the ring that have `--redis-cluster` set, or those that have `--redis-sentinel` set.
 pub(crate) struct Topology {
-    region: &'static str,
+    service: Service,
     /// This server's configured endpoint.
     advertised: Option<Endpoint>,
     /// Each server's latest announcement, and the polls that it has missed in a row.
@@ -108,17 +109,27 @@ enum Polled {
     Unreachable,
 }
 
+impl Polled {
+    fn of(reply: Result<Vec<u8>, OwnerCallError>) -> Self {
+        match reply {
+            Ok(json) => serde_json::from_slice(&json).map_or(Self::Withdrawn, Self::Online),
+            Err(OwnerCallError::NoRegion { .. }) => Self::NoServer,
+            Err(_) => Self::Unreachable,
+        }
+    }
+}
+
 impl Topology {
     /// The pause between two polls.
     pub(crate) const PERIOD: Duration = Duration::from_millis(500);
 
     /// Creates the topology for cluster clients.
     pub(crate) fn new(advertised: Option<Endpoint>) -> Self {
-        Self { region: CLUSTER_REGION, advertised, servers: Mutex::default() }
+        Self { service: CLUSTER, advertised, servers: Mutex::default() }
     }
 
     pub(super) fn of_sentinels(advertised: Option<Endpoint>) -> Self {
-        Self { region: SENTINEL_REGION, ..Self::new(advertised) }
+        Self { service: SENTINEL, ..Self::new(advertised) }
     }
 
     /// Announces this server, which listens at `bound`, and tracks the others until the handle is dropped. Does nothing
@@ -141,7 +152,7 @@ impl Topology {
         }))
     }
 
-    /// Starts answering the polls of other servers. This one listens at `bound`.
+    /// Starts answering the polls of other servers, until this one stops. It listens at `bound`.
     pub(crate) fn announce(
         self: &Arc<Self>,
         node: &Node,
@@ -155,8 +166,14 @@ impl Topology {
         self.servers
             .lock()
             .insert(me, (Announcement { endpoint, owns: Vec::new(), sentinel_port: None }, 0));
-        let announcer = Announcer { topology: self.clone(), me, stop };
-        node.owners().on_call(self.region, Arc::new(announcer));
+        let topology = self.clone();
+        self.service.serve(&*node.owners(), move |_, _| {
+            // The channel closes when the server is dropped.
+            let is_running = stop.has_changed().is_ok() && !*stop.borrow();
+            let servers = topology.servers.lock();
+            let own = servers.get(&me).filter(|(_, misses)| is_running && *misses == 0);
+            ready(serde_json::to_vec(&own.map(|(announcement, _)| announcement)).ok())
+        });
     }
 
     pub(crate) fn announce_sentinel_port(&self, me: NodeId, port: u16) {
@@ -176,13 +193,13 @@ impl Topology {
     /// Asks the other members for their announcements. Returns whether this node has reached a majority of the members.
     pub(super) async fn poll(&self, node: &Node) -> bool {
         let Some(layout) = node.layout() else { return false };
-        let others: Vec<_> =
-            layout.members().keys().copied().filter(|id| *id != node.id()).collect();
-        let replies = join_all(others.iter().map(|id| self.ask(node, *id))).await;
-        let unreachable = replies.iter().filter(|it| matches!(it, Polled::Unreachable)).count();
+        let replies: BTreeMap<_, _> = self.service.call_all(Some(node), &[]).collect().await;
         let mut servers = self.servers.lock();
-        servers.retain(|id, _| *id == node.id() || others.contains(id));
-        for (id, reply) in others.into_iter().zip(replies) {
+        servers.retain(|id, _| *id == node.id() || replies.contains_key(id));
+        let mut unreachable = 0;
+        for (id, reply) in replies {
+            let reply = Polled::of(reply);
+            unreachable += usize::from(matches!(reply, Polled::Unreachable));
             if let Polled::Online(announcement) = reply {
                 servers.insert(id, (announcement, 0));
             } else if matches!(reply, Polled::NoServer) {
@@ -194,17 +211,10 @@ impl Topology {
         2 * unreachable < layout.members().len()
     }
 
-    async fn ask(&self, node: &Node, id: NodeId) -> Polled {
-        match node.owners().call(id, self.region, Vec::new(), TIMEOUT).await {
-            Ok(json) => serde_json::from_slice(&json).map_or(Polled::Withdrawn, Polled::Online),
-            Err(OwnerCallError::NoRegion { .. }) => Polled::NoServer,
-            Err(_) => Polled::Unreachable,
-        }
-    }
-
     /// Returns whether the server `id` answers a poll right now.
     pub(crate) async fn responds(&self, node: &Node, id: NodeId) -> bool {
-        matches!(self.ask(node, id).await, Polled::Online(_))
+        let reply = self.service.call(&*node.owners(), id, Vec::new()).await;
+        matches!(Polled::of(reply), Polled::Online(_))
     }
 
     /// Returns the servers that haven't failed.
@@ -239,24 +249,6 @@ impl Topology {
     /// Returns whether cluster clients see the server `me` as a replica.
     pub(crate) fn is_replica(&self, me: NodeId) -> bool {
         self.servers.lock().range(..me).any(|(_, (_, misses))| *misses < MISSES_MAX)
-    }
-}
-
-/// Replies with this server's announcement until the server stops.
-struct Announcer {
-    topology: Arc<Topology>,
-    me: NodeId,
-    stop: watch::Receiver<bool>,
-}
-
-#[async_trait]
-impl RegionHandler for Announcer {
-    async fn call(&self, _: NodeId, _: Vec<u8>) -> Vec<u8> {
-        // The channel closes when the server is dropped.
-        let is_running = self.stop.has_changed().is_ok() && !*self.stop.borrow();
-        let servers = self.topology.servers.lock();
-        let own = servers.get(&self.me).filter(|(_, misses)| is_running && *misses == 0);
-        serde_json::to_vec(&own.map(|(announcement, _)| announcement)).unwrap_or_default()
     }
 }
 

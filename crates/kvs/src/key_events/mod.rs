@@ -19,10 +19,10 @@ use kvs_rng::node::Node;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use crate::internal::peers;
 use crate::kvs::Kvs;
-use publisher::{REGION, Request};
+use publisher::{Request, SERVICE};
 
-const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after a failed call, and between two checks for new members.
 const PAUSE: Duration = Duration::from_millis(250);
 
@@ -110,17 +110,7 @@ impl Follower {
     }
 }
 
-fn peers(node: &Node) -> Vec<NodeId> {
-    let layout = node.layout();
-    layout
-        .iter()
-        .flat_map(|it| it.members().keys())
-        .copied()
-        .filter(|it| *it != node.id())
-        .collect()
-}
-
 async fn call(node: &Node, peer: NodeId, request: Request) -> Option<Page> {
-    let reply = node.owners().call(peer, REGION, request.to_bytes().ok()?, CALL_TIMEOUT).await;
+    let reply = SERVICE.call(&*node.owners(), peer, request.to_bytes().ok()?).await;
     Page::from_bytes(&reply.ok()?).ok()
 }

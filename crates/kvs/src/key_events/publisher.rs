@@ -4,18 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use kvs_core::Value;
 use kvs_core::env::spawn;
 use kvs_core::key_events::{KeyEvents, Page, Subscription, Topic};
-use kvs_rng::identity::NodeId;
-use kvs_rng::log::{Owners, RegionHandler};
+use kvs_rng::log::Owners;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-pub(super) const REGION: &str = "key-events";
+use crate::internal::Service;
+
+pub(super) const SERVICE: Service =
+    Service { region: "key-events", timeout: Duration::from_secs(2) };
 /// How long a poll waits for an event.
 const POLL_WAIT: Duration = Duration::from_millis(500);
 /// A session expires after this time without a poll.
@@ -30,7 +31,11 @@ pub(super) enum Request {
 
 /// Lets the other nodes subscribe to `events`.
 pub(crate) fn serve_peers(events: Arc<KeyEvents>, owners: &dyn Owners) {
-    owners.on_call(REGION, Arc::new(Publisher { events, sessions: Mutex::default() }));
+    let publisher = Arc::new(Publisher { events, sessions: Mutex::default() });
+    SERVICE.serve(owners, move |_, request| {
+        let publisher = publisher.clone();
+        async move { publisher.reply(&request).await?.to_bytes().ok() }
+    });
 }
 
 struct Publisher {
@@ -66,12 +71,5 @@ impl Publisher {
                 Some(timeout(POLL_WAIT, session.subscription.next()).await.unwrap_or_default())
             }
         }
-    }
-}
-
-#[async_trait]
-impl RegionHandler for Publisher {
-    async fn call(&self, _: NodeId, request: Vec<u8>) -> Vec<u8> {
-        self.reply(&request).await.and_then(|page| page.to_bytes().ok()).unwrap_or_default()
     }
 }

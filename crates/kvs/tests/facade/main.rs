@@ -27,5 +27,7 @@ mod names;
 mod nodes;
 mod records;
 mod restores;
+#[cfg(feature = "cluster")]
+mod services;
 mod timelines;
 mod values;

@@ -3,23 +3,22 @@
 //! Questions and replies are JSON, so that a later release can add fields. An empty reply means that the node doesn't know
 //! the question. A node of an earlier release has no handler at all.
 
-use std::sync::{Arc, Weak};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures_util::future::join_all;
+use futures_util::StreamExt;
 use kvs::Kvs;
-use kvs::cluster::{Node, NodeId, OwnerCallError, RegionHandler};
+use kvs::cluster::{Node, NodeId, OwnerCallError};
+use kvs::internal::Service;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::Diagnostics;
 use crate::status::top::NodeState;
 
-/// The name under which servers register their handler.
-const REGION: &str = "server/diagnostics";
-/// A node that takes longer to reply counts as down.
-const TIMEOUT: Duration = Duration::from_secs(1);
+/// A node that misses the timeout counts as down.
+const SERVICE: Service = Service { region: "server/diagnostics", timeout: Duration::from_secs(1) };
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -43,7 +42,9 @@ impl Diagnostics {
     pub fn serve_peers(self: &Arc<Self>, kvs: &Kvs) -> Arc<PeerService> {
         let service = Arc::new(PeerService { diagnostics: self.clone(), kvs: kvs.clone() });
         if let Some(node) = kvs.node() {
-            node.owners().on_call(REGION, Arc::new(Handler(Arc::downgrade(&service))));
+            SERVICE.serve_weak(&*node.owners(), &service, |service, question| async move {
+                Some(service.diagnostics.reply(&service.kvs, decode(&question).ok()?))
+            });
         }
         service
     }
@@ -57,15 +58,17 @@ impl Diagnostics {
         let own = decode(&self.reply(kvs, question));
         let mut replies =
             vec![NodeReply { id: kvs.node().map(Node::id), name: name(kvs), value: own }];
-        if let Some((node, layout)) = kvs.node().and_then(|node| Some((node, node.layout()?))) {
-            let mut calls = Vec::new();
-            for (&id, member) in layout.members().iter().filter(|(id, _)| **id != node.id()) {
-                let name = member.name.clone();
-                calls.push(async move {
-                    NodeReply { id: Some(id), name, value: ask(node, id, question).await }
-                });
+        if let Some(layout) = kvs.node().and_then(Node::layout) {
+            let calls = SERVICE.call_all(kvs.node(), &encode(&question));
+            for (id, reply) in calls.collect::<BTreeMap<_, _>>().await {
+                let Some(member) = layout.member(id) else { continue };
+                let value = match reply {
+                    Ok(reply) => decode(&reply),
+                    Err(OwnerCallError::NoRegion { .. }) => Err(NodeState::Unsupported),
+                    Err(_) => Err(NodeState::Down),
+                };
+                replies.push(NodeReply { id: Some(id), name: member.name.clone(), value });
             }
-            replies.extend(join_all(calls).await);
         }
         replies.sort_by(|one, other| one.name.cmp(&other.name));
         replies
@@ -103,18 +106,6 @@ fn name(kvs: &Kvs) -> String {
     name.unwrap_or_default()
 }
 
-async fn ask<T: DeserializeOwned>(
-    node: &Node,
-    peer: NodeId,
-    question: Question,
-) -> Result<T, NodeState> {
-    match node.owners().call(peer, REGION, encode(&question), TIMEOUT).await {
-        Ok(reply) => decode(&reply),
-        Err(OwnerCallError::NoRegion { .. }) => Err(NodeState::Unsupported),
-        Err(_) => Err(NodeState::Down),
-    }
-}
-
 fn encode(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).unwrap_or_default()
 }
@@ -127,19 +118,6 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, NodeState> {
 pub struct PeerService {
     diagnostics: Arc<Diagnostics>,
     kvs: Kvs,
-}
-
-/// The node owns its handler, so a strong reference would keep the store open forever.
-struct Handler(Weak<PeerService>);
-
-#[async_trait]
-impl RegionHandler for Handler {
-    async fn call(&self, _from: NodeId, body: Vec<u8>) -> Vec<u8> {
-        match (self.0.upgrade(), decode(&body)) {
-            (Some(service), Ok(question)) => service.diagnostics.reply(&service.kvs, question),
-            _ => Vec::new(),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -5,13 +5,14 @@
 //! confirmed subscription can't miss a later message. Like read leases, this depends only on the rates of the clocks.
 
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures_util::future::join_all;
-use kvs::cluster::{NodeId, OwnerCallError, Owners, RegionHandler};
+use kvs::cluster::{NodeId, OwnerCallError, Owners};
 use kvs::entities::Bytes;
+use kvs::internal::Service;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -21,7 +22,7 @@ use super::broker::Broker;
 use super::filter::Filter;
 use super::wire::{decode, encode};
 
-pub(super) const REGION: &str = "redis/pubsub/filters";
+const SERVICE: Service = Service { region: "redis/pubsub/filters", timeout: HELD_FOR };
 /// How long a node honors a lease.
 const GRANTED_FOR: Duration = Duration::from_secs(2);
 /// How long the holder uses it, counted from its request. The difference allows for clock drift.
@@ -98,8 +99,7 @@ impl Interests {
         let state = |held: &Held| (held.filter.as_ref().map(|(_, hash)| *hash), held.revocations);
         let (hash, revocations) = state(self.held.lock().entry(node).or_default());
         let until = Instant::now() + HELD_FOR;
-        let reply =
-            owners.call(node, REGION, encode(&Request::Renew(hash)), HELD_FOR).await.ok()?;
+        let reply = SERVICE.call(owners, node, encode(&Request::Renew(hash))).await.ok()?;
         let filter = match decode::<Option<Bytes>>(&reply)? {
             Some(Bytes(encoded)) => Some((decode(&encoded)?, xxh3_64(&encoded))),
             None => None,
@@ -119,7 +119,8 @@ impl Interests {
         outdated.retain(|_, grant| grant.additions < needed);
         let revoking = outdated.into_iter().map(|(node, Grant { until, .. })| async move {
             if let Some(left) = until.checked_duration_since(Instant::now()) {
-                let revoked = owners.call(node, REGION, encode(&Request::Revoke), left).await;
+                let service = Service { timeout: left, ..SERVICE };
+                let revoked = service.call(owners, node, encode(&Request::Revoke)).await;
                 if !matches!(revoked, Ok(_) | Err(OwnerCallError::NoRegion { .. })) {
                     sleep_until(until).await;
                 }
@@ -132,24 +133,25 @@ impl Interests {
         });
         join_all(revoking).await;
     }
-}
 
-#[async_trait]
-impl RegionHandler for Interests {
-    async fn call(&self, from: NodeId, body: Vec<u8>) -> Vec<u8> {
-        match decode(&body) {
-            Some(Request::Renew(hash)) => {
+    /// Replies to the other nodes' requests.
+    pub(super) fn serve(self: Arc<Self>, owners: &dyn Owners) {
+        SERVICE.serve(owners, move |from, request| ready(self.reply(from, &request)));
+    }
+
+    fn reply(&self, from: NodeId, request: &[u8]) -> Option<Vec<u8>> {
+        match decode::<Request>(request)? {
+            Request::Renew(hash) => {
                 self.grant(from);
                 let filter = self.broker.encoded_filter();
-                return encode(&(hash != Some(xxh3_64(&filter))).then(|| Bytes(filter.to_vec())));
+                Some(encode(&(hash != Some(xxh3_64(&filter))).then(|| Bytes(filter.to_vec()))))
             }
-            Some(Request::Revoke) => {
+            Request::Revoke => {
                 if let Some(held) = self.held.lock().get_mut(&from) {
                     (held.until, held.revocations) = (None, held.revocations + 1);
                 }
+                None
             }
-            None => {}
         }
-        Vec::new()
     }
 }

@@ -7,12 +7,13 @@
 //! A member without a Redis port, or of an earlier release, has no handler for these calls and no subscribers.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use kvs::cluster::{NodeId, OwnerCallError, Owners, RegionHandler};
+use kvs::cluster::{NodeId, OwnerCallError, Owners};
 use kvs::env::Background;
+use kvs::internal::Service;
 use kvs::memory::Pool;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -21,13 +22,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::broker::Broker;
 use super::wire::{Batch, Request, Response, decode, encode};
 
-/// The name under which servers register their handler.
-pub(super) const REGION: &str = "redis/pubsub";
+const SERVICE: Service = Service { region: "redis/pubsub", timeout: Duration::from_secs(10) };
 /// A batch ends once it has reached this size.
 const BATCH_BYTES: usize = 1 << 20;
 /// Maximum size of the queue for a stalled node. Other queues are bounded because their clients wait.
 const STALLED_BYTES_MAX: usize = 64 << 20;
-const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often an idle link retries a node that is stalled, or that has not been told about a loss.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -153,7 +152,7 @@ async fn send_batches(queue: Arc<Queue>, owners: Arc<dyn Owners>, peer: NodeId, 
         let lost_ms_ago = lost_at.map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(0));
         let requests: Vec<&Request> = entries.iter().map(|entry| &*entry.request).collect();
         let body = encode(&Batch { link, number, lost_ms_ago, requests });
-        let responses = match owners.call(peer, REGION, body, CALL_TIMEOUT).await {
+        let responses = match SERVICE.call(&*owners, peer, body).await {
             Ok(reply) => decode::<Vec<Response>>(&reply),
             Err(OwnerCallError::NoRegion { .. }) => Some(Vec::new()),
             Err(_) => None,
@@ -180,8 +179,12 @@ pub(super) struct Inbound {
 }
 
 impl Inbound {
-    pub(super) fn new(broker: Arc<Broker>) -> Self {
-        Self { broker, latest: Mutex::default() }
+    /// Starts receiving batches. The reply to an invalid batch is empty, which the sender treats as a loss.
+    pub(super) fn serve(broker: Arc<Broker>, owners: &dyn Owners) {
+        let inbound = Self { broker, latest: Mutex::default() };
+        SERVICE.serve(owners, move |from, body| {
+            ready(decode(&body).map(|batch| encode(&inbound.handle(from, &batch))))
+        });
     }
 
     fn handle(&self, from: NodeId, batch: &Batch<Request>) -> Vec<Response> {
@@ -198,13 +201,5 @@ impl Inbound {
             self.broker.disconnect_older_than(Duration::from_millis(age));
         }
         batch.requests.iter().map(|request| self.broker.handle(request)).collect()
-    }
-}
-
-#[async_trait]
-impl RegionHandler for Inbound {
-    /// Replies to an invalid batch with no bytes, which the sender treats as a loss.
-    async fn call(&self, from: NodeId, body: Vec<u8>) -> Vec<u8> {
-        decode(&body).map(|batch| encode(&self.handle(from, &batch))).unwrap_or_default()
     }
 }

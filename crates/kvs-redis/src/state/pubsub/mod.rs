@@ -28,6 +28,7 @@ use std::time::Duration;
 use kvs::Kvs;
 use kvs::cluster::NodeId;
 use kvs::env::{Background, Env};
+use kvs::internal::peers;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -35,7 +36,7 @@ use tokio::time::Instant;
 use crate::wire::ErrorReply;
 
 use interest::Interests;
-use link::{Inbound, Link, REGION, Receipt};
+use link::{Inbound, Link, Receipt};
 
 pub(crate) use broker::Broker;
 pub(crate) use deferred::Deferred;
@@ -134,11 +135,10 @@ impl PubSub {
     /// Starts answering the pub/sub requests of other nodes.
     pub(crate) fn serve_peers(&self) {
         if let Some(node) = self.kvs.node() {
-            node.owners().on_call(REGION, Arc::new(Inbound::new(self.broker.clone())));
-            node.owners().on_call(interest::REGION, self.interests.clone());
-            let Some(layout) = node.layout() else { return };
-            for peer in layout.members().keys().filter(|peer| **peer != node.id()) {
-                self.interests.grant(*peer);
+            Inbound::serve(self.broker.clone(), &*node.owners());
+            self.interests.clone().serve(&*node.owners());
+            for peer in peers(node) {
+                self.interests.grant(peer);
             }
         }
     }

@@ -1,0 +1,7 @@
+//! What only the other crates of kvs use. It may change in any release.
+
+#[cfg(feature = "cluster")]
+mod service;
+
+#[cfg(feature = "cluster")]
+pub use service::{Service, peers};
