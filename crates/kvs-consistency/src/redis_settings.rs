@@ -1,7 +1,5 @@
 //! The settings that all Redis ports of a ring share.
 
-use std::time::Duration;
-
 use kvs_core::codec::Raw;
 use kvs_core::{Database, Result, Value};
 use serde::{Deserialize, Serialize};
@@ -33,12 +31,6 @@ pub enum MovePhase {
 impl RedisSettings {
     /// The stored name of their register: the empty key of database 13, which no client can name.
     pub const NAME: &[u8] = b"\xFF\xFFkvsdb\x0D";
-    /// The region in which a Redis port answers requests about them.
-    pub const REGION: &str = "redis/settings";
-    /// The request to read the register and apply the result.
-    pub const REFRESH: u8 = 0;
-    /// The timeout of that request.
-    pub const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
     /// Decodes the register's value.
     pub fn decode(stored: Option<&Raw>) -> Result<Self> {

@@ -1,9 +1,5 @@
-//! Checks whether the cluster supports a feature yet, and calls its members.
+//! Checks whether the cluster supports a feature yet.
 
-use std::time::Duration;
-
-use futures_util::stream::{FuturesUnordered, Stream};
-use kvs::cluster::{NodeId, OwnerCallError};
 use kvs::{DbaError, Kvs};
 
 /// Returns `false` if the entity `name`, which needs feature level 2, can't exist yet. Unlike a read, this needs no owner
@@ -16,25 +12,4 @@ pub async fn may_exist(kvs: &Kvs, name: &[u8]) -> Result<bool, DbaError> {
 /// Returns whether a server's store has the features of level 3, as an embedded one does.
 pub fn has_level_3(kvs: &Kvs) -> bool {
     kvs.node().is_none_or(|node| node.has_level(kvs::cluster::Level::V3))
-}
-
-/// Sends `request` to `region` on all other members, and returns their replies as they arrive.
-pub fn call_others(
-    kvs: &Kvs,
-    region: &'static str,
-    request: u8,
-    timeout: Duration,
-) -> impl Stream<Item = (NodeId, Result<Vec<u8>, OwnerCallError>)> + Send + Unpin + use<> {
-    let calls = FuturesUnordered::new();
-    if let Some(node) = kvs.node()
-        && let Some(layout) = node.layout()
-    {
-        for peer in layout.members().keys().copied().filter(|peer| *peer != node.id()) {
-            let owners = node.owners();
-            calls.push(
-                async move { (peer, owners.call(peer, region, vec![request], timeout).await) },
-            );
-        }
-    }
-    calls
 }

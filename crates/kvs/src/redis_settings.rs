@@ -28,13 +28,6 @@ impl Kvs {
     #[cfg(feature = "cluster")]
     #[doc(hidden)]
     pub async fn refresh_redis_ports(&self) {
-        let Some(node) = self.node() else { return };
-        let Some(layout) = node.layout() else { return };
-        let (owners, mut calls) = (node.owners(), Vec::new());
-        for member in layout.members().keys() {
-            let (request, timeout) = (vec![RedisSettings::REFRESH], RedisSettings::REFRESH_TIMEOUT);
-            calls.push(owners.call(*member, RedisSettings::REGION, request, timeout));
-        }
-        futures_util::future::join_all(calls).await;
+        crate::internal::REDIS_SETTINGS.refresh_members(self).await;
     }
 }

@@ -1,18 +1,18 @@
 //! Changes the ring's [`RedisSettings`], and keeps each node's copy up to date.
 //!
-//! The node that changes them asks all others to read them again. Each node also polls them, for requests that it has missed.
+//! They are a [`SharedRegister`](kvs::internal::SharedRegister). A node replies to a refresh or a fetch with its confirmed copy.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures_util::StreamExt;
-use kvs::cluster::{NodeId, OwnerCallError, RegionHandler};
+use kvs::cluster::OwnerCallError;
 use kvs::env::Background;
+use kvs::internal::REDIS_SETTINGS;
 use kvs::key_events::{Subscription, Topic};
 use kvs::{CallOptions, Consistency, Database, DbaError, MovePhase, Raw, RedisSettings};
-use kvs_frontend::cluster::{call_others, may_exist};
+use kvs_frontend::cluster::may_exist;
 use kvs_frontend::port::RedisStrings;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -21,18 +21,13 @@ use super::server::Server;
 use crate::state::notifications::{self, Flags};
 use crate::wire::{CommandResult, ErrorReply};
 
-const REGION: &str = RedisSettings::REGION;
-/// The request to read the ring and apply the result. The reply to either request is the node's confirmed copy, or empty.
-const REFRESH: u8 = RedisSettings::REFRESH;
-/// The request for that copy alone.
-const FETCH: u8 = 1;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The same while the node has no confirmed settings.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a starting node that reaches a majority waits for a quorum, before it uses its local replica.
 const QUORUM_WAIT: Duration = Duration::from_secs(5);
 /// How long a starting node waits for each source of the settings.
-const FETCH_TIMEOUT: Duration = Duration::from_millis(500);
+const FETCH_TIMEOUT: Duration = REDIS_SETTINGS.fetch_timeout;
 /// How long a connection may take to finish its commands in database 0 before it is closed.
 const DRAIN_MAX: Duration = Duration::from_secs(3);
 const DRAIN_INTERVAL: Duration = Duration::from_millis(5);
@@ -50,9 +45,7 @@ impl Server {
         if self.strings == RedisStrings::Ring {
             return None;
         }
-        if let Some(node) = self.kvs.node() {
-            node.owners().on_call(REGION, Arc::new(Handler(Arc::downgrade(self))));
-        }
+        REDIS_SETTINGS.serve(&self.kvs, self, Self::on_refresh, Self::on_fetch);
         if self.has_level_3() {
             self.settings.set(None);
         }
@@ -123,8 +116,7 @@ impl Server {
 
     /// Makes all nodes apply the stored settings, and returns whether they have. A port that opens later reads them first.
     pub(crate) async fn refresh_all(self: &Arc<Self>) -> bool {
-        let others = call_others(&self.kvs, REGION, REFRESH, RedisSettings::REFRESH_TIMEOUT)
-            .collect::<Vec<_>>();
+        let others = REDIS_SETTINGS.refresh_peers(&self.kvs).collect::<Vec<_>>();
         let (own, others) = futures_util::future::join(self.refresh_settings(), others).await;
         // A node that hasn't heard of an upgrade yet replies with the defaults.
         let has_same_database = |stored: Vec<u8>| {
@@ -140,11 +132,9 @@ impl Server {
 
     /// Returns whether this node has the lowest id of those whose Redis ports respond.
     pub(crate) async fn is_first_port(&self) -> bool {
-        let replies: Vec<_> = call_others(&self.kvs, REGION, FETCH, FETCH_TIMEOUT).collect().await;
+        let copies: Vec<_> = REDIS_SETTINGS.fetch(&self.kvs).collect().await;
         let own = self.kvs.node().map(|node| node.id());
-        !replies
-            .iter()
-            .any(|(peer, reply)| Some(*peer) < own && matches!(reply.as_deref(), Ok([_, ..])))
+        !copies.iter().any(|(peer, _)| Some(*peer) < own)
     }
 
     /// Reads the stored settings, and applies them on this node.
@@ -166,15 +156,21 @@ impl Server {
         self.settings.get().filter(|_| !self.settings.is_unconfirmed.load(Ordering::SeqCst))
     }
 
+    async fn on_refresh(self: Arc<Self>) -> Option<Vec<u8>> {
+        self.refresh_settings().await.ok()?;
+        self.on_fetch()
+    }
+
+    fn on_fetch(&self) -> Option<Vec<u8>> {
+        Some(self.confirmed_settings()?.encode().ok()?.0)
+    }
+
     /// Takes the settings from another node or from the local replica, because their bucket has no quorum.
     ///
     /// That replica may have missed a move. So until `is_overdue`, only a node that is cut off uses it, since it can't write.
     async fn fetch_settings(self: &Arc<Self>, is_overdue: bool) -> Option<()> {
-        let replies: Vec<_> = call_others(&self.kvs, REGION, FETCH, FETCH_TIMEOUT).collect().await;
-        let mut stored = replies
-            .into_iter()
-            .find_map(|(_, reply)| reply.ok().filter(|it| !it.is_empty()))
-            .map(Raw);
+        let copies: Vec<_> = REDIS_SETTINGS.fetch(&self.kvs).collect().await;
+        let mut stored = copies.into_iter().next().map(|(_, copy)| Raw(copy));
         let is_local = stored.is_none();
         if is_local {
             if !is_overdue && self.kvs.node()?.reaches_entities().await {
@@ -260,23 +256,5 @@ async fn deliver(server: Weak<Server>, events: Arc<Subscription>) {
     while let (page, Some(server)) = (events.next().await, server.upgrade()) {
         let settings = server.settings.get().unwrap_or_default();
         notifications::deliver(page, settings, &server.pubsub.broker, &server.users);
-    }
-}
-
-/// Answers other nodes. The reference is weak, because the node owns its handlers.
-struct Handler(Weak<Server>);
-
-#[async_trait]
-impl RegionHandler for Handler {
-    async fn call(&self, _: NodeId, request: Vec<u8>) -> Vec<u8> {
-        let Some(server) = self.0.upgrade() else { return Vec::new() };
-        if request == [REFRESH] && server.refresh_settings().await.is_err() {
-            return Vec::new();
-        }
-        server
-            .confirmed_settings()
-            .and_then(|it| it.encode().ok())
-            .map(|Raw(bytes)| bytes)
-            .unwrap_or_default()
     }
 }

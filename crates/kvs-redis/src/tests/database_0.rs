@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use futures_util::TryStreamExt;
 use futures_util::future::join_all;
+use kvs::internal::REDIS_SETTINGS;
 use kvs::{Database, MovePhase, RedisSettings};
 
 use super::nodes::{GROUPS, Ring};
@@ -97,7 +98,7 @@ impl kvs::cluster::RegionHandler for Outdated {
 async fn no_key_moves_while_a_node_still_uses_database_0() {
     let ring = Ring::start::<2>().await;
     for kvs in &ring.nodes {
-        kvs.node().unwrap().owners().on_call(RedisSettings::REGION, Arc::new(Outdated));
+        kvs.node().unwrap().owners().on_call(REDIS_SETTINGS.service.region, Arc::new(Outdated));
     }
     let mut raw = Raw::connect(&ring.ports[0]).await;
     raw.prepare("SET k v; RING.DATABASE 1 MOVE").await;

@@ -2,6 +2,11 @@
 
 #[cfg(feature = "cluster")]
 mod service;
+#[cfg(feature = "cluster")]
+mod shared_register;
 
 #[cfg(feature = "cluster")]
-pub use service::{Service, peers};
+pub use {
+    service::{Service, peers},
+    shared_register::{REDIS_SETTINGS, SharedRegister},
+};

@@ -1,20 +1,18 @@
 //! Stores the users in the ring, and keeps each node's copy up to date.
 //!
-//! The list is one register, [`USERS`], which is changed by compare-and-set. The node that changes it then asks all others
-//! to read it again. Each node also polls it, for requests that it has missed.
+//! The list is one [`SharedRegister`], [`USERS`], which is changed by compare-and-set.
 //!
 //! A node writes its copy to a file, so that it knows its users after a restart without a quorum. A new node asks the
 //! others for theirs.
 
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures_util::StreamExt;
-use kvs::cluster::{NodeId, RegionHandler};
 use kvs::env::{Background, blocking};
+use kvs::internal::{Service, SharedRegister};
 use kvs::{DbaError, Kvs, Raw, Register, USERS};
 use kvs_macros::boxed;
 use tokio::time::{sleep, timeout};
@@ -25,19 +23,18 @@ use super::list::{BLANK, ChangeError, PASSWORD_RULES_MAX, UserList};
 use super::password::{Digest, PasswordHash};
 use super::rules::names_password;
 use crate::access::auth::Passwords;
-use crate::cluster::{call_others, has_level_3, may_exist};
+use crate::cluster::{has_level_3, may_exist};
 use crate::log_throttle::Throttle;
 
 const TARGET: &str = "kvs::frontend::users::replication";
 
 /// The name of the copy in the data directory.
 const FILE: &str = "users";
-/// The name under which nodes register their handler.
-const REGION: &str = "users";
-/// The request to read the ring. The reply is empty.
-const REFRESH: u8 = 0;
-/// The request for a node's copy. The reply is the encoded list, or empty if the node doesn't know it.
-const FETCH: u8 = 1;
+/// The reply to a refresh is empty, and the reply to a fetch is the encoded list.
+const COPIES: SharedRegister = SharedRegister {
+    service: Service { region: "users", timeout: CALL_TIMEOUT },
+    fetch_timeout: CALL_TIMEOUT,
+};
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between polls. It is added again for each [`POLL_BYTES`] of the list.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -125,9 +122,7 @@ impl Users {
                 );
             }
         }
-        if let Some(node) = kvs.node() {
-            node.owners().on_call(REGION, Arc::new(Handler(Arc::downgrade(&follower))));
-        }
+        COPIES.serve(kvs, &follower, Follower::on_refresh, Follower::on_fetch);
         Background::run(async move {
             if !has_copy {
                 sleep(POLL_INTERVAL).await;
@@ -188,7 +183,7 @@ impl Users {
                 self.set_list(Some(list));
                 self.install(&mut copy, new.0).await?;
                 drop(copy);
-                call_others(kvs, REGION, REFRESH, CALL_TIMEOUT).count().await;
+                COPIES.refresh_peers(kvs).count().await;
                 return Ok(result);
             }
         }
@@ -199,7 +194,7 @@ impl Users {
     #[boxed]
     pub async fn reload(&self, kvs: &Kvs) {
         let _ = self.refresh(kvs).await;
-        call_others(kvs, REGION, REFRESH, CALL_TIMEOUT).count().await;
+        COPIES.refresh_peers(kvs).count().await;
     }
 
     /// Reads the users from the ring, and serves them.
@@ -259,9 +254,8 @@ impl Follower {
 
     /// Takes the copy of another node if this one has none. Returns whether it has one now.
     async fn fetch(&self) -> bool {
-        let mut replies = call_others(&self.kvs, REGION, FETCH, CALL_TIMEOUT);
-        while let Some((_, reply)) = replies.next().await {
-            let Ok(bytes) = reply else { continue };
+        let mut copies = COPIES.fetch(&self.kvs);
+        while let Some((_, bytes)) = copies.next().await {
             let mut copy = self.users.0.copy.lock().await;
             if copy.bytes.is_some() || self.users.install(&mut copy, bytes).await.is_ok() {
                 return true;
@@ -269,25 +263,14 @@ impl Follower {
         }
         false
     }
-}
 
-/// Answers other nodes. The reference is weak, because the node owns its handlers.
-struct Handler(Weak<Follower>);
+    async fn on_refresh(self: Arc<Self>) -> Option<Vec<u8>> {
+        // The next poll repeats a read that failed.
+        let _ = self.users.refresh(&self.kvs).await;
+        None
+    }
 
-#[async_trait]
-impl RegionHandler for Handler {
-    async fn call(&self, _: NodeId, request: Vec<u8>) -> Vec<u8> {
-        let Some(follower) = self.0.upgrade() else { return Vec::new() };
-        match request.as_slice() {
-            [FETCH] => {
-                follower.users.known_list().and_then(|it| it.encode().ok()).unwrap_or_default()
-            }
-            [REFRESH] => {
-                // The next poll repeats a read that failed.
-                let _ = follower.users.refresh(&follower.kvs).await;
-                Vec::new()
-            }
-            _ => Vec::new(),
-        }
+    fn on_fetch(&self) -> Option<Vec<u8>> {
+        self.users.known_list()?.encode().ok()
     }
 }
