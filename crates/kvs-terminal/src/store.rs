@@ -27,8 +27,8 @@ pub struct StoreArgs {
     #[arg(value_parser = paths::parser())]
     pub data_dir: Option<PathBuf>,
 
-    /// Storage engine: rocksdb, fjall, leveldb, fs, or for a server memory [default: the existing store's, or the first of
-    /// these that is compiled in]
+    /// Storage engine: rocksdb, fjall, leveldb, fs, or memory (only for `kvs serve`) [default: the existing store's, or
+    /// the first of these that is compiled in]
     #[arg(long, global = true)]
     pub backend: Option<Backend>,
 

@@ -17,7 +17,8 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The servers that a command connects to.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ConnectArgs {
-    /// Use the server with this Redis address instead of --data-dir; repeat the flag to fail over to other servers
+    /// Use the server whose Redis port has this address, instead of --data-dir; repeat the flag to list servers for
+    /// failover
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     connect: Vec<Address>,
 
@@ -25,7 +26,7 @@ pub(crate) struct ConnectArgs {
     #[arg(long, global = true, env = "KVS_USER", hide_env_values = true, value_name = "NAME")]
     user: Option<String>,
 
-    /// File that contains the server's password
+    /// File that contains the password of the server, or of --user
     #[arg(long, global = true, env = "KVS_PASSWORD_FILE", hide_env_values = true)]
     #[arg(value_name = "FILE", value_parser = paths::parser())]
     password_file: Option<PathBuf>,

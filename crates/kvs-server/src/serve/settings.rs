@@ -84,8 +84,8 @@ pub(super) struct Settings {
     #[arg(long, env = "KVS_JOIN", hide_env_values = true, value_name = "HOST:PORT")]
     #[arg(value_delimiter = ',', action = ArgAction::Append)]
     pub(super) join: Vec<String>,
-    /// If no node in --join belongs to a cluster, let the first one start a new cluster once all have answered. All
-    /// nodes can then use the same command line [default: false]
+    /// Let the first node in --join start a new cluster, once all of them have answered and none belongs to a cluster.
+    /// All nodes can then use the same command line [default: false]
     #[arg(long, env = "KVS_BOOTSTRAP", hide_env_values = true)]
     #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
     #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
@@ -128,8 +128,8 @@ pub(super) struct Settings {
     /// Rate limit in MiB/s for records received during rebalancing and anti-entropy; 0 for no limit [default: 64]
     #[arg(long, env = "KVS_TRANSFER_RATE", hide_env_values = true, value_name = "MIB")]
     pub(super) transfer_rate: Option<u32>,
-    /// Disk space in MiB for the log entries that absent replicas have missed; 0 sends them whole buckets instead
-    /// [default: 8192]
+    /// Disk space in MiB for log entries that unreachable replicas have missed; with 0, such a replica catches up by
+    /// copying whole buckets [default: 8192]
     #[arg(long, env = "KVS_LOG_RETENTION", hide_env_values = true, value_name = "MIB")]
     pub(super) log_retention: Option<u32>,
     /// Failure domain of this node, e.g. a rack or an availability zone [default: none]
@@ -249,11 +249,11 @@ pub(super) struct Settings {
     #[arg(value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[arg(action = ArgAction::Set, default_value = "true")]
     pub(super) scripts: bool,
-    /// CPU time that a script may use, without that of its commands [default: 5s]
+    /// CPU time that a script may use, not counting the commands that it calls [default: 5s]
     #[arg(long, env = "KVS_SCRIPT_TIME_LIMIT", hide_env_values = true, value_name = "TIME")]
     #[arg(default_value = "5s")]
     pub(super) script_time_limit: Period,
-    /// How long an idempotency key (ID on the Redis port, Idempotency-Key over HTTP) is remembered at least, up to 30d
+    /// Minimum time to remember an idempotency key (ID on the Redis port, Idempotency-Key over HTTP), up to 30d
     /// [default: 1h]
     #[arg(long, env = "KVS_ID_WINDOW", hide_env_values = true, value_name = "TIME")]
     #[arg(default_value = "1h")]

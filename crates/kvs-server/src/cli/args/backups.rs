@@ -20,7 +20,7 @@ pub(crate) struct ArchiveArgs {
 pub(crate) struct SaveArgs {
     #[command(flatten)]
     pub(crate) archive: ArchiveArgs,
-    /// Never refuse writes. On a cluster that cannot take snapshots, the backup is then not point-in-time
+    /// Don't block writes on a cluster that cannot take snapshots; its backup is then not point-in-time
     #[arg(long)]
     pub(crate) online: bool,
 }

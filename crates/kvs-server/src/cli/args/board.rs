@@ -12,9 +12,11 @@ use super::IdArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BoardCommand {
-    /// Declare a board's rules. Repeating the same rules changes nothing, and other rules are refused
+    /// Create a board with these rules
     ///
-    /// Example: kvs board declare laps --columns millis:i64:low --periods week,all --zone Europe/Vienna
+    /// Declaring the same rules again does nothing. Different rules are refused.
+    ///
+    /// Example: `kvs board declare laps --columns millis:i64:low --periods week,all --zone Europe/Vienna`
     Declare(Declaration),
     /// Print a board's rules and readable periods
     Info {
@@ -27,13 +29,13 @@ pub(crate) enum BoardCommand {
     Add(Submit),
     /// Keep the better of SCORE and the member's stored score, and print its entry
     Best(Submit),
-    /// Submit up to 1,000 scores atomically
+    /// Submit up to 1,000 scores to one board atomically
     ///
-    /// Each line of FILE is a JSON object such as {"member":"ann","score":[25,81.5],"data":"Ann"}.
+    /// Each line of FILE is a JSON object such as `{"member":"ann","score":[25,81.5],"data":"Ann"}`.
     Submit {
         /// Board name
         name: String,
-        /// set, add or best
+        /// How to apply a score: set (replace the stored one), add (add to it) or best (keep the better one)
         mode: Mode,
         /// File of JSON lines, or - for stdin
         file: PathBuf,
@@ -48,10 +50,10 @@ pub(crate) enum BoardCommand {
         /// Number of entries to print, up to 1,000
         #[arg(short, default_value_t = 10)]
         n: usize,
-        /// Position of the first entry within the selection
+        /// Start at this position, counted from 1 within the selected entries
         #[arg(long, value_name = "POSITION", default_value_t = 1)]
         from: u64,
-        /// Select the best entries up to this share of the board
+        /// Select only the top PERCENT of the members, from 0 to 100
         #[arg(long)]
         percent: Option<f64>,
         #[command(flatten)]
@@ -120,7 +122,7 @@ pub(crate) enum BoardCommand {
         /// Member name
         member: String,
     },
-    /// Remove all members from the open periods and print their number. The rules stay
+    /// Remove all members from the open periods and print their number; the board keeps its rules
     Clear {
         /// Board name
         name: String,
@@ -133,11 +135,13 @@ pub(crate) enum BoardCommand {
         #[arg(value_parser = parse::season)]
         season: Period,
     },
-    /// Bring a board back from future periods that a wrong clock has opened, and print the reopened ones
+    /// Reopen the current periods after a wrong clock has moved a board into the future
+    ///
+    /// Prints the reopened periods. Correct the clocks first, and on a cluster run `kvs ring reset-clock`.
     Rewind {
         /// Board name
         name: String,
-        /// Delete the entries of the future periods. Without it, the command fails if there are any
+        /// Delete the entries of the future periods. Without this flag, the command fails if there are any
         #[arg(long)]
         discard: bool,
     },
@@ -151,7 +155,7 @@ pub(crate) enum BoardCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeagueCommand {
-    /// Print a member's tier and cohort, and which places would move up or down
+    /// Leagues: print a member's tier and cohort, and who would move up or down
     Cohort {
         /// Board name
         name: String,
@@ -161,7 +165,7 @@ pub(crate) enum LeagueCommand {
         #[arg(long)]
         period: Option<Period>,
     },
-    /// Print a member's cohort in the last closed period
+    /// Leagues: print the final table of a member's cohort in the last closed period
     Result {
         /// Board name
         name: String,
@@ -171,14 +175,16 @@ pub(crate) enum LeagueCommand {
         #[arg(long)]
         period: Option<Period>,
     },
-    /// Print all cohorts of the last closed period. With --json, each line is a page with the cursor of the next
+    /// Leagues: print the final tables of all cohorts in the last closed period
+    ///
+    /// With --json, each line is one page of cohorts, and its field `next` is the cursor of the following page.
     Results {
         /// Board name
         name: String,
         /// Period, e.g. week:2026-W13 [default: the last closed one]
         #[arg(long)]
         period: Option<Period>,
-        /// Resume at this cursor
+        /// Resume at this cursor, from the field `next` of a page; also pass the --period of that page
         #[arg(long, default_value_t = 0)]
         cursor: u64,
     },
@@ -186,9 +192,9 @@ pub(crate) enum LeagueCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AmendCommand {
-    /// Change a score in exactly the given periods, closed or open, and print their revisions
+    /// Correct a score in the given periods, even closed ones, and print each period's new revision
     ///
-    /// Example: kvs board correct game add ann -4 --periods week:2026-W13,all --id var-17
+    /// Example: `kvs board correct game add ann -4 --periods week:2026-W13,all --id var-17`
     Correct {
         /// Board name
         name: String,
@@ -200,7 +206,7 @@ pub(crate) enum AmendCommand {
         #[arg(allow_hyphen_values = true, value_parser = parse::score)]
         score: Score,
     },
-    /// Replace a member's data without changing a score, and print the periods of its entries
+    /// Replace a member's data without changing its score, and print the periods in which it has an entry
     SetData {
         /// Board name
         name: String,
@@ -208,18 +214,20 @@ pub(crate) enum AmendCommand {
         member: String,
         /// Text of up to 4 KiB; an empty string removes the stored text
         data: String,
-        /// Period, e.g. week:2026-W13 [default: all, closed ones too]
+        /// Change only this period, e.g. week:2026-W13 [default: every period, including closed ones]
         #[arg(long)]
         period: Option<Period>,
     },
-    /// Remove a member from all periods, closed ones too, and print those that had it
+    /// Remove a member from all periods, including closed ones, and print the periods that changed
     Erase {
         /// Board name
         name: String,
         /// Member name
         member: String,
     },
-    /// Change how many closed periods stay readable, or the size limit
+    /// Change how many closed periods a board keeps, or how many members
+    ///
+    /// Lowering --keep deletes the oldest periods. Lowering --limit deletes the last members of the open periods.
     Alter {
         /// Board name
         name: String,
@@ -237,36 +245,38 @@ type Limit = Option<u64>;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ManyCommand {
-    /// Submit scores to many boards, and print what happened on each
+    /// Submit scores to many boards, and print the outcome for each board
     ///
-    /// Each line of FILE is a JSON object such as {"board":"league/7","member":"ann","score":4}.
+    /// Each line of FILE is a JSON object such as `{"board":"league/7","member":"ann","score":4}`.
     SubmitMany {
-        /// set, add or best
+        /// How to apply a score: set (replace the stored one), add (add to it) or best (keep the better one)
         mode: Mode,
         /// File of JSON lines, or - for stdin
         file: PathBuf,
-        /// A period that must be open
+        /// Refuse the scores for a board unless this period is open there, e.g. week:2026-W13
         #[arg(long)]
         period: Option<Period>,
         #[command(flatten)]
         id: IdArgs,
     },
-    /// Correct scores on many boards, from a file like that of submit-many
+    /// Correct scores on many boards, and print the outcome for each board
+    ///
+    /// Each line of FILE is a JSON object such as `{"board":"league/7","member":"ann","score":-4}`.
     CorrectMany {
         #[command(flatten)]
         correction: CorrectionArgs,
         /// File of JSON lines, or - for stdin
         file: PathBuf,
     },
-    /// List the boards and leaderboards under a prefix that have a member
+    /// List the boards and leaderboards under PREFIX in which MEMBER has an entry
     Memberships(WalkArgs),
-    /// Erase a member from all boards and leaderboards under a prefix, and print what was removed
+    /// Erase MEMBER from all boards and leaderboards under PREFIX, and print what was removed
     EraseAll(WalkArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct WalkArgs {
-    /// Start of the names
+    /// Prefix of the board names, e.g. league/
     pub(crate) prefix: String,
     /// Member name
     pub(crate) member: String,
@@ -274,12 +284,12 @@ pub(crate) struct WalkArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct CorrectionArgs {
-    /// set, add or best
+    /// How to apply a score: set (replace the stored one), add (add to it) or best (keep the better one)
     pub(crate) mode: Mode,
     /// Periods to change, e.g. week:2026-W13,all
     #[arg(long, required = true, value_delimiter = ',')]
     pub(crate) periods: Vec<Period>,
-    /// Give a member an entry where it has none, instead of refusing the correction
+    /// Create the entry if the member has none in a period, instead of refusing the correction
     #[arg(long)]
     pub(crate) create: bool,
     #[command(flatten)]
@@ -290,13 +300,14 @@ pub(crate) struct CorrectionArgs {
 pub(crate) struct Declaration {
     /// Board name
     pub(crate) name: String,
-    /// 1 to 8 columns, compared in this order, each as NAME:i64|f64:high|low
+    /// The 1 to 8 numbers in a score, compared in this order, e.g. points,seconds:f64:low. Each is NAME:TYPE:DIRECTION.
+    /// TYPE is i64 (the default) or f64, and DIRECTION says what ranks first: high (the default) or low
     #[arg(long, required = true, value_delimiter = ',')]
     pub(crate) columns: Vec<Column>,
-    /// Order of equal scores: first (who got there first), last or name [default: first]
+    /// Who wins a tie: first (reached the score first), last (reached it last) or name [default: first]
     #[arg(long, value_name = "RULE")]
     pub(crate) ties: Option<Ties>,
-    /// Periods that each submit updates: all, hour, day, week, month, year, season [default: all]
+    /// Rankings to maintain, separated by commas: any of all, hour, day, week, month, year and season [default: all]
     #[arg(long, value_delimiter = ',')]
     pub(crate) periods: Vec<PeriodKind>,
     /// IANA time zone of days, weeks and months [default: UTC]
@@ -308,22 +319,23 @@ pub(crate) struct Declaration {
     /// Keep only the best N members of each period
     #[arg(long, value_name = "N")]
     pub(crate) limit: Option<u64>,
-    /// When periods start, e.g. 04:00, fri,18:30, 15 or aug,1 [default: mon,jan,1,00:00]
+    /// When periods start: a time (04:00), a weekday (fri,18:30), a day of the month (15) or a date (aug,1) [default:
+    /// mon,jan,1,00:00]
     #[arg(long)]
     pub(crate) start: Option<Start>,
-    /// Feed of closings, which many boards may share [default: NAME/closings]
+    /// Feed that gets an entry whenever a period closes; many boards can share one [default: NAME/closings]
     #[arg(long, value_name = "FEED")]
     pub(crate) closings: Option<String>,
-    /// Make a league with cohorts of N members, 2 to 1,000
+    /// Make the board a league, whose members compete in groups (cohorts) of N, from 2 to 1,000
     #[arg(long, value_name = "N")]
     pub(crate) cohort: Option<u32>,
-    /// Number of tiers of the league, up to 100 [default: 1]
+    /// Number of divisions (tiers) of the league, up to 100 [default: 1]
     #[arg(long, value_name = "N")]
     pub(crate) tiers: Option<u32>,
-    /// The best N of each cohort move up a tier [default: 0]
+    /// When a period closes, move the best N of each cohort up a tier [default: 0]
     #[arg(long, value_name = "N")]
     pub(crate) promote: Option<u32>,
-    /// The last N of each full cohort move down a tier [default: 0]
+    /// When a period closes, move the last N of each cohort down a tier; empty seats count as last [default: 0]
     #[arg(long, value_name = "N")]
     pub(crate) relegate: Option<u32>,
 }
@@ -348,7 +360,7 @@ pub(crate) struct Submit {
 pub(crate) struct SubmitOptions {
     #[command(flatten)]
     pub(crate) view: ViewArgs,
-    /// Skip the ranks, which is cheaper, and print only the periods
+    /// Don't compute ranks, which is cheaper; print the updated periods instead
     #[arg(long)]
     pub(crate) unranked: bool,
     #[command(flatten)]
@@ -358,8 +370,8 @@ pub(crate) struct SubmitOptions {
 /// The period that a reply describes, and how to rank its ties.
 #[derive(Debug, Args)]
 pub(crate) struct ViewArgs {
-    /// Period: all, hour, day, week, month, year, season, or a specific one such as week:-1 or day:2026-12-24. A write
-    /// updates all open periods, and is refused if this one is closed [default: the first declared period]
+    /// Period to show, e.g. all, week, week:-1 (last week) or day:2026-12-24. Writes always update all open periods,
+    /// but are refused if this one is closed [default: the first declared period]
     #[arg(long)]
     period: Option<Period>,
     /// Give equal scores the same rank: 1,1,3 instead of 1,2,3
@@ -376,10 +388,10 @@ impl From<ViewArgs> for View {
 /// A range of scores.
 #[derive(Debug, Args)]
 pub(crate) struct RangeArgs {
-    /// Lowest score, or its first columns; a leading ( excludes it
+    /// Lowest score to include, e.g. 10, or `(10` to exclude 10 itself; later columns may be omitted
     #[arg(long, value_name = "SCORE", allow_hyphen_values = true, value_parser = parse::min)]
     min: Option<Bound<Score>>,
-    /// Highest score, or its first columns; a leading ( excludes it
+    /// Highest score to include, e.g. 20, or `(20` to exclude 20 itself; later columns may be omitted
     #[arg(long, value_name = "SCORE", allow_hyphen_values = true, value_parser = parse::max)]
     max: Option<Bound<Score>>,
 }

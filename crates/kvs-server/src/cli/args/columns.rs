@@ -7,9 +7,10 @@ use kvs_transfer::columns::{self, ReadOptions};
 /// Declared column types.
 #[derive(Debug, Args)]
 pub(crate) struct TypeArgs {
-    /// Declare a column's type, e.g. zip=string: integer, number, boolean, date, datetime or string; repeatable
+    /// Declare a column's type, e.g. zip=string; repeatable
     ///
-    /// A date can name its order, as in date=date:mdy, and a number its decimal mark, as in fee=number:comma.
+    /// The types are integer, number, boolean, date, datetime and string. A date can specify its order, as in
+    /// born=date:mdy, and a number its decimal mark, as in fee=number:comma.
     #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = columns::declaration)]
     pub(crate) types: Vec<(String, Column)>,
 }
@@ -28,7 +29,8 @@ pub(crate) struct ReadArgs {
     /// Treat this text as a missing value, in all columns; repeatable
     #[arg(long = "null", value_name = "TEXT", allow_hyphen_values = true)]
     nulls: Vec<String>,
-    /// Where a JSON object has its records, e.g. data.players [default: the array whose records have the key]
+    /// Path to the array of records inside a JSON object, e.g. data.players [default: the array whose records have the
+    /// key fields]
     #[arg(long, value_name = "PATH")]
     records: Option<String>,
 }

@@ -22,8 +22,8 @@ pub(crate) struct DemoArgs {
     #[arg(long, value_name = "PATH", value_parser = paths::parser())]
     pub(crate) file: Option<PathBuf>,
 
-    /// Start a node, replay a season, and print the address of a page that shows it live; with --connect, replay it on
-    /// that cluster
+    /// Replay a season on a new node, or on the cluster in --connect, and print the address of a page that shows it
+    /// live
     #[cfg(feature = "server")]
     #[arg(long, conflicts_with = "team")]
     pub(crate) live: bool,

@@ -20,7 +20,7 @@ pub(crate) struct ExportArgs {
     /// Write to this file, which is replaced only once the export is complete [default: stdout]
     #[arg(short, long, value_name = "PATH", value_parser = paths::parser())]
     pub(crate) output: Option<PathBuf>,
-    /// Write only the records, without the _kvs description that lets `kvs import` restore them unchanged
+    /// Write only the records, without the field `_kvs`, which `kvs import` needs to make an exact copy
     #[arg(long)]
     pub(crate) bare: bool,
     /// Export at most N records
@@ -50,8 +50,8 @@ pub(crate) struct ExportArgs {
     "types", "date_order", "decimal", "nulls", "records",
 ]))]
 pub(crate) struct ImportArgs {
-    /// Name to import into; it is created if it doesn't exist. Without PATH: an RDB file, - for stdin, or the URL of a
-    /// running Redis, as in `redis://HOST:PORT`
+    /// With PATH: the entity to import into, which is created if necessary. Without PATH: an RDB file, - for an RDB
+    /// file on stdin, or the URL of a running Redis, as in `redis://HOST:PORT`
     #[arg(value_name = "NAME|RDB_FILE|URL", required_unless_present = "finish")]
     pub(crate) name: Option<String>,
     /// An export, or any CSV, JSON or JSON Lines file; - for stdin
@@ -75,19 +75,20 @@ pub(crate) struct ImportArgs {
     /// Column with the times of a feed's entries, oldest first [default: the time of the import]
     #[arg(long, value_name = "COLUMN")]
     pub(crate) time: Option<String>,
-    /// Add the entries of a feed's export with new numbers and times, or add to a list that exists
+    /// Append to an existing list, or append the entries of an exported feed with new IDs and times
     #[arg(long)]
     pub(crate) append: bool,
-    /// How a score combines with the member's earlier one, in the file or stored: set, add or best [default: set]
+    /// How to apply a score if the member already has one: set (replace it), add (add to it) or best (keep the better
+    /// one) [default: set]
     #[arg(long)]
     pub(crate) mode: Option<Mode>,
-    /// With --replace: the open period of a board to replace [default: the board's first]
+    /// With --replace: the open period of the board to replace [default: the first declared period]
     #[arg(long, requires_all = ["replace", "path"])]
     pub(crate) period: Option<Period>,
-    /// With --replace: discard what others write to the ranking during the import, instead of failing
+    /// With --replace: discard other clients' writes to the ranking during the import, instead of failing
     #[arg(long, requires_all = ["replace", "path"])]
     pub(crate) force: bool,
-    /// Accept times in the future, although a feed, a stream or a board can't go back from them
+    /// Accept times in the future. The time of a feed, stream or board never goes back, so they affect later writes too
     #[arg(long)]
     pub(crate) allow_future: bool,
     #[command(flatten)]
@@ -99,7 +100,7 @@ pub(crate) struct ImportArgs {
 }
 
 fn type_help() -> String {
-    format!("Type to create: {} [default: the export's, or that of NAME]", type_choices())
+    format!("Type to create: {} [default: the export's type, or NAME's]", type_choices())
 }
 
 /// How to import from a running Redis.
@@ -107,14 +108,14 @@ fn type_help() -> String {
 #[command(group = ArgGroup::new("of_server").multiple(true).args(["follow", "verify", "finish"])
     .conflicts_with_all(["path", "keep_existing", "dry_run"]))]
 pub(crate) struct LiveArgs {
-    /// URL: load the server's snapshot, and apply its writes until Ctrl-C or SIGTERM. Takes --source-db, --db, --replace and
-    /// --skip-unsupported
+    /// URL: load a snapshot of the Redis server, and then apply its writes until Ctrl-C or SIGTERM. Can be combined
+    /// with --source-db, --db, --replace and --skip-unsupported
     #[arg(long)]
     pub(crate) follow: bool,
-    /// URL: compare all keys, values and TTLs with the server's; with --follow, once the import has finished
+    /// URL: compare all keys, values and TTLs with those in Redis; with --follow, compare after the import has finished
     #[arg(long)]
     pub(crate) verify: bool,
-    /// End an interrupted --follow without its source, so that the imported keys expire again
+    /// Finish an interrupted --follow whose source is gone. Imported keys do not expire until the import is finished
     #[arg(long, conflicts_with_all = ["follow", "verify"])]
     pub(crate) finish: bool,
     /// URL: file that contains the source's password
@@ -134,17 +135,25 @@ pub(crate) struct LiveArgs {
 /// How to import an RDB file.
 #[derive(Debug, Args)]
 pub(crate) struct RdbArgs {
-    /// RDB file: import only this database of the file, into the one that --db names [default: all, each with its own number]
+    /// RDB file or URL: import only this database, into the one in --db [default: all databases, each keeping its
+    /// number]
     #[arg(long, value_name = "N", conflicts_with = "path")]
     pub(crate) source_db: Option<u64>,
-    /// Replace all entries of a leaderboard, a zset or a board's period in one step. RDB file: replace keys that exist already
-    /// [default: import nothing if any key exists]. With --follow: delete all keys of Redis' types in the destination databases
+    /// Replace existing data
+    ///
+    /// With PATH: atomically replace all entries of a leaderboard, a zset or a board's period.
+    ///
+    /// RDB file: overwrite existing keys; without this flag or --keep-existing, nothing is imported if any of the keys
+    /// exists.
+    ///
+    /// With --follow: first delete all keys of Redis' types in the destination databases.
     #[arg(long)]
     pub(crate) replace: bool,
     /// RDB file: leave existing keys as they are, e.g. to resume an interrupted import
     #[arg(long, conflicts_with_all = ["path", "replace"])]
     pub(crate) keep_existing: bool,
-    /// RDB file: import it although kvs can't keep all of it, such as module types, functions or the TTLs of hash fields
+    /// RDB file or URL: skip what kvs can't store, such as module types, functions or the TTLs of hash fields, instead
+    /// of failing
     #[arg(long, conflicts_with = "path")]
     pub(crate) skip_unsupported: bool,
     /// RDB file: check it and print the summary, but change nothing

@@ -17,7 +17,7 @@ pub(crate) enum FeedCommand {
         /// Value of up to 16,383 KiB, or - for stdin
         #[arg(allow_hyphen_values = true)]
         value: String,
-        /// Key of the entry; if an entry has this key, print its ID and change nothing
+        /// Key of the new entry. If an entry already has this key, print its ID and change nothing
         #[arg(long)]
         key: Option<String>,
         /// Fail unless EID is the last ID that the feed has assigned; 0 for a new feed
@@ -26,7 +26,7 @@ pub(crate) enum FeedCommand {
         #[command(flatten)]
         once: IdArgs,
     },
-    /// Replace the value of the entry with KEY, or append an entry; print its ID and revision
+    /// Replace the value of the entry with KEY, or append an entry if none has that key; print its ID and revision
     Put {
         /// Feed name
         #[arg(value_name = "NAME")]
@@ -49,7 +49,7 @@ pub(crate) enum FeedCommand {
         /// Value, or - for stdin
         #[arg(allow_hyphen_values = true)]
         value: String,
-        /// ENTRY is a key
+        /// Treat ENTRY as a key instead of an entry ID
         #[arg(long)]
         key: bool,
         #[command(flatten)]
@@ -72,14 +72,14 @@ pub(crate) enum FeedCommand {
         /// Only entries added before TIME
         #[arg(long, value_name = "TIME")]
         until: Option<Time>,
-        /// Reverse the order
+        /// Print the oldest entry first
         #[arg(long)]
         oldest_first: bool,
         /// Also print each entry's time, key and revision
         #[arg(long, short)]
         long: bool,
     },
-    /// Print new entries as they are added, until Ctrl-C
+    /// Print new entries as they are added, until Ctrl-C; needs --connect
     Watch {
         /// Feed name
         #[arg(value_name = "NAME")]
@@ -88,7 +88,9 @@ pub(crate) enum FeedCommand {
         #[arg(long, value_name = "EID")]
         after: Option<u64>,
     },
-    /// Print adds, edits, removals and trims as they happen, each with its position, until Ctrl-C
+    /// Print adds, edits, removals and trims as they happen, until Ctrl-C; needs --connect
+    ///
+    /// Each change has a position. Pass the last one to --after to resume without a gap.
     #[command(group = ArgGroup::new("start"))]
     Changes {
         /// Feed name
@@ -143,13 +145,15 @@ pub(crate) enum FeedCommand {
         #[arg(value_name = "NAME")]
         id: String,
     },
-    /// Print the length, the head, the retention and the position of the latest change
+    /// Print a feed's length, last assigned ID (head), retention, and the position of its latest change
     Info {
         /// Feed name
         #[arg(value_name = "NAME")]
         id: String,
     },
-    /// Replace the retention and print the number of entries that this trims
+    /// Limit the number or age of the entries, and print how many this removes
+    ///
+    /// The new limits replace the old ones, so a limit that you omit is lifted.
     #[command(group = ArgGroup::new("limits").required(true).multiple(true))]
     Retain {
         /// Feed name
@@ -161,7 +165,7 @@ pub(crate) enum FeedCommand {
         /// Keep each entry for this long, e.g. 90m or 7d
         #[arg(long, value_name = "TIME", group = "limits")]
         max_age: Option<Period>,
-        /// Keep all entries
+        /// Lift both limits, and keep all entries from now on
         #[arg(long, group = "limits", conflicts_with_all = ["max_entries", "max_age"])]
         all: bool,
     },
@@ -189,7 +193,7 @@ pub(crate) enum FeedCommand {
         #[arg(value_name = "NAME")]
         id: String,
     },
-    /// Garbage-collect the rows of removed entries and print the number deleted
+    /// Garbage-collect removed entries and print the number deleted
     Cleanup {
         /// Feed name
         #[arg(value_name = "NAME")]

@@ -16,7 +16,7 @@ pub(crate) enum FileCommand {
         /// Local file to read, or - for stdin
         path: PathBuf,
     },
-    /// Append the contents of PATH to the file NAME
+    /// Append the contents of PATH to the existing file NAME
     Append {
         /// Directory in the store
         dir: String,
@@ -35,15 +35,15 @@ pub(crate) enum FileCommand {
         #[arg(short, long, value_name = "PATH", value_parser = paths::parser())]
         output: Option<PathBuf>,
     },
-    /// List file names and sizes
+    /// List the size in bytes and the name of each file
     Ls {
         /// Directory in the store
         dir: String,
         /// List only names with this prefix
-        #[arg(default_value = "")]
+        #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
     },
-    /// Print a file's metadata
+    /// Print a file's size, and when it was created and modified
     Stat {
         /// Directory in the store
         dir: String,

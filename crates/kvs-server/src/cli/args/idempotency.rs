@@ -6,10 +6,11 @@ use kvs_frontend::parse::id_window::IdWindow;
 
 #[derive(Debug, Args)]
 pub(crate) struct IdArgs {
-    /// Idempotency key of up to 255 bytes; running the same command again with it prints the first result and changes nothing
+    /// Idempotency key of up to 255 bytes. Repeating the command with the same key prints the first result and changes
+    /// nothing
     #[arg(long = "id", value_name = "TEXT", value_parser = parse_key)]
     idempotency_key: Option<IdempotencyKey>,
-    /// How long the idempotency key is remembered at least, up to 30d [default: 1h]
+    /// Minimum time to remember the idempotency key, up to 30d [default: 1h]
     #[arg(long, value_name = "TIME", requires = "idempotency_key")]
     id_window: Option<IdWindow>,
 }

@@ -9,9 +9,10 @@ use super::columns::ReadArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum IndexCommand {
-    /// Create an index on these document fields; does nothing if it already exists
+    /// Create an index on the given document fields
     ///
-    /// Use dots for nested fields, e.g. team.name.
+    /// Does nothing if the index exists with the same fields, and fails if its fields differ. Use dots for nested
+    /// fields, e.g. team.name.
     Create {
         /// Index name
         name: String,
@@ -55,17 +56,15 @@ pub(crate) enum IndexCommand {
     },
     /// Verify the checksums of an index and of its local copy
     ///
-    /// A damaged local copy is fetched again (counted as "mended").
-    /// If the stored index is damaged, the command fails and names the damaged
-    /// part.
+    /// Damaged files of the local copy are fetched again, and counted in the line `mended`. If the stored index is
+    /// damaged, the command fails and names the damaged part.
     Verify {
         /// Index name
         name: String,
     },
-    /// Move an index of an earlier release to the newest text analysis
+    /// Rebuild an index from an earlier release with the current text analysis
     ///
-    /// Searches and writes continue during the rebuild. A cluster must be at
-    /// feature level 2. Does nothing if the index is up to date.
+    /// Searches and writes continue during the rebuild. Does nothing if the index is up to date.
     Rebuild {
         /// Index name
         name: String,
@@ -88,10 +87,10 @@ pub(crate) struct SearchArgs {
     /// Treat the query as text from a search box: no syntax, the last word is a prefix, typos are tolerated
     #[arg(long)]
     pub(crate) text: bool,
-    /// Weights of text fields, e.g. title:3,plot:0.5; the default is 1, and 0 leaves a field out
+    /// With --text: weights of text fields, e.g. title:3,plot:0.5. Other fields have weight 1, and 0 excludes a field
     #[arg(long, value_name = "FIELD:WEIGHT", value_delimiter = ',', value_parser = weight, requires = "text")]
     pub(crate) weight: Vec<(String, f32)>,
-    /// Order equally good matches by this numeric field, greatest first
+    /// With --text: order equally good matches by this numeric field, greatest first
     #[arg(long, value_name = "FIELD", requires = "text")]
     pub(crate) tie_break: Option<String>,
     /// Keep only the documents that also match this query, e.g. year:>=2000

@@ -67,7 +67,7 @@ pub(crate) use top::TopArgs;
     version = crate::binary::Binary::current().version,
     next_help_heading = "Global options",
     after_help = "Commands run against the embedded store in --data-dir, or against a server with --connect.\n\
-                  Values are UTF-8. `-` as a value or path means stdin or stdout, byte for byte.\n\
+                  Values are UTF-8. A value or path of `-` reads stdin or writes stdout, without changing any bytes.\n\
                   Exit codes: 0 success, 1 failure, 2 usage error, 3 not found."
 )]
 pub(crate) struct Cli {
@@ -95,10 +95,10 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Print the record KEY
+    /// Print the value of a record
     ///
     /// Reads a typed string, as stored by `kvs put` and by applications. Use --raw for records stored by `RING.PUT`,
-    /// which are plain bytes.
+    /// which are plain bytes. Records are not Redis strings; read those with `redis-cli`.
     Get {
         /// Key of up to 1,024 bytes
         key: String,
@@ -106,10 +106,10 @@ pub(crate) enum Command {
         #[arg(long)]
         raw: bool,
     },
-    /// Set the record KEY
+    /// Set the value of a record
     ///
-    /// Stores VALUE as a typed string, both on a server and in an embedded store, so `RING.GET` returns the encoded
-    /// bytes. Use --raw to store plain bytes.
+    /// Stores VALUE as a typed string, which applications can read as a `String`. `RING.GET` returns that string in its
+    /// encoded form, so use --raw to store plain bytes.
     Put {
         /// Key of up to 1,024 bytes
         key: String,
@@ -123,7 +123,7 @@ pub(crate) enum Command {
         #[arg(long = "for", value_name = "TIME")]
         ttl: Option<Period>,
     },
-    /// Delete the record KEY
+    /// Delete a record
     Delete {
         /// Key of up to 1,024 bytes
         key: String,
@@ -142,7 +142,7 @@ pub(crate) enum Command {
     /// Timelines: the feeds that a reader follows, read as one
     #[command(subcommand)]
     Timeline(timeline::TimelineCommand),
-    /// Sorted sets: distinct values in order
+    /// Sorted sets: distinct values in order, without scores
     #[command(subcommand)]
     Sorted(SortedCommand),
     /// Leaderboards: members ranked by score
@@ -166,26 +166,33 @@ pub(crate) enum Command {
     Index(IndexCommand),
     /// Search an index and print the matching documents, best match first
     ///
-    /// All words must match unless they are joined by OR: köln OR mainz. More syntax: "austria wien" (phrase), sal*
-    /// (prefix), salzbrug~ (fuzzy), division:"serie a" (field), home_score:[5 TO *] (range), salzburg NOT home_score:0,
-    /// and * for all documents. Case and accents are ignored.
+    /// All words must match, unless they are joined by OR, as in `köln OR mainz`. Case and accents are ignored.
+    ///
+    /// A query can also contain a phrase (`"austria wien"`), a prefix (`sal*`), a fuzzy word (`salzbrug~`), a field
+    /// (`division:"serie a"`), a range (`home_score:[5 TO *]`) or an exclusion (`salzburg NOT home_score:0`). The query
+    /// `*` matches all documents.
     ///
     /// With --text, the query is what a person types into a search box, and has no syntax.
     #[cfg(feature = "search")]
     Search(SearchArgs),
-    /// Write an entity or the results of a search as CSV or JSON Lines
+    /// Export an entity or the results of a search as CSV or JSON Lines
     ///
-    /// `kvs import` reads the file back unchanged. In CSV, an apostrophe goes before text that a spreadsheet would evaluate.
-    /// To back up a whole store, use `kvs dump save`.
+    /// `kvs import` restores the entity from the file. In CSV, text that a spreadsheet would run as a formula gets a
+    /// leading apostrophe, which the import removes. To back up a whole store, use `kvs dump save`.
     Export(ExportArgs),
-    /// Import an export, any CSV, JSON or JSON Lines file, or an RDB file of Redis or Valkey
+    /// Import a CSV, JSON or JSON Lines file, or data from Redis or Valkey
     ///
-    /// `kvs import NAME PATH` loads records into NAME, and prints their number. `kvs import dump.rdb` loads all keys of a Redis
-    /// snapshot with their TTLs; add --connect to load them into a server. `kvs import --follow redis://HOST:PORT` copies a
-    /// running Redis, and applies its writes until you stop it.
+    /// `kvs import NAME PATH` loads the records of a file into the entity NAME, and prints their number. The file may
+    /// come from `kvs export` or from any other source. It is checked completely before anything is written. A record
+    /// replaces the one with the same key or member.
     ///
-    /// The whole file is parsed before anything is written. A record replaces the one with the same key or member. To
-    /// restore a backup, use `kvs dump load`.
+    /// `kvs import dump.rdb` loads all keys of a Redis snapshot, with their TTLs. Add --connect to load them into a
+    /// server.
+    ///
+    /// `kvs import --follow redis://HOST:PORT` copies a running Redis, and applies its writes until you stop the
+    /// command.
+    ///
+    /// To restore a backup, use `kvs dump load`.
     Import(ImportArgs),
     /// Back up and restore a store or a cluster as one zip file
     #[command(subcommand)]
@@ -196,8 +203,8 @@ pub(crate) enum Command {
     Compact,
     /// Show the load of each node, and the hottest and biggest keys
     ///
-    /// With --connect on a terminal, the view refreshes until Ctrl-C. An embedded store has only its biggest keys. In a key,
-    /// a backslash is doubled, and a byte that is not printable is shown as \xNN.
+    /// With --connect on a terminal, the view refreshes until Ctrl-C. For an embedded store, it shows only the biggest
+    /// keys. Keys are printed with escapes: `\\` for a backslash, and `\xNN` for an unprintable byte.
     Top(TopArgs),
     /// Load 6,508 football matches into a server, one record per match
     ///
@@ -215,6 +222,8 @@ pub(crate) enum Command {
     #[command(verbatim_doc_comment, hide = true)]
     Load(LoadArgs),
     /// Administer a cluster: status, membership, quorum, upgrades and disaster recovery
+    ///
+    /// All of these commands need --connect, except recover-voters.
     #[cfg(feature = "server")]
     #[command(subcommand)]
     Ring(RingCommand),
@@ -225,13 +234,17 @@ pub(crate) enum Command {
     #[cfg(feature = "server")]
     Serve(Box<ServeOptions>),
     /// Users: passwords, key prefixes, databases and rights
+    ///
+    /// All of these commands need --connect.
     #[cfg(feature = "server")]
     #[command(subcommand)]
     User(user::UserCommand),
-    /// Issue a read token, with which a browser can read some names over HTTP
+    /// Issue a read token, which lets a browser read certain keys over HTTP
+    ///
+    /// The token is signed locally, so the command needs no server. It is valid for the database in --db.
     ///
     /// A prefix matches whole segments: match/1 covers match/1 and match/1/goals, but not match/10. A prefix that ends
-    /// in / or : covers every name that starts with it.
+    /// in / or : covers every key that starts with it.
     #[cfg(feature = "server")]
     Token(TokenArgs),
     /// Load four years of football (6,508 matches) and run example queries
@@ -241,9 +254,7 @@ pub(crate) enum Command {
     ///
     /// Each team and each division has a feed of matches: team/<team> and division/<division>.
     /// Each league table is a board, table/<division>/<season>, ranked by points (3 per win, 1 per draw),
-    /// goal difference and goals. Head-to-head tie-breaks and point deductions are not applied. Before
-    /// `kvs ring upgrade`, a table is a leaderboard whose score packs the three: 81.50320068 is 81 points,
-    /// then 5,000 + goal difference in four digits, then goals in four digits.
+    /// goal difference and goals. Head-to-head tie-breaks and point deductions are not applied.
     ///
     /// A match's season comes from its season field. Without that field, seasons are inferred from the
     /// dates: they start in summer, after the longest break, or they are calendar years.
@@ -251,14 +262,14 @@ pub(crate) enum Command {
     Demo(DemoArgs),
     /// Print a shell completion script
     ///
-    /// For bash: kvs completions bash > /etc/bash_completion.d/kvs
+    /// For bash: `kvs completions bash > /etc/bash_completion.d/kvs`
     Completions {
         /// Shell to generate the script for
         shell: Shell,
     },
     /// Print the man page of kvs or of a subcommand
     ///
-    /// To read it: kvs man feed add | man -l -
+    /// To read it: `kvs man feed add | man -l -`
     Man {
         /// Subcommand, e.g. feed add
         command: Vec<String>,

@@ -8,21 +8,21 @@ use super::ArchiveArgs;
 pub(crate) struct RestoreArgs {
     #[command(flatten)]
     pub(crate) archive: ArchiveArgs,
-    /// Restore only the key with this name, in the database of --db. The search index X has the name search/X
+    /// Restore only this key, in the database of --db. For the search index X, pass search/X
     #[arg(long, conflicts_with = "prefix")]
     pub(crate) name: Option<String>,
     /// Restore only the keys that start with this prefix, in the database of --db
     #[arg(long)]
     pub(crate) prefix: Option<String>,
-    /// DANGER: first delete all current data, or what --name or --prefix selects. A cluster is read-only until the restore
-    /// has finished
+    /// DANGER: first delete all current data, or the part that --name or --prefix selects; confirm with
+    /// --delete-current-data. A cluster is read-only until the restore has finished
     #[arg(long)]
     pub(crate) replace: bool,
     /// Confirm that --replace may delete data that is not in the archive
     #[arg(long, requires = "replace")]
     pub(crate) delete_current_data: bool,
-    /// Replace the cluster's users with the archive's, which brings back removed users and old passwords. --replace of the
-    /// whole archive implies this. Otherwise a cluster that has users keeps them
+    /// Replace the cluster's users with the archive's, which brings back removed users and old passwords. A full
+    /// restore does this anyway with --replace, or if the cluster has no users
     #[arg(long, conflicts_with = "keep_users")]
     pub(crate) replace_users: bool,
     /// Don't restore the archive's users, even with --replace or into a cluster without users

@@ -16,7 +16,7 @@ pub(crate) enum RingCommand {
     /// Dry run: show how much data a change would move
     #[command(subcommand)]
     Plan(PlanCommand),
-    /// Change the quorum, and rebalance data to the new replica count
+    /// Change the quorum, and rebalance data if the replica count changes
     Quorum {
         /// Replica count, write quorum and read quorum, e.g. 3,2,2
         #[arg(value_name = "N,W,R")]
@@ -24,7 +24,7 @@ pub(crate) enum RingCommand {
     },
     /// Decommission a node, whether it is up or down
     ///
-    /// Its data is first moved to the other nodes while the ring keeps serving; kvs ring status shows the progress.
+    /// Its data is first moved to the other nodes while the ring keeps serving; `kvs ring status` shows the progress.
     /// Stop the node once it is no longer listed as a member.
     Leave {
         /// Node name or ID
@@ -34,7 +34,7 @@ pub(crate) enum RingCommand {
     /// Forcibly remove a node that is permanently lost, together with its data
     ///
     /// The node stops counting towards quorums immediately, and its replicas are rebuilt from the other nodes. Use this
-    /// when too few nodes remain to write or to reach consensus; otherwise use kvs ring leave. Never restart the node
+    /// when too few nodes remain to write or to reach consensus; otherwise use `kvs ring leave`. Never restart the node
     /// with its old data directory.
     Remove {
         /// Node name or ID
@@ -58,29 +58,32 @@ pub(crate) enum RingCommand {
     Upgrade,
     /// Show or set the database that the Redis port serves as database 0
     ///
-    /// Databases 1 to 15 allow transactions and scripts on any keys, also on several nodes, but each must fit on one node. Rust,
-    /// HTTP and this command line keep the real numbers.
+    /// Use this for a Redis client that can't select a database, but needs transactions or scripts on arbitrary keys.
+    /// On a cluster, only databases 1 to 15 allow those, and each of them must fit on one node.
+    ///
+    /// Rust, HTTP and this command line still use the real database numbers.
     RedisDatabase {
         /// The database, from 1 to 15; 0 restores the default
         // The id `database` would also set the global `--db`.
         #[arg(id = "served", value_name = "N")]
         database: Option<Database>,
-        /// Also move the keys of database 0 there while the ring keeps serving, and wait for that
+        /// Also move the keys of database 0 to that database, and wait until they have moved; the ring keeps serving
         #[arg(long = "move", requires = "served")]
         moves: bool,
     },
-    /// Let the ring's time go back to that of the system clocks
+    /// Reset the ring's time to that of the system clocks
     ///
-    /// The ring's time never goes back on its own. Run this after clocks that were far ahead have been corrected. Keys
-    /// that expired in between may return. Below feature level 3, run it on each node.
+    /// The ring's time never goes back automatically. Run this after you have corrected clocks that were far ahead.
+    /// Keys that expired only because of the wrong time may reappear.
     ResetClock,
     /// DANGER: make the stopped node in --data-dir the only voter of the layout's Raft group
     ///
     /// Run this on exactly one node, and only when a majority of the voters is permanently lost, never when they are
-    /// just down or unreachable. Layout changes that this node has not received are lost, and the lost voters must
-    /// never be restarted with their old data directories. The surviving nodes adopt the new configuration when they
-    /// contact this one. Records are not modified. Without --majority-is-lost-for-good, the command only prints the
-    /// state in the data directory.
+    /// just down or unreachable. Without --majority-is-lost-for-good, the command only prints the state in the data
+    /// directory.
+    ///
+    /// Layout changes that this node has not received are lost, but records are not modified. The surviving nodes adopt
+    /// the new configuration when they contact this one. Never restart the lost voters with their old data directories.
     RecoverVoters {
         /// Confirm that a majority of the voters will never come back
         #[arg(long)]

@@ -4,9 +4,9 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SchemaCommand {
-    /// Print the number of records of each schema version, including those in tables
+    /// Count the stored records by schema version
     ///
-    /// On a server, only tables are counted. An application with a newer schema version can still read older records,
-    /// and can migrate those in a table.
+    /// An embedded store counts plain records and the records in tables. A server counts only those in tables. An
+    /// application with a newer schema version can still read older records, and can migrate those in a table.
     Status,
 }

@@ -4,7 +4,7 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SortedCommand {
-    /// Add VALUE; does nothing if it is already in the set
+    /// Add a value; does nothing if it is already in the set
     Insert {
         /// Sorted set name
         #[arg(value_name = "NAME")]
@@ -13,7 +13,7 @@ pub(crate) enum SortedCommand {
         #[arg(allow_hyphen_values = true)]
         value: String,
     },
-    /// Remove VALUE
+    /// Remove a value
     Remove {
         /// Sorted set name
         #[arg(value_name = "NAME")]
@@ -22,7 +22,7 @@ pub(crate) enum SortedCommand {
         #[arg(allow_hyphen_values = true)]
         value: String,
     },
-    /// Print all values in order
+    /// Print all values in ascending order
     Flatten {
         /// Sorted set name
         #[arg(value_name = "NAME")]

@@ -22,7 +22,7 @@ impl FromStr for FieldNames {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TableCommand {
-    /// Create a table with these indexes; does nothing if the table already has them
+    /// Create a table, or add the given indexes to an existing one
     ///
     /// An index on team,rating finds a team's records ordered by rating. Use dots for nested fields, e.g. team.name.
     Create {
@@ -73,10 +73,13 @@ pub(crate) enum TableCommand {
     },
     /// Print the records that match the conditions, using an index
     ///
-    /// team=Arsenal tests equality, rating=80..90 is the range from 80 to 90, and rating=80.. is 80 or more. Quote a
-    /// string that contains .. or starts with an operator: 'team="=A"'. The query needs an index that starts with the
-    /// equality fields, followed by the range field. Without conditions, all records are printed in key order.
-    /// Numbers and dates can be spelled as in the imported files.
+    /// `team=Arsenal` tests equality, `rating=80..90` is the range from 80 to 90, and `rating=80..` is 80 or more.
+    /// Without conditions, all records are printed in key order.
+    ///
+    /// The query needs an index that starts with the equality fields, followed by the range field.
+    ///
+    /// Numbers and dates can be written as in the imported files. Quote a string that contains `..` or starts with an
+    /// operator, as in `'team="=A"'`.
     Query {
         /// Table name
         name: String,
@@ -93,7 +96,7 @@ pub(crate) enum TableCommand {
         #[arg(long, value_name = "N")]
         limit: Option<usize>,
     },
-    /// Add an index to a table without blocking reads and writes
+    /// Add an index to a table without blocking reads and writes, or drop one
     Index {
         /// Table name
         name: String,

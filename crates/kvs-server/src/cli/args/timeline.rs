@@ -6,7 +6,7 @@ use kvs_frontend::types::timeline::COUNT_DEFAULT;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TimelineCommand {
-    /// Follow feeds and print how many are new; a timeline follows up to 4,000
+    /// Follow feeds and print how many were added; a timeline can follow up to 4,000
     Follow {
         /// Timeline name
         name: String,
@@ -14,7 +14,7 @@ pub(crate) enum TimelineCommand {
         #[arg(required = true, value_name = "FEED")]
         feeds: Vec<String>,
     },
-    /// Unfollow feeds and print how many were followed
+    /// Unfollow feeds and print how many were removed
     Unfollow {
         /// Timeline name
         name: String,
@@ -27,14 +27,18 @@ pub(crate) enum TimelineCommand {
         /// Timeline name
         name: String,
     },
-    /// Print entries of the followed feeds, newest first: cursor, feed, entry ID, time, key, revision and value
+    /// Print a page of entries from the followed feeds, newest first
+    ///
+    /// Each line has the cursor, feed, entry ID, time, key, revision and value of an entry.
     Page {
         /// Timeline name
         name: String,
         #[command(flatten)]
         page: PageArgs,
     },
-    /// Like page, for the given feeds instead of a stored timeline
+    /// Print a page of entries from the given feeds, newest first, without storing a timeline
+    ///
+    /// Each line has the cursor, feed, entry ID, time, key, revision and value of an entry.
     Merge {
         /// Feed names
         #[arg(required = true, value_name = "FEED")]
@@ -42,18 +46,18 @@ pub(crate) enum TimelineCommand {
         #[command(flatten)]
         page: PageArgs,
     },
-    /// Move the read marker forward to CURSOR; it never moves back
+    /// Mark the entries up to CURSOR as read; the read marker never moves back
     Mark {
         /// Timeline name
         name: String,
-        /// Cursor of the newest entry that was read
+        /// Cursor of the newest entry that was read; required unless --all is given
         #[arg(required_unless_present = "all")]
         cursor: Option<TimelineCursor>,
         /// Mark all entries as read
         #[arg(long, conflicts_with = "cursor")]
         all: bool,
     },
-    /// Print the read marker
+    /// Print the read marker, which is the cursor of the newest entry that was read
     Marker {
         /// Timeline name
         name: String,
@@ -70,7 +74,7 @@ pub(crate) struct PageArgs {
     /// Print at most N entries
     #[arg(long, visible_alias = "count", value_name = "N", default_value_t = COUNT_DEFAULT)]
     pub(crate) limit: usize,
-    /// Continue after the entry with this cursor
+    /// Print the next page: pass the cursor of the last entry on the previous page
     #[arg(long)]
     pub(crate) cursor: Option<TimelineCursor>,
 }

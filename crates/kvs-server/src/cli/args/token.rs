@@ -9,25 +9,25 @@ use kvs_terminal::paths;
 
 #[derive(Debug, Args)]
 pub(crate) struct TokenArgs {
-    /// The file of `kvs serve --token-key-file`; its first key signs the token
+    /// File with the signing key, the same as the nodes' --token-key-file; if it has two keys, the first one signs
     #[arg(long, env = "KVS_TOKEN_KEY_FILE", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) key_file: PathBuf,
-    /// Names that the token may read; repeatable
+    /// Allow reading the keys under this prefix; repeatable
     #[arg(long = "prefix", value_name = "PREFIX", required_unless_present = "member", num_args = 1..)]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) prefixes: Vec<String>,
-    /// A member whose own view of the boards in --board the token may read: its entry, neighbours, cohort and results
+    /// Allow reading this member's own entry, neighbours, cohort and results on the boards in --board
     #[arg(long, requires = "boards")]
     pub(crate) member: Option<String>,
-    /// Boards of the member's view; repeatable
+    /// With --member: prefix of the boards that the member may read; repeatable
     #[arg(long = "board", value_name = "PREFIX", requires = "member", num_args = 1..)]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) boards: Vec<String>,
-    /// Other members that the view includes; repeatable
+    /// With --member: also allow ranking the member among these friends; repeatable
     #[arg(long = "friend", value_name = "MEMBER", requires = "member", num_args = 1..)]
     pub(crate) friends: Vec<String>,
-    /// Number of best entries that the view includes [default: 0]
+    /// With --member: also allow reading the best N entries [default: 0]
     #[arg(long, value_name = "N", requires = "member")]
     pub(crate) top: Option<u32>,
     /// Time until the token expires, e.g. 30s, 12h or 7d

@@ -10,7 +10,8 @@ use kvs_terminal::paths;
 pub(crate) enum UserCommand {
     /// Add a user, and print its generated password
     ///
-    /// Without --prefix, the user has all keys. Without --home or --databases, it has all databases.
+    /// Without --prefix, --read and --write apply to all keys. Without --home or --databases, the user can access all
+    /// databases.
     #[command(group(ArgGroup::new("any").args(["read", "write", "admin", "rules"]).multiple(true).required(true)))]
     Add {
         /// Name of the user
@@ -22,7 +23,8 @@ pub(crate) enum UserCommand {
     },
     /// Change a user's rights, or replace its passwords
     ///
-    /// Whatever is not given stays as it is. The change also applies to open connections.
+    /// Settings that you omit stay unchanged, but --prefix and --databases replace the previous lists. The change also
+    /// applies to open connections.
     Set {
         /// Name of the user
         name: String,
@@ -31,7 +33,9 @@ pub(crate) enum UserCommand {
         #[command(flatten)]
         password: NewPassword,
     },
-    /// Add a second password, and print it; once all clients use it, remove the old one with --finish
+    /// Rotate a user's password without downtime
+    ///
+    /// Adds a second password and prints it. Once all clients use the new password, remove the old one with --finish.
     Rotate {
         /// Name of the user
         name: String,
@@ -48,7 +52,8 @@ pub(crate) enum UserCommand {
     },
     /// Refuse a user's logins, and close its connections
     ///
-    /// Disabling the user `default` refuses all clients that don't log in. The password files keep working.
+    /// Disabling the user `default` refuses all clients that don't log in. The passwords in the nodes' --password-file
+    /// and --read-password-file keep working.
     Disable {
         /// Name of the user
         name: String,
@@ -79,10 +84,10 @@ pub(crate) struct Rights {
     /// Allow everything, including FLUSHALL, ring changes, backups and changes to users
     #[arg(long, conflicts_with_all = ["prefixes", "home", "databases"])]
     pub(crate) admin: bool,
-    /// Allow only keys and channels that start with this text; repeatable. '' allows all
+    /// Allow only keys and channels with this prefix; repeatable. An empty prefix allows all
     #[arg(long = "prefix", value_name = "TEXT")]
     pub(crate) prefixes: Vec<String>,
-    /// Make this database the user's database 0, and its only one unless --databases names more
+    /// Serve this database to the user as database 0. The user can access no others, unless --databases lists them
     #[arg(long, value_name = "N")]
     pub(crate) home: Option<Database>,
     /// Allow only these databases, e.g. 1,2
