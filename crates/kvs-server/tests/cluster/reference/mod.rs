@@ -1,5 +1,7 @@
 //! Generates the reference pages of the manual. The test fails if one is stale, or rewrites it with `UPDATE_DOCS=1`.
 
+mod cli;
+mod help;
 mod limits;
 
 use std::collections::{BTreeMap, HashMap};
@@ -7,18 +9,19 @@ use std::path::Path;
 use std::{env, fs};
 
 use crate::node::Node;
-use crate::support::{kvs_command, stdout_of};
+use help::{Entry, Help};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const UPDATE: &str = "UPDATE_DOCS=1 cargo xtask test --test cluster reference::";
 
 /// The flags in `kvs serve --help` that don't configure a node.
-const OTHER_FLAGS: &[&str] = &["--connect", "--connect-ca", "--db", "--json", "--user", "-h,"];
+const OTHER_FLAGS: &[&str] = &["--connect", "--connect-ca", "--db", "--json", "--user"];
 
 #[test]
 fn the_generated_pages_are_current() {
     let pages = [
         ("settings", settings()),
+        ("cli", cli::page()),
         ("commands", commands()),
         ("metrics", metrics()),
         ("limits", limits::page()),
@@ -36,34 +39,16 @@ fn the_generated_pages_are_current() {
 
 /// Lists the flags in the help text of `kvs serve`.
 fn settings() -> String {
-    let mut page = "# Settings\n\nThe flags of `kvs serve`, which are also the keys of its \
-        [config file](../operating/cluster.md#settings).\n\n"
-        .to_owned();
-    page += &header(&["flag", "environment", "default", "meaning"]);
-    let help = stdout_of(kvs_command(&["serve", "--help"]).output().unwrap());
-    let mut flags = BTreeMap::<&str, Vec<&str>>::new();
-    let mut flag = "";
-    for line in help.lines().filter(|line| line.starts_with(' ')) {
-        // A description is indented further than its flag.
-        match line.strip_prefix("          ") {
-            Some(text) => flags.entry(flag).or_default().extend(text.split_whitespace()),
-            None => flag = line.trim(),
-        }
-    }
-    flags.retain(|flag, _| !OTHER_FLAGS.contains(&flag.split(' ').next().unwrap()));
-    assert!(flags.contains_key("--config <FILE>"), "{help}");
-    for (flag, words) in flags {
-        let text = words.join(" ").replace('<', "&lt;");
-        let (text, variable) = split_note(&text, " [env: ");
-        let (text, default) = split_note(text, " [default: ");
-        page += &row(&[&code(flag), &code(variable), default, text]);
-    }
-    page
-}
-
-/// Splits off a note such as `[default: 7]` at the end of `text`.
-fn split_note<'a>(text: &'a str, start: &str) -> (&'a str, &'a str) {
-    text.split_once(start).map_or((text, ""), |(text, note)| (text, note.trim_end_matches(']')))
+    let serve = Help::of(&["serve"]);
+    let mut flags: Vec<&Entry> = serve.arguments.iter().collect();
+    flags.retain(|flag| !OTHER_FLAGS.contains(&flag.name.split(' ').next().unwrap()));
+    flags.sort_by_key(|flag| flag.name.clone());
+    assert!(flags.iter().any(|flag| flag.name == "--config <FILE>"));
+    format!(
+        "# Settings\n\nThe flags of `kvs serve`, which are also the keys of its \
+        [config file](../operating/cluster.md#settings).\n\n{}",
+        help::table("flag", &flags)
+    )
 }
 
 /// Lists the commands that a running node describes, by group.
