@@ -17,7 +17,7 @@ const OVERHEAD_BYTES: usize = 256;
 /// How long a reader waits for another reader's fetch, which may have stalled with its connection.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// A cache of replies by request, for the front ends. One reader refreshes an entry, and the others wait for it.
+/// A cache of replies by request. One reader refreshes an entry, and the others wait for it.
 ///
 /// An age counts from the start of the fetch, on the monotonic clock.
 pub struct ReplyCache<V> {

@@ -15,7 +15,6 @@ mod region;
 mod remote_transaction;
 mod restore;
 mod session;
-mod shared_reads;
 mod throttle;
 
 pub use cached_reads::CachedReads;

@@ -16,11 +16,10 @@ use kvs_core::{CallOptions, Consistency, Database, DbaError, EntityStore, Outcom
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::cached_reads::CachedReads;
+use super::cached_reads::{CachedReads, QUERY_BYTES_MAX, Share};
 use super::entities::Entities;
 use super::nearby::NearbyReplicas;
 use super::region::{EntityRegion, reason_of};
-use super::shared_reads::{QUERY_BYTES_MAX, Share, SharedReads};
 use super::throttle::ReadThrottle;
 use crate::command::BEFORE_UPGRADE;
 use crate::execute;
@@ -55,7 +54,6 @@ pub struct NodeEntities {
     acquiring: Semaphore,
     waiter_reads: ReadThrottle,
     pub(super) nearby: Option<Box<dyn NearbyReplicas>>,
-    shared: Arc<SharedReads>,
     cached: CachedReads,
     _gc: [Background; 4],
 }
@@ -68,7 +66,7 @@ impl NodeEntities {
             Ok(())
         };
         let owners: Arc<dyn Entities> = Arc::new(region.clone());
-        let gc = gc::start(&store, Courier::new(owners.clone()), &env, pause);
+        let gc = gc::start(&store, Courier::new(owners), &env, pause);
         let acquiring = Semaphore::new(ACQUIRING_MAX);
         Self {
             region,
@@ -77,7 +75,6 @@ impl NodeEntities {
             acquiring,
             waiter_reads: ReadThrottle::new(WAITER_READS_MAX),
             nearby: None,
-            shared: SharedReads::new(owners),
             cached: CachedReads::default(),
             _gc: gc,
         }
@@ -416,9 +413,11 @@ impl Entities for NodeEntities {
             }
             options.deadline = Some(until.saturating_duration_since(Instant::now()));
         }
-        let mut share = self.shared.enter(name, &command, &options);
-        if let Some(Share::Next(reply)) = &mut share {
-            if let Ok(Some(answer)) = Box::pin(timeout_at(until, reply.wait())).await {
+        let share = self.cached.enter(name, &command, &options);
+        if matches!(share, Some(Share::Cache)) {
+            let shared =
+                Box::pin(timeout_at(until, self.cached.share(&self.region, name, &command)));
+            if let Ok(Some(answer)) = shared.await {
                 return Ok(answer);
             }
             options.deadline = Some(until.saturating_duration_since(Instant::now()));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kvs_core::{CallOptions, Consistency, Order};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::sessions::cluster::Cluster;
 
@@ -20,6 +20,17 @@ async fn identical_reads_share_a_call() {
     let replies = join_all((0..1_000).map(|_| goals.get())).await;
     assert!(replies.iter().all(|reply| matches!(reply, Ok(Some(1)))));
     assert!(cluster.calls() - before < 20, "{} calls", cluster.calls() - before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_with_an_age_may_share_a_call_too() {
+    let cluster = Cluster::new(3).await;
+    let goals = || cluster.entities(cluster.replicas("goals")[1]).register::<u64>("goals");
+    let (current, cached) = (goals(), goals().with(CallOptions::default().max_age(SECOND)));
+    current.set(&1).await.unwrap();
+    let reads = join_all([&current, &current, &cached].map(|it| it.get()));
+    let replies = timeout(SECOND / 2, reads).await.unwrap();
+    assert!(replies.iter().all(|reply| matches!(reply, Ok(Some(1)))));
 }
 
 #[tokio::test(start_paused = true)]
