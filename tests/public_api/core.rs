@@ -252,7 +252,7 @@ mod env {
         open_files_max, quick, raise_open_files_max, spawn, uncancelled,
     };
 
-    methods! { Backoff { delay, from_millis, new, next_delay, reset, wait } }
+    methods! { Backoff { delay, from_millis, new, next_delay, reset, wait, wait_within } }
     methods! { Background { is_over, run(Done<()>) } }
     trait_items! { Clock { now_ms, monotonic, confirmed_ms, since_boot, is_confirmed, agreed_ms } }
     methods! { kvs_core::env::SteadyClock { floor, lead_ms, new, raise } }

@@ -11,7 +11,7 @@ use kvs_core::{
 use kvs_macros::{SendSync, boxed};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use crate::clock::ServerClock;
 use crate::error::Refusal;
@@ -328,15 +328,12 @@ impl Servers {
         F: Future<Output = Result<T, AttemptError>>,
     {
         let slots = if holds_locks { &self.lock_holders } else { &self.slots };
-        // `None` if the deadline overflows the clock.
-        let deadline = Instant::now().checked_add(options.deadline.unwrap_or(RETRY_TIMEOUT));
-        let slot = match deadline {
-            Some(deadline) => timeout_at(deadline, slots.acquire()).await.ok(),
-            None => Some(slots.acquire().await),
+        let (start, limit) = (Instant::now(), options.deadline.unwrap_or(RETRY_TIMEOUT));
+        let Ok(_slot) = timeout(limit, slots.acquire()).await else {
+            return Err(DbaError::Deadline { operation: "request" });
         };
-        let Some(_slot) = slot else { return Err(DbaError::Deadline { operation: "request" }) };
         let mut link = self.link();
-        let reply = self.try_all(&mut link, deadline, policy, attempt).await;
+        let reply = self.try_all(&mut link, start, limit, policy, attempt).await;
         self.idle.lock().push(link);
         reply
     }
@@ -354,7 +351,8 @@ impl Servers {
     async fn try_all<T, F>(
         &self,
         link: &mut Link,
-        deadline: Option<Instant>,
+        start: Instant,
+        limit: Duration,
         policy: RetryPolicy,
         attempt: impl Fn(Connection) -> F,
     ) -> Result<T, DbaError>
@@ -383,12 +381,10 @@ impl Servers {
             if is_retryable || !link.is_open() {
                 link.move_on();
             }
-            let is_over = deadline.is_some_and(|deadline| Instant::now() >= deadline);
             let may_repeat = policy != RetryPolicy::NotIdempotent || outcome == Outcome::NotApplied;
-            if !is_retryable || is_over || !may_repeat {
+            if !is_retryable || !may_repeat || !backoff.wait_within(start, limit).await {
                 return Err(DbaError::Ring { operation: "request", reason, outcome, is_retryable });
             }
-            backoff.wait().await;
             if sent_at.elapsed() >= REPLY_TIMEOUT {
                 timeout_factor = timeout_factor.saturating_mul(2);
             }

@@ -30,11 +30,10 @@ impl OutageRetry {
                     | DbaError::NotOwner { .. }
                     | DbaError::Deadline { .. }
             );
-        if !is_outage || self.first_failure.get_or_insert_with(Instant::now).elapsed() > OUTAGE_MAX
-        {
+        if !is_outage {
             return false;
         }
-        self.backoff.wait().await;
-        true
+        let start = *self.first_failure.get_or_insert_with(Instant::now);
+        self.backoff.wait_within(start, OUTAGE_MAX).await
     }
 }

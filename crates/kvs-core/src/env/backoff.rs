@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 /// A delay between attempts that doubles up to a maximum. Callers that need jitter apply it to
 /// [`next_delay`](Self::next_delay).
 ///
@@ -45,6 +47,15 @@ impl Backoff {
     pub async fn wait(&mut self) {
         tokio::time::sleep(self.delay).await;
         self.next_delay();
+    }
+
+    /// [Waits](Self::wait) and returns `true`, unless `limit` has passed since `start`. Then it returns `false` at once.
+    pub async fn wait_within(&mut self, start: Instant, limit: Duration) -> bool {
+        let has_time = start.elapsed() < limit;
+        if has_time {
+            self.wait().await;
+        }
+        has_time
     }
 
     /// Returns to the first delay.

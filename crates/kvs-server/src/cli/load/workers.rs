@@ -107,17 +107,13 @@ impl Workers<'_> {
         link: &mut Link,
         mut waiting: Vec<&Record>,
     ) -> Result<(), ClientError> {
-        let start = Instant::now();
-        // `None` if the deadline overflows, which means no deadline.
-        let deadline = start.checked_add(self.workload.patience);
-        let mut backoff = BACKOFF;
+        let (start, mut backoff) = (Instant::now(), BACKOFF);
         while let Err(error) = self.attempt(link, &mut waiting).await {
-            let is_over = deadline.is_some_and(|deadline| Instant::now() >= deadline);
-            if is_over || self.stopping.get() || !error.is_retryable() {
+            let may_retry = error.is_retryable() && !self.stopping.get();
+            if !may_retry || !backoff.wait_within(start, self.workload.patience).await {
                 return Err(error);
             }
             link.move_on();
-            backoff.wait().await;
             self.stats.borrow_mut().retried += waiting.len();
         }
         let mut stats = self.stats.borrow_mut();

@@ -132,19 +132,17 @@ impl Task {
                 (outage, backoff) = (None, BACKOFF);
             }
             self.monitor.update(|status| status.is_connected = false);
-            let is_final = matches!(error, LinkError::Fatal(_))
-                || outage.is_some_and(|since| since.elapsed() > OUTAGE_MAX);
+            let is_fatal = matches!(error, LinkError::Fatal(_));
             let failure = self.endpoint.failure(error);
-            if is_final {
+            if !is_fatal && outage.is_none() {
+                self.monitor.note(&format!("{}; reconnecting", one_line(&failure)));
+            }
+            let start = *outage.get_or_insert_with(Instant::now);
+            if is_fatal || !backoff.wait_within(start, OUTAGE_MAX).await {
                 // The receiver may be gone.
                 let _ = self.sender.send(Err(Box::new(failure))).await;
                 return;
             }
-            if outage.is_none() {
-                self.monitor.note(&format!("{}; reconnecting", one_line(&failure)));
-                outage = Some(Instant::now());
-            }
-            backoff.wait().await;
         }
     }
 

@@ -54,10 +54,9 @@ impl Target {
             if outage.is_none() {
                 self.monitor.note(&format!("{}; retrying", one_line(&failure)));
             }
-            if outage.get_or_insert_with(Instant::now).elapsed() > OUTAGE_MAX {
+            if !backoff.wait_within(*outage.get_or_insert_with(Instant::now), OUTAGE_MAX).await {
                 return Err(failure);
             }
-            backoff.wait().await;
         }
     }
 
