@@ -10,14 +10,14 @@ mod root {
     methods! { Call { command, entity, options, remaining } }
     variants! { Cause {
         NotApplied, Busy, NoMajority, Unknown, Deadline, Panicked, UnknownMessage, UnknownRegion,
-        Limit, Encode, ReplyTooLarge, Reply, ..
+        Limit, Encode, ReplyTooLarge, Reply, Fenced, ..
     } }
     methods! { Cause { is_retryable, outcome } }
     fields! { Config {
         deadline, callers_max, calls_max, calls_bytes_max, held_bytes_max, mailbox_max, idle_max,
         message_bytes_max, reply_bytes_max, ..
     } }
-    variants! { Failure { NotApplied, NoMajority, Unknown, .. } }
+    variants! { Failure { NotApplied, NoMajority, Unknown, Fenced, .. } }
     methods! { Failure { of_store } }
     variants! { Handled<String> { Now, Later, Failed } }
     trait_items! { Handler {

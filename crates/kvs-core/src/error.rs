@@ -7,6 +7,9 @@ use thiserror::Error;
 
 use crate::limits::LimitError;
 
+/// The words by which the message of a [`DbaError::Fenced`] names its cause.
+pub const FENCED: &str = "a command is copying or replacing this large key";
+
 /// Whether a failed write may have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -311,6 +314,12 @@ pub enum DbaError {
         owner: Option<String>,
     },
 
+    /// A command on a large key has fenced the entity, and holds back its other writers. Not applied; retryable once that
+    /// command is done.
+    // Nodes send this error as its message, and recognize it by that. So the wording is part of the wire format.
+    #[error("command: the owner of the bucket is busy: {FENCED}; nothing was changed")]
+    Fenced,
+
     /// I/O on a source or destination outside the store failed.
     #[error("{what}: {source}")]
     Io {
@@ -350,6 +359,11 @@ impl DbaError {
         }
     }
 
+    /// Returns whether nothing was changed because a command on a large key has [fenced](Self::Fenced) the entity.
+    pub fn is_fenced(&self) -> bool {
+        matches!(self, Self::Fenced)
+    }
+
     /// Returns whether the same call may succeed later. Inside a transaction, retry the whole transaction.
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -361,6 +375,7 @@ impl DbaError {
             | Self::Quorum { .. }
             | Self::WritesBlocked { .. }
             | Self::Restoring { .. }
+            | Self::Fenced
             | Self::NotOwner { .. } => true,
             Self::Ring { is_retryable, .. } => *is_retryable,
             Self::Halfway { source, .. } => source.is_retryable(),

@@ -61,7 +61,7 @@ pub struct CallOptions {
     /// Where a pipeline collects the commits that the call doesn't wait for.
     #[doc(hidden)]
     pub pending: Option<PendingCommits>,
-    /// Whether a write to a [fenced](crate::entity::staging::FENCED) entity fails at once, because the caller does the waiting.
+    /// Whether a write to a [fenced](crate::DbaError::Fenced) entity fails at once, because the caller does the waiting.
     #[doc(hidden)]
     pub fails_if_fenced: bool,
 }

@@ -37,17 +37,17 @@ impl SendError {
     }
 }
 
-const NOT_APPLIED: &str = "; it was not applied";
-
 impl From<SendError> for DbaError {
     fn from(error: SendError) -> Self {
-        // `DbaError::Ring` prints the outcome itself.
-        let reason = error.to_string().replacen(": outcome unknown: ", ": ", 1);
+        let SendError { region, entity, cause } = error;
+        if cause == Cause::Fenced {
+            return Self::Fenced;
+        }
         Self::Ring {
             operation: "command",
-            outcome: error.outcome(),
-            is_retryable: error.is_retryable(),
-            reason: reason.trim_end_matches(NOT_APPLIED).to_owned(),
+            outcome: cause.outcome(),
+            is_retryable: cause.is_retryable(),
+            reason: format!("message to {entity:?} in region {region}: {}", cause.summary()),
         }
     }
 }
@@ -149,9 +149,25 @@ pub enum Cause {
         /// The codec's error.
         detail: String,
     },
+
+    /// The entity is [fenced](DbaError::Fenced). Not applied; retryable.
+    #[error("not applied: {}", DbaError::Fenced)]
+    Fenced,
 }
 
 impl Cause {
+    /// Describes the cause within another error, which states the outcome itself.
+    pub(crate) fn summary(&self) -> String {
+        match self {
+            Self::Busy { reason } => format!("busy: {reason}"),
+            Self::NoMajority { reason } => format!("no majority: {reason}"),
+            Self::Unknown { reason } => reason.clone(),
+            Self::Deadline => "the handler did not finish before the deadline".to_owned(),
+            Self::Panicked { message } => format!("the handler panicked: {message}"),
+            other => other.to_string(),
+        }
+    }
+
     /// Returns whether the message may have been applied.
     pub fn outcome(&self) -> Outcome {
         match self {
@@ -161,7 +177,8 @@ impl Cause {
             | Self::UnknownMessage { .. }
             | Self::UnknownRegion { .. }
             | Self::Limit { .. }
-            | Self::Encode { .. } => Outcome::NotApplied,
+            | Self::Encode { .. }
+            | Self::Fenced => Outcome::NotApplied,
             Self::Unknown { .. }
             | Self::Deadline
             | Self::Panicked { .. }
@@ -178,7 +195,8 @@ impl Cause {
             | Self::NoMajority { .. }
             | Self::UnknownRegion { .. }
             | Self::Unknown { .. }
-            | Self::Deadline => true,
+            | Self::Deadline
+            | Self::Fenced => true,
             Self::Panicked { .. }
             | Self::UnknownMessage { .. }
             | Self::Limit { .. }

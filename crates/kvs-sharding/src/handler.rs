@@ -108,6 +108,9 @@ pub enum Failure {
         /// The underlying error.
         reason: String,
     },
+    /// The message was not applied because the entity is [fenced](DbaError::Fenced). It is retried, unless the sender does the
+    /// waiting.
+    Fenced,
 }
 
 impl Failure {
@@ -116,6 +119,7 @@ impl Failure {
     pub fn of_store(error: &DbaError) -> Option<Self> {
         let reason = error.to_string();
         match error {
+            DbaError::Fenced => Some(Self::Fenced),
             // A missed deadline says nothing about earlier attempts, so it must not become the reply.
             DbaError::NotOwner { .. } | DbaError::Deadline { .. } => {
                 Some(Self::NotApplied { reason })
@@ -140,6 +144,7 @@ impl From<Failure> for Cause {
             Failure::NotApplied { reason } => Self::NotApplied { reason },
             Failure::NoMajority { reason } => Self::NoMajority { reason },
             Failure::Unknown { reason } => Self::Unknown { reason },
+            Failure::Fenced => Self::Fenced,
         }
     }
 }

@@ -29,6 +29,7 @@ impl OutageRetry {
                     | DbaError::Quorum { .. }
                     | DbaError::NotOwner { .. }
                     | DbaError::Deadline { .. }
+                    | DbaError::Fenced
             );
         if !is_outage {
             return false;

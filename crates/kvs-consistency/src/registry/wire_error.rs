@@ -292,6 +292,9 @@ impl WireError {
             }
             Self::Changed { name } => DbaError::Changed { name },
             Self::Apart { name, other } => DbaError::Apart { name, other },
+            Self::Other { reason, .. } if reason == DbaError::Fenced.to_string() => {
+                DbaError::Fenced
+            }
             Self::Other { reason, is_unknown, is_retryable } => DbaError::Ring {
                 operation: COMMAND,
                 reason,
@@ -357,6 +360,7 @@ mod tests {
                 .into(),
             DbaError::Changed { name: name() }.into(),
             DbaError::Apart { name: name(), other: name() }.into(),
+            DbaError::Fenced.into(),
             LeaderboardError::NotFinite { name: name(), member: name(), score: f64::INFINITY }
                 .into(),
             RegisterError::NotAnInteger { name: name() }.into(),

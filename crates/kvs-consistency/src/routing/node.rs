@@ -9,7 +9,7 @@ use futures_util::future::{join, join_all};
 use futures_util::stream::{BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::Since;
-use kvs_core::entity::staging::{FENCED, FenceWait};
+use kvs_core::entity::staging::FenceWait;
 use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, Consistency, Database, DbaError, EntityStore, Outcome, Result};
@@ -314,8 +314,7 @@ impl NodeEntities {
         let (since, mut fence) = (command.since(), FenceWait::default());
         let answer = loop {
             match self.region.execute(name, command.to_bytes()?, options).await {
-                Err(DbaError::Ring { reason, outcome: Outcome::NotApplied, .. })
-                    if waits_for_fences && reason.contains(FENCED) && fence.pause().await => {}
+                Err(DbaError::Fenced) if waits_for_fences && fence.pause().await => {}
                 result => break result?,
             }
         };

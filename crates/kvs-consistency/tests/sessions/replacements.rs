@@ -200,3 +200,16 @@ async fn a_fence_holds_back_only_the_writers_of_its_keys() {
     drop(cluster.entities(2).fence([names[0].clone().into()].into(), 8).await.unwrap());
     timeout(Duration::from_secs(1), fenced.set(&2)).await.unwrap().unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn every_node_reports_a_fence_to_a_writer_that_does_the_waiting() {
+    let cluster = Cluster::new(3).await;
+    let _fence = cluster.entities(0).fence([NAME.as_bytes().to_vec()].into(), 7).await.unwrap();
+    let mut options = CallOptions::default().deadline(Duration::from_secs(1));
+    options.fails_if_fenced = true;
+    for n in 0..3 {
+        let register = cluster.entities(n).register::<u8>(NAME).with(options.clone());
+        let error = register.set(&1).await.unwrap_err();
+        assert!(error.is_fenced(), "node {n}: {error}");
+    }
+}

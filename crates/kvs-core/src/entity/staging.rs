@@ -26,18 +26,17 @@ use super::Rows;
 use super::lifecycle::{KeyRange, MARKER, SWEEP_ROWS_MAX, has_marker, scan};
 use crate::batch::Batch;
 use crate::codec::{Bytes, Value};
+pub use crate::error::FENCED;
 use crate::error::Result;
 
 /// A build is abandoned after this time without a step.
 pub const IDLE_MS_MAX: u64 = 120_000;
-/// Why a write is refused while a command builds its result from the entity.
-pub const FENCED: &str = "a command is copying or replacing this large key";
-/// How long such a write is retried, unless its caller has set a deadline.
+/// How long a write to a fenced entity is retried, unless its caller has set a deadline.
 const FENCED_MAX: Duration = Duration::from_secs(300);
 /// The pause before those retries.
 const FENCED_PAUSE: Duration = Duration::from_millis(50);
 
-/// Paces the retries of a write that is refused as [`FENCED`].
+/// Paces the retries of a write that is refused as [fenced](crate::DbaError::Fenced).
 #[derive(Debug, Default)]
 pub struct FenceWait {
     first_refusal: Option<Instant>,

@@ -58,7 +58,7 @@ impl<H: Handler> Host<H> {
 
     /// Returns the node to redirect a refused message to.
     fn owner(&self, entity: &[u8], cause: &Cause) -> Option<NodeId> {
-        if !matches!(cause, Cause::NotApplied { .. }) {
+        if !matches!(cause, Cause::NotApplied { .. } | Cause::Fenced) {
             return None;
         }
         match self.owners.upgrade()?.owner(entity) {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use kvs_core::entity::staging::FENCED;
 use kvs_core::env::Random;
 use kvs_core::{Outcome, Value};
 use kvs_rng::identity::NodeId;
@@ -33,10 +32,6 @@ pub(super) struct Router<H: Handler> {
     pub(super) config: Config,
 }
 
-fn is_fenced(cause: &Cause) -> bool {
-    matches!(cause, Cause::NotApplied { reason } if reason.contains(FENCED))
-}
-
 /// The result of one attempt.
 enum Attempt<R> {
     Reply(R),
@@ -59,7 +54,8 @@ impl<H: Handler> Route<H::Message, H::Reply> for Router<H> {
         self.deliver(&call, message, &bytes).await.map_err(|cause| {
             let is_lost = cause.outcome() == Outcome::Unknown && cause.is_retryable();
             if is_lost && self.dispatcher.only_reads(&bytes) {
-                Cause::NotApplied { reason: format!("the read got no response: {cause}") }
+                let reason = format!("the read got no response: {}", cause.summary());
+                Cause::NotApplied { reason }
             } else {
                 cause
             }
@@ -107,10 +103,10 @@ impl<H: Handler> Router<H> {
                     None => return Ok(reply),
                 },
                 Attempt::Reply(reply) => return Ok(reply),
-                Attempt::Redirect { cause, .. }
-                    if call.fails_if_fenced && !is_unknown && is_fenced(&cause) =>
+                Attempt::Redirect { cause: Cause::Fenced, .. }
+                    if call.fails_if_fenced && !is_unknown =>
                 {
-                    (cause, false)
+                    (Cause::Fenced, false)
                 }
                 Attempt::Redirect { owner, cause } => {
                     redirect = owner;
@@ -202,7 +198,7 @@ impl<H: Handler> Router<H> {
                 Err(error) => Attempt::Failed(Cause::Reply { detail: error.to_string() }),
             },
             Ok(Response::Refused(refused)) => {
-                if matches!(refused.cause, Cause::NotApplied { .. }) {
+                if matches!(refused.cause, Cause::NotApplied { .. } | Cause::Fenced) {
                     self.owners.learn(&call.entity, refused.owner);
                 }
                 classify(refused)
@@ -250,7 +246,7 @@ impl<H: Handler> Router<H> {
 
 fn classify<R>(Refused { cause, owner }: Refused) -> Attempt<R> {
     match cause {
-        Cause::NotApplied { .. } => Attempt::Redirect { owner, cause },
+        Cause::NotApplied { .. } | Cause::Fenced => Attempt::Redirect { owner, cause },
         Cause::Busy { .. } | Cause::Unknown { .. } | Cause::Deadline => Attempt::Retry(cause),
         Cause::NoMajority { .. } | Cause::UnknownRegion { .. } => Attempt::RetryBriefly(cause),
         other => Attempt::Failed(other),
@@ -260,6 +256,7 @@ fn classify<R>(Refused { cause, owner }: Refused) -> Attempt<R> {
 /// Returns the cause to report to the caller.
 fn final_cause(last: Cause, is_unknown: bool) -> Cause {
     if is_unknown && last.outcome() == Outcome::NotApplied {
+        let last = last.summary();
         let reason = format!("an earlier attempt got no response; the last attempt: {last}");
         return Cause::Unknown { reason };
     }

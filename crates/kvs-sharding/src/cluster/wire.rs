@@ -13,9 +13,13 @@
 //! ```
 //! The first byte is the version. The header and the refusal are encoded with postcard. Messages and replies carry
 //! their own version ([`Value`](kvs_core::Value)).
+//!
+//! [`Cause::Fenced`] travels as a [`Cause::NotApplied`] whose reason is exactly the message of [`DbaError::Fenced`], because
+//! earlier releases know it only in that form.
 
 use std::time::Duration;
 
+use kvs_core::DbaError;
 use kvs_rng::identity::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -62,6 +66,26 @@ pub(super) struct Refused {
     pub(super) owner: Option<NodeId>,
 }
 
+impl Refused {
+    /// Returns the refusal as it is sent.
+    fn to_wire(&self) -> Self {
+        let cause = match &self.cause {
+            Cause::Fenced => Cause::NotApplied { reason: DbaError::Fenced.to_string() },
+            cause => cause.clone(),
+        };
+        Self { cause, owner: self.owner }
+    }
+
+    /// The inverse of [`to_wire`](Self::to_wire).
+    fn classified(self) -> Self {
+        let cause = match self.cause {
+            Cause::NotApplied { reason } if reason == DbaError::Fenced.to_string() => Cause::Fenced,
+            cause => cause,
+        };
+        Self { cause, owner: self.owner }
+    }
+}
+
 impl<'a> Request<'a> {
     pub(super) fn to_bytes(&self) -> Result<Vec<u8>, String> {
         let mut bytes = Vec::with_capacity(64 + self.header.entity.len() + self.message.len());
@@ -90,7 +114,7 @@ impl Response {
             Self::Refused(refused) => {
                 bytes.push(REFUSED);
                 // A failure leaves a truncated response, which the receiver rejects.
-                let _ = postcard::to_io(refused, &mut bytes);
+                let _ = postcard::to_io(&refused.to_wire(), &mut bytes);
             }
         }
         bytes
@@ -100,7 +124,7 @@ impl Response {
         match versioned(bytes)? {
             [REPLY, reply @ ..] => Ok(Self::Reply(reply.to_vec())),
             [REFUSED, rest @ ..] => match postcard::take_from_bytes(rest) {
-                Ok((refused, [])) => Ok(Self::Refused(refused)),
+                Ok((refused, [])) => Ok(Self::Refused(Refused::classified(refused))),
                 Ok((_, rest)) => Err(format!("response: {} bytes are left over", rest.len())),
                 Err(error) => Err(format!("response: {error}")),
             },
@@ -174,6 +198,21 @@ mod tests {
             let expected: Vec<u8> = [1, 1].into_iter().chain(bytes).chain([0]).collect();
             assert_eq!(refused(cause), expected);
         }
+    }
+
+    #[test]
+    fn a_fence_travels_as_its_message() {
+        let sent = "command: the owner of the bucket is busy: a command is copying or replacing this large key; \
+                    nothing was changed";
+        let refused = |cause| Response::Refused(Refused { cause, owner: None });
+        let bytes = refused(Cause::NotApplied { reason: sent.to_owned() }).to_bytes();
+        assert_eq!(refused(Cause::Fenced).to_bytes(), bytes);
+        assert_eq!(Response::from_bytes(&bytes).unwrap(), refused(Cause::Fenced));
+
+        // A key may have that message as its name.
+        let moved = DbaError::NotOwner { name: sent.to_owned(), owner: None };
+        let moved = refused(Cause::NotApplied { reason: moved.to_string() });
+        assert_eq!(Response::from_bytes(&moved.to_bytes()).unwrap(), moved);
     }
 
     #[test]

@@ -57,6 +57,7 @@ fn retryable_store_errors_become_failures() {
     assert!(matches!(quorum(unknown), Some(Failure::Unknown { .. })));
     let late = Failure::of_store(&DbaError::Deadline { operation: "o" });
     assert!(matches!(late, Some(Failure::NotApplied { .. })), "{late:?}");
+    assert_eq!(Failure::of_store(&DbaError::Fenced), Some(Failure::Fenced));
     assert_eq!(Failure::of_store(&DbaError::decode("d", "e")), None);
 }
 

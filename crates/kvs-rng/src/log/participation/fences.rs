@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::entity::staging::FENCED;
-use kvs_core::{Batch, Result};
+use kvs_core::{Batch, DbaError, Result};
 use tokio::time::Instant;
 
-use crate::log::error;
 use crate::rare_cell::RareCell;
 
 /// How long a fence lasts unless it is renewed, because its holder may have crashed.
@@ -43,7 +41,7 @@ impl Fences {
         let now = Instant::now();
         fences.retain(|_, (_, until)| *until > now);
         if writes.iter().any(|(name, batch)| batch.is_change() && fences.contains_key(name)) {
-            return Err(error::busy(FENCED));
+            return Err(DbaError::Fenced);
         }
         Ok(())
     }
