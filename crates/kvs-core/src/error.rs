@@ -19,6 +19,28 @@ pub enum Outcome {
     Unknown,
 }
 
+impl Outcome {
+    /// Returns the words with which a message states this outcome.
+    fn suffix(self) -> &'static str {
+        match self {
+            Self::NotApplied => "; nothing was changed",
+            Self::Unknown => "; it may have been applied, or may still be",
+        }
+    }
+
+    /// Removes the statement of this outcome from `message`, so that an error with an outcome of its own can quote it. The message
+    /// may have come from another node, as text.
+    ///
+    /// ```
+    /// let message = "the disk is full; nothing was changed";
+    /// assert_eq!(kvs_core::Outcome::NotApplied.remove_from(message), "the disk is full");
+    /// ```
+    #[doc(hidden)]
+    pub fn remove_from(self, message: &str) -> String {
+        message.replace(self.suffix(), "")
+    }
+}
+
 /// An error from a store.
 ///
 /// [`outcome`](Self::outcome) tells whether anything may have changed, and [`is_retryable`](Self::is_retryable) whether
@@ -414,12 +436,11 @@ fn list(nodes: &[String]) -> String {
 
 /// Returns a message suffix that states the outcome, unless `reason` (which may quote another error) already does.
 fn consequence(outcome: Outcome, reason: &str) -> &'static str {
-    match outcome {
-        Outcome::NotApplied if reason.contains("nothing was changed") => "",
-        Outcome::NotApplied => "; nothing was changed",
-        Outcome::Unknown if reason.contains("may have been applied") => "",
-        Outcome::Unknown => "; it may have been applied, or may still be",
-    }
+    let words = match outcome {
+        Outcome::NotApplied => "nothing was changed",
+        Outcome::Unknown => "may have been applied",
+    };
+    if reason.contains(words) { "" } else { outcome.suffix() }
 }
 
 /// The result of an operation on a store.

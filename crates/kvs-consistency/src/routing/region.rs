@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kvs_core::codec::Raw;
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, DbaError, EntityStore, Result};
+use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use kvs_sharding::{Call, Handled, Handler, Region};
 
 use super::entities::Entities;
@@ -142,7 +142,7 @@ fn failure_reply(failure: Failure) -> Result<Raw, kvs_sharding::Failure> {
 pub(super) fn reason_of(error: DbaError) -> String {
     match error {
         DbaError::Ring { reason, .. } => reason,
-        error => error.to_string().replace("; nothing was changed", ""),
+        error => Outcome::NotApplied.remove_from(&error.to_string()),
     }
 }
 

@@ -131,7 +131,7 @@ impl BoardError {
         if self.is_conflict() {
             return self;
         }
-        let cause = self.to_string().replace("; nothing was changed", "");
+        let cause = Outcome::NotApplied.remove_from(&self.to_string());
         let reason = format!("it is partly done, and safe to repeat: {cause}");
         DbaError::Ring {
             operation: "command",

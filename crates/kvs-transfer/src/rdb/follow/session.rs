@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::time::Duration;
 
+use kvs::Outcome;
 use kvs_frontend::error::{Failure, Result, one_line};
 use kvs_macros::boxed;
 use tokio::sync::watch;
@@ -224,7 +225,7 @@ async fn conclude<T>(lease: &Lease<'_>, result: Result<T>) -> Result<T> {
     // The first failure is the one to report.
     let _ = timeout(RELEASE_TIMEOUT, lease.release()).await;
     if !lease.has_begun() {
-        let problem = problem.trim_end_matches("; nothing was changed");
+        let problem = Outcome::NotApplied.remove_from(&problem);
         return Err(Failure::Refused(format!("{problem}; nothing was changed")));
     }
     let advice = match lease.state().is_finishing {
