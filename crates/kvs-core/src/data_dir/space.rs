@@ -107,11 +107,15 @@ impl DiskReserve {
     }
 }
 
-/// Converts `error` to [`DbaError::DiskFull`] if a full disk caused it. Engine libraries wrap the operating system's
-/// message in their own error types, so this matches the text.
+/// Returns whether a full disk caused `error`. Engine libraries wrap the operating system's message in their own error
+/// types, so this matches the text.
+pub(crate) fn is_disk_full(error: &dyn StdError) -> bool {
+    error.to_string().contains("No space left on device")
+}
+
+/// Converts `error` to [`DbaError::DiskFull`] if a full disk caused it.
 pub(super) fn full(path: &Path, error: &(dyn StdError + 'static)) -> Option<DbaError> {
-    let is_full = error.to_string().contains("No space left on device");
-    let space = Space::of(path).filter(|_| is_full)?;
+    let space = Space::of(path).filter(|_| is_disk_full(error))?;
     let (free, reserve) = (space.free, space.reserve(0));
     // Space may have been freed since, or the disk may be out of inodes instead.
     (free < reserve).then(|| DbaError::DiskFull { path: path.to_owned(), free, reserve })

@@ -9,6 +9,12 @@ pub fn read(text: &str) -> serde_json::Result<Value> {
     serde_json::from_str(&exact(text))
 }
 
+/// Describes a JSON error without its position, for text that is only a part of a file.
+pub fn problem(error: &serde_json::Error) -> String {
+    let message = error.to_string();
+    message.rsplit_once(" at line ").map_or(message.as_str(), |(problem, _)| problem).to_owned()
+}
+
 /// Parses a table key or value given as an argument. Valid JSON such as `7` keeps its type, except for `null` and
 /// objects. Anything else is a string.
 pub fn value(word: &str) -> Value {

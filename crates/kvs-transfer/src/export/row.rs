@@ -4,6 +4,7 @@ use std::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+pub(super) use kvs_frontend::parse::json::problem;
 use kvs_frontend::parse::score;
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -137,12 +138,6 @@ pub(super) fn missing(name: &str) -> String {
 /// Describes a malformed field.
 pub(super) fn invalid(name: &str, problem: impl fmt::Display) -> String {
     format!("the field {name:?} is invalid: {problem}")
-}
-
-/// Describes a JSON error without its position, which is relative to a part of the file.
-pub(super) fn problem(error: &serde_json::Error) -> String {
-    let message = error.to_string();
-    message.rsplit_once(" at line ").map_or(message.as_str(), |(problem, _)| problem).to_owned()
 }
 
 impl Serialize for Row {

@@ -316,8 +316,7 @@ impl Scanner {
         }
         let text = String::from_utf8_lossy(&bytes);
         json::read(&text).or_else(|_| json::read(&json::standard(&text))).map_err(|error| {
-            let problem = error.to_string();
-            let problem = problem.split(" at line ").next().unwrap_or_default();
+            let problem = json::problem(&error);
             format!("invalid JSON: {problem} at line {}", line + error.line().saturating_sub(1))
         })
     }

@@ -36,7 +36,7 @@ use super::{
     WriteSet,
 };
 use crate::data_dir::Folder;
-use crate::data_dir::space::{DiskReserve, LARGE_BUFFER_BYTES};
+use crate::data_dir::space::{DiskReserve, LARGE_BUFFER_BYTES, is_disk_full};
 use crate::env::open_files_max;
 use crate::error::{Outcome, Result};
 use crate::format::stored_key::RowKind;
@@ -351,8 +351,7 @@ impl Engine for RocksDb {
         }
         let before = sync.then(|| db.latest_sequence_number());
         db.write_opt(batch, options).map_err(|error| {
-            let is_full = error.as_ref().contains("No space left on device");
-            self.is_full.fetch_or(is_full, Ordering::Relaxed);
+            self.is_full.fetch_or(is_disk_full(&error), Ordering::Relaxed);
             failed(error, EngineError::write)
         })?;
         if self.is_full.load(Ordering::Relaxed) {
