@@ -11,6 +11,7 @@ mod compat;
 mod cycles;
 mod data_types;
 mod docs;
+mod error_text;
 mod imports;
 mod inheritance;
 mod layers;
@@ -32,6 +33,7 @@ const RULES: &[fn(&Workspace) -> Vec<Violation>] = &[
     cycles::check,
     data_types::check,
     docs::check,
+    error_text::check,
     inheritance::check,
     manual::check,
     modules::check,
