@@ -18,6 +18,7 @@ const DECODERS: &[(&str, &str, &str)] = &[
     ("kvs-core/src/error.rs", "remove_from", "wording only: a message states its outcome once"),
     ("kvs-frontend/src/error.rs", "one_line", "wording only: a message names each cause once"),
     ("kvs-frontend/src/parse/json.rs", "problem", "serde_json always appends the position"),
+    ("kvs-redis/src/wire/error.rs", "of", "the first word of a Redis error is its code"),
     ("kvs-redis/src/wire/response.rs", "*", "decodes the Redis replies of other nodes"),
     ("kvs-sharding/src/cluster/wire.rs", "classified", "decodes a node's refusal"),
     ("kvs-transfer/src/rdb/follow/endpoint.rs", "reply", "decodes a Redis server's reply"),

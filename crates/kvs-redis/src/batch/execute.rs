@@ -14,13 +14,14 @@ use kvs::{CallOptions, Database, DbaError, Outcome};
 use kvs_frontend::access::users::User;
 use tokio::time::Instant;
 
-use super::result::{BatchResult, UNSUPPORTED};
+use super::result::BatchResult;
 use super::script_host;
-use crate::call::{Batch, Call, Flag, Handler, Server, Step, check_replies};
-use crate::commands::{events, registry};
+use crate::call::{Batch, Call, Flag, Origin, Server, Step, check_replies, publish_events};
+use crate::commands::registry;
+use crate::commands::runner::{self, Sender};
 use crate::script::{FIRST_ATTEMPT, Placement};
 use crate::state::pubsub::Deferred;
-use crate::wire::{ErrorReply, Protocol, Reply, Response};
+use crate::wire::{Detail, ErrorReply, Protocol, Reply, Response};
 
 /// The name that stores the idempotency keys of transactions without keys. An entity may have it too, because those aren't data.
 pub(super) const NO_KEY: &[u8] = b"/exec";
@@ -59,19 +60,18 @@ impl Batch {
         options: &CallOptions,
         retry_for: Duration,
     ) -> BatchResult {
-        let (deadline, mut backoff) = (Instant::now() + retry_for, BACKOFF);
+        let (started, mut backoff) = (Instant::now(), BACKOFF);
         loop {
             let mut reply = self.reply();
             let committed = self.write(server, options, &mut reply).await;
             let is_retryable = matches!(&committed, Ok(Err(error)) if may_retry(error));
             let result = conclude(reply, committed);
-            let caller_waits =
-                options.fails_if_fenced && result.as_ref().is_err_and(ErrorReply::is_fenced);
-            if !is_retryable || caller_waits || Instant::now() >= deadline {
+            let caller_waits = options.fails_if_fenced
+                && result.as_ref().is_err_and(|it| it.detail() == Detail::Fenced);
+            // Back off, because the owner may be refusing all writes.
+            if !is_retryable || caller_waits || !backoff.wait_within(started, retry_for).await {
                 return result;
             }
-            // Back off, because the owner may be refusing all writes.
-            backoff.wait().await;
         }
     }
 
@@ -235,7 +235,7 @@ impl Batch {
             undeclared.extend(locks.names().into_iter().filter(|name| !declared.contains(name)));
             return Ok(Err(error));
         }
-        events::publish(server, deferred.take_events(), options.pending.as_ref());
+        publish_events(server, deferred.take_events(), options.pending.as_ref());
         // Subscribers must not see the messages of a pipelined script before its commit.
         if let Some(pending) = options.pending.as_ref().filter(|_| !deferred.is_empty())
             && let Err(error) = pending.wait().await
@@ -281,7 +281,10 @@ fn should_reroute(error: &DbaError) -> bool {
     may_retry(error)
         && matches!(
             error,
-            DbaError::NotOwner { .. } | DbaError::Ring { .. } | DbaError::Changed { .. }
+            DbaError::NotOwner { .. }
+                | DbaError::Ring { .. }
+                | DbaError::Changed { .. }
+                | DbaError::Fenced
         )
 }
 
@@ -298,7 +301,6 @@ async fn run_steps(
     reply: &mut Reply,
     (placement, time): (&mut Placement, Duration),
 ) -> Result<(), ErrorReply> {
-    let unsupported = || ErrorReply::new(UNSUPPORTED);
     let (user, steps) = match steps {
         [Step::User(user), steps @ ..] => (user.clone(), steps),
         steps => (User::full(), steps),
@@ -316,26 +318,23 @@ async fn run_steps(
             Step::Next(request) => {
                 let request: Vec<_> =
                     request.iter().map(|Bytes(argument)| argument.clone()).collect();
-                let command = request.first().and_then(|name| registry::find(name));
                 let (server, transaction) = (server.clone(), Some(transaction.clone()));
                 let mut call =
                     Call::new(server, transaction, reply.protocol, database, user.clone());
-                call.deferred = Some(deferred.clone());
-                let result = match command.map(|command| (command, command.handler)) {
-                    Some((command, Handler::Async(handler))) => {
-                        let result =
-                            events::wrap(&call.server, command, handler)(call, request).await;
-                        result.error().and_then(ErrorReply::abort).map_or(Ok(result), Err)?
-                    }
-                    Some((_, Handler::Script)) => {
-                        Box::pin(script_host::run(call, request, locks, (started, time), placement))
-                            .await?
-                    }
-                    _ => return Err(unsupported()),
+                (call.origin, call.deferred) = (Origin::Transaction, Some(deferred.clone()));
+                let command = Sender::of(&call).admit(&request)?;
+                let result = if command.has(Flag::RunsScript) {
+                    let time = (started, time);
+                    Box::pin(script_host::run(call, request, locks, time, placement)).await?
+                } else {
+                    let result = runner::run(command, call, request).await;
+                    result.error().and_then(ErrorReply::abort).map_or(Ok(result), Err)?
                 };
                 reply.append_response(result);
             }
-            Step::Once(_) | Step::User(_) | Step::Pipelined => return Err(unsupported()),
+            Step::Once(_) | Step::User(_) | Step::Pipelined => {
+                return Err(ErrorReply::unsupported());
+            }
         }
         check_replies(reply.len())?;
         if let Err(overflow) = reply.check() {

@@ -9,4 +9,4 @@ mod result;
 mod route;
 mod script_host;
 
-pub(crate) use route::{run_for_handler, serve_peers, single};
+pub(crate) use route::{run_for_handler, serve_peers};

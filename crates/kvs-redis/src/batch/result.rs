@@ -5,14 +5,7 @@
 //! | committed | the array of the replies, or a null array if a watched key has changed |
 //! | failed | the error |
 
-use crate::script::TIMED_OUT;
 use crate::wire::{Detail, ErrorReply, Response};
-
-/// The reply of an earlier release to a batch with a command that it lacks. It has changed nothing.
-pub(super) const UNKNOWN_TO_OWNER: &[u8] = b"-ERR another node has sent an unknown command\r\n";
-/// The error of later releases for such a batch. Other nodes recognize this exact text.
-pub(super) const UNSUPPORTED: &str =
-    "ERR a forwarded transaction contains a command that this node does not support";
 
 /// The array of a batch's replies, or why there are none. The error's code says whether the batch may have been applied.
 pub(super) type BatchResult = Result<Response, ErrorReply>;
@@ -24,16 +17,13 @@ pub(super) fn into_response(result: BatchResult) -> Response {
 
 /// Decodes an owner's reply. Returns `None` if the owner lacks one of the commands.
 pub(super) fn decode(reply: Vec<u8>) -> Option<BatchResult> {
-    let reply = (reply != UNKNOWN_TO_OWNER).then(|| Response::decode(reply))?;
-    Some(match reply.error() {
-        Some(error) if error.text() == UNSUPPORTED => return None,
-        // A script's own error is an element of the array, and never gets here.
-        Some(error) if error.text().starts_with(TIMED_OUT) => {
-            Err(error.clone().with_detail(Detail::ScriptTimeout))
-        }
-        Some(error) => Err(error.clone()),
-        None => Ok(reply),
-    })
+    let reply = Response::decode(reply);
+    // A script's own error is an element of the array, and is not the error of the reply.
+    match reply.error() {
+        Some(error) if error.detail() == Detail::Unsupported => None,
+        Some(error) => Some(Err(error.clone())),
+        None => Some(Ok(reply)),
+    }
 }
 
 #[cfg(test)]
@@ -50,7 +40,11 @@ mod tests {
             assert_eq!(format!("{:?}", decode(bytes.into()).unwrap()), format!("{result:?}"));
             assert_eq!(into_response(result).into_bytes(), bytes.as_bytes());
         }
-        assert!(decode(UNKNOWN_TO_OWNER.to_vec()).is_none());
-        assert!(decode(format!("-{UNSUPPORTED}\r\n").into_bytes()).is_none());
+        for unsupported in [
+            "-ERR another node has sent an unknown command\r\n",
+            "-ERR a forwarded transaction contains a command that this node does not support\r\n",
+        ] {
+            assert!(decode(unsupported.into()).is_none());
+        }
     }
 }

@@ -19,9 +19,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::execute::{COMMIT_TIME, NO_KEY};
-use super::result::{BatchResult, UNKNOWN_TO_OWNER, decode, into_response};
-use crate::call::{Batch, Call, Owners, ReplyFuture, Server, Step};
-use crate::wire::{Detail, ErrorReply, Request, Response};
+use super::result::{BatchResult, decode, into_response};
+use crate::call::{Batch, Owners, Server, Step};
+use crate::wire::{Detail, ErrorReply, Response};
 
 /// The log target, which operators' filters may name.
 const TARGET: &str = "kvs::resp::exec";
@@ -29,18 +29,6 @@ const TARGET: &str = "kvs::resp::exec";
 const REGION: &str = "redis";
 /// How long to remember that a node has no Redis server. Finding that out takes a second.
 const NO_SERVER_TTL: Duration = Duration::from_secs(60);
-
-/// A handler that executes its request in a transaction of its own.
-pub(crate) fn single(call: Call, request: Request) -> ReplyFuture {
-    Box::pin(async move {
-        let batch = Batch::single(&call, request, None);
-        let is_script = batch.has_script();
-        match run(batch, &call.server, &call.options()).await {
-            Ok(replies) if is_script => replies.only_element().of_script(),
-            result => into_response(result).only_element(),
-        }
-    })
-}
 
 /// [`run`], as a server's [`run_batch`](Server::run_batch).
 pub(crate) fn run_for_handler<'a>(
@@ -63,7 +51,7 @@ async fn run(mut batch: Batch, server: &Arc<Server>, options: &CallOptions) -> B
             Err(error) if error.detail() == Detail::ScriptTimeout && options.deadline.is_none() => {
                 options.deadline = Some(server.scripts.long_attempt() + COMMIT_TIME);
             }
-            Err(error) if error.is_fenced() && may_wait && fence.pause().await => {}
+            Err(error) if error.detail() == Detail::Fenced && may_wait && fence.pause().await => {}
             result => return result,
         }
     }
@@ -138,6 +126,9 @@ async fn forward(
             }
             return batch.execute_on_remote_keys(server, options, retry_for).await;
         }
+        Err(error @ SendError { cause: Cause::Limit { .. }, .. }) => {
+            ErrorReply::from(DbaError::from(error)).with_detail(Detail::TooLarge)
+        }
         Err(error) => DbaError::from(error).into(),
     };
     Err(error)
@@ -185,14 +176,17 @@ impl sharding::Handler for Receiver {
     async fn handle(&self, (): &mut (), batch: Batch, sent: &Sent) -> Handled<Raw> {
         let Some(server) = self.0.upgrade() else {
             // The node has outlived its server. This reply makes the sender execute the batch itself.
-            return Handled::Now(Raw(UNKNOWN_TO_OWNER.to_vec()));
+            return Handled::Now(Raw(Response::from(ErrorReply::unsupported()).into_bytes()));
         };
         let options = sent.options();
         let execute = async move {
             let result = batch.execute(&server, &options).await;
-            result
-                .map(|result| Raw(into_response(result).into_bytes()))
-                .map_err(|error| sharding::Failure::NotApplied { reason: error.to_string() })
+            result.map(|result| Raw(into_response(result).into_bytes())).map_err(
+                |error| match error {
+                    DbaError::Fenced => sharding::Failure::Fenced,
+                    error => sharding::Failure::NotApplied { reason: error.to_string() },
+                },
+            )
         };
         Handled::Later(Box::pin(uncancelled(execute)))
     }

@@ -6,22 +6,18 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kvs::Database;
-use kvs::entities::{Executor, LockSet};
-use kvs_frontend::access::users::Denied;
-use kvs_frontend::access::users::refusals::{Context, Reason, Refusal};
+use kvs::entities::LockSet;
 use tokio::runtime::Handle;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use super::listing::Transaction;
-use crate::call::{Call, Client, Command, Flag, Handler, access, database, show_to_monitors};
-use crate::commands::{database_0, events, registry};
+use crate::call::{Call, Client, Command, Origin, access, show_to_monitors};
+use crate::commands::runner::{self, Sender};
+use crate::commands::{database_0, registry};
 use crate::script::{Host, Invocation, Placement, run_command};
 use crate::state::ClientInfo;
 use crate::wire::{CommandResult, ErrorReply, Protocol, Request, Response};
-
-/// The commands that read the whole key space. They run outside the transaction.
-const LISTINGS: [&str; 4] = ["DBSIZE", "KEYS", "RANDOMKEY", "SCAN"];
 
 /// Runs `EVAL` or one of its forms in the transaction of `call`, and returns its reply. `time` is when the
 /// transaction started, and how long it may take.
@@ -36,7 +32,6 @@ pub(super) async fn run(
     placement: &mut Placement,
 ) -> Result<Response, ErrorReply> {
     let server = call.server.clone();
-    server.scripts.check_enabled()?;
     let failure = Arc::<OnceLock<ErrorReply>>::default();
     let reply = match Invocation::parse(&server.scripts.cache, &server.kvs, request).await {
         Ok(invocation) => {
@@ -95,7 +90,7 @@ impl Host for ScriptHost {
 
     fn may_send(&self, request: &Request) -> bool {
         request.first().and_then(|name| registry::find(name)).is_some_and(|command| {
-            self.check_rights(command, request).is_ok()
+            access::check(&self.call.user, self.database.get(), command, request).is_ok()
                 && (!self.is_read_only || command.is_read_only(request))
         })
     }
@@ -111,37 +106,36 @@ impl Host for ScriptHost {
 
 impl ScriptHost {
     fn dispatch(&self, request: Request, protocol: Protocol) -> Result<Response, ErrorReply> {
-        let command = self.check(&request)?;
-        self.pull(command, &request)?;
-        show_to_monitors(&self.call.server, self.database.get(), &"lua", command, &request);
-        match command.handler {
-            Handler::Async(handler) if LISTINGS.contains(&command.name) => {
-                let listing = handler(self.call(None, protocol), request.clone());
-                // Yielding interrupts an inline script, which would otherwise read all keys without releasing its thread.
-                let listing = Box::pin(async move {
-                    yield_now().await;
-                    listing.await
-                });
-                let reply = run_command(&self.runtime, listing);
-                let transaction =
-                    Transaction { host: self, locks: &self.locks, database: self.database.get() };
-                Ok(transaction.with_own_writes(&request, reply))
-            }
-            Handler::Async(handler) if !command.has(Flag::NoMulti) => Ok(run_command(
-                &self.runtime,
-                events::wrap(&self.call.server, command, handler)(
-                    self.call(self.transaction(), protocol),
-                    request,
-                ),
-            )),
-            Handler::Sync(handler) if !command.has(Flag::NoMulti) => {
-                let mut client = self.client(protocol);
-                handler(&mut client, &request)?;
-                self.database.set(client.database);
-                Ok(client.reply.finish())
-            }
-            _ => Err(not_allowed()),
+        if request.is_empty() {
+            let text = "ERR Please specify at least one argument for this redis lib call";
+            return Err(ErrorReply::new(text));
         }
+        let mut call = self.call.nested(Origin::Script, self.database.get(), protocol);
+        let sender = Sender { is_read_only: self.is_read_only, ..Sender::of(&call) };
+        let command = sender.admit(&request)?;
+        self.pull(command, &request)?;
+        show_to_monitors(&call.server, call.database, &"lua", command, &request);
+        if command.needs_connection() {
+            let mut client = self.client(protocol);
+            let reply = runner::run_on_connection(command, &mut client, request);
+            self.database.set(client.database);
+            return Ok(run_command(&self.runtime, reply));
+        }
+        if !command.lists_keys() {
+            return Ok(run_command(&self.runtime, runner::run(command, call, request)));
+        }
+        // A listing runs outside the transaction, and then gets the transaction's writes.
+        call.transaction = None;
+        let listing = runner::run(command, call, request.clone());
+        // Yielding interrupts an inline script, which would otherwise read all keys without releasing its thread.
+        let listing = Box::pin(async move {
+            yield_now().await;
+            listing.await
+        });
+        let reply = run_command(&self.runtime, listing);
+        let transaction =
+            Transaction { host: self, locks: &self.locks, database: self.database.get() };
+        Ok(transaction.with_own_writes(&request, reply))
     }
 
     /// While the keys of database 0 are moving, moves those of `request` that the script hasn't declared.
@@ -164,64 +158,6 @@ impl ScriptHost {
         run_command(&self.runtime, pulling).error().cloned().map_or(Ok(()), Err)
     }
 
-    /// Checks that the script may send `request`, and returns its command.
-    fn check(&self, request: &Request) -> Result<&'static Command, ErrorReply> {
-        let refuse = |text| Err(ErrorReply::new(text));
-        let Some(name) = request.first() else {
-            return refuse("ERR Please specify at least one argument for this redis lib call");
-        };
-        let Some(command) = registry::find(name) else {
-            return refuse("ERR Unknown Redis command called from script");
-        };
-        if !command.accepts_arity(request.len()) {
-            return refuse("ERR Wrong number of args calling Redis command from script");
-        }
-        if command.has(Flag::NoScript) || command.has(Flag::Admin) {
-            return Err(not_allowed());
-        }
-        if self.is_read_only && !command.is_read_only(request) {
-            return refuse("ERR Write commands are not allowed from read-only scripts.");
-        }
-        self.check_rights(command, request).map_err(|it| self.refuse(command, request, &it))?;
-        database::check(self.database.get(), command, request)?;
-        Ok(command)
-    }
-
-    /// Reports a refused request, and returns its error. The script may catch that.
-    fn refuse(&self, command: &Command, request: &Request, denied: &Denied) -> ErrorReply {
-        let (user, database) = (&self.call.user, self.database.get());
-        let reason = Reason::from(denied);
-        self.call.server.users.refusals().add(Refusal {
-            reason,
-            context: Context::Lua,
-            object: access::refused_object(reason, user, database, command, request),
-            user: user.name().to_owned(),
-            from: None,
-            client_info: format!("db={database} user={}", user.name()),
-        });
-        ErrorReply::refused_in_script(denied)
-    }
-
-    /// Checks a request against the rights of the user who runs the script.
-    fn check_rights(&self, command: &Command, request: &Request) -> Result<(), Denied> {
-        access::check(&self.call.user, self.database.get(), command, request)
-    }
-
-    /// Returns the transaction's executor for the selected database.
-    fn transaction(&self) -> Option<Executor> {
-        let (transaction, database) = (self.call.transaction.as_ref()?, self.database.get());
-        let is_selected = database == self.call.database;
-        Some(if is_selected { transaction.clone() } else { transaction.database(database) })
-    }
-
-    fn call(&self, transaction: Option<Executor>, protocol: Protocol) -> Call {
-        let (server, user) = (self.call.server.clone(), self.call.user.clone());
-        let mut call = Call::new(server, transaction, protocol, self.database.get(), user);
-        call.deferred.clone_from(&self.call.deferred);
-        call.is_from_script = true;
-        call
-    }
-
     /// Creates the connection state for a command such as `PING` or `TIME`.
     fn client(&self, protocol: Protocol) -> Client {
         let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
@@ -232,8 +168,4 @@ impl ScriptHost {
         client.set_protocol(protocol);
         client
     }
-}
-
-fn not_allowed() -> ErrorReply {
-    ErrorReply::new("ERR This Redis command is not allowed from script")
 }

@@ -9,8 +9,9 @@ use kvs_frontend::access::users::{Denied, Right, User};
 use kvs_frontend::access::{check_key, may_read};
 
 use super::context::Call;
+use super::flag::Flag;
 use super::key_spec::KeyFlag;
-use super::spec::{Command, Flag, Needs};
+use super::spec::{Command, Needs};
 use crate::wire::{CommandResult, Request, shown};
 
 /// Checks that `user` may send `request` in `database`. For the read-only password, see [`Command::is_read_only`] instead.

@@ -107,12 +107,7 @@ impl Call {
         once: Option<IdempotentRequest>,
     ) -> Response {
         let batch = Batch::single(self, request, once);
-        let reply =
-            (self.server.run_batch)(batch, &self.server, &self.options()).await.only_element();
-        if reply.error().is_none() {
-            self.silence();
-        }
-        reply
+        (self.server.run_batch)(batch, &self.server, &self.options()).await.only_element()
     }
 }
 

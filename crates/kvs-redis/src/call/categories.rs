@@ -2,7 +2,8 @@
 
 use kvs_frontend::access::users::{Categories, CommandInfo};
 
-use super::spec::{Command, Flag, Needs};
+use super::flag::Flag;
+use super::spec::{Command, Needs};
 use super::syntax;
 use crate::wire::Request;
 

@@ -1,6 +1,5 @@
 //! The context of an asynchronous handler.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -8,15 +7,31 @@ use kvs::entities::{Executor, PendingCommits};
 use kvs::{CallOptions, CommandId, Database, IdempotencyKey, Kvs, Session};
 use kvs_frontend::access::users::User;
 
+use super::events::Recorder;
 use super::server::Server;
 use super::spec::Command;
 use crate::state::Blocking;
 use crate::state::pubsub::Deferred;
 use crate::wire::{ErrorReply, Protocol, Reply, Request};
 
+/// Where a request comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A connection to this node.
+    Client,
+    /// The pipeline of a connection to another node.
+    Pipeline,
+    /// A [batch](super::Batch), from this node or another.
+    Transaction,
+    Script,
+    /// The replication stream of a Redis server that is being imported.
+    Import,
+}
+
 /// The context of an asynchronous handler: a copy of the connection's state when the command started, and its own reply
 /// buffer. The connection's other commands can run concurrently.
 pub(crate) struct Call {
+    pub(crate) origin: Origin,
     pub(crate) server: Arc<Server>,
     pub(crate) user: Arc<User>,
     /// The selected database.
@@ -31,14 +46,12 @@ pub(crate) struct Call {
     pub(crate) idempotency_key: Option<IdempotencyKey>,
     /// The buffer for messages that are published inside a transaction or script.
     pub(crate) deferred: Option<Deferred>,
-    /// Exists while the command's keyspace events are published. See [`silence`](Self::silence).
-    pub(crate) is_silent: Option<Arc<AtomicBool>>,
+    /// Exists while the command's [events](Self::events) are published.
+    pub(crate) recorder: Option<Arc<Recorder>>,
     /// A blocking command's request, which is checked again if the user changes during the wait.
     pub(crate) blocking_request: Option<Box<(&'static Command, Request)>>,
     /// The error that has interrupted the command's wait.
     pub(crate) interruption: OnceLock<ErrorReply>,
-    /// Whether a script has sent the command.
-    pub(crate) is_from_script: bool,
     /// If the handler doesn't wait for its commits: those, and the executor that collects them.
     pub(crate) pipelined: Option<(PendingCommits, Executor)>,
     /// The id of a pop, if the pipeline has chosen it.
@@ -53,7 +66,7 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Creates a context without a connection, for a command that runs as part of `EXEC`.
+    /// Creates the context of a client's command, without the state of its connection.
     pub(crate) fn new(
         server: Arc<Server>,
         transaction: Option<Executor>,
@@ -62,6 +75,7 @@ impl Call {
         user: Arc<User>,
     ) -> Self {
         Self {
+            origin: Origin::Client,
             server,
             user,
             database,
@@ -70,10 +84,9 @@ impl Call {
             transaction,
             idempotency_key: None,
             deferred: None,
-            is_silent: None,
+            recorder: None,
             blocking_request: None,
             interruption: OnceLock::new(),
-            is_from_script: false,
             pipelined: None,
             pop_id: None,
             is_repeated: false,
@@ -83,11 +96,26 @@ impl Call {
         }
     }
 
+    /// Returns the context of a request that this command runs in `database`, as part of its transaction if it has one.
+    pub(crate) fn nested(&self, origin: Origin, database: Database, protocol: Protocol) -> Self {
+        let in_database = |it: &Executor| {
+            if database == self.database { it.clone() } else { it.database(database) }
+        };
+        let transaction = self.transaction.as_ref().map(in_database);
+        let (server, user) = (self.server.clone(), self.user.clone());
+        Self {
+            origin,
+            deferred: self.deferred.clone(),
+            ..Self::new(server, transaction, protocol, database, user)
+        }
+    }
+
     /// Returns a copy of this unused context, whose commands leave their commits in `pending`.
     pub(crate) fn pipelined(&self, pending: &PendingCommits) -> Self {
         let (server, user) = (self.server.clone(), self.user.clone());
         let executor = self.server.database(self.database).pipelined(pending.clone());
         Self {
+            origin: self.origin,
             blocking: self.blocking.clone(),
             pipelined: Some((pending.clone(), executor)),
             pop_id: self.pop_id,
@@ -109,11 +137,6 @@ impl Call {
     /// Returns the store in the selected database, for files and search indexes. It is outside any transaction.
     pub(crate) fn kvs(&self) -> Kvs {
         self.server.kvs.database(self.database)
-    }
-
-    /// Suppresses the command's keyspace events, because it has changed nothing or a transaction has published them.
-    pub(crate) fn silence(&self) {
-        self.is_silent.iter().for_each(|it| it.store(true, Ordering::Relaxed));
     }
 
     /// Returns the options for entity operations.

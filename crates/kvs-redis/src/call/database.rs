@@ -5,21 +5,11 @@ use kvs_frontend::access::users::User;
 use kvs_frontend::port::RedisStrings;
 
 use super::client::Client;
+use super::flag::Flag;
 use super::ordering;
 use super::server::Server;
-use super::spec::{Command, Flag};
+use super::spec::Command;
 use crate::wire::{CommandResult, ErrorReply, Request, decimal};
-
-/// The prefixes of the commands that belong to no numbered database: those on records, and those of
-/// typed clients, which send stored names.
-const ONLY_IN_DATABASE_0: [&str; 2] = ["ENTITY.", "RING."];
-
-/// The prefixes of the commands on files and indexes, which ignore the database that the ring serves as database 0.
-const NEVER_MOVED: [&str; 2] = ["FILE.", "SEARCH."];
-
-pub(crate) fn needs_database_0(command: &Command) -> bool {
-    command.accesses_data() && ONLY_IN_DATABASE_0.iter().any(|it| command.name.starts_with(it))
-}
 
 /// Returns the database in which the client's next command runs. A user with a home database can't select the real database
 /// 0, so its commands that work only there run there directly.
@@ -30,8 +20,8 @@ pub(crate) fn of(client: &Client, command: Option<&Command>) -> Database {
     let Some(command) = command.filter(|_| !client.database.is_zero()) else {
         return client.database;
     };
-    let is_unmapped = client.database == client.home() && needs_database_0(command)
-        || client.follows_ring() && NEVER_MOVED.iter().any(|it| command.name.starts_with(it));
+    let is_unmapped = client.database == client.home() && command.has(Flag::OnlyDatabase0)
+        || client.follows_ring() && command.has(Flag::NeverMoved);
     if is_unmapped { Database::ZERO } else { client.database }
 }
 
@@ -68,10 +58,10 @@ pub(crate) fn selected_by(
 pub(crate) fn check(database: Database, command: &Command, request: &Request) -> CommandResult {
     let name = command.name;
     if database.is_zero() {
-        if !name.starts_with("ENTITY.") {
+        if !command.has(Flag::StoredNames) {
             command.keys(request).try_for_each(|key| check_key(database, key))?;
         }
-    } else if needs_database_0(command) {
+    } else if command.has(Flag::OnlyDatabase0) {
         return Err(ErrorReply::new(format!(
             "ERR {name} works only in database 0; nothing was changed; send SELECT 0 first"
         )));

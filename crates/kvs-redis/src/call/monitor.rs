@@ -5,8 +5,9 @@ use std::fmt::Display;
 use kvs::Database;
 
 use super::client::Client;
+use super::flag::Flag;
 use super::server::Server;
-use super::spec::{Command, Flag};
+use super::spec::Command;
 use crate::wire::is;
 
 const REDACTED: &[u8] = b"(redacted)";

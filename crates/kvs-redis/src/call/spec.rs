@@ -9,6 +9,7 @@ use kvs_frontend::access::users::{Categories, Denied, User};
 
 use super::client::Client;
 use super::context::Call;
+use super::flag::Flag;
 use super::key_spec::{KeyFlag, KeySpec};
 use crate::wire::{CommandResult, Request, Response, is};
 
@@ -30,11 +31,15 @@ pub(crate) struct Command {
     pub(crate) syntax: &'static str,
     pub(crate) summary: &'static str,
     pub(crate) flags: &'static [Flag],
+    /// The same flags as a set.
+    flag_bits: u64,
+    /// One of the flags, and the requests that it is limited to.
+    only_if: Option<(Flag, Predicate)>,
     pub(crate) key_specs: &'static [KeySpec],
     pub(crate) handler: Handler,
     /// The name of its [`Group`], filled in by the registry.
     pub(crate) group: &'static str,
-    read_only_if: Option<fn(&Request) -> bool>,
+    read_only_if: Option<Predicate>,
     audit: Option<fn(&Request) -> Audit>,
     /// The declared [`Needs`]. Without any, a command needs an admin unless it has keys.
     pub(crate) needs: Option<Needs>,
@@ -72,89 +77,16 @@ pub(crate) enum Audit {
     Repeated(&'static str),
 }
 
-/// A property of a command. Those with a [name](Self::name) are Redis' command flags.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Flag {
-    /// May modify data.
-    Write,
-    /// Reads data and modifies none.
-    ReadOnly,
-    /// May increase the amount of stored data.
-    DenyOom,
-    /// Administers the node or the cluster.
-    Admin,
-    /// Belongs to publish/subscribe.
-    PubSub,
-    /// Changes no data itself, but has effects that a read-only client must not cause.
-    MayReplicate,
-    /// Is not allowed in scripts.
-    NoScript,
-    /// May wait for another client's write.
-    Blocking,
-    /// Redis allows it while it loads its data set.
-    Loading,
-    /// Redis allows it on a stale replica.
-    Stale,
-    /// Takes constant or logarithmic time.
-    Fast,
-    /// Is allowed before authentication.
-    NoAuth,
-    /// Has key specs, but a request without keys is valid.
-    NoMandatoryKeys,
-    /// Is rejected inside `MULTI`, which aborts the transaction. A transaction covers only the entities that its
-    /// commands name as keys, so this is set on commands that use records, files, indexes or the whole key space.
-    /// It is also set on commands that would block while the transaction holds its locks.
-    NoMulti,
-    /// Runs immediately inside `MULTI` instead of being queued.
-    NotQueued,
-    /// Needs totally ordered writes, and is therefore rejected with `redis_strings = ring`.
-    Ordered,
-    /// Runs a script, which may read and write any key.
-    RunsScript,
-    /// Is [audited](Command::audit_of) although it needs no admin.
-    Audited,
-    /// Also reads keys that the request doesn't name, so a pipeline orders it with all other commands.
-    ReadsOtherKeys,
-    /// Begins the transactions that it needs, because it may use another database or build a large result.
-    OwnTransactions,
-}
-
-impl Flag {
-    /// Returns the name in `COMMAND INFO`, or `None` for a flag that Redis doesn't have.
-    pub(crate) fn name(self) -> Option<&'static str> {
-        Some(match self {
-            Self::Write => "write",
-            Self::ReadOnly => "readonly",
-            Self::DenyOom => "denyoom",
-            Self::Admin => "admin",
-            Self::PubSub => "pubsub",
-            // Redis hides this flag.
-            Self::MayReplicate => return None,
-            Self::NoScript => "noscript",
-            Self::Blocking => "blocking",
-            Self::Loading => "loading",
-            Self::Stale => "stale",
-            Self::Fast => "fast",
-            Self::NoAuth => "no_auth",
-            Self::NoMandatoryKeys => "no_mandatory_keys",
-            Self::NoMulti => "no_multi",
-            Self::NotQueued
-            | Self::Ordered
-            | Self::RunsScript
-            | Self::Audited
-            | Self::ReadsOtherKeys
-            | Self::OwnTransactions => return None,
-        })
-    }
-}
-
-/// The function that executes a command.
+/// The function that executes a command. Only the [runner](crate::commands::runner) calls it.
 #[derive(Clone, Copy)]
 pub(crate) enum Handler {
     /// Replies immediately, without using the store.
     Sync(fn(&mut Client, &[Vec<u8>]) -> CommandResult),
-    /// Uses the store. Built by [`run`] or [`run_atomic`].
+    /// Uses the store. Built by [`run`].
     Async(AsyncHandler),
+    /// Uses the store, with one function inside a transaction and another outside. The `standalone` one may send the
+    /// request to a transaction.
+    Split { in_transaction: AsyncHandler, standalone: AsyncHandler },
     /// Runs a script. It has no function, because the [batch](crate::batch) that holds its transaction runs it.
     Script,
     /// Uses the connection's state first, and then the store. Such a command must be [`Flag::NotQueued`].
@@ -167,36 +99,32 @@ pub(crate) type ReplyFuture = BoxFuture<'static, Response>;
 /// The function of a [`Handler::Async`].
 pub(crate) type AsyncHandler = fn(Call, Request) -> ReplyFuture;
 
-/// Makes a [`Handler`] from an `async fn(&mut Call, Request) -> CommandResult`.
+/// A test that depends on a request's arguments.
+type Predicate = fn(&Request) -> bool;
+
+/// Makes a [`Handler`] from an `async fn(&mut Call, Request) -> CommandResult`, or a [split](Handler::Split) one from two.
 macro_rules! run {
-    ($function:path) => {
-        $crate::call::Handler::Async(|mut call, request| {
+    (@boxed $function:expr) => {
+        |mut call, request| {
             Box::pin(async move {
                 let result =
                     $function(&mut call, request).await.and_then(|()| call.check_uninterrupted());
                 call.reply.conclude(result)
             })
-        })
+        }
+    };
+    (in_transaction: $in_transaction:expr, standalone: $standalone:expr) => {
+        $crate::call::Handler::Split {
+            in_transaction: $crate::call::run!(@boxed $in_transaction),
+            standalone: $crate::call::run!(@boxed $standalone),
+        }
+    };
+    ($function:expr) => {
+        $crate::call::Handler::Async($crate::call::run!(@boxed $function))
     };
 }
 
-/// Like [`run`], for a multi-key command that must be atomic. Outside `MULTI`, it gets a transaction of its own.
-macro_rules! run_atomic {
-    ($function:path) => {
-        $crate::call::Handler::Async(|mut call, request| {
-            Box::pin(async move {
-                // A request without keys is malformed. It gets no transaction, so this would recurse.
-                if call.transaction.is_none() && call.server.commands.keys(&request).next().is_some() {
-                    return call.run_in_transaction(request, None).await;
-                }
-                let result = $function(&mut call, request).await;
-                call.reply.conclude(result)
-            })
-        })
-    };
-}
-
-pub(crate) use {run, run_atomic};
+pub(crate) use run;
 
 impl Command {
     /// Creates a table row.
@@ -209,12 +137,18 @@ impl Command {
         key_specs: &'static [KeySpec],
         handler: Handler,
     ) -> Self {
+        let (mut flag_bits, mut rest) = (0, flags);
+        while let [flag, others @ ..] = rest {
+            (flag_bits, rest) = (flag_bits | flag.bit(), others);
+        }
         Self {
             name,
             arity,
             syntax,
             summary,
             flags,
+            flag_bits,
+            only_if: None,
             key_specs,
             handler,
             group: "",
@@ -225,8 +159,13 @@ impl Command {
         }
     }
 
+    /// Limits one of the flags to the requests that `predicate` accepts, for [`has_for`](Self::has_for).
+    pub(crate) const fn only_if(self, flag: Flag, predicate: Predicate) -> Self {
+        Self { only_if: Some((flag, predicate)), ..self }
+    }
+
     /// Lets read-only clients send exactly the requests that `predicate` accepts, whatever the command's flags.
-    pub(crate) const fn read_only_if(self, predicate: fn(&Request) -> bool) -> Self {
+    pub(crate) const fn read_only_if(self, predicate: Predicate) -> Self {
         Self { read_only_if: Some(predicate), ..self }
     }
 
@@ -292,8 +231,29 @@ impl Command {
         Self { group: group.name, ..self }
     }
 
+    /// Returns whether any request of the command may have `flag`.
     pub(crate) fn has(&self, flag: Flag) -> bool {
-        self.flags.contains(&flag)
+        self.flag_bits & flag.bit() != 0
+    }
+
+    /// Returns whether `flag` applies to this `request`.
+    pub(crate) fn has_for(&self, flag: Flag, request: &Request) -> bool {
+        self.has(flag) && self.only_if.is_none_or(|(it, applies)| it != flag || applies(request))
+    }
+
+    /// Returns whether Redis lacks the command. As with Redis' modules, its name then has a dot.
+    pub(crate) fn is_extension(&self) -> bool {
+        self.name.contains('.')
+    }
+
+    /// Returns whether the command reads the names of all keys.
+    pub(crate) fn lists_keys(&self) -> bool {
+        self.has(Flag::AllKeys) && self.has(Flag::ReadOnly)
+    }
+
+    /// Returns whether the handler uses the client's connection, and so can't run on another node.
+    pub(crate) fn needs_connection(&self) -> bool {
+        matches!(self.handler, Handler::Sync(_) | Handler::AsyncWithClient(_))
     }
 
     /// Returns whether the command may wait for another client's write.
@@ -307,15 +267,16 @@ impl Command {
         flags.any(|flags| flags.contains(&KeyFlag::Access) && flags.contains(&KeyFlag::Delete))
     }
 
+    /// Returns whether the command may remove data from a key.
+    pub(crate) fn may_remove(&self) -> bool {
+        self.key_specs.iter().any(|spec| spec.flags.contains(&KeyFlag::Delete))
+    }
+
     /// Returns whether the reply to `request` may contain stored data other than a number.
     pub(crate) fn returns_data(&self, request: &Request) -> bool {
-        match self.name {
-            "INCR" | "INCRBY" | "DECR" | "DECRBY" | "HINCRBY" | "ZINCRBY" | "SETBIT"
-            | "LEADERBOARD.ADD" | "LEADERBOARD.SET" => false,
-            // As in Redis, their key specs don't say so.
-            "XCLAIM" | "XAUTOCLAIM" => true,
-            _ => self.key_specs.iter().any(|it| it.flags_for(request).contains(&KeyFlag::Access)),
-        }
+        let accesses = |spec: &KeySpec| spec.flags_for(request).contains(&KeyFlag::Access);
+        self.has(Flag::ReturnsData)
+            || !self.has(Flag::ReturnsNumber) && self.key_specs.iter().any(accesses)
     }
 
     /// Returns whether the command reads or writes stored data.

@@ -28,7 +28,7 @@ pub(super) fn effect(server: &Server, user: &User, database: Database, line: &st
         keys.next().is_some_and(|first| is_script || keys.all(|key| key == first));
     let allows_multi = server.strings == RedisStrings::Entity
         && !command.has(Flag::NoMulti)
-        && !matches!(command.name, "COPY" | "MOVE");
+        && !command.has(Flag::OtherDatabases);
     if is_in_one_bucket && allows_multi {
         Effect::Transaction
     } else if command.has(Flag::Admin) {

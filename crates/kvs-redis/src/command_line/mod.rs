@@ -31,18 +31,9 @@ const RUN_MAX: Duration = Duration::from_secs(60);
 /// The buffer size of the in-memory connection.
 const PIPE_BYTES: usize = 64 << 10;
 
-/// The commands that only affect the rest of their connection, apart from subscriptions.
-#[rustfmt::skip]
-const NEED_CONNECTION: &[&str] = &[
-    "ASKING", "AUTH", "DISCARD", "EXEC", "HELLO", "MONITOR", "MULTI", "QUIT", "READONLY", "READWRITE", "RESET", "SELECT",
-    "UNWATCH", "WATCH",
-];
-/// The subcommands of `CLIENT` that do so.
+/// The subcommands of `CLIENT` that only affect the rest of their connection.
 const CLIENT_SETTINGS: &[&str] =
     &["NO-EVICT", "NO-TOUCH", "REPLY", "SETINFO", "SETNAME", "TRACKING"];
-/// The commands whose string reply is text for people, and is shown without quotes.
-const RETURN_TEXT: &[&str] =
-    &["CLIENT", "CLUSTER", "INFO", "RING.BACKUPS", "RING.PLAN", "RING.STATUS", "RING.TOP"];
 
 /// The command line of a server.
 pub(crate) struct Console(pub(crate) Arc<Server>);
@@ -106,7 +97,7 @@ async fn run(
                 }
                 reply = only_element(reply);
             }
-            Ok(format::output(&reply, command.is_some_and(|it| RETURN_TEXT.contains(&it.name))))
+            Ok(format::output(&reply, command.is_some_and(|it| it.has(Flag::ReturnsText))))
         }
         _ => Err(CommandLineError::NoReply),
     }
@@ -115,7 +106,7 @@ async fn run(
 /// Rejects a request that makes no sense as the only one of a connection.
 fn check(command: &Command, request: &Request) -> Result<(), CommandLineError> {
     let name = command.name;
-    if NEED_CONNECTION.contains(&name) || name.ends_with("SUBSCRIBE") {
+    if command.has(Flag::ConnectionState) {
         return Err(CommandLineError::NeedsConnection(name.to_owned()));
     }
     if let Some(subcommand) = request.get(1).filter(|_| name == "CLIENT")
@@ -123,11 +114,7 @@ fn check(command: &Command, request: &Request) -> Result<(), CommandLineError> {
     {
         return Err(CommandLineError::NeedsConnection(format!("CLIENT {setting}")));
     }
-    let mut options = request.iter().take_while(|it| !is(it, "STREAMS"));
-    let blocks = match name {
-        "XREAD" | "XREADGROUP" => options.any(|it| is(it, "BLOCK")),
-        _ => command.is_blocking(),
-    };
+    let blocks = command.has_for(Flag::Blocking, request);
     if blocks { Err(CommandLineError::Blocking(name)) } else { Ok(()) }
 }
 

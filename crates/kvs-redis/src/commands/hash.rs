@@ -34,7 +34,9 @@ async fn put(call: &Call, request: Request, command: &str) -> Result<u64, ErrorR
     }
     let mut rest = rest.into_iter();
     let pairs = iter::from_fn(move || Some((rest.next()?, Raw(rest.next()?))));
-    Ok(hash(call, key).put_all(pairs).await?)
+    let added = hash(call, key).put_all(pairs).await?;
+    call.events().changed("hset");
+    Ok(added)
 }
 
 /// `HSET key field value [field value …]`
@@ -55,6 +57,9 @@ async fn hmset(call: &mut Call, request: Request) -> CommandResult {
 async fn hsetnx(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, field, value] = args(request, "hsetnx")?;
     let is_set = hash(call, key).compare_and_set(field, None, Some(&Raw(value))).await?;
+    if is_set {
+        call.events().changed("hset");
+    }
     call.reply.integer(is_set.into());
     Ok(())
 }
@@ -152,6 +157,9 @@ async fn hstrlen(call: &mut Call, request: Request) -> CommandResult {
 async fn hdel(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], fields) = args_and_values(request, "hdel")?;
     let removed = hash(call, key).remove_all(fields).await?;
+    if removed > 0 {
+        call.events().removed("hdel");
+    }
     call.reply.count(removed);
     Ok(())
 }
@@ -166,6 +174,7 @@ async fn hincrby(call: &mut Call, request: Request) -> CommandResult {
         }
         sum => {
             call.reply.integer(sum?);
+            call.events().changed("hincrby");
             Ok(())
         }
     }
@@ -185,6 +194,7 @@ async fn hincrbyfloat(call: &mut Call, request: Request) -> CommandResult {
         }
         sum => {
             call.reply.bulk(sum?);
+            call.events().changed("hincrbyfloat");
             Ok(())
         }
     }
@@ -306,7 +316,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("HGETALL", 2, "key", "Returns all fields and values.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(hgetall)),
         Command::new("HINCRBY", 4, "key field increment", "Adds an integer to a field.",
-            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(hincrby)),
+            &[Write, DenyOom, Fast, Ordered, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(hincrby)),
         Command::new("HINCRBYFLOAT", 4, "key field increment", "Adds a decimal number to a field.",
             &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(hincrbyfloat)),
         Command::new("HKEYS", 2, "key", "Returns all field names.",
@@ -318,10 +328,10 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("HMSET", -4, "key field value [field value…]", "Sets several fields atomically.",
             &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Update])], run!(hmset)),
         Command::new("HRANDFIELD", -2, "key [count [WITHVALUES]]", "Returns random fields.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(hrandfield)),
+            &[ReadOnly, Ordered, NotCached], &[key(1, &[RO, Access])], run!(hrandfield)),
         Command::new("HSCAN", -3, "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
             "Returns a page of fields and the next cursor.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(hscan)),
+            &[ReadOnly, Ordered, NotCached], &[key(1, &[RO, Access])], run!(hscan)),
         Command::new("HSET", -4, "key field value [field value…]",
             "Sets fields atomically and returns how many are new.",
             &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Update])], run!(hset)),

@@ -132,7 +132,7 @@ pub(crate) const COMMANDS: Group = Group {
     name: "leaderboard",
     commands: &[
         Command::new("LEADERBOARD.ADD", -4, "id member delta [ID text]", "Adds to a member's score and returns the new score.",
-            &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(add)),
+            &[Write, DenyOom, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(add)),
         Command::new("LEADERBOARD.AROUND", -3, "id member [n]", "Returns a member and its neighbours in the ranking.",
             &[ReadOnly], &[key(1, &[RO, Access])], run!(around)),
         Command::new("LEADERBOARD.CLEAR", 2, "id", "Removes all members.",
@@ -146,7 +146,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("LEADERBOARD.SCORE", 3, "id member", "Returns a member's score.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(score)),
         Command::new("LEADERBOARD.SET", -4, "id member score [ID text]", "Sets a member's score and returns the previous one.",
-            &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(set)),
+            &[Write, DenyOom, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(set)),
         Command::new("LEADERBOARD.TOP", -2, "id [n]", "Returns the highest-ranked members.",
             &[ReadOnly], &[key(1, &[RO, Access])], run!(top)),
     ],

@@ -1,7 +1,7 @@
 //! The handlers of the commands, and their tables.
 //!
 //! Each command group is a file that ends with its table of [rows](super::call::Command), and [`registry`] lists the tables.
-//! To add a group, write its file and list it there.
+//! To add a group, write its file and list it there. The [`runner`] checks a request and starts its handler.
 
 mod acl;
 mod board;
@@ -9,7 +9,6 @@ mod chunks;
 mod connection;
 mod entity;
 pub(super) mod entity_access;
-pub(crate) mod events;
 mod feed;
 mod feed_entries;
 mod file;
@@ -24,6 +23,7 @@ mod put_back;
 pub(crate) mod registry;
 mod replay;
 mod ring;
+pub(crate) mod runner;
 mod script;
 #[cfg(feature = "search")]
 mod search;
@@ -48,5 +48,4 @@ pub(crate) use put_back::{PopRequest, put_back};
 pub(crate) use ring::database as database_0;
 pub(crate) use transaction::queue;
 pub(crate) use unsupported::command as unsupported_command;
-pub(crate) use util::pop::atomically as pop_atomically;
 pub(crate) use util::precedence::BlockedPops;

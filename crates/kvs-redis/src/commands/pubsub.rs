@@ -30,12 +30,10 @@ fn unsubscribe(client: &mut Client, request: &[Vec<u8>], kind: Kind) -> CommandR
 
 /// Rejects a command that RESP2 doesn't allow while the connection has subscriptions.
 pub(crate) fn check_subscriber_mode(command: &Command, request: &Request) -> CommandResult {
-    if command.name.ends_with("SUBSCRIBE") || matches!(command.name, "PING" | "QUIT" | "RESET") {
+    if command.has(WhileSubscribed) {
         return Ok(());
     }
-    let containers =
-        ["CLIENT", "COMMAND", "CONFIG", "MEMORY", "OBJECT", "PUBSUB", "SCRIPT", "XGROUP", "XINFO"];
-    let name = match request.get(1).filter(|_| containers.contains(&command.name)) {
+    let name = match request.get(1).filter(|_| command.has_subcommands()) {
         Some(subcommand) => format!("{}|{}", command.name, shown(subcommand)),
         None => command.name.to_owned(),
     };
@@ -153,7 +151,7 @@ pub(crate) const COMMANDS: Group = Group {
     name: "pubsub",
     commands: &[
         Command::new("PSUBSCRIBE", -2, "pattern…", "Subscribes to the channels that match the patterns.",
-            &[PubSub, NoScript, Loading, Stale], &[],
+            &[PubSub, NoScript, Loading, Stale, ConnectionState, WhileSubscribed, InSentinel], &[],
             Handler::Sync(|client, request| subscribe(client, request, Kind::Pattern))).needs(PATTERNS),
         Command::new("PUBLISH", 3, "channel message", "Sends a message to a channel's subscribers on all nodes.",
             &[PubSub, Loading, Stale, Fast, MayReplicate], &[], run!(publish)).needs(CHANNEL),
@@ -161,21 +159,21 @@ pub(crate) const COMMANDS: Group = Group {
             "Lists or counts the subscriptions on all nodes.",
             &[PubSub, Loading, Stale], &[], run!(introspect)).needs(Needs::Keys),
         Command::new("PUNSUBSCRIBE", -1, "[pattern…]", "Unsubscribes from the given patterns, or from all.",
-            &[PubSub, NoScript, Loading, Stale], &[],
+            &[PubSub, NoScript, Loading, Stale, ConnectionState, WhileSubscribed, InSentinel], &[],
             Handler::Sync(|client, request| unsubscribe(client, request, Kind::Pattern))).needs(Needs::Login),
         Command::new("SPUBLISH", 3, "shardchannel message", "Sends a message to a shard channel's subscribers on all nodes.",
             &[PubSub, Loading, Stale, Fast, MayReplicate], &[key(1, &[NotKey])], run!(publish)).needs(CHANNEL),
         Command::new("SSUBSCRIBE", -2, "shardchannel…", "Subscribes to shard channels.",
-            &[PubSub, NoScript, Loading, Stale], &[key(1, &[NotKey]).range(-1, 1)],
+            &[PubSub, NoScript, Loading, Stale, ConnectionState, WhileSubscribed], &[key(1, &[NotKey]).range(-1, 1)],
             Handler::Sync(|client, request| subscribe(client, request, Kind::Shard))).needs(CHANNELS),
         Command::new("SUBSCRIBE", -2, "channel…", "Subscribes to channels.",
-            &[PubSub, NoScript, Loading, Stale], &[],
+            &[PubSub, NoScript, Loading, Stale, ConnectionState, WhileSubscribed, InSentinel], &[],
             Handler::Sync(|client, request| subscribe(client, request, Kind::Channel))).needs(CHANNELS),
         Command::new("SUNSUBSCRIBE", -1, "[shardchannel…]", "Unsubscribes from the given shard channels, or from all.",
-            &[PubSub, NoScript, Loading, Stale], &[key(1, &[NotKey]).range(-1, 1)],
+            &[PubSub, NoScript, Loading, Stale, ConnectionState, WhileSubscribed], &[key(1, &[NotKey]).range(-1, 1)],
             Handler::Sync(|client, request| unsubscribe(client, request, Kind::Shard))).needs(Needs::Login),
         Command::new("UNSUBSCRIBE", -1, "[channel…]", "Unsubscribes from the given channels, or from all.",
-            &[PubSub, NoScript, Loading, Stale], &[],
+            &[PubSub, NoScript, Loading, Stale, ConnectionState, WhileSubscribed, InSentinel], &[],
             Handler::Sync(|client, request| unsubscribe(client, request, Kind::Channel))).needs(Needs::Login),
     ],
 };

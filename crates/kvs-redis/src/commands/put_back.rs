@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::ring::database::follow;
 use super::util::pop::retry_key;
 use super::util::watch::Watch;
-use crate::call::{Command, Server};
+use crate::call::{Command, Flag, Server};
 use crate::wire::{Request, float, is, shown, values};
 
 /// How long the pops of one connection are retried. It is less than the window of their idempotency keys.
@@ -64,7 +64,7 @@ impl PopRequest {
 
     /// Returns whether `command` is sent for the items that it takes, whether or not it can be undone.
     pub(crate) fn is_pop(command: &Command) -> bool {
-        Self::can_undo(command) || matches!(command.name, "GETDEL" | "XREADGROUP")
+        Self::can_undo(command) || command.has(Flag::Consumes)
     }
 
     /// Returns whether a pop with this reply has removed anything.

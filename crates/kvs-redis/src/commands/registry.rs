@@ -149,6 +149,17 @@ mod tests {
                 command.has(Flag::RunsScript),
                 "{name}"
             );
+            let is_in = |families: &[&str]| families.iter().any(|it| name.starts_with(it));
+            if command.accesses_data() {
+                assert_eq!(
+                    command.has(Flag::OnlyDatabase0),
+                    is_in(&["ENTITY.", "RING."]),
+                    "{name}"
+                );
+                assert_eq!(command.has(Flag::NeverMoved), is_in(&["FILE.", "SEARCH."]), "{name}");
+                let is_typed = is_in(&["ENTITY.", "RING.", "SEARCH."]);
+                assert_eq!(command.has(Flag::TypedClient), is_typed, "{name}");
+            }
             if let Handler::AsyncWithClient(_) = command.handler {
                 assert!(command.has(Flag::NotQueued), "{name} can't run on another node");
             }

@@ -17,7 +17,7 @@ use super::string;
 use super::util::args::{Options, args_and_options, integer};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, KeySpec, database, key, run_atomic};
+use crate::call::{Call, Command, Group, KeySpec, Origin, database, key, run};
 use crate::commands::util::large::{self, Built, run_any_size};
 use crate::wire::{CommandResult, ErrorReply, Reply, Request, float, is};
 
@@ -88,7 +88,8 @@ impl Sort {
                 members(zset.range(ZRange::ALL, Order::Ascending).await?)
             }
             Some(Set::<Vec<u8>>::TYPE) => {
-                if self.keeps_order && (self.destination.is_some() || call.is_from_script) {
+                if self.keeps_order && (self.destination.is_some() || call.origin == Origin::Script)
+                {
                     // As in Redis, a stored result or a script doesn't depend on the order of a set.
                     (self.keeps_order, self.is_alpha, self.by) = (false, true, None);
                 }
@@ -243,7 +244,7 @@ async fn sort_large(call: &mut Call, request: Request) -> Built {
     Ok(Some(build.into()))
 }
 
-/// Writes the reply, and returns the destination and the elements to store, if any.
+/// Writes the reply, reports the events, and returns the destination and the elements to store, if any.
 async fn sort_and_reply(
     call: &mut Call,
     request: Request,
@@ -267,8 +268,11 @@ async fn sort_and_reply(
             add(Some(element));
         }
     }
-    match sort.destination {
-        Some(_) => call.reply.count(count as u64),
+    match &sort.destination {
+        Some(destination) => {
+            call.events_of(destination).in_class('l').storing("sortstore", count as u64).await;
+            call.reply.count(count as u64);
+        }
         None => call.reply = reply,
     }
     Ok(sort.destination.map(|destination| (destination, stored)))
@@ -287,6 +291,11 @@ fn destination(request: &[Vec<u8>]) -> Option<usize> {
     destination
 }
 
+/// Returns whether a request may have a pattern that names other keys.
+fn has_wildcard(request: &Request) -> bool {
+    request.iter().skip(2).any(|word| word.contains(&b'*'))
+}
+
 /// The keys that `BY` and `GET` read, which only running the command reveals.
 const PATTERNS: KeySpec = KeySpec::custom(|_| None, &[RO, Access]);
 
@@ -301,10 +310,12 @@ pub(crate) const COMMANDS: Group = Group {
             "Sorts a list, set or sorted set, and returns or stores the result.",
             &[Write, DenyOom, Ordered, OwnTransactions, ReadsOtherKeys],
             &[key(1, &[RO, Access]), PATTERNS, KeySpec::custom(destination, &[OW, Update])], run_any_size!(sort, sort_large))
-            .categories(CATEGORIES),
+            .categories(CATEGORIES)
+            .only_if(ReadsOtherKeys, has_wildcard),
         Command::new("SORT_RO", -2, "key [BY pattern] [LIMIT offset count] [GET pattern…] [ASC|DESC] [ALPHA]",
             "Returns the sorted elements of a list, set or sorted set.",
-            &[ReadOnly, Ordered, ReadsOtherKeys], &[key(1, &[RO, Access]), PATTERNS], run_atomic!(sort))
-            .categories(CATEGORIES),
+            &[ReadOnly, Ordered, ReadsOtherKeys, Atomic], &[key(1, &[RO, Access]), PATTERNS], run!(sort))
+            .categories(CATEGORIES)
+            .only_if(ReadsOtherKeys, has_wildcard),
     ],
 };

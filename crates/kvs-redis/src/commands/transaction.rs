@@ -7,12 +7,14 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::mem;
 
+use futures_util::FutureExt;
 use kvs::entities::{Bytes, IdempotentRequest};
 use kvs::{Database, DbaError, IdempotencyKey};
 use kvs_frontend::access::users::{Denied, User};
 use kvs_frontend::port::RedisStrings;
 
 use super::put_back::PopRequest;
+use super::runner;
 use super::util::pop;
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
@@ -84,20 +86,20 @@ impl Queue {
     }
 }
 
-/// Queues the request if a transaction is open, and returns the result of queueing. Hands the request back as `Err` if
+/// Queues the request if a transaction is open and the checks found no `refusal`, and returns the result of queueing. Hands the request back as `Err` if
 /// the caller must handle it.
 pub(crate) fn queue(
     client: &mut Client,
     command: Option<&'static Command>,
-    checked: &Result<Handler, ErrorReply>,
+    refusal: Option<&ErrorReply>,
     request: Request,
 ) -> Result<CommandResult, Request> {
     let Some(queue) = &mut client.transaction else { return Err(request) };
-    if let (Some(Command { name: "EXEC", .. }), Err(reason)) = (command, checked) {
+    if let (Some(Command { name: "EXEC", .. }), Some(reason)) = (command, refusal) {
         (client.transaction, client.watching) = (None, Watching::default());
         return Ok(Err(reason.discarding_transaction()));
     }
-    let (Some(command), Ok(_)) = (command, checked) else {
+    let (Some(command), None) = (command, refusal) else {
         queue.is_aborted = true;
         return Err(request);
     };
@@ -243,17 +245,18 @@ fn execute(
         if mem::replace(&mut selected, database) != database {
             steps.push(Step::Select(database));
         }
-        let Handler::Sync(handler) = command.handler else {
+        if !command.needs_connection() {
             steps.push(Step::next(request));
             continue;
-        };
-        // Synchronous commands only affect the connection, so they run here, before the others.
-        let result = handler(client, &request);
-        reply_bytes += client.reply.len();
+        }
+        // These commands are synchronous and only affect the connection, so they run here, before the others.
+        let reply = runner::run_on_connection(command, client, request).now_or_never();
+        let reply = reply.unwrap_or_else(|| ErrorReply::unsupported().into());
+        reply_bytes += reply.len();
         if let Err(error) = check_replies(reply_bytes) {
             return reject(client, error);
         }
-        steps.push(Step::Done(client.reply.conclude(result)));
+        steps.push(Step::Done(reply));
     }
     steps.extend(once);
     let keys = Vec::from_iter(keys.into_iter().map(Bytes));
@@ -276,15 +279,15 @@ pub(crate) const COMMANDS: Group = Group {
     name: "transactions",
     commands: &[
         Command::new("DISCARD", 1, "", "Discards the queued commands and unwatches all keys.",
-            &[NoScript, Loading, Stale, Fast, NotQueued], &[], Handler::Sync(discard)).needs(Needs::Login),
+            &[NoScript, Loading, Stale, Fast, NotQueued, ConnectionState], &[], Handler::Sync(discard)).needs(Needs::Login),
         Command::new("EXEC", -1, "[ID text]", "Executes the queued commands atomically.",
-            &[NoScript, Loading, Stale, NotQueued], &[], Handler::AsyncWithClient(exec)).needs(Needs::Login),
+            &[NoScript, Loading, Stale, NotQueued, ConnectionState], &[], Handler::AsyncWithClient(exec)).needs(Needs::Login),
         Command::new("MULTI", 1, "", "Starts a transaction.",
-            &[NoScript, Loading, Stale, Fast, NotQueued], &[], Handler::Sync(multi)).needs(Needs::Login),
+            &[NoScript, Loading, Stale, Fast, NotQueued, ConnectionState], &[], Handler::Sync(multi)).needs(Needs::Login),
         Command::new("UNWATCH", 1, "", "Unwatches all keys.",
-            &[NoScript, Loading, Stale, Fast], &[], Handler::Sync(unwatch)).needs(Needs::Login),
+            &[NoScript, Loading, Stale, Fast, ConnectionState], &[], Handler::Sync(unwatch)).needs(Needs::Login),
         Command::new("WATCH", -2, "key…", "Makes the next EXEC fail if any of the keys changes.",
-            &[NoScript, Loading, Stale, Fast, NotQueued], &[key(1, &[RO]).range(-1, 1)], Handler::AsyncWithClient(watch))
+            &[NoScript, Loading, Stale, Fast, NotQueued, ConnectionState], &[key(1, &[RO]).range(-1, 1)], Handler::AsyncWithClient(watch))
             .needs(Needs::Login),
     ],
 };

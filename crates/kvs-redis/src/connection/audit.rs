@@ -87,8 +87,7 @@ impl AuditState {
             report_refusal(client, command, error);
             if is_logged {
                 // The message may quote an argument.
-                let (from, user, error) =
-                    (client.info.from, client.user.name(), error.text().split(' ').next());
+                let (from, user, error) = (client.info.from, client.user.name(), error.prefix());
                 tracing::info!(target: TARGET, %from, user, command = command.name, error, "audited request failed");
             }
         } else if command.name == "EXEC" && !client.user.is_unrestricted() {

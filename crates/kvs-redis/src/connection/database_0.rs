@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvs::{Database, MovePhase, RedisSettings};
 use tokio::time::timeout;
 
-use crate::call::{Client, Command, database};
+use crate::call::{Client, Command, Flag};
 use crate::commands::database_0::{needs_all_keys, pull, still_moving};
 use crate::wire::{CommandResult, Request};
 
@@ -30,17 +30,15 @@ pub(super) async fn prepare(
         client.update_database_0();
         let mut commands = client.about_to_run(command, request);
         commands.retain(|(_, it, _)| {
-            (it.accesses_data() || it.has_keys()) && !database::needs_database_0(it)
+            (it.accesses_data() || it.has_keys()) && !it.has(Flag::OnlyDatabase0)
         });
         let settings = server.settings.get();
         if let Some(RedisSettings { database, phase, .. }) = settings {
             if client.database_0.is_some_and(|known| known != database) {
                 continue;
             }
-            // `COPY` and `MOVE` can reach that database from any other.
-            let reaches = |from: Database, it: &Command| {
-                from == database || matches!(it.name, "COPY" | "MOVE" | "FLUSHALL")
-            };
+            let reaches =
+                |from: Database, it: &Command| from == database || it.has(Flag::OtherDatabases);
             commands.retain(|(from, it, _)| phase != MovePhase::Idle && reaches(*from, it));
             let waits = commands.iter().any(|(_, it, request)| needs_all_keys(it, request));
             if phase == MovePhase::Moving && !waits {

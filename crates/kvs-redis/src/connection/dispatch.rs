@@ -3,20 +3,15 @@
 use std::future::ready;
 use std::time::Duration;
 
-use kvs::Database;
 use kvs_frontend::access::users::DEFAULT;
-use kvs_frontend::port::RedisStrings;
 
 use super::audit::AuditState;
 use super::meter::Meter;
 use super::outage;
 use super::trace::Trace;
-use crate::batch;
-use crate::call::{
-    AsyncHandler, Call, Client, Command, Flag, Handler, ReplyFuture, Server, access, database,
-    ordering,
-};
+use crate::call::{Call, Client, Command, Flag, Origin, ReplyFuture, database};
 use crate::commands;
+use crate::commands::runner::{self, Sender};
 use crate::script;
 use crate::wire::{CommandResult, ErrorReply, QUOTED_BYTES_MAX, Request, Response, is, shown};
 
@@ -28,28 +23,11 @@ pub(super) struct Dispatcher {
     meter: Meter,
 }
 
-/// The commands of the port that is only a sentinel.
-const SENTINEL_COMMANDS: [&str; 13] = [
-    "AUTH",
-    "CLIENT",
-    "COMMAND",
-    "HELLO",
-    "INFO",
-    "PING",
-    "PSUBSCRIBE",
-    "PUNSUBSCRIBE",
-    "QUIT",
-    "ROLE",
-    "SENTINEL",
-    "SUBSCRIBE",
-    "UNSUBSCRIBE",
-];
-
 /// A request that has been checked.
 #[expect(clippy::large_enum_variant, reason = "it is only returned, and never stored")]
 pub(super) enum Dispatched {
-    /// An asynchronous handler with its arguments.
-    Ready((AsyncHandler, Call, Request)),
+    /// The arguments of [`runner::run`].
+    Ready((&'static Command, Call, Request)),
     Started(ReplyFuture),
 }
 
@@ -60,7 +38,7 @@ impl Dispatched {
 
     pub(super) fn start(self) -> ReplyFuture {
         match self {
-            Self::Ready((handler, call, request)) => handler(call, request),
+            Self::Ready((command, call, request)) => runner::run(command, call, request),
             Self::Started(future) => future,
         }
     }
@@ -90,32 +68,21 @@ impl Dispatcher {
         {
             totals.rejected.add(1);
         }
-        let request = match commands::queue(client, command, &checked, request) {
+        let request = match commands::queue(client, command, checked.as_ref().err(), request) {
             Ok(queued) => {
                 return Dispatched::done(client, queued);
             }
             Err(request) => request,
         };
-        if let (Some(command), Ok(_)) = (command, &checked) {
-            self.trace.report(client, command, &request);
-        }
-        let result = match checked {
-            Ok(Handler::Async(_) | Handler::Script) => {
-                let call = context(client, command, &request);
-                match command
-                    .and_then(|it| async_handler(&call.server, call.database, it, &request))
-                {
-                    Some(handler) => return Dispatched::Ready((handler, call, request)),
-                    None => Err(ErrorReply::new("ERR the command has no handler")),
-                }
-            }
-            Ok(Handler::AsyncWithClient(handler)) => {
-                return Dispatched::Started(handler(client, request));
-            }
-            Ok(Handler::Sync(handler)) => handler(client, &request),
-            Err(error) => Err(error),
+        let command = match checked {
+            Ok(command) => command,
+            Err(error) => return Dispatched::done(client, Err(error)),
         };
-        Dispatched::done(client, result)
+        self.trace.report(client, command, &request);
+        if command.needs_connection() {
+            return Dispatched::Started(runner::run_on_connection(command, client, request));
+        }
+        Dispatched::Ready((command, context(client, command, &request), request))
     }
 
     /// Reports the reply to the oldest request in flight, and the command's own time.
@@ -132,88 +99,40 @@ impl Dispatcher {
 }
 
 /// Returns the context in which an asynchronous handler runs `request`.
-fn context(client: &Client, command: Option<&'static Command>, request: &Request) -> Call {
-    let mut call = Call { database: database::of(client, command), ..client.call() };
+fn context(client: &Client, command: &'static Command, request: &Request) -> Call {
+    let mut call = Call { database: database::of(client, Some(command)), ..client.call() };
     // A stored user's rights can change while the command waits.
-    let may_change = |it: &&Command| it.is_blocking() && client.user.name() != DEFAULT;
-    call.blocking_request = command.filter(may_change).map(|it| Box::new((it, request.clone())));
+    let may_change = command.is_blocking() && client.user.name() != DEFAULT;
+    call.blocking_request = may_change.then(|| Box::new((command, request.clone())));
     call
 }
 
-/// Returns the handler that runs `request` in `database` without its connection, if there is one.
-pub(super) fn async_handler(
-    server: &Server,
-    database: Database,
-    command: &Command,
-    request: &Request,
-) -> Option<AsyncHandler> {
-    match command.handler {
-        Handler::Async(handler) => Some(
-            atomic(server, database, command, request)
-                .unwrap_or_else(|| commands::events::wrap(server, command, handler)),
-        ),
-        Handler::Script => Some(batch::single),
-        _ => None,
-    }
-}
-
-/// Returns a handler that runs `request` in a transaction, if it needs one to be atomic in a database other than 0, or for its events.
-fn atomic(
-    server: &Server,
-    database: Database,
-    command: &Command,
-    request: &Request,
-) -> Option<AsyncHandler> {
-    let keys = || command.keys(request).take(2).count();
-    let is_needed = !database.is_zero() && keys() > 1
-        || commands::events::needs_transaction(server, command) && keys() == 1;
-    if !is_needed || !database::fits_transaction(command) {
-        return None;
-    }
-    if !command.pops(request) {
-        return Some(batch::single);
-    }
-    Some(|call, request| {
-        Box::pin(async move {
-            let reply = commands::pop_atomically(&call, request).await;
-            reply.unwrap_or_else(|error| ErrorReply::from(error).into())
-        })
-    })
-}
-
-/// Checks that the client may run the request, and returns its handler.
+/// Checks that the client may run the request, and returns its command.
 fn check(
     client: &mut Client,
     command: Option<&'static Command>,
     request: &Request,
-) -> Result<Handler, ErrorReply> {
+) -> Result<&'static Command, ErrorReply> {
     if let Some(error) = client.next_error.take() {
         return Err(error);
     }
     if !client.authenticated && !command.is_some_and(|command| command.has(Flag::NoAuth)) {
         return Err(ErrorReply::new("NOAUTH Authentication required."));
     }
-    let is_offered =
-        |it: &&Command| !client.is_sentinel_only || SENTINEL_COMMANDS.contains(&it.name);
+    let is_offered = |it: &&Command| !client.is_sentinel_only || it.has(Flag::InSentinel);
     let Some(command) = command.filter(is_offered) else {
         return Err(unknown(client, request));
     };
-    if !command.accepts_arity(request.len()) {
-        return Err(ErrorReply::arity(command.name));
-    }
-    if client.user.is_read_only_password() && !command.is_read_only(request) {
-        return Err(ErrorReply::read_only());
-    }
-    let database = database::of(client, Some(command));
-    access::check(&client.user, database, command, request)?;
+    let sender = Sender {
+        origin: Origin::Client,
+        server: &client.server,
+        user: &client.user,
+        database: database::of(client, Some(command)),
+        is_read_only: client.user.is_read_only_password(),
+    };
+    sender.check(command, request)?;
     if client.is_in_subscriber_mode() {
         commands::check_subscriber_mode(command, request)?;
-    }
-    if client.server.strings == RedisStrings::Ring && command.has(Flag::Ordered) {
-        return Err(ordering::unavailable(command.name));
-    }
-    if command.has(Flag::RunsScript) {
-        client.server.scripts.check_enabled()?;
     }
     if client.selected_invalid_db && command.accesses_data() {
         return Err(ErrorReply::new(
@@ -221,13 +140,12 @@ fn check(
              changed. Send SELECT with a number from 0 to 15, or RESET",
         ));
     }
-    database::check(database, command, request)?;
     outage::check(client, command)?;
     let now = client.server.env.clock.monotonic();
     let mut activity = client.info.activity();
     activity.command = command.name;
     activity.active = now;
-    Ok(command.handler)
+    Ok(command)
 }
 
 /// Returns the error for a request that matches no command. An empty request stands for one that the inbox discarded.

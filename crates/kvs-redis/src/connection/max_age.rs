@@ -4,7 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::call::{AsyncHandler, Call, Client, Command, Flag, ReplyFuture, database};
+use crate::call::{Call, Client, Command, Flag, ReplyFuture, database};
+use crate::commands::runner;
 use crate::wire::{Protocol, RESERVED_BYTES, Request, Response};
 
 /// The sizes of the replies that are shared. A smaller one costs less to encode again.
@@ -21,22 +22,17 @@ pub(super) fn accepted(
     let is_cacheable = command.has(Flag::ReadOnly)
         && command.has_keys()
         && database::fits_transaction(command)
-        && !database::needs_database_0(command)
+        && !command.has(Flag::OnlyDatabase0)
         && !command.has(Flag::ReadsOtherKeys)
-        // Their replies omit the feeds that the user may not read.
-        && !command.name.starts_with("TIMELINE.")
-        && !matches!(
-            command.name,
-            "HRANDFIELD" | "SRANDMEMBER" | "ZRANDMEMBER" | "HSCAN" | "SSCAN" | "ZSCAN"
-        );
+        && !command.has(Flag::NotCached);
     // A read after `WATCH` decides what a transaction writes. A `WATCH` that is still running shares the list.
     let is_watching = Arc::strong_count(&client.watching) > 1 || !client.watching.lock().is_empty();
     (is_cacheable && !is_watching && client.tracker.is_none()).then_some(max_age)
 }
 
-/// Returns the cached reply to a request that the user may send, or runs its handler.
+/// Returns the cached reply to a request that the user may send, or runs it.
 pub(super) fn read(
-    (handler, mut call, request): (AsyncHandler, Call, Request),
+    (command, mut call, request): (&'static Command, Call, Request),
     max_age: Duration,
 ) -> ReplyFuture {
     let mut key = Vec::with_capacity(128);
@@ -49,7 +45,7 @@ pub(super) fn read(
     call.session = None;
     let server = call.server.clone();
     let fetch = move || async move {
-        let reply: Response = handler(call, request).await;
+        let reply: Response = runner::run(command, call, request).await;
         let bytes = reply.len();
         if reply.errors().is_empty() { Ok((reply, bytes)) } else { Err(reply) }
     };

@@ -23,8 +23,6 @@ const PERIOD: Duration = Duration::from_millis(500);
 const CUT_OFF_CHECKS: u64 = 6;
 /// While a node is cut off, every so many checks disconnect the clients that have come back to it.
 const EVICTION_CHECKS: u64 = 60;
-/// The prefixes of the commands that typed clients send. Those clients fail over on `UNAVAILABLE`, not on `CLUSTERDOWN`.
-const TYPED_CLIENT_PREFIXES: [&str; 3] = ["ENTITY.", "RING.", "SEARCH."];
 
 const LEFT: &str = "UNAVAILABLE not applied: this node has left the cluster; use another node";
 const CUT_OFF: &str =
@@ -75,7 +73,7 @@ pub(super) fn check(client: &mut Client, command: &Command) -> Result<(), ErrorR
     let needs_cluster = (command.accesses_data() || command.has(Flag::PubSub))
         // After `READONLY`, the local replica serves reads.
         && !(client.session.is_some() && command.has(Flag::ReadOnly))
-        && !TYPED_CLIENT_PREFIXES.iter().any(|prefix| command.name.starts_with(prefix));
+        && !command.has(Flag::TypedClient);
     let (is_cluster, is_sentinel) =
         (client.server.topology.is_some(), client.server.sentinel.is_some());
     if needs_cluster && (is_cluster || is_sentinel) {

@@ -33,7 +33,9 @@ pub(super) async fn start(server: Arc<Server>, bound: SocketAddr) -> Option<Back
 }
 
 async fn poll(server: &Server) {
-    let (Some(sentinel), Some(node)) = (&server.sentinel, server.kvs.node()) else { return };
+    let (Some(sentinel), Some(node)) = (&server.sentinel, server.kvs.node()) else {
+        return;
+    };
     let is_down = server.outage.is_down() || *server.stop.borrow();
     let events = sentinel.poll(node, server.database_0(), is_down).await;
     if !events.is_empty() {

@@ -240,12 +240,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let is_pop = self.pops.begin(&mut self.client, command, &request);
         let cost = self.admission.begin(&self.client, command, &request, bytes);
         let work = match (self.dispatcher.begin(&mut self.client, command, request), job) {
-            (Dispatched::Ready(handler), Some(command)) if max_age.is_none() => {
-                Work::Job(Job::new(command, handler, cost, self.admission.has_peers))
+            (Dispatched::Ready(ready), Some(_)) if max_age.is_none() => {
+                Work::Job(Job::new(ready, cost, self.admission.has_peers))
             }
             (dispatched, _) => {
                 let future = match (dispatched, max_age) {
-                    (Dispatched::Ready(handler), Some(age)) => max_age::read(handler, age),
+                    (Dispatched::Ready(ready), Some(age)) => max_age::read(ready, age),
                     (dispatched, _) => self.client.after_announcement(dispatched.start()),
                 };
                 let future = if is_pop { unless_left(&self.client, future) } else { future };

@@ -4,7 +4,7 @@ use kvs_frontend::access::may_read;
 
 use crate::call::{Client, Command, Flag};
 use crate::state::tracking::Tracker;
-use crate::wire::{Request, is};
+use crate::wire::Request;
 
 /// Handles the request with this `number` if the client tracks keys. The request must wait for the returned future.
 pub(super) fn begin(
@@ -18,9 +18,11 @@ pub(super) fn begin(
     for (database, command, request) in client.about_to_run(command, request) {
         let keys = command.keys(request).filter(|key| may_read(&client.user, database, key));
         let names = keys.map(|key| database.qualify(key));
+        // A read that waits would hold back all later invalidations, so it isn't tracked.
+        let may_block = command.has_for(Flag::Blocking, request);
         if command.has(Flag::Write) {
             written.extend(names.filter(|_| !command.is_blocking()));
-        } else if command.accesses_data() && !may_block(command, request) && tracker.tracks_next() {
+        } else if command.accesses_data() && !may_block && tracker.tracks_next() {
             read.extend(names);
         }
     }
@@ -45,10 +47,4 @@ pub(super) fn take(client: &Client, answered: usize) -> Vec<u8> {
     let take =
         |tracker: &Tracker| tracker.take(answered, user, may_read_any, client.reply.protocol);
     client.tracker.as_ref().map(take).unwrap_or_default()
-}
-
-/// Returns whether a read may wait. It would hold back all later invalidations, so it isn't tracked.
-fn may_block(command: &Command, request: &Request) -> bool {
-    let mut options = request.iter().take_while(|word| !is(word, "STREAMS"));
-    command.is_blocking() && (command.name != "XREAD" || options.any(|word| is(word, "BLOCK")))
 }

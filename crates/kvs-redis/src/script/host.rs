@@ -33,8 +33,8 @@ pub(super) struct Context {
     pub(super) host: Box<dyn Host>,
     /// The protocol of the replies to the script's commands.
     pub(super) protocol: Cell<Protocol>,
-    /// The latest error of a command that has a detail. Lua keeps only its text.
-    detailed_error: RefCell<Option<ErrorReply>>,
+    /// The latest refusal of a command. Lua keeps only its text.
+    refusal: RefCell<Option<ErrorReply>>,
     log_messages: Cell<usize>,
     /// The first reply to `TIME`.
     time: OnceCell<Response>,
@@ -45,7 +45,7 @@ impl Context {
         Self {
             host,
             protocol: Cell::default(),
-            detailed_error: RefCell::default(),
+            refusal: RefCell::default(),
             log_messages: Cell::default(),
             time: OnceCell::new(),
         }
@@ -58,17 +58,16 @@ impl Context {
         if is_time { self.time.get_or_init(|| reply).clone() } else { reply }
     }
 
-    /// Remembers the detail of a command's error, in case the script passes that error on.
+    /// Remembers that a command was refused, in case the script passes that error on.
     pub(super) fn note_error(&self, error: &ErrorReply) {
-        if error.detail() != Detail::None {
-            self.detailed_error.replace(Some(error.clone()));
+        if matches!(error.detail(), Detail::Refused(_) | Detail::RefusedInScript(_)) {
+            self.refusal.replace(Some(error.clone()));
         }
     }
 
-    /// Returns the script's error `text`, with the detail of the command's error that it passes on.
+    /// Returns the script's error `text`, with the detail of the refusal that it passes on.
     pub(super) fn error(&self, text: String) -> ErrorReply {
-        let noted = self.detailed_error.take().filter(|it| text.contains(it.text()));
-        ErrorReply::new(text).with_detail(noted.map(|it| it.detail()).unwrap_or_default())
+        ErrorReply::from_script(text, self.refusal.take())
     }
 
     /// Returns the context of the script that `lua` is running.

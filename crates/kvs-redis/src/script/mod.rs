@@ -33,7 +33,7 @@ use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::wire::{Detail, ErrorReply, Request, Response, decimal};
+use crate::wire::{ErrorReply, Request, Response, decimal};
 use cache::{Cache, Origin};
 use host::Context;
 use pool::Pool;
@@ -49,8 +49,6 @@ pub(crate) use inline::{Placement, run_command};
 pub(crate) const TIME_MAX: Duration = Duration::from_secs(5);
 /// How long the scripts of one transaction may take at first, which fits into the deadline of any command.
 pub(crate) const FIRST_ATTEMPT: Duration = Duration::from_secs(2);
-/// The start of the error when they take longer. Nodes of all releases recognize it.
-pub(crate) const TIMED_OUT: &str = "ERR the script ran for more than";
 /// If that is too short, they run again for this many times the limit of their CPU time.
 const LONG_ATTEMPT_FACTOR: u32 = 12;
 /// `SCRIPT KILL` spares scripts that have run for less than this.
@@ -185,10 +183,7 @@ impl Scripts {
                 match (done, stop.reason()) {
                     (Ok(_), Some(reason)) => reason.to_owned(),
                     (Ok(done), None) => return done,
-                    (Err(_elapsed), _) => {
-                        let text = format!("{TIMED_OUT} {time:.0?}; nothing was changed");
-                        return Err(ErrorReply::new(text).with_detail(Detail::ScriptTimeout));
-                    }
+                    (Err(_elapsed), _) => return Err(ErrorReply::script_timeout(time)),
                 }
             }
             _ = killed => "Script killed by user with SCRIPT KILL".to_owned(),

@@ -21,8 +21,9 @@ const WRITES: &[&str] = &[
     "SET s 1; SET s 2 NX; SET s 2 XX GET; SET no 1 XX; SET s 3 NX GET; SET s2 1 NX GET; SET s 1 EX 9000; SET s 1 KEEPTTL",
     "SETNX s 1; SETNX s3 1; SETEX s 9000 1; PSETEX s 9000000 1; GETSET s4 1; MSET s 1 s5 2; MSETNX s 1 no 1; MSETNX s6 1 s7 1",
     "DECR s; DECRBY s 2; INCR s; INCRBY s 1; INCRBYFLOAT s 0.5; INCR s; APPEND s x; SETRANGE s 1 y; SETRANGE s 1 ''",
-    "GETEX s; GETEX s EX 9000; GETEX s PERSIST; GETEX no EX 9; GETEX s7 EXAT 1; GETDEL s6; GETDEL no",
-    "SETBIT b 1 1; BITFIELD b SET u8 0 7; BITFIELD b GET u8 0; BITOP NOT b2 b; BITOP OR b2 no; BITOP OR b2 no",
+    "GETEX s; GETEX s EX 9000; GETEX s PERSIST; GETEX s PERSIST; GETEX no EX 9; GETEX s7 EXAT 1; GETDEL s6; GETDEL no",
+    "SETBIT b 1 1; SETBIT b 1 1; SETBIT b 2 0; SETBIT b 99 0; BITFIELD b INCRBY u8 0 0",
+    "BITFIELD b SET u8 0 7; BITFIELD b SET u8 0 7; BITFIELD b GET u8 0; BITOP NOT b2 b; BITOP OR b2 no; BITOP OR b2 no",
     "PFADD p a; PFADD p a; PFMERGE p2 p",
     "EXPIRE s 9000; EXPIRE s 9 NX; PEXPIRE s 9000000; EXPIREAT s 9000000000; PERSIST s; PERSIST s; PEXPIREAT s5 1",
     "RENAME s s2; RENAME s2 s2; RENAMENX s2 s3; RENAMENX s2 s; COPY s c; COPY s c; COPY s c DB 2; MOVE s 2; MOVE c 2",
@@ -34,8 +35,9 @@ const WRITES: &[&str] = &[
     "LMPOP 2 no l LEFT; BLMPOP 0 1 l RIGHT; LMOVE l m LEFT RIGHT; BLMOVE m l RIGHT LEFT 0; RPOPLPUSH l l; BRPOPLPUSH l m 0",
     "SORT l ALPHA; SORT l ALPHA STORE o; SORT no STORE o; LTRIM l 0 1; LTRIM l 1 0; LTRIM no 0 1; RPOP m 5",
     "SADD e a b c; SADD e a; SREM e no; SREM e a; SMOVE e f b; SMOVE e f no; SUNIONSTORE g e f; SDIFFSTORE g e f",
-    "SINTERSTORE g e e; SINTERSTORE g e f; SPOP e; SPOP no; SMOVE f e b",
+    "SINTERSTORE g e e; SINTERSTORE g e f; SPOP e; SPOP no; SMOVE f e b; SADD f b; SMOVE f e b; SMOVE e e b",
     "ZADD z 1 a 2 b 3 c 4 d 5 e 6 f 7 g 8 h 9 i; ZADD z 1 a; ZADD z 0 a; ZADD no XX 1 a; ZADD z INCR 1 a; ZINCRBY z 1 i",
+    "ZINCRBY z 0 a; ZINCRBY z2 0 a; ZADD z NX INCR 1 a; COPY z z2 REPLACE",
     "ZUNIONSTORE y 1 z; ZINTERSTORE y 2 z no; ZINTERSTORE y 1 z; ZDIFFSTORE y 1 z; ZRANGESTORE y z 0 0; ZREMRANGEBYLEX y - +",
     "ZREM z no; ZREM z a; ZREMRANGEBYRANK z 0 0; ZREMRANGEBYSCORE z 3 3; ZPOPMIN z; ZPOPMAX z; ZPOPMIN no",
     "BZPOPMIN no z 0; BZPOPMAX z 0; ZMPOP 2 no z MIN; BZMPOP 0 1 z MAX",
@@ -44,7 +46,7 @@ const WRITES: &[&str] = &[
     "XADD x 1 f v; XADD x MAXLEN 2 2 f v; XADD x MAXLEN 2 3 f v; XADD no NOMKSTREAM 1 f v; XSETID x 9",
     "XGROUP CREATE x g 0; XGROUP CREATE x2 g 0 MKSTREAM; XGROUP CREATECONSUMER x g c; XGROUP CREATECONSUMER x g c",
     "XREADGROUP GROUP g c STREAMS x >; XCLAIM x g c 0 2; XAUTOCLAIM x g c 0 0; XACK x g 2; XGROUP SETID x g 0",
-    "XGROUP DELCONSUMER x g c; XGROUP DESTROY x g; XGROUP DESTROY x g; XDEL x 7; XDEL x 2; XTRIM x MAXLEN 5; XTRIM x MAXLEN 0",
+    "XGROUP DELCONSUMER x g no; XGROUP DELCONSUMER x g c; XGROUP DESTROY x g; XGROUP DESTROY x g; XDEL x 7; XDEL x 2; XTRIM x MAXLEN 5; XTRIM x MAXLEN 0",
     r#"EVAL "redis.call('RPUSH', KEYS[1], 1) redis.call('SET', 'undeclared', 1) redis.call('LPOP', KEYS[1])" 1 q"#,
 ];
 
@@ -120,9 +122,14 @@ async fn the_events_of_writes_match_redis() {
     let mut servers =
         [enable(ring.ports[0].address(), "KEAn").await, enable(redis.address, "KEAn").await];
     let mut differences = Vec::new();
-    for (database, form) in [(0, "@"), (1, "@"), (1, "MULTI; @; EXEC")] {
+    // Without `n`, most commands run outside a transaction.
+    let rounds =
+        [(0, "@", "KEAn"), (0, "@", "EA"), (1, "@", "KEAn"), (1, "MULTI; @; EXEC", "KEAn")];
+    for (database, form, flags) in rounds {
         let requests = writes().map(|it| form.replace('@', it));
-        for request in [format!("FLUSHALL; SELECT {database}")].into_iter().chain(requests) {
+        let start =
+            format!("FLUSHALL; SELECT {database}; CONFIG SET notify-keyspace-events {flags}");
+        for request in [start].into_iter().chain(requests) {
             let mut events = Vec::new();
             for (raw, subscriber) in &mut servers {
                 raw.run(&request).await;

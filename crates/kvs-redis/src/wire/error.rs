@@ -3,9 +3,9 @@
 //! Other modules act on an error's [`ErrorCode`] and [`Detail`], never on its text.
 
 use std::fmt::Display;
+use std::time::Duration;
 
 use kvs::collections::string::FloatError;
-use kvs::entities::FENCED;
 use kvs::entities::without_database_prefixes;
 use kvs::{Database, DbaError, LeaderboardError, Outcome, RegisterError, TableError};
 use kvs_frontend::access::users::Denied;
@@ -14,6 +14,11 @@ use kvs_frontend::port::reply_buffer::Overflow;
 
 use super::argument::{is, shown};
 
+/// Texts that the nodes of other releases recognize.
+pub(super) const UNSUPPORTED: &str =
+    "ERR a forwarded transaction contains a command that this node does not support";
+pub(super) const TIMED_OUT: &str = "ERR the script ran for more than";
+
 /// The first word of an error, as far as the server itself acts on it. The [crate] lists all codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ErrorCode {
@@ -21,6 +26,10 @@ pub(crate) enum ErrorCode {
     Unavailable,
     /// A write may have been applied.
     Unknown,
+    /// A command has changed some of its keys, and not the others.
+    Partial,
+    /// The keys can't be in one transaction.
+    CrossSlot,
     WrongType,
     /// The client has not logged in.
     NoAuth,
@@ -32,6 +41,8 @@ impl ErrorCode {
         match text.split(u8::is_ascii_whitespace).next().unwrap_or_default() {
             b"UNAVAILABLE" => Self::Unavailable,
             b"UNKNOWN" => Self::Unknown,
+            b"PARTIAL" => Self::Partial,
+            b"CROSSSLOT" => Self::CrossSlot,
             b"WRONGTYPE" => Self::WrongType,
             b"NOAUTH" => Self::NoAuth,
             _ => Self::Other,
@@ -54,6 +65,12 @@ pub(crate) enum Detail {
     KeyReused,
     /// The command has met a limit that Redis lacks, or the store has failed. Only errors from this node have this detail.
     Limit,
+    /// Like `Limit`, for the size of a transaction. Some commands can then build their result outside one.
+    TooLarge,
+    /// Nothing was changed, because a large command is using one of the keys.
+    Fenced,
+    /// The owner of the keys can't run a command that another node has sent. Nothing was changed.
+    Unsupported,
     /// A script was stopped because of its deadline, and not for its CPU time. Its transaction was discarded.
     ScriptTimeout,
 }
@@ -72,19 +89,6 @@ pub(crate) struct ErrorReply {
 }
 
 impl ErrorReply {
-    /// Returns whether a command on any node was too large for a transaction. All releases use this wording.
-    pub(crate) fn is_limit(&self) -> bool {
-        self.text.starts_with("ERR")
-            && [", the limit is ", "exceeds the size of a transaction"]
-                .iter()
-                .any(|it| self.text.contains(it))
-    }
-
-    /// Returns whether nothing was changed because a large command is using one of the keys.
-    pub(crate) fn is_fenced(&self) -> bool {
-        self.code == ErrorCode::Unavailable && self.text.contains(FENCED)
-    }
-
     pub(crate) fn new(text: impl Into<String>) -> Self {
         let text = text.into();
         Self { code: ErrorCode::of(text.as_bytes()), text, cause_start: 0, detail: Detail::None }
@@ -95,6 +99,17 @@ impl ErrorReply {
         Self::new(text).with_detail(Detail::Limit)
     }
 
+    /// Returns the error for a forwarded command that this node can't run.
+    pub(crate) fn unsupported() -> Self {
+        Self::new(UNSUPPORTED).with_detail(Detail::Unsupported)
+    }
+
+    /// Returns the error for scripts that have run for longer than `time`.
+    pub(crate) fn script_timeout(time: Duration) -> Self {
+        Self::new(format!("{TIMED_OUT} {time:.0?}; nothing was changed"))
+            .with_detail(Detail::ScriptTimeout)
+    }
+
     /// Returns the error of a transaction in which a command has failed with this one, or `None` if the transaction continues.
     ///
     /// It continues only after the errors that Redis has too. A program doesn't expect any other, and would lose data if
@@ -103,7 +118,9 @@ impl ErrorReply {
         match (self.code, self.detail) {
             (ErrorCode::Unknown, _) => Some(Self::unavailable(self.cause())),
             (ErrorCode::Unavailable, _) => Some(self.clone()),
-            (_, Detail::Limit) if kvs::Safeguard::LimitsAbort.is_on() => Some(self.clone()),
+            (_, Detail::Limit | Detail::TooLarge) if kvs::Safeguard::LimitsAbort.is_on() => {
+                Some(self.clone())
+            }
             _ => None,
         }
     }
@@ -141,15 +158,18 @@ impl ErrorReply {
         match (outcome, is_retryable) {
             (Outcome::NotApplied, false) => Self::with_cause("ERR ", error),
             (Outcome::NotApplied, true) => Self::unavailable(error),
-            // Ring errors end with this phrase, which would repeat the prefix.
-            (Outcome::Unknown, _) => {
-                Self::unknown(error.replace("; it may have been applied, or may still be", ""))
-            }
+            // Ring errors state their outcome too, which would repeat the prefix.
+            (Outcome::Unknown, _) => Self::unknown(outcome.remove_from(&error)),
         }
     }
 
     pub(crate) fn text(&self) -> &str {
         &self.text
+    }
+
+    /// Returns the first word, such as `ERR`.
+    pub(crate) fn prefix(&self) -> &str {
+        self.text.split(' ').next().unwrap_or_default()
     }
 
     pub(crate) fn code(&self) -> ErrorCode {
@@ -173,7 +193,8 @@ impl ErrorReply {
 
     /// Returns the error of an `EXEC` that is invalid for this reason.
     pub(crate) fn discarding_transaction(&self) -> Self {
-        let cause = self.text.trim_start_matches("ERR ");
+        let cause = if self.prefix() == "ERR" { self.text.get("ERR ".len()..) } else { None };
+        let cause = cause.unwrap_or(&self.text);
         Self::with_cause("EXECABORT Transaction discarded because of: ", cause)
             .with_detail(self.detail)
     }
@@ -236,6 +257,8 @@ impl From<DbaError> for ErrorReply {
                 reply.with_detail(match error {
                     DbaError::CommandReused { .. } => Detail::KeyReused,
                     DbaError::Changed { .. } => Detail::Conflict,
+                    DbaError::Limit(_) => Detail::TooLarge,
+                    DbaError::Fenced => Detail::Fenced,
                     // These say that a value has another type, as `WRONGTYPE` does.
                     DbaError::TypeMismatch { .. }
                     | DbaError::Encode { .. }

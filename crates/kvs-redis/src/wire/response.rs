@@ -5,12 +5,12 @@
 
 use std::ops::Deref;
 
-use kvs::entities::Bytes;
+use kvs::entities::{Bytes, FENCED};
 use kvs_frontend::access::users::refusals::Reason;
 use serde::{Deserialize, Serialize};
 
 use super::decode::{Decoder, Item, elements, is_error, only_element};
-use super::error::{Detail, ErrorReply};
+use super::error::{Detail, ErrorCode, ErrorReply, TIMED_OUT, UNSUPPORTED};
 
 /// The encoded reply to a command or a transaction. It is serialized as its bytes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -94,6 +94,8 @@ fn decode_error(text: String) -> ErrorReply {
         Some(object) if object.starts_with("database") => Reason::Database,
         _ => Reason::Command,
     };
+    let (prefix, cause) = text.split_at(text.find(": ").map_or(0, |colon| colon + 2));
+    let decoded = ErrorReply::with_cause(prefix, cause);
     let error = text.trim_start_matches("EXECABORT Transaction discarded because of: ");
     let detail = if let Some(message) = error.strip_prefix("NOPERM ") {
         Detail::Refused(reason(message))
@@ -101,11 +103,31 @@ fn decode_error(text: String) -> ErrorReply {
         Detail::RefusedInScript(reason(message))
     } else if error.contains("was already used for a different command") {
         Detail::KeyReused
+    } else if [UNSUPPORTED, "ERR another node has sent an unknown command"].contains(&error) {
+        Detail::Unsupported
+    } else if error.starts_with(TIMED_OUT) {
+        Detail::ScriptTimeout
+    } else if decoded.code() == ErrorCode::Unavailable && error.contains(FENCED) {
+        Detail::Fenced
+    } else if decoded.prefix() == "ERR"
+        && [", the limit is ", "exceeds the size of a transaction"]
+            .iter()
+            .any(|it| error.contains(it))
+    {
+        Detail::TooLarge
     } else {
         Detail::None
     };
-    let (prefix, cause) = text.split_at(text.find(": ").map_or(0, |colon| colon + 2));
-    ErrorReply::with_cause(prefix, cause).with_detail(detail)
+    decoded.with_detail(detail)
+}
+
+impl ErrorReply {
+    /// Returns the error `text` of a script. Lua keeps only the text of an error, so this looks for the latest `refusal`
+    /// of a command in it. No other detail follows from what a script returns.
+    pub(crate) fn from_script(text: String, refusal: Option<Self>) -> Self {
+        let passed_on = refusal.filter(|it| text.contains(it.text()));
+        Self::new(text).with_detail(passed_on.map(|it| it.detail()).unwrap_or_default())
+    }
 }
 
 #[cfg(test)]
@@ -119,7 +141,14 @@ mod tests {
     #[test]
     fn decoding_recovers_what_each_error_says() {
         let reused = DbaError::CommandReused { id: "7".to_owned(), name: "n".to_owned() };
-        let mut errors: Vec<ErrorReply> = vec![reused.into(), ErrorReply::read_only()];
+        let mut errors: Vec<ErrorReply> = vec![
+            reused.into(),
+            DbaError::from(kvs::limits::at_most("rows", 2, 1).unwrap_err()).into(),
+            kvs_transfer::rdb::PayloadError::TooLarge.into(),
+            ErrorReply::read_only(),
+            ErrorReply::unsupported(),
+            ErrorReply::script_timeout(std::time::Duration::from_secs(2)),
+        ];
         for denied in [
             Denied::Key,
             Denied::AllKeys,

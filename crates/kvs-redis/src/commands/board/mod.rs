@@ -401,8 +401,9 @@ pub(crate) const COMMANDS: Group = Group {
         in_mode("BOARD.BEST", "Keeps the better score, like BOARD.SUBMIT."),
         Command::new("BOARD.CLEAR", 2, "key", "Removes all members from the open periods.",
             &[Write], &[key(1, &[RW, Delete])], run!(clear)),
+        // It reports the closing to another entity, which must not happen before the commit.
         Command::new("BOARD.CLOSE", 3, "key season", "Closes a season and opens the next one.",
-            &[Write], &[key(1, &[RW, Access, Update])], run!(close)),
+            &[Write, NotPipelined], &[key(1, &[RW, Access, Update])], run!(close)),
         Command::new("BOARD.COUNT", -2, "key [MIN score] [MAX score] [PERIOD period]",
             "Returns the number of members, optionally within a range of scores.",
             &[ReadOnly, Fast], &[key(1, &[RO])], run!(count)),

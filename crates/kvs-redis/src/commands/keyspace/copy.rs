@@ -17,36 +17,27 @@ use crate::call::KeyFlag::*;
 use crate::call::{Call, Command, Group, database, key, run};
 use crate::commands::util::args::{args, args_and_options};
 use crate::commands::util::large::{self, Swap};
-use crate::wire::{CommandResult, ErrorReply, Request};
+use crate::wire::{CommandResult, Detail, ErrorReply, Request};
 
 /// A key that exceeds either limit goes to another bucket in a build. Its load would take several steps, and a remote transaction
 /// repeats all earlier steps with each.
 const ROWS_MAX: usize = 5_000;
 const BYTES_MAX: usize = 4 << 20;
 
-/// `COPY source destination [DB index] [REPLACE]`
+/// `COPY source destination [DB index] [REPLACE]`, in a transaction
+async fn copy_in_transaction(call: &mut Call, request: Request) -> CommandResult {
+    Transfer::parse_copy(call, request).await?.run(call).await
+}
+
+/// The same outside one. A copy within a database runs at the owner of its keys if it can.
 async fn copy(call: &mut Call, request: Request) -> CommandResult {
-    let ([_, from, to], mut options) = args_and_options(request.clone(), "copy")?;
-    let (mut target, mut replaces) = (call.database, false);
-    while !options.is_empty() {
-        if options.next_is("REPLACE") {
-            replaces = true;
-        } else if options.next_is("DB") {
-            target = database::parse(&call.server, &call.user, &options.value()?)?;
-        } else {
-            return Err(ErrorReply::syntax());
-        }
-    }
-    let transfer = Transfer { replaces, ..Transfer::new(call, &from, target, &to).await? };
-    if target != call.database || call.transaction.is_some() {
+    let transfer = Transfer::parse_copy(call, request.clone()).await?;
+    if Database::split(&transfer.to).0 != call.database {
         return transfer.run(call).await;
     }
-    match large::unless_too_large(call, &request).await {
-        Some(reply) => call.reply.append_response(reply),
-        None => {
-            let is_done = Box::pin(transfer.large(call)).await?;
-            call.reply.integer(is_done.into());
-        }
+    if !large::fits_transaction(call, &request).await {
+        let is_done = Box::pin(transfer.large(call)).await?;
+        transfer.conclude(call, is_done);
     }
     Ok(())
 }
@@ -95,6 +86,21 @@ impl Transfer {
         Ok(Self { from, to, replaces: false, is_moved: false, unchanged: Unchanged::new() })
     }
 
+    async fn parse_copy(call: &Call, request: Request) -> Result<Self, ErrorReply> {
+        let ([_, from, to], mut options) = args_and_options(request, "copy")?;
+        let (mut target, mut replaces) = (call.database, false);
+        while !options.is_empty() {
+            if options.next_is("REPLACE") {
+                replaces = true;
+            } else if options.next_is("DB") {
+                target = database::parse(&call.server, &call.user, &options.value()?)?;
+            } else {
+                return Err(ErrorReply::syntax());
+            }
+        }
+        Ok(Self { replaces, ..Self::new(call, &from, target, &to).await? })
+    }
+
     /// Prepares a move that fails if the target changes first. Returns `None` if the source doesn't exist.
     ///
     /// The reads of the source's transaction are confirmed only after the copy is committed. Without the watch, a deposed owner
@@ -112,17 +118,30 @@ impl Transfer {
 
     async fn run(self, call: &mut Call) -> CommandResult {
         let is_done = self.apply(call).await?;
-        call.reply.integer(is_done.into());
+        self.conclude(call, is_done);
         Ok(())
     }
 
-    async fn apply(self, call: &Call) -> Result<bool, ErrorReply> {
+    /// Writes the reply, and reports the events.
+    fn conclude(&self, call: &mut Call, is_done: bool) {
+        call.reply.integer(is_done.into());
+        if is_done {
+            let target = call.events_of_stored(&self.to);
+            target.created();
+            if self.is_moved {
+                call.events().generic("move_from");
+            }
+            target.generic(if self.is_moved { "move_to" } else { "copy_to" });
+        }
+    }
+
+    async fn apply(&self, call: &Call) -> Result<bool, ErrorReply> {
         let entities = call.entities().all_databases();
         if call.transaction.is_some() {
             return Ok(self.within(&entities).await?);
         }
         match self.small(call, &entities).await {
-            Err(error) if error.is_limit() => Box::pin(self.large(call)).await,
+            Err(error) if error.detail() == Detail::TooLarge => Box::pin(self.large(call)).await,
             done => done,
         }
     }
@@ -260,9 +279,11 @@ pub(crate) const COMMANDS: Group = Group {
     name: "generic",
     commands: &[
         Command::new("COPY", -3, "source destination [DB index] [REPLACE]", "Copies a key.",
-            &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[RO, Access]), key(2, &[OW, Update])], run!(copy)),
+            &[Write, DenyOom, Ordered, OwnTransactions, OtherDatabases], &[key(1, &[RO, Access]), key(2, &[OW, Update])],
+            run!(in_transaction: copy_in_transaction, standalone: copy))
+            .only_if(OtherDatabases, |request| request.len() > 4),
         Command::new("MOVE", 3, "key index", "Moves a key to another database, unless it exists there.",
-            &[Write, Fast, Ordered, OwnTransactions], &[key(1, &[RW, Access, Update])], run!(move_key)),
+            &[Write, Fast, Ordered, OwnTransactions, OtherDatabases], &[key(1, &[RW, Access, Update])], run!(move_key)),
     ],
 };
 

@@ -11,12 +11,12 @@ use kvs_transfer::rdb::{Payload, PayloadError, RedisType, encode};
 use super::expiry::{Unit, parse_time};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run_atomic};
+use crate::call::{Call, Command, Group, key, run};
 use crate::commands::string::rendered;
 use crate::commands::util::args::{Options, args, args_and_options, integer};
 use crate::commands::util::collect::streamed;
 use crate::commands::util::large::{self, Built, Swap, run_any_size};
-use crate::wire::{CommandResult, ErrorReply, Request};
+use crate::wire::{CommandResult, Detail, ErrorReply, Request};
 
 /// A payload of up to this size is decoded inline. It decompresses to less than 400 KiB.
 const INLINE_BYTES_MAX: usize = 4 << 10;
@@ -117,6 +117,7 @@ impl RestoreOptions {
 /// The transaction commits even after an error reply, so everything that can be refused comes before the first write.
 async fn restore(call: &mut Call, request: Request) -> CommandResult {
     let (key, payload, expiry) = check_restore(call, request, Payload::decode).await?;
+    report_restore(call, expiry).await;
     call.entities().remove(&*key, &call.options()).await?;
     payload.write(call.entities(), &key, expiry).await?;
     call.reply.simple("OK");
@@ -125,10 +126,22 @@ async fn restore(call: &mut Call, request: Request) -> CommandResult {
 
 async fn restore_large(call: &mut Call, request: Request) -> Built {
     let (key, payload, expiry) = check_restore(call, request, Payload::decode_large).await?;
+    report_restore(call, expiry).await;
     let build = call.entities().build(&*key).await?;
     payload.write(&build.executor(), &key, Expiry::Never).await?;
     call.reply.simple("OK");
     Ok(Some(Swap { expiry: Some(expiry), ..build.into() }))
+}
+
+/// Reports that the key is about to be restored. A value that has already expired only deletes the old one.
+async fn report_restore(call: &Call, expiry: Expiry) {
+    let events = call.events();
+    if !matches!(expiry, Expiry::AtMs(end_ms) if end_ms <= call.server.kvs.now_ms()) {
+        events.created();
+        events.generic("restore");
+    } else if events.key_exists().await {
+        events.generic("del");
+    }
 }
 
 /// Returns the key, the value and the expiry of a `RESTORE` that may proceed.
@@ -169,9 +182,10 @@ impl From<PayloadError> for ErrorReply {
         match error {
             PayloadError::Footer => Self::new("ERR DUMP payload version or checksum are wrong"),
             PayloadError::Format => Self::new("ERR Bad data format"),
-            PayloadError::TooLarge => Self::limit(
+            PayloadError::TooLarge => Self::new(
                 "ERR the value exceeds the size of a transaction; nothing was changed. Use `kvs import` for large keys",
-            ),
+            )
+            .with_detail(Detail::TooLarge),
             PayloadError::Loss(loss) => {
                 Self::limit(format!("ERR {loss} are not supported; nothing was changed"))
             }
@@ -184,7 +198,7 @@ pub(crate) const COMMANDS: Group = Group {
     name: "generic",
     commands: &[
         Command::new("DUMP", 2, "key", "Returns a key's value in Redis' serialization format.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run_atomic!(dump)),
+            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access])], run!(dump)),
         Command::new("RESTORE", -4, "key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
             "Creates a key from the reply of DUMP.",
             &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update])], run_any_size!(restore, restore_large))

@@ -159,12 +159,16 @@ async fn set_expiry(
     expiry: Expiry,
     condition: ExpiryCondition,
 ) -> Result<bool, ErrorReply> {
-    Ok(match register(call, key.clone())?.expire(expiry, condition).await {
+    let is_changed = match register(call, key.clone())?.expire(expiry, condition).await {
         Err(DbaError::WrongType { .. }) => {
             Box::pin(call.entities().expire(key, expiry, condition, &call.options())).await?
         }
         changed => changed?,
-    })
+    };
+    if is_changed {
+        call.events().expiry_changed(expiry);
+    }
+    Ok(is_changed)
 }
 
 /// `PERSIST key`

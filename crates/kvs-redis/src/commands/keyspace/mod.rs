@@ -26,10 +26,13 @@ use crate::wire::{CommandResult, Request, type_name};
 /// `DEL key [key …]`, `UNLINK key [key …]`
 async fn del(call: &mut Call, request: Request) -> CommandResult {
     // A repeated key counts once.
-    let keys: BTreeSet<_> = request.into_iter().skip(1).collect();
-    multi_key::check(&keys)?;
-    let removed = Strings::of(call).remove(keys.into_iter().collect());
-    let count = multi_key::count_changes(removed, "deleted").await?;
+    let mut seen = BTreeSet::new();
+    let keys = Vec::from_iter(request.iter().skip(1).filter(|key| seen.insert(*key)));
+    multi_key::check(keys.iter().copied())?;
+    let removed = Strings::of(call).remove(keys.iter().copied().cloned().collect());
+    let report =
+        |index: usize| keys.get(index).map_or((), |key| call.events_of(key).generic("del"));
+    let count = multi_key::count_changes(removed, "deleted", report).await?;
     call.reply.count(count);
     Ok(())
 }

@@ -14,7 +14,7 @@ async fn exists(call: &Call, key: &[u8]) -> Result<bool, ErrorReply> {
 /// `RENAME key newkey`
 async fn rename(call: &mut Call, request: Request) -> CommandResult {
     let [_, from, to] = args(request, "rename")?;
-    move_key(call, &from, to).await?;
+    move_key(call, &from, &to).await?;
     call.reply.simple("OK");
     Ok(())
 }
@@ -24,16 +24,25 @@ async fn renamenx(call: &mut Call, request: Request) -> CommandResult {
     let [_, from, to] = args(request, "renamenx")?;
     let is_free = !exists(call, &to).await?;
     if is_free || !exists(call, &from).await? {
-        move_key(call, &from, to).await?;
+        move_key(call, &from, &to).await?;
     }
     call.reply.integer(is_free.into());
     Ok(())
 }
 
-async fn move_key(call: &Call, from: &[u8], to: Vec<u8>) -> CommandResult {
-    match call.entities().put_in_place(from, to, true).await? {
-        true => Ok(()),
-        false => Err(no_such_key()),
+async fn move_key(call: &Call, from: &[u8], to: &[u8]) -> CommandResult {
+    if !call.entities().put_in_place(from, to, true).await? {
+        return Err(no_such_key());
+    }
+    report(call, from, to);
+    Ok(())
+}
+
+fn report(call: &Call, from: &[u8], to: &[u8]) {
+    if from != to {
+        call.events_of(to).created();
+        call.events_of(from).generic("rename_from");
+        call.events_of(to).generic("rename_to");
     }
 }
 
@@ -50,6 +59,7 @@ async fn rename_large(call: &mut Call, request: Request) -> Built {
     } else {
         call.reply.simple("OK")
     }
+    report(call, &from, &to);
     Ok(Some(Swap { moved_from: (from != to).then_some(from), ..build.into() }))
 }
 

@@ -139,12 +139,12 @@ pub(crate) const COMMANDS: Group = Group {
     name: "generic",
     commands: &[
         Command::new("KEYS", 2, "pattern", "Returns all keys that match a pattern.",
-            &[ReadOnly, NoMulti], &[], run!(keys)).needs(Needs::Database)
+            &[ReadOnly, NoMulti, AllKeys], &[], run!(keys)).needs(Needs::Database)
             .categories(Categories::KEYSPACE.with(Categories::DANGEROUS)),
         Command::new("RANDOMKEY", 1, "", "Returns a random key.",
-            &[ReadOnly, NoMulti], &[], run!(randomkey)).needs(Needs::Database),
+            &[ReadOnly, NoMulti, AllKeys], &[], run!(randomkey)).needs(Needs::Database),
         Command::new("SCAN", -2, "cursor [MATCH pattern] [COUNT count] [TYPE type]",
             "Returns a page of keys and the next cursor.",
-            &[ReadOnly, NoMulti], &[], run!(scan)).needs(Needs::Database),
+            &[ReadOnly, NoMulti, AllKeys], &[], run!(scan)).needs(Needs::Database),
     ],
 };

@@ -24,6 +24,14 @@ fn end_of(name: &[u8]) -> End {
     if matches!(name.first(), Some(b'L' | b'l')) { End::Front } else { End::Back }
 }
 
+fn push_event(end: End) -> &'static str {
+    if end == End::Front { "lpush" } else { "rpush" }
+}
+
+fn pop_event(end: End) -> &'static str {
+    if end == End::Front { "lpop" } else { "rpop" }
+}
+
 /// Returns the end from which a negative or positive count starts.
 fn end_by_sign(count: i64) -> End {
     if count < 0 { End::Back } else { End::Front }
@@ -38,6 +46,7 @@ fn or_unlimited(count: u64) -> u64 {
 async fn push(call: &mut Call, request: Request) -> CommandResult {
     let ([name, key], elements) = args_and_values(request, "lpush")?;
     let len = list(call, key).push_all(end_of(&name), elements).await?;
+    call.events().changed(push_event(end_of(&name)));
     call.reply.count(len);
     Ok(())
 }
@@ -46,6 +55,9 @@ async fn push(call: &mut Call, request: Request) -> CommandResult {
 async fn pushx(call: &mut Call, request: Request) -> CommandResult {
     let ([name, key], elements) = args_and_values(request, "lpushx")?;
     let len = list(call, key).push_if_exists(end_of(&name), elements).await?;
+    if len > 0 {
+        call.events().changed(push_event(end_of(&name)));
+    }
     call.reply.count(len);
     Ok(())
 }
@@ -85,6 +97,7 @@ async fn lset(call: &mut Call, request: Request) -> CommandResult {
         }
         failure => DbaError::from(failure).into(),
     })?;
+    call.events().changed("lset");
     call.reply.simple("OK");
     Ok(())
 }
@@ -102,6 +115,9 @@ async fn lrange(call: &mut Call, request: Request) -> CommandResult {
 async fn ltrim(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, first, last] = args(request, "ltrim")?;
     let (first, last) = (integer(&first)?, integer(&last)?);
+    if call.events().key_exists().await {
+        call.events().removed("ltrim");
+    }
     list(call, key).trim(first, last).await?;
     call.reply.simple("OK");
     Ok(())
@@ -113,6 +129,9 @@ async fn lrem(call: &mut Call, request: Request) -> CommandResult {
     let count = integer(&count)?;
     let (from, count) = (end_by_sign(count), or_unlimited(count.unsigned_abs()));
     let removed = list(call, key).remove(element, from, count).await?;
+    if removed > 0 {
+        call.events().removed("lrem");
+    }
     call.reply.count(removed);
     Ok(())
 }
@@ -126,7 +145,10 @@ async fn linsert(call: &mut Call, request: Request) -> CommandResult {
         _ => return Err(ErrorReply::syntax()),
     };
     match list(call, key).insert(side, pivot, element).await? {
-        Inserted::Len(len) => call.reply.count(len),
+        Inserted::Len(len) => {
+            call.events().changed("linsert");
+            call.reply.count(len);
+        }
         Inserted::NoList => call.reply.integer(0),
         Inserted::NoPivot => call.reply.integer(-1),
     }

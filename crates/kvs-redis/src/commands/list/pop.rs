@@ -6,11 +6,11 @@ use std::time::Duration;
 use kvs::entities::{Entities as _, Executor};
 use kvs::{CallOptions, DbaError, End, List};
 
-use super::{GROUP, end_of, list};
+use super::{GROUP, end_of, list, pop_event, push_event};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, KeySpec, key, run};
-use crate::commands::util::args::{Options, args, args_and_options};
+use crate::call::{Call, Command, Group, Handler, KeySpec, key, run};
+use crate::commands::util::args::{Options, args_and_options};
 use crate::commands::util::pop::{self, Pop, Popped};
 use crate::wire::{CommandResult, ErrorCode, ErrorReply, Reply, Request, Response, is, is_absent};
 
@@ -49,7 +49,11 @@ impl Pop for ListPop {
     ) -> Result<Option<Self::Items>, DbaError> {
         let list = call.entities().list(key).with(options);
         let elements: Self::Items = list.pop(self.end, self.count).await?;
-        Ok((!elements.is_empty()).then_some(elements))
+        if elements.is_empty() {
+            return Ok(None);
+        }
+        call.events_of(key).removed(pop_event(self.end));
+        Ok(Some(elements))
     }
 }
 
@@ -121,51 +125,16 @@ struct Move {
 }
 
 impl Move {
-    /// Moves an element of `source`, or waits up to `timeout` for one.
-    async fn run(
-        self,
-        call: &mut Call,
-        source: Vec<u8>,
-        timeout: Option<Duration>,
-    ) -> CommandResult {
-        if call.transaction.is_some() {
-            let element = self.in_transaction(call, source).await?;
-            call.reply.bulk_or_null(element);
-            return Ok(());
-        }
-        let mut reply = None;
-        if call.entities().ledger(&source) != call.entities().ledger(&self.destination) {
-            // Keys of different buckets get their error now, and not when an element arrives.
-            reply = self.pop(call, &source, call.options()).await?;
-        }
-        if reply.is_none() {
-            reply = match timeout {
-                None => pop::one(call, &source, &self).await?,
-                Some(timeout) => {
-                    let keys = slice::from_ref(&source);
-                    pop::blocking(call, keys, timeout, &self).await?.map(|(_, reply)| reply)
-                }
-            };
-        }
-        match (reply, timeout) {
-            (Some(reply), _) => call.reply.append_response(reply),
-            (None, None) => call.reply.null(),
-            (None, Some(_)) => call.reply.null_array(),
-        }
-        Ok(())
-    }
-
-    /// Pushes before it pops, so that a destination of another type changes nothing, and a rotated list keeps its TTL.
-    async fn in_transaction(
-        &self,
-        call: &Call,
-        source: Vec<u8>,
-    ) -> Result<Option<Vec<u8>>, DbaError> {
-        let source = list(call, source);
-        let index = if self.from == End::Front { 0 } else { -1 };
-        let Some(element) = source.get(index).await? else { return Ok(None) };
-        list(call, &*self.destination).push(self.to, element).await?;
-        Ok(source.pop(self.from, 1).await?.pop())
+    /// Parses `LMOVE` or one of its forms. Also returns the source, and the timeout of a blocking form.
+    fn parse(request: Request) -> Result<(Self, Vec<u8>, Option<Duration>), ErrorReply> {
+        let has_ends = request.len() > 4;
+        let ([_, source, destination], mut rest) = args_and_options(request, "lmove")?;
+        let (from, to) = match has_ends {
+            true => (end(&rest.value()?)?, end(&rest.value()?)?),
+            false => (End::Back, End::Front),
+        };
+        let timeout = rest.value().ok().map(|timeout| pop::timeout(&timeout)).transpose()?;
+        Ok((Self { from, destination, to }, source, timeout))
     }
 }
 
@@ -200,26 +169,49 @@ impl Pop for Move {
     }
 }
 
-/// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`
-async fn lmove(call: &mut Call, request: Request) -> CommandResult {
-    let [_, source, destination, from, to] = args(request, "lmove")?;
-    Move { from: end(&from)?, destination, to: end(&to)? }.run(call, source, None).await
+/// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`, `RPOPLPUSH source destination`, and their blocking forms
+async fn move_or_wait(call: &mut Call, request: Request) -> CommandResult {
+    let (movement, source, timeout) = Move::parse(request)?;
+    let mut reply = None;
+    if call.entities().ledger(&source) != call.entities().ledger(&movement.destination) {
+        // Keys of different buckets get their error now, and not when an element arrives.
+        reply = movement.pop(call, &source, call.options()).await?;
+    }
+    if reply.is_none() {
+        reply = match timeout {
+            None => pop::one(call, &source, &movement).await?,
+            Some(timeout) => {
+                let keys = slice::from_ref(&source);
+                pop::blocking(call, keys, timeout, &movement).await?.map(|(_, reply)| reply)
+            }
+        };
+    }
+    match (reply, timeout) {
+        (Some(reply), _) => call.reply.append_response(reply),
+        (None, None) => call.reply.null(),
+        (None, Some(_)) => call.reply.null_array(),
+    }
+    Ok(())
 }
 
-/// `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`
-async fn blmove(call: &mut Call, request: Request) -> CommandResult {
-    let [_, source, destination, from, to, timeout] = args(request, "blmove")?;
-    let movement = Move { from: end(&from)?, destination, to: end(&to)? };
-    movement.run(call, source, Some(pop::timeout(&timeout)?)).await
+/// The same in a transaction, where none of them waits.
+///
+/// It pushes before it pops, so that a destination of another type changes nothing, and a rotated list keeps its TTL.
+async fn move_in_transaction(call: &mut Call, request: Request) -> CommandResult {
+    let (Move { from, destination, to }, source, _) = Move::parse(request)?;
+    let source = list(call, source);
+    let element = source.get(if from == End::Front { 0 } else { -1 }).await?;
+    if let Some(element) = &element {
+        list(call, &*destination).push(to, element.clone()).await?;
+        call.events_of(&destination).changed(push_event(to));
+        source.pop(from, 1).await?;
+        call.events().removed(pop_event(from));
+    }
+    call.reply.bulk_or_null(element);
+    Ok(())
 }
 
-/// `RPOPLPUSH source destination`, `BRPOPLPUSH source destination timeout`
-async fn rpoplpush(call: &mut Call, request: Request) -> CommandResult {
-    let ([_, source, destination], mut rest) = args_and_options(request, "rpoplpush")?;
-    let timeout = rest.value().ok().map(|timeout| pop::timeout(&timeout)).transpose()?;
-    Move { from: End::Back, destination, to: End::Front }.run(call, source, timeout).await
-}
-
+const MOVE: Handler = run!(in_transaction: move_in_transaction, standalone: move_or_wait);
 const SOURCE: KeySpec = key(1, &[RW, Access, Delete]);
 const DESTINATION: KeySpec = key(2, &[RW, Insert]);
 
@@ -229,7 +221,7 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("BLMOVE", 6, "source destination from-end to-end timeout",
             "Moves an element to another list, or waits for one.",
-            &[Write, DenyOom, Blocking, Ordered], &[SOURCE, DESTINATION], run!(blmove)),
+            &[Write, DenyOom, Blocking, Ordered], &[SOURCE, DESTINATION], MOVE),
         Command::new("BLMPOP", -5, "timeout numkeys key… left-or-right [COUNT count]",
             "Pops elements from the first non-empty list, or waits for one.",
             &[Write, Blocking, Ordered], &[key(2, &[RW, Access, Delete]).counted()], run!(blmpop)),
@@ -239,9 +231,9 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write, Blocking, Ordered], &[SOURCE.range(-2, 1)], run!(blpop)),
         Command::new("BRPOPLPUSH", 4, "source destination timeout",
             "Moves the last element to the front of another list, or waits for one.",
-            &[Write, DenyOom, Blocking, Ordered], &[SOURCE, DESTINATION], run!(rpoplpush)),
+            &[Write, DenyOom, Blocking, Ordered], &[SOURCE, DESTINATION], MOVE),
         Command::new("LMOVE", 5, "source destination from-end to-end", "Moves an element to another list atomically.",
-            &[Write, DenyOom, Ordered], &[SOURCE, DESTINATION], run!(lmove)),
+            &[Write, DenyOom, Ordered], &[SOURCE, DESTINATION], MOVE),
         Command::new("LMPOP", -4, "numkeys key… left-or-right [COUNT count]", "Pops elements from the first non-empty list.",
             &[Write, Ordered], &[SOURCE.counted()], run!(lmpop)),
         Command::new("LPOP", -2, "key [count]", "Removes and returns the first elements.",
@@ -249,6 +241,6 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("RPOP", -2, "key [count]", "Removes and returns the last elements.",
             &[Write, Fast, Ordered], &[SOURCE], run!(lpop)),
         Command::new("RPOPLPUSH", 3, "source destination", "Moves the last element to the front of another list atomically.",
-            &[Write, DenyOom, Ordered], &[SOURCE, DESTINATION], run!(rpoplpush)),
+            &[Write, DenyOom, Ordered], &[SOURCE, DESTINATION], MOVE),
     ],
 };

@@ -27,11 +27,9 @@ use kvs_transfer::rdb::ttl;
 use parking_lot::Mutex;
 
 use self::checkpoint::{Buckets, Checkpoint};
+use super::runner::{self, Sender};
 use super::util::args::args;
-use crate::call::{
-    AsyncHandler, Audit, Batch, Call, Command, Flag, Group, Handler, Needs, access, database,
-    ordering, run,
-};
+use crate::call::{Audit, Batch, Call, Command, Flag, Group, Needs, Origin, ordering, run};
 use crate::wire::{
     CommandResult, Decoder, ErrorCode, ErrorReply, Item, Protocol, Request, Response,
 };
@@ -68,23 +66,31 @@ struct Routed {
     checkpoint: u32,
 }
 
-/// `ENTITY.REPLAY request`
-async fn replay(call: &mut Call, request: Request) -> CommandResult {
+fn parse(request: Request) -> Result<protocol::Request, ErrorReply> {
     let [_, encoded] = args(request, "entity.replay")?;
-    let protocol::Request { epoch, action } = protocol::Request::from_bytes(&encoded)?;
-    if let (Action::Commit(writes), true) = (&action, call.transaction.is_some()) {
-        let done = Box::pin(commit(call, epoch, writes)).await?;
-        call.reply.count(done);
-        return Ok(());
+    Ok(protocol::Request::from_bytes(&encoded)?)
+}
+
+/// `ENTITY.REPLAY request`, as the [receiving node](Replay::run_on_owner) sends it to the owner of a group of writes.
+async fn commit_on_owner(call: &mut Call, request: Request) -> CommandResult {
+    let protocol::Request { epoch, action } = parse(request)?;
+    match action {
+        Action::Commit(writes) => {
+            let done = commit(call, epoch, &writes).await?;
+            call.reply.count(done);
+        }
+        Action::CommitLoad { checkpoint, writes } => {
+            let reply = snapshot::commit(call, epoch, checkpoint, &writes).await?;
+            call.reply.bulk(reply.to_bytes()?);
+        }
+        _ => return Err(ErrorReply::syntax()),
     }
-    if let (Action::CommitLoad { checkpoint, writes }, Some(transaction)) =
-        (&action, &call.transaction)
-    {
-        let reply =
-            Box::pin(snapshot::commit(call, transaction, epoch, *checkpoint, writes)).await?;
-        call.reply.bulk(reply.to_bytes()?);
-        return Ok(());
-    }
+    Ok(())
+}
+
+/// `ENTITY.REPLAY request`, as the importer sends it.
+async fn replay(call: &mut Call, request: Request) -> CommandResult {
+    let protocol::Request { epoch, action } = parse(request)?;
     if call.server.strings == RedisStrings::Ring {
         return Err(ordering::unavailable("an import"));
     }
@@ -161,7 +167,7 @@ impl Replay<'_> {
     async fn apply(&self, mut buckets: Buckets, writes: Vec<protocol::Write>) -> Result<(), Halt> {
         let mut groups = BTreeMap::<u32, Vec<Routed>>::new();
         for write in writes {
-            let keys = match keys(self.call, &write) {
+            let (keys, spans_databases) = match keys(self.call, &write) {
                 Ok(keys) => keys,
                 Err(error) => {
                     if !self.skips {
@@ -180,7 +186,7 @@ impl Replay<'_> {
             let routed = Routed { write, keys, checkpoint: buckets.checkpoint(bucket) };
             if buckets.is_single_node {
                 groups.entry(0).or_default().push(routed);
-            } else if spans_buckets || spans_databases(&routed.write) {
+            } else if spans_buckets || spans_databases {
                 self.apply_groups(mem::take(&mut groups)).await?;
                 self.apply_separately(&routed).await?;
             } else {
@@ -264,11 +270,11 @@ impl Replay<'_> {
         Checkpoint::swap(call, number, Some(before), Some(during)).await?;
         let result = match execute(call, write).await {
             Ok(()) => Ok(()),
-            Err(error) if error.code() == ErrorCode::Unknown || error.text().starts_with("PARTIAL") => {
+            Err(error) if matches!(error.code(), ErrorCode::Unknown | ErrorCode::Partial) => {
                 return Err(ErrorReply::unknown(error.cause()).into());
             }
             Err(error) if is_temporary(&error) => Err(error.into()),
-            Err(error) if error.text().starts_with("CROSSSLOT") => self.refuse(
+            Err(error) if error.code() == ErrorCode::CrossSlot => self.refuse(
                 write,
                 "its keys are in different buckets of database 0; run `kvs ring redis-database 1` before the import, or import with --db 1",
             ),
@@ -340,15 +346,12 @@ async fn commit(
 
 /// Runs a write, in the transaction of `outer` if it has one.
 async fn execute(outer: &Call, write: &protocol::Write) -> CommandResult {
-    let transaction = outer.transaction.as_ref().map(|it| it.database(write.database));
-    let (server, user) = (outer.server.clone(), outer.user.clone());
-    let mut call = Call::new(server, transaction, Protocol::Resp2, write.database, user);
-    call.deferred.clone_from(&outer.deferred);
+    let call = outer.nested(Origin::Import, write.database, Protocol::Resp2);
     if let Some(key) = restored_key(write) {
         return Ok(Box::pin(restore_ttl(&call, key)).await?);
     }
-    let (handler, request) = check(outer, write)?;
-    handler(call, request).await.error().cloned().map_or(Ok(()), Err)
+    let (command, request) = admit(outer, write)?;
+    runner::run(command, call, request).await.error().cloned().map_or(Ok(()), Err)
 }
 
 async fn restore_ttl(call: &Call, key: &[u8]) -> Result<(), DbaError> {
@@ -365,39 +368,21 @@ fn restored_key(write: &protocol::Write) -> Option<&[u8]> {
     (name == RESTORE_TTL.as_bytes()).then_some(key.as_slice())
 }
 
-/// Checks a write, and returns the stored names of its keys.
-fn keys(call: &Call, write: &protocol::Write) -> Result<Vec<Vec<u8>>, ErrorReply> {
+/// Checks a write. Returns the stored names of its keys, and whether it may use another database too.
+fn keys(call: &Call, write: &protocol::Write) -> Result<(Vec<Vec<u8>>, bool), ErrorReply> {
     if let Some(key) = restored_key(write) {
-        return Ok(vec![write.database.qualify(key)]);
+        return Ok((vec![write.database.qualify(key)], false));
     }
-    let (_, request) = check(call, write)?;
-    Ok(call.server.commands.keys(&request).map(|key| write.database.qualify(key)).collect())
+    let (command, request) = admit(call, write)?;
+    let names = command.keys(&request).map(|key| write.database.qualify(key)).collect();
+    Ok((names, command.has_for(Flag::OtherDatabases, &request)))
 }
 
-/// Accepts only Redis' own writes and messages. A name with a dot is that of a module's command, even if kvs has it too.
-fn check(call: &Call, write: &protocol::Write) -> Result<(AsyncHandler, Request), ErrorReply> {
+/// Checks a write, and returns its command and its request.
+fn admit(call: &Call, write: &protocol::Write) -> Result<(&'static Command, Request), ErrorReply> {
     let request: Request = write.words.iter().map(|word| word.0.clone()).collect();
-    let unknown = || ErrorReply::new("kvs can't import this command");
-    let command =
-        request.first().and_then(|name| call.server.commands.find(name)).ok_or_else(unknown)?;
-    let is_write = command.has(Flag::Write) || command.has(Flag::MayReplicate);
-    let is_excluded =
-        command.has(Flag::NoMulti) || command.is_blocking() || command.name.contains('.');
-    let (Handler::Async(handler), true) = (command.handler, is_write && !is_excluded) else {
-        return Err(unknown());
-    };
-    if !command.accepts_arity(request.len()) {
-        return Err(ErrorReply::arity(command.name));
-    }
-    access::check(&call.user, write.database, command, &request)?;
-    database::check(write.database, command, &request)?;
-    Ok((handler, request))
-}
-
-/// Recognizes `MOVE` and `COPY source destination REPLACE DB number`.
-fn spans_databases(write: &protocol::Write) -> bool {
-    let name = write.words.first().map(|name| name.0.as_slice()).unwrap_or_default();
-    matches!((name, write.words.len()), (b"MOVE", _) | (b"COPY", 5..))
+    let sender = Sender { origin: Origin::Import, database: write.database, ..Sender::of(call) };
+    Ok((sender.admit(&request)?, request))
 }
 
 fn is_temporary(error: &ErrorReply) -> bool {
@@ -409,7 +394,8 @@ pub(crate) const COMMANDS: Group = Group {
     name: "generic",
     commands: &[
         Command::new(NAME, 2, "request", "Applies encoded writes from a Redis server that is being imported.",
-            &[Flag::Write, Flag::DenyOom, Flag::NoMulti, Flag::NoScript], &[], run!(replay)).needs(Needs::Admin)
+            &[Flag::Write, Flag::DenyOom, Flag::NoMulti, Flag::NoScript, Flag::OnlyDatabase0, Flag::TypedClient], &[],
+            run!(in_transaction: commit_on_owner, standalone: replay)).needs(Needs::Admin)
             .categories(Categories::NONE).audit(|_| Audit::Repeated("import")),
     ],
 };

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use kvs::entities::{Bytes, Command, Entities as _, Executor, IdempotentRequest};
+use kvs::entities::{Bytes, Command, Entities as _, IdempotentRequest};
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs::{CallOptions, IdempotencyKey, Value};
 use kvs_transfer::rdb::follow::protocol::{Action, Reply, SnapshotWrite};
@@ -112,10 +112,9 @@ impl Replay<'_> {
     }
 }
 
-/// Applies `writes` in the `transaction` of `call`, if the checkpoint still has this epoch.
+/// Applies `writes` in the transaction of `call`, if the checkpoint still has this epoch.
 pub(super) async fn commit(
     call: &Call,
-    transaction: &Executor,
     epoch: u64,
     checkpoint: u32,
     writes: &[SnapshotWrite],
@@ -129,7 +128,7 @@ pub(super) async fn commit(
         if !matches!(command, Command::Whole(_) | Command::Build(_)) || command.is_query() {
             return Err(ErrorReply::syntax());
         }
-        let reply = transaction.run(&name.0.as_slice().into(), command, &options).await?;
+        let reply = call.entities().run(&name.0.as_slice().into(), command, &options).await?;
         replies.push(Bytes(reply.into_bytes()));
     }
     Ok(Reply::Loaded(replies))

@@ -101,12 +101,8 @@ async fn is_importing(server: &Server, database: Database) -> Result<bool, DbaEr
 
 /// Returns whether `request` uses keys that it doesn't name, and so has to wait until all keys have moved.
 pub(crate) fn needs_all_keys(command: &Command, request: &Request) -> bool {
-    match command.name {
-        "DBSIZE" | "FLUSHALL" | "FLUSHDB" | "KEYS" | "RANDOMKEY" | "SCAN" => true,
-        "SORT" | "SORT_RO" => request.iter().skip(2).any(|word| word.contains(&b'*')),
-        // A script's host pulls the keys of each of its commands.
-        _ => command.has(ReadsOtherKeys) && !command.has(RunsScript),
-    }
+    // A script's host pulls the keys of each of its commands.
+    command.has(AllKeys) || command.has_for(ReadsOtherKeys, request) && !command.has(RunsScript)
 }
 
 /// Returns whether keys may be moving to `database`, as they may if this node doesn't know the settings.
@@ -156,13 +152,12 @@ async fn move_all(
         let (key, started, mut backoff) = (key?, Instant::now(), Backoff::from_millis(1, 100));
         // Several nodes may move the same key, and all but one get a conflict.
         while let Err(error) = Box::pin(move_key(server, target, &key)).await {
-            if started.elapsed() > RETRY_MAX {
+            if !backoff.wait_within(started, RETRY_MAX).await {
                 let (key, error) = (shown(&key), error.text());
                 return Err(ErrorReply::unavailable(format!(
                     "cannot move the key '{key}' to database {target}: {error}"
                 )));
             }
-            backoff.wait().await;
         }
         Ok(())
     });
@@ -298,7 +293,7 @@ pub(crate) const COMMANDS: Group = Group {
     name: "ring",
     commands: &[
         Command::new("RING.DATABASE", -1, "[index [MOVE]]", "Returns or sets the database that is served as database 0.",
-            &[Write, NoScript, NoMulti], &[], run!(database)).read_only_if(is_query).needs(Needs::Custom(check_rights))
+            &[Write, NoScript, NoMulti, OnlyDatabase0, TypedClient], &[], run!(database)).read_only_if(is_query).needs(Needs::Custom(check_rights))
             .audit(|request| if is_query(request) { Audit::Never } else { Audit::Always }),
     ],
 };

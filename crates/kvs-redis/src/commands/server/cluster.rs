@@ -151,9 +151,9 @@ pub(crate) const COMMANDS: Group = Group {
     name: "cluster",
     commands: &[
         Command::new("ASKING", 1, "", "Has no effect, because no command is redirected.",
-            &[Fast], &[], Handler::Sync(asking)).needs(Needs::Login),
+            &[Fast, ConnectionState], &[], Handler::Sync(asking)).needs(Needs::Login),
         Command::new("CLUSTER", -2, "INFO|KEYSLOT key|MYID|MYSHARDID|NODES|REPLICAS id|SHARDS|SLOTS",
             "Describes the ring to Redis Cluster clients.",
-            &[Stale], &[], Handler::Sync(cluster)).needs(Needs::Login),
+            &[Stale, ReturnsText], &[], Handler::Sync(cluster)).needs(Needs::Login),
     ],
 };

@@ -243,6 +243,6 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("COMMAND", -1, "[COUNT|DOCS [name…]|GETKEYS command [argument…]|GETKEYSANDFLAGS command [argument…]|INFO [name…]|LIST [FILTERBY PATTERN pattern]]",
             "Describes commands, or extracts the keys of a request.",
-            &[Loading, Stale], &[], Handler::Sync(command)).needs(Needs::Login).categories(Categories::CONNECTION),
+            &[Loading, Stale, InSentinel], &[], Handler::Sync(command)).needs(Needs::Login).categories(Categories::CONNECTION),
     ],
 };

@@ -96,11 +96,11 @@ pub(crate) const COMMANDS: Group = Group {
     name: "server",
     commands: &[
         Command::new("DBSIZE", 1, "", "Returns the number of keys.",
-            &[ReadOnly, Fast, NoMulti], &[], run!(dbsize)).needs(Needs::Database).categories(Categories::KEYSPACE),
+            &[ReadOnly, Fast, NoMulti, AllKeys], &[], run!(dbsize)).needs(Needs::Database).categories(Categories::KEYSPACE),
         Command::new("FLUSHALL", -1, "[ASYNC|SYNC]", "Deletes the keys of all databases.",
-            &[Write, NoMulti], &[], run!(flushall)).needs(Needs::Admin).categories(Categories::KEYSPACE),
+            &[Write, NoMulti, AllKeys, OtherDatabases], &[], run!(flushall)).needs(Needs::Admin).categories(Categories::KEYSPACE),
         Command::new("FLUSHDB", -1, "[ASYNC|SYNC]", "Deletes the keys of the selected database.",
-            &[Write, NoMulti, Audited], &[], run!(flushdb))
+            &[Write, NoMulti, Audited, AllKeys], &[], run!(flushdb))
             .needs(Needs::Custom(|user, database, _| user.check_all_keys(Right::Write, database)))
             .categories(Categories::KEYSPACE.with(Categories::DANGEROUS)),
     ],

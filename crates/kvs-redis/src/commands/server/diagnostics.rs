@@ -98,9 +98,9 @@ pub(crate) const COMMANDS: Group = Group {
             "Returns no events, because there is no latency monitor.",
             &[Admin, NoScript, Loading, Stale], &[], Handler::Sync(latency)).read_only_if(|_| true).audit(|_| Audit::Never),
         Command::new("MONITOR", 1, "", "Streams the commands that this node receives.",
-            &[Admin, NoScript, Loading, Stale, NoMulti], &[], Handler::Sync(monitor)),
+            &[Admin, NoScript, Loading, Stale, NoMulti, ConnectionState], &[], Handler::Sync(monitor)),
         Command::new("RING.TOP", -1, "[count]", "Returns the load of all nodes, and the hottest and biggest keys, as JSON.",
-            &[NoScript, Loading, Stale, NoMulti], &[], run!(top)).needs(Needs::Keys),
+            &[NoScript, Loading, Stale, NoMulti, ReturnsText], &[], run!(top)).needs(Needs::Keys),
         Command::new("SLOWLOG", -2, "GET [count]|LEN|RESET", "Returns or clears this node's latest slow commands.",
             &[Admin, Loading, Stale], &[], Handler::Sync(slowlog)).read_only_if(keeps_the_log)
             .audit(|request| if keeps_the_log(request) { Audit::Never } else { Audit::Always }),

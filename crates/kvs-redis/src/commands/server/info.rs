@@ -217,7 +217,7 @@ pub(crate) const COMMANDS: Group = Group {
     name: "server",
     commands: &[
         Command::new("INFO", -1, "[section…]", "Returns server information and statistics.",
-            &[Loading, Stale], &[], Handler::Sync(info)).needs(Needs::Login).categories(Categories::DANGEROUS),
+            &[Loading, Stale, ReturnsText, InSentinel], &[], Handler::Sync(info)).needs(Needs::Login).categories(Categories::DANGEROUS),
         Command::new("TIME", 1, "", "Returns the server's current time.",
             &[Loading, Stale, Fast], &[], Handler::Sync(time)).needs(Needs::Login),
     ],

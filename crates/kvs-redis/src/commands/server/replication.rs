@@ -97,7 +97,7 @@ pub(crate) const COMMANDS: Group = Group {
     name: "server",
     commands: &[
         Command::new("ROLE", 1, "", "Returns the replication role, which is always master.",
-            &[NoScript, Loading, Stale, Fast], &[], Handler::Sync(role)).needs(Needs::Login),
+            &[NoScript, Loading, Stale, Fast, InSentinel], &[], Handler::Sync(role)).needs(Needs::Login),
         Command::new("WAIT", 3, "numreplicas timeout", "Returns how many replicas have every acknowledged write.",
             &[Blocking], &[], run!(wait)).needs(Needs::Login).categories(Categories::CONNECTION),
         Command::new("WAITAOF", 4, "numlocal numreplicas timeout", "Syncs the acknowledged writes to disk.",

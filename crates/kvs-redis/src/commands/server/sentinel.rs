@@ -196,6 +196,6 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("SENTINEL", -2,
             "CKQUORUM service|GET-MASTER-ADDR-BY-NAME service|MASTER service|MASTERS|MYID|REPLICAS service|SENTINELS service|SLAVES service",
             "Tells Sentinel clients which node owns a database.",
-            &[NoScript, Loading, Stale, NotQueued], &[], Handler::AsyncWithClient(sentinel)).needs(Needs::Login),
+            &[NoScript, Loading, Stale, NotQueued, InSentinel], &[], Handler::AsyncWithClient(sentinel)).needs(Needs::Login),
     ],
 };

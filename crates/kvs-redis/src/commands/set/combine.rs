@@ -3,7 +3,7 @@
 use super::{GROUP, Members, set, write_set};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run_atomic};
+use crate::call::{Call, Command, Group, key, run};
 use crate::commands::util::algebra::{Aggregate, Combination, Operator, Source};
 use crate::commands::util::args::{args_and_options, args_and_values, at_least};
 use crate::commands::util::large::{self, Built, run_any_size};
@@ -30,11 +30,21 @@ async fn combine(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+/// Returns the event of the command `name`, which stores its result.
+fn store_event(name: &[u8]) -> &'static str {
+    match Operator::of_command(name) {
+        Operator::Union => "sunionstore",
+        Operator::Intersection => "sinterstore",
+        Operator::Difference => "sdiffstore",
+    }
+}
+
 /// `SUNIONSTORE`, `SINTERSTORE` or `SDIFFSTORE destination key [key …]`
 async fn combine_and_store(call: &mut Call, request: Request) -> CommandResult {
     let ([name, destination], keys) = args_and_values(request, "sunionstore")?;
     let members = members(combination(call, &name, keys).await?.storable()?).await?;
     let count = members.len() as u64;
+    call.events().storing(store_event(&name), count).await;
     set(call, destination).overwrite(members).await?;
     call.reply.count(count);
     Ok(())
@@ -50,6 +60,7 @@ async fn combine_large(call: &mut Call, request: Request) -> Built {
         let members: Members = page.into_iter().map(|(member, _)| member).collect();
         count += new.add_all(members).await?;
     }
+    call.events().storing(store_event(&name), count).await;
     call.reply.count(count);
     Ok(Some(build.into()))
 }
@@ -77,20 +88,20 @@ pub(crate) const COMMANDS: Group = Group {
     name: GROUP,
     commands: &[
         Command::new("SDIFF", -2, "key…", "Returns the members of the first set that no other has.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access]).range(-1, 1)], run_atomic!(combine)),
+            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).range(-1, 1)], run!(combine)),
         Command::new("SDIFFSTORE", -3, "destination key…", "Stores the difference of sets.",
             &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).range(-1, 1)],
             run_any_size!(combine_and_store, combine_large)),
         Command::new("SINTER", -2, "key…", "Returns the intersection of sets.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access]).range(-1, 1)], run_atomic!(combine)),
+            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).range(-1, 1)], run!(combine)),
         Command::new("SINTERCARD", -3, "numkeys key… [LIMIT limit]", "Counts the intersection of sets.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(sintercard)),
+            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).counted()], run!(sintercard)),
         // Redis 7.2 describes this destination as `RW`, unlike the others.
         Command::new("SINTERSTORE", -3, "destination key…", "Stores the intersection of sets.",
             &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[RW, Update]), key(2, &[RO, Access]).range(-1, 1)],
             run_any_size!(combine_and_store, combine_large)),
         Command::new("SUNION", -2, "key…", "Returns the union of sets.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access]).range(-1, 1)], run_atomic!(combine)),
+            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).range(-1, 1)], run!(combine)),
         Command::new("SUNIONSTORE", -3, "destination key…", "Stores the union of sets.",
             &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).range(-1, 1)],
             run_any_size!(combine_and_store, combine_large)),

@@ -10,7 +10,7 @@ use super::util::pop::{self, Pop};
 use super::util::scan::{self, ScanOptions};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run, run_atomic};
+use crate::call::{Call, Command, Group, key, run};
 use crate::wire::{CommandResult, ErrorReply, Reply, Request, decimal};
 
 /// The group name in `COMMAND DOCS`.
@@ -41,6 +41,9 @@ fn write_set(reply: &mut Reply, members: Members) {
 async fn sadd(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], members) = args_and_values(request, "sadd")?;
     let added = set(call, key).add_all(members).await?;
+    if added > 0 {
+        call.events().changed("sadd");
+    }
     call.reply.count(added);
     Ok(())
 }
@@ -49,6 +52,9 @@ async fn sadd(call: &mut Call, request: Request) -> CommandResult {
 async fn srem(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], members) = args_and_values(request, "srem")?;
     let removed = set(call, key).remove_all(members).await?;
+    if removed > 0 {
+        call.events().removed("srem");
+    }
     call.reply.count(removed);
     Ok(())
 }
@@ -127,7 +133,11 @@ impl Pop for SetPop {
         options: CallOptions,
     ) -> Result<Option<Members>, DbaError> {
         let members: Members = call.entities().set(key).with(options).pop(self.0).await?;
-        Ok((!members.is_empty()).then_some(members))
+        if members.is_empty() {
+            return Ok(None);
+        }
+        call.events().removed("spop");
+        Ok(Some(members))
     }
 }
 
@@ -147,13 +157,17 @@ async fn spop(call: &mut Call, request: Request) -> CommandResult {
 
 /// `SMOVE source destination member`
 async fn smove(call: &mut Call, request: Request) -> CommandResult {
-    let [_, source, destination, member] = args(request, "smove")?;
-    let is_same_key = source == destination;
-    let (source, destination) = (set(call, source), set(call, destination));
+    let [_, from, to, member] = args(request, "smove")?;
+    let is_same_key = from == to;
+    let (source, destination) = (set(call, from), set(call, &*to));
     let is_member = source.contains(&*member).await?;
     if is_member && !is_same_key {
-        destination.add(&*member).await?;
+        let is_new = destination.add(&*member).await?;
         source.remove_all([member]).await?;
+        call.events().removed("srem");
+        if is_new {
+            call.events_of(&to).changed("sadd");
+        }
     } else if !source.is_empty().await? {
         // Redis checks the type of the destination unless the source is missing.
         destination.len().await?;
@@ -194,15 +208,15 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("SMISMEMBER", -3, "key member…", "Returns whether the set has each of several members.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(smismember)),
         Command::new("SMOVE", 4, "source destination member", "Moves a member to another set atomically.",
-            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete]), key(2, &[RW, Insert])], run_atomic!(smove)),
+            &[Write, Fast, Ordered, Atomic], &[key(1, &[RW, Access, Delete]), key(2, &[RW, Insert])], run!(smove)),
         Command::new("SPOP", -2, "key [count]", "Removes and returns random members.",
             &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete])], run!(spop)),
         Command::new("SRANDMEMBER", -2, "key [count]", "Returns random members.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(srandmember)),
+            &[ReadOnly, Ordered, NotCached], &[key(1, &[RO, Access])], run!(srandmember)),
         Command::new("SREM", -3, "key member…", "Removes members and returns how many existed.",
             &[Write, Fast, Ordered], &[key(1, &[RW, Delete])], run!(srem)),
         Command::new("SSCAN", -3, "key cursor [MATCH pattern] [COUNT count]",
             "Returns a page of members and the next cursor.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(sscan)),
+            &[ReadOnly, Ordered, NotCached], &[key(1, &[RO, Access])], run!(sscan)),
     ],
 };

@@ -72,7 +72,9 @@ async fn set_position(call: &Call, request: &[Vec<u8>]) -> CommandResult {
             });
         }
     };
-    of_group(result, key, name)
+    of_group(result, key, name)?;
+    call.events().changed(if is_new { "xgroup-create" } else { "xgroup-setid" });
+    Ok(())
 }
 
 /// `XGROUP subcommand …`
@@ -86,20 +88,32 @@ async fn xgroup(call: &mut Call, request: Request) -> CommandResult {
         }
         ("destroy", [key, name]) => {
             let existed = stream(call, key.clone()).group(name.clone()).destroy().await;
-            call.reply.count(of_group(existed, key, name)?.into());
+            let existed = of_group(existed, key, name)?;
+            if existed {
+                call.events().changed("xgroup-destroy");
+            }
+            call.reply.count(existed.into());
         }
         ("createconsumer", [key, name, consumer]) => {
             let is_new = stream(call, key.clone())
                 .group(name.clone())
                 .create_consumer(consumer.clone())
                 .await;
-            call.reply.count(of_group(is_new, key, name)?.into());
+            let is_new = of_group(is_new, key, name)?;
+            if is_new {
+                call.events().changed("xgroup-createconsumer");
+            }
+            call.reply.count(is_new.into());
         }
         ("delconsumer", [key, name, consumer]) => {
-            let pending = stream(call, key.clone())
-                .group(name.clone())
-                .delete_consumer(consumer.clone())
-                .await;
+            let group = stream(call, key.clone()).group(name.clone());
+            if call.events().is_on() {
+                let consumers = of_group(group.consumers().await, key, name)?;
+                if consumers.iter().any(|it| it.name.0 == *consumer) {
+                    call.events().changed("xgroup-delconsumer");
+                }
+            }
+            let pending = group.delete_consumer(consumer.clone()).await;
             call.reply.count(of_group(pending, key, name)?);
         }
         ("help", []) => call.server.commands.help("XGROUP", &mut call.reply),
@@ -122,6 +136,6 @@ pub(crate) const COMMANDS: Group = Group {
             "CREATE key group id [MKSTREAM] [ENTRIESREAD count]|CREATECONSUMER key group consumer|\
              DELCONSUMER key group consumer|DESTROY key group|SETID key group id [ENTRIESREAD count]|HELP",
             "Creates, moves and deletes consumer groups, and creates and deletes their consumers.",
-            &[Write, DenyOom, Ordered], &[key(2, &[RW, Insert])], run!(xgroup)),
+            &[Write, DenyOom, Ordered, ComparesKey], &[key(2, &[RW, Insert])], run!(xgroup)),
     ],
 };

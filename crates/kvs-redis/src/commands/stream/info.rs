@@ -10,7 +10,7 @@ use super::{
 };
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run_atomic};
+use crate::call::{Call, Command, Group, key, run};
 use crate::commands::util::collect::REPLY_BYTES_MAX;
 use crate::wire::{CommandResult, ErrorReply, Reply, Request, is};
 
@@ -207,6 +207,6 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("XINFO", -2, "STREAM key [FULL [COUNT count]]|GROUPS key|CONSUMERS key group|HELP",
             "Describes a stream, its consumer groups, or the consumers of a group.",
-            &[ReadOnly, Ordered], &[key(2, &[RO, Access])], run_atomic!(xinfo)),
+            &[ReadOnly, Ordered, Atomic], &[key(2, &[RO, Access])], run!(xinfo)),
     ],
 };

@@ -20,7 +20,7 @@ use super::util::args::{args, args_and_options, integer};
 use super::util::collect;
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run, run_atomic};
+use crate::call::{Call, Command, Group, key, run};
 use crate::wire::{CommandResult, ErrorReply, Reply, Request, is, shown};
 
 /// The group name in `COMMAND DOCS`.
@@ -211,10 +211,20 @@ async fn xadd(call: &mut Call, mut request: Request) -> CommandResult {
     let stream = stream(call, request.get_mut(1).map(std::mem::take).unwrap_or_default());
     let mut words = request.into_iter().skip(next + 1);
     let fields = std::iter::from_fn(move || words.next().zip(words.next()));
-    match refusal(stream.add_with(id, fields, may_create, trim).await)?? {
-        Some(id) => write_id(&mut call.reply, id),
-        None => call.reply.null(),
+    // Only the length shows whether entries were trimmed.
+    let may_report_trim = trim.is_some() && call.events().is_on();
+    let length = if may_report_trim { Some(Box::pin(stream.len()).await?) } else { None };
+    let Some(id) = refusal(stream.add_with(id, fields, may_create, trim).await)?? else {
+        call.reply.null();
+        return Ok(());
+    };
+    call.events().changed("xadd");
+    if let Some(before) = length
+        && Box::pin(stream.len()).await? <= before
+    {
+        call.events().changed("xtrim");
     }
+    write_id(&mut call.reply, id);
     Ok(())
 }
 
@@ -234,6 +244,9 @@ async fn xtrim(call: &mut Call, request: Request) -> CommandResult {
     }
     let trim = options.finish()?.ok_or_else(no_strategy)?;
     let removed = stream(call, key.clone()).trim(trim).await?;
+    if removed > 0 {
+        call.events().changed("xtrim");
+    }
     call.reply.count(removed);
     Ok(())
 }
@@ -275,6 +288,9 @@ async fn xdel(call: &mut Call, request: Request) -> CommandResult {
         Ok(ids) => stream.delete(ids).await?,
         Err(error) => stream.info().await?.map_or(Ok(0), |_| Err(error))?,
     };
+    if deleted > 0 {
+        call.events().changed("xdel");
+    }
     call.reply.count(deleted);
     Ok(())
 }
@@ -307,6 +323,7 @@ async fn xsetid(call: &mut Call, request: Request) -> CommandResult {
         ));
     }
     refusal(stream.set_last_id(last_id, entries_added, max_deleted_id).await)??;
+    call.events().changed("xsetid");
     call.reply.simple("OK");
     Ok(())
 }
@@ -317,7 +334,7 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("XADD", -5, "key [NOMKSTREAM] [MAXLEN [operator] count|MINID [operator] id] [LIMIT count] id field value [field value…]",
             "Appends an entry to a stream and returns its id.",
-            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Update])], run!(xadd)),
+            &[Write, DenyOom, Fast, Ordered, ComparesKey], &[key(1, &[RW, Update])], run!(xadd)),
         Command::new("XDEL", -3, "key id…", "Deletes entries and returns how many existed.",
             &[Write, Fast, Ordered], &[key(1, &[RW, Delete])], run!(xdel)),
         Command::new("XLEN", 2, "key", "Returns the number of entries.",
@@ -327,7 +344,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("XREVRANGE", -4, "key end start [COUNT count]", "Returns the entries in a range of ids, newest first.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(xrange)),
         Command::new("XSETID", -3, "key last-id [ENTRIESADDED count] [MAXDELETEDID id]", "Sets the id that the next entry must exceed.",
-            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Update])], run_atomic!(xsetid)),
+            &[Write, DenyOom, Fast, Ordered, Atomic], &[key(1, &[RW, Update])], run!(xsetid)),
         Command::new("XTRIM", -4, "key maxlen-or-minid [operator] threshold [LIMIT count]",
             "Removes the oldest entries and returns their number.",
             &[Write, Ordered], &[key(1, &[RW, Delete])], run!(xtrim)),

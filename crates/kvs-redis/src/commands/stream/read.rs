@@ -335,6 +335,10 @@ async fn xreadgroup(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+fn has_block(request: &Request) -> bool {
+    request.iter().take_while(|word| !is(word, "STREAMS")).any(|word| is(word, "BLOCK"))
+}
+
 /// `XREADGROUP` changes its streams, although its key spec doesn't say so. The handler rejects a request that doesn't parse.
 const READS_AND_WRITES: Needs = Needs::Custom(|user, database, request| {
     let streams = Arguments::parse(request, true).unwrap_or_default().streams;
@@ -347,10 +351,12 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("XREAD", -4, "[COUNT count] [BLOCK milliseconds] STREAMS key… id…",
             "Returns the entries after the given ids, or waits for some.",
-            &[ReadOnly, Blocking, Ordered], &[KeySpec::after_keyword("STREAMS", 1, &[RO, Access]).first_part(2)], run!(xread)),
+            &[ReadOnly, Blocking, Ordered], &[KeySpec::after_keyword("STREAMS", 1, &[RO, Access]).first_part(2)], run!(xread))
+            .only_if(Blocking, has_block),
         Command::new("XREADGROUP", -7, "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key… id…",
             "Delivers a group's unread entries to a consumer, or waits for some; or returns the consumer's pending entries.",
-            &[Write, Blocking, Ordered], &[KeySpec::after_keyword("STREAMS", 4, &[RO, Access]).first_part(2)], run!(xreadgroup))
-            .needs(READS_AND_WRITES),
+            &[Write, Blocking, Ordered, Consumes], &[KeySpec::after_keyword("STREAMS", 4, &[RO, Access]).first_part(2)], run!(xreadgroup))
+            .needs(READS_AND_WRITES)
+            .only_if(Blocking, has_block),
     ],
 };

@@ -1,13 +1,13 @@
 //! Bitmaps: `SETBIT`, `BITCOUNT`, `BITFIELD` and the other commands on the bits of a string.
 
 use kvs::collections::string::{BitField, BitFieldOp, BitRange, Overflow, RangeUnit};
-use kvs::{Condition, Expiry, Raw};
+use kvs::{Condition, DbaError, Expiry, Raw, Register};
 
 use super::modify::too_long;
 use super::{register, set_or_overwrite};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, KeyFlag, key, run, run_atomic};
+use crate::call::{Call, Command, Group, KeyFlag, key, run};
 use crate::commands::util::args::{args, integer};
 use crate::wire::{CommandResult, ErrorReply, Request, decimal, is};
 
@@ -33,6 +33,22 @@ async fn getbit(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+/// Awaits `write`, and reports it if it changes `string`. Its result doesn't show whether the string has grown.
+async fn write_bits<T>(
+    call: &Call,
+    string: &Register<Raw>,
+    write: impl Future<Output = Result<T, DbaError>>,
+) -> Result<T, ErrorReply> {
+    let before = if call.events().is_on() { Some(Box::pin(string.get()).await?) } else { None };
+    let result = write.await.map_err(too_long)?;
+    if let Some(before) = before
+        && before != Box::pin(string.get()).await?
+    {
+        call.events().changed("setbit");
+    }
+    Ok(result)
+}
+
 /// `SETBIT key offset value`
 async fn setbit(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, offset, bit] = args(request, "setbit")?;
@@ -40,7 +56,8 @@ async fn setbit(call: &mut Call, request: Request) -> CommandResult {
     let Some(bit @ 0..=1) = decimal(&bit) else {
         return Err(ErrorReply::new("ERR bit is not an integer or out of range"));
     };
-    let before = register(call, key).set_bit(offset, bit == 1).await.map_err(too_long)?;
+    let string = register(call, key);
+    let before = write_bits(call, &string, string.set_bit(offset, bit == 1)).await?;
     call.reply.integer(before.into());
     Ok(())
 }
@@ -135,6 +152,7 @@ async fn bitop(call: &mut Call, mut request: Request) -> CommandResult {
         };
     }
     result.resize(length, 0);
+    call.events_of(&destination).storing("set", length as u64).await;
     let destination = register(call, destination);
     set_or_overwrite(&destination, &Raw(result), Condition::Always, Expiry::Never).await?;
     if length == 0 {
@@ -210,7 +228,8 @@ async fn bitfield(call: &mut Call, mut request: Request) -> CommandResult {
     if is(&name, "BITFIELD_RO") && operations.iter().any(|(_, op)| *op != BitFieldOp::Get) {
         return Err(ErrorReply::new("ERR BITFIELD_RO only supports the GET subcommand"));
     }
-    let results = register(call, key).bit_fields(operations).await.map_err(too_long)?;
+    let string = register(call, key);
+    let results = write_bits(call, &string, string.bit_fields(operations)).await?;
     call.reply.array(results.len());
     for result in results {
         match result {
@@ -242,17 +261,17 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(bitcount)),
         Command::new("BITFIELD", -2,
             "key [GET type offset|SET type offset value|INCRBY type offset increment|OVERFLOW mode…]",
-            "Reads and writes integers at bit offsets.", &[Write, DenyOom, Ordered],
+            "Reads and writes integers at bit offsets.", &[Write, DenyOom, Ordered, ComparesKey],
             &[key(1, &[RW, Access, Update]).variable_flags(bitfield_key_flags)], run!(bitfield)),
         Command::new("BITFIELD_RO", -2, "key [GET type offset…]", "Reads integers at bit offsets.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(bitfield)),
         Command::new("BITOP", -4, "operation destination key…", "Combines strings with AND, OR, XOR or NOT, and stores the result.",
-            &[Write, DenyOom, Ordered], &[key(2, &[OW, Update]), key(3, &[RO, Access]).range(-1, 1)], run_atomic!(bitop)),
+            &[Write, DenyOom, Ordered, Atomic], &[key(2, &[OW, Update]), key(3, &[RO, Access]).range(-1, 1)], run!(bitop)),
         Command::new("BITPOS", -3, "key bit [start [end [BYTE|BIT]]]", "Returns the offset of the first set or clear bit.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(bitpos)),
         Command::new("GETBIT", 3, "key offset", "Returns a bit.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(getbit)),
         Command::new("SETBIT", 4, "key offset value", "Sets a bit and returns its previous value.",
-            &[Write, DenyOom, Ordered], &[key(1, &[RW, Access, Update])], run!(setbit)),
+            &[Write, DenyOom, Ordered, ComparesKey, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(setbit)),
     ],
 };

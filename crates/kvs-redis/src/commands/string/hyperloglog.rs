@@ -12,7 +12,7 @@ use kvs_transfer::hyperloglog::{DecodeError, Sketch, Union};
 use super::register;
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, Handler, ReplyFuture, key, run_atomic};
+use crate::call::{Call, Command, Group, key, run};
 use crate::commands::util::args::args_and_values;
 use crate::wire::{CommandResult, ErrorReply, Request};
 
@@ -32,6 +32,7 @@ async fn read(call: &Call, key: &[u8]) -> Result<Option<Sketch>, ErrorReply> {
 
 async fn write(call: &Call, key: Vec<u8>, sketch: Sketch) -> CommandResult {
     register(call, key).set_until(&Raw(sketch.encode()), Condition::Always, Expiry::Kept).await?;
+    call.events().changed("pfadd");
     Ok(())
 }
 
@@ -65,15 +66,10 @@ async fn pfadd(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `PFCOUNT key [key …]`. Only several keys need a transaction.
-fn pfcount(mut call: Call, request: Request) -> ReplyFuture {
-    Box::pin(async move {
-        if request.len() > 2 && call.transaction.is_none() {
-            return call.run_in_transaction(request, None).await;
-        }
-        let union = read_union(&call, request.get(1..).unwrap_or_default()).await;
-        let result = union.map(|union| call.reply.integer(union.estimate()));
-        call.reply.conclude(result)
-    })
+async fn pfcount(call: &mut Call, request: Request) -> CommandResult {
+    let union = read_union(call, request.get(1..).unwrap_or_default()).await?;
+    call.reply.integer(union.estimate());
+    Ok(())
 }
 
 /// `PFMERGE destination [source …]`
@@ -91,10 +87,11 @@ pub(crate) const COMMANDS: Group = Group {
     name: "hyperloglog",
     commands: &[
         Command::new("PFADD", -2, "key [element…]", "Adds elements to a HyperLogLog, and returns whether it changed.",
-            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Insert])], run_atomic!(pfadd)),
+            &[Write, DenyOom, Fast, Ordered, Atomic], &[key(1, &[RW, Insert])], run!(pfadd)),
         Command::new("PFCOUNT", -2, "key…", "Estimates the number of distinct elements in the union of HyperLogLogs.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access]).range(-1, 1)], Handler::Async(pfcount)),
+            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).range(-1, 1)], run!(pfcount))
+            .only_if(Atomic, |request| request.len() > 2),
         Command::new("PFMERGE", -2, "destination [source…]", "Adds the elements of other HyperLogLogs to the first.",
-            &[Write, DenyOom, Ordered], &[key(1, &[RW, Access, Insert]), key(2, &[RO, Access]).range(-1, 1)], run_atomic!(pfmerge)),
+            &[Write, DenyOom, Ordered, Atomic], &[key(1, &[RW, Access, Insert]), key(2, &[RO, Access]).range(-1, 1)], run!(pfmerge)),
     ],
 };

@@ -27,7 +27,7 @@ use super::util::collect::REPLY_BYTES_MAX;
 use super::util::multi_key;
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, KeyFlag, key, run, run_atomic};
+use crate::call::{Call, Command, Group, KeyFlag, key, run};
 use crate::wire::{CommandResult, ErrorReply, Request, decimal, is};
 
 /// Returns the register that stores the string `key`.
@@ -99,15 +99,29 @@ async fn set(call: &mut Call, request: Request) -> CommandResult {
     let (expiry, for_string) = (expiry.unwrap_or_default(), limits::for_string(value.len()));
     if returning {
         let replaced = register.replace_until(&Raw(value), condition, expiry).await;
-        let (_, before) = replaced.map_err(for_string)?;
+        let (is_set, before) = replaced.map_err(for_string)?;
+        if is_set {
+            report_set(call, expiry);
+        }
         call.reply.bulk_or_null(before.map(|Raw(bytes)| bytes));
         return Ok(());
     }
     match set_or_overwrite(&register, &Raw(value), condition, expiry).await.map_err(for_string)? {
-        true => call.reply.simple("OK"),
+        true => {
+            report_set(call, expiry);
+            call.reply.simple("OK");
+        }
         false => call.reply.null(),
     }
     Ok(())
+}
+
+/// Reports the events of a `SET` with this `expiry`.
+fn report_set(call: &Call, expiry: Expiry) {
+    call.events().changed("set");
+    if !matches!(expiry, Expiry::Never | Expiry::Kept) {
+        call.events().generic("expire");
+    }
 }
 
 /// Sets a string, and replaces a key of another Redis type. Returns whether `condition` was met.
@@ -140,6 +154,9 @@ async fn setnx(call: &mut Call, request: Request) -> CommandResult {
         Err(DbaError::WrongType { .. }) => false,
         is_set => is_set.map_err(for_string)?,
     };
+    if is_set {
+        call.events().changed("set");
+    }
     call.reply.integer(is_set.into());
     Ok(())
 }
@@ -149,6 +166,7 @@ async fn getset(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, value] = args(request, "getset")?;
     let for_string = limits::for_string(value.len());
     let before = register(call, key).replace(&Raw(value)).await.map_err(for_string)?;
+    call.events().changed("set");
     call.reply.bulk_or_null(before.map(|Raw(bytes)| bytes));
     Ok(())
 }
@@ -157,6 +175,9 @@ async fn getset(call: &mut Call, request: Request) -> CommandResult {
 async fn getdel(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "getdel")?;
     let before = register(call, key).take().await?;
+    if before.is_some() {
+        call.events().generic("del");
+    }
     call.reply.bulk_or_null(before.map(|Raw(bytes)| bytes));
     Ok(())
 }
@@ -172,7 +193,8 @@ async fn mset(call: &mut Call, request: Request) -> CommandResult {
     }
     multi_key::check(values.keys())?;
     let set = Strings::of(call).set(values)?.map_ok(|()| true);
-    multi_key::count_changes(set, "set").await?;
+    multi_key::count_changes(set, "set", |_| ()).await?;
+    call.changed_all("set");
     call.reply.simple("OK");
     Ok(())
 }
@@ -230,6 +252,7 @@ async fn decrby(call: &mut Call, request: Request) -> CommandResult {
 async fn add(call: &mut Call, key: Vec<u8>, by: Option<i64>) -> CommandResult {
     let by = by.ok_or_else(ErrorReply::integer)?;
     let sum = register(call, key).increment_decimal(by).await?;
+    call.events().changed("incrby");
     call.reply.integer(sum);
     Ok(())
 }
@@ -253,10 +276,12 @@ async fn set_with_ttl(
     let [_, key, time, value] = args(request, command)?;
     let expiry = expiry::parse_time(unit, &time, command)?;
     if call.server.strings == RedisStrings::Ring {
-        return rows::put_until(call, key, None, value, Some(expiry)).await;
+        rows::put_until(call, key, None, value, Some(expiry)).await?;
+    } else {
+        set_or_overwrite(&register(call, key), &Raw(value), Condition::Always, expiry).await?;
+        call.reply.simple("OK");
     }
-    set_or_overwrite(&register(call, key), &Raw(value), Condition::Always, expiry).await?;
-    call.reply.simple("OK");
+    report_set(call, expiry);
     Ok(())
 }
 
@@ -268,14 +293,26 @@ async fn getex(call: &mut Call, request: Request) -> CommandResult {
         expiry => expiry,
     };
     options.end()?;
-    let register = register(call, key.clone());
     let value = match expiry {
-        Some(expiry) => register.get_and_expire(expiry).await?,
-        None => register.get().await?,
+        Some(expiry) => get_and_expire(call, &key, expiry).await?,
+        None => register(call, key.clone()).get().await?,
     };
     let value = rendered(call, &key, value.map(|Raw(bytes)| bytes)).await?;
     call.reply.bulk_or_null(value);
     Ok(())
+}
+
+async fn get_and_expire(call: &Call, key: &[u8], expiry: Expiry) -> Result<Option<Raw>, DbaError> {
+    let mut changes_ttl = true;
+    if expiry == Expiry::Never && call.events().is_on() {
+        let lifetime = call.entities().lifetime(key, &call.options()).await?;
+        changes_ttl = lifetime.is_some_and(|it| it.end_ms.is_some());
+    }
+    let value = register(call, key.to_vec()).get_and_expire(expiry).await?;
+    if changes_ttl && value.is_some() {
+        call.events().expiry_changed(expiry);
+    }
+    Ok(value)
 }
 
 /// `MSETNX key value [key value …]`
@@ -299,6 +336,7 @@ async fn msetnx(call: &mut Call, request: Request) -> CommandResult {
     for (key, value) in values {
         register(call, key).set_if(&Raw(value), Condition::Always).await?;
     }
+    call.changed_all("set");
     call.reply.integer(1);
     Ok(())
 }
@@ -308,29 +346,29 @@ pub(crate) const COMMANDS: Group = Group {
     name: "string",
     commands: &[
         Command::new("DECR", 2, "key", "Subtracts one from an integer.",
-            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(decr)),
+            &[Write, DenyOom, Fast, Ordered, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(decr)),
         Command::new("DECRBY", 3, "key decrement", "Subtracts from an integer.",
-            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(decrby)),
+            &[Write, DenyOom, Fast, Ordered, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(decrby)),
         Command::new("GET", 2, "key", "Returns the value of a string.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(get)),
         Command::new("GETDEL", 2, "key", "Deletes a string and returns its value.",
-            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete])], run!(getdel)),
+            &[Write, Fast, Ordered, Consumes], &[key(1, &[RW, Access, Delete])], run!(getdel)),
         Command::new("GETEX", -2, "key [EX seconds|PX milliseconds|EXAT time|PXAT time|PERSIST]",
             "Returns the value of a string, and optionally changes its TTL.",
-            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(getex)),
+            &[Write, Fast, Ordered, ComparesKey], &[key(1, &[RW, Access, Update])], run!(getex)),
         Command::new("GETSET", 3, "key value", "Sets a string and returns its previous value.",
             &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(getset)),
         Command::new("INCR", 2, "key", "Adds one to an integer.",
-            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(incr)),
+            &[Write, DenyOom, Fast, Ordered, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(incr)),
         Command::new("INCRBY", 3, "key increment", "Adds to an integer.",
-            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(incrby)),
+            &[Write, DenyOom, Fast, Ordered, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(incrby)),
         Command::new("MGET", -2, "key…", "Returns the values of several strings, up to 32 MiB in total.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access]).range(-1, 1)], run!(mget)),
         Command::new("MSET", -3, "key value [key value…]", "Sets several strings, not atomically.",
             &[Write, DenyOom], &[key(1, &[OW, Update]).range(-1, 2)], run!(mset)),
         Command::new("MSETNX", -3, "key value [key value…]",
             "Sets several strings atomically, unless any of the keys exists.",
-            &[Write, DenyOom, Ordered], &[key(1, &[OW, Insert]).range(-1, 2)], run_atomic!(msetnx)),
+            &[Write, DenyOom, Ordered, Atomic], &[key(1, &[OW, Insert]).range(-1, 2)], run!(msetnx)),
         Command::new("PSETEX", 4, "key milliseconds value", "Sets a string with a TTL in milliseconds.",
             &[Write, DenyOom], &[key(1, &[OW, Update])], run!(psetex)),
         Command::new("SET", -3, "key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT time|PXAT time|KEEPTTL]",

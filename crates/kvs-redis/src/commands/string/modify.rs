@@ -28,6 +28,7 @@ pub(super) fn too_long(error: DbaError) -> ErrorReply {
 async fn append(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, suffix] = args(request, "append")?;
     let length = string::register(call, key).append(suffix).await.map_err(too_long)?;
+    call.events().changed("append");
     call.reply.count(length);
     Ok(())
 }
@@ -38,7 +39,11 @@ async fn setrange(call: &mut Call, request: Request) -> CommandResult {
     let offset = decimal(&offset).ok_or_else(ErrorReply::integer)?;
     let offset =
         u64::try_from(offset).map_err(|_negative| ErrorReply::new("ERR offset is out of range"))?;
+    let is_write = !part.is_empty();
     let length = string::register(call, key).set_range(offset, part).await.map_err(too_long)?;
+    if is_write {
+        call.events().changed("setrange");
+    }
     call.reply.count(length);
     Ok(())
 }
@@ -75,6 +80,7 @@ fn substring(value: &[u8], start: i64, end: i64) -> &[u8] {
 async fn incrbyfloat(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, by] = args(request, "incrbyfloat")?;
     let sum = string::register(call, key).increment_float(by).await?;
+    call.events().changed("incrbyfloat");
     call.reply.bulk(sum);
     Ok(())
 }

@@ -15,7 +15,9 @@ pub(crate) async fn set(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key, value], mut options) = args_and_options(request, "set")?;
     let expiry = expiry::option(&mut options, "set")?;
     options.end()?;
-    rows::put_until(call, key, None, value, expiry).await
+    rows::put_until(call, key, None, value, expiry).await?;
+    super::report_set(call, expiry.unwrap_or_default());
+    Ok(())
 }
 
 /// Returns the name of a `SET` option if it depends on the current value.

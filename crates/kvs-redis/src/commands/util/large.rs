@@ -1,7 +1,7 @@
 //! Commands whose results may be too large for one transaction, such as `RENAME` and `ZUNIONSTORE`.
 //!
-//! Such a command first runs in a transaction. If that exceeds a limit, it runs again on the client's node, with its keys
-//! [fenced](Fence). Its handler then [builds](Build) the result in steps, and a small transaction swaps it in.
+//! Such a command first runs in a transaction. If that is [too small](Detail::TooLarge), its keys are [fenced](Fence).
+//! A second function on the client's node then [builds](Build) the result in steps, and a small transaction swaps it in.
 
 use futures_util::future::BoxFuture;
 use kvs::entities::{Build, Executor, Fence};
@@ -10,31 +10,25 @@ use kvs_transfer::rdb::RedisType;
 use tokio::sync::SemaphorePermit;
 
 use crate::call::{Call, Server};
-use crate::wire::{CommandResult, Detail, ErrorReply, Request, Response};
+use crate::wire::{CommandResult, Detail, ErrorReply, Request};
 
 /// How often a large command may start.
 const ATTEMPTS: usize = 3;
 
-/// Makes a [`Handler`](crate::call::Handler) from two functions. `small` runs in a transaction. `large` builds the same result
+/// Makes a [split](crate::call::Handler::Split) handler from two functions. `small` runs in a transaction. `large` builds the same result
 /// outside one, writes its reply, and returns the [`Swap`].
 macro_rules! run_any_size {
     ($small:path, $large:path) => {
-        $crate::call::Handler::Async(|mut call, request| {
-            use $crate::commands::util::large;
-            Box::pin(async move {
-                let result = if call.transaction.is_some()
-                    || call.server.commands.keys(&request).next().is_none()
-                {
-                    $small(&mut call, request).await.map_err(large::with_advice)
-                } else if let Some(reply) = large::unless_too_large(&call, &request).await {
-                    return reply;
-                } else {
-                    let build: large::Builder = |call, request| Box::pin($large(call, request));
-                    Box::pin(large::run(&mut call, request, build)).await
-                };
-                call.reply.conclude(result)
-            })
-        })
+        $crate::call::run!(
+            in_transaction: async |call, request| {
+                $small(call, request).await.map_err($crate::commands::util::large::with_advice)
+            },
+            standalone: |call, request| {
+                $crate::commands::util::large::any_size(call, request, |call, request| {
+                    Box::pin($large(call, request))
+                })
+            }
+        )
     };
 }
 
@@ -57,23 +51,33 @@ impl From<Build> for Swap {
 
 /// Adds to a limit error how to avoid it.
 pub(crate) fn with_advice(error: ErrorReply) -> ErrorReply {
-    if !error.is_limit() {
+    if error.detail() != Detail::TooLarge {
         return error;
     }
-    ErrorReply::limit(format!(
-        "{}; for a large key, run the command alone, outside MULTI and scripts",
-        error.text()
-    ))
+    let advice = "for a large key, run the command alone, outside MULTI and scripts";
+    ErrorReply::new(format!("{}; {advice}", error.text())).with_detail(Detail::TooLarge)
 }
 
-/// Runs `request` in a transaction, and returns its reply unless it has to be built in steps.
-pub(crate) async fn unless_too_large(call: &Call, request: &Request) -> Option<Response> {
+/// Runs `request` in a transaction, or with `build` if it is too large for one.
+pub(crate) async fn any_size(call: &mut Call, request: Request, build: Builder) -> CommandResult {
+    if fits_transaction(call, &request).await {
+        return Ok(());
+    }
+    Box::pin(run(call, request, build)).await
+}
+
+/// Runs `request` in a transaction, and writes its reply. Returns `false` instead if the result has to be built in steps.
+pub(crate) async fn fits_transaction(call: &mut Call, request: &Request) -> bool {
     let reply = call.run_in_transaction(request.clone(), None).await;
-    (!reply.error().is_some_and(ErrorReply::is_limit)).then_some(reply)
+    let fits = reply.error().is_none_or(|error| error.detail() != Detail::TooLarge);
+    if fits {
+        call.reply.append_response(reply);
+    }
+    fits
 }
 
 /// Builds the result of `request` and swaps it in. Starts again if a fence was lost, as it is when the owner changes.
-pub(crate) async fn run(call: &mut Call, request: Request, build: Builder) -> CommandResult {
+async fn run(call: &mut Call, request: Request, build: Builder) -> CommandResult {
     let (server, entities, options) =
         (call.server.clone(), call.entities().clone(), call.options());
     // The local replica may lack the last writes before the fence.
@@ -92,7 +96,7 @@ pub(crate) async fn run(call: &mut Call, request: Request, build: Builder) -> Co
             }
             result => return result,
         }
-        drop(call.reply.take());
+        call.restart();
     }
 }
 

@@ -17,15 +17,23 @@ pub(crate) fn check<'a>(keys: impl IntoIterator<Item = &'a Vec<u8>>) -> Result<(
     Ok(keys.into_iter().try_for_each(|key| check_partition(key))?)
 }
 
-/// Counts the keys that were changed, given one result per key. `verb` names the change in an error.
+/// Counts the keys that were changed, given one result per key, and passes the index of each to `on_change`. `verb` names
+/// the change in an error.
 ///
 /// # Errors
 /// Returns the first error if nothing was changed, `PARTIAL` if some keys were changed and the others definitely were
 /// not, and `UNKNOWN` if the outcome for any key is uncertain.
 pub(crate) async fn count_changes(
-    mut results: impl Stream<Item = Result<bool, DbaError>> + Unpin,
+    results: impl Stream<Item = Result<bool, DbaError>> + Unpin,
     verb: &str,
+    on_change: impl Fn(usize),
 ) -> Result<u64, ErrorReply> {
+    let mut results = results.enumerate().map(|(index, result)| {
+        if matches!(result, Ok(true)) {
+            on_change(index);
+        }
+        result
+    });
     let mut changed = 0;
     let mut error = loop {
         match results.next().await {
@@ -78,11 +86,11 @@ mod tests {
             ([refused(), refused(), lost()], "UNKNOWN it may have been applied"),
             ([Ok(true), refused(), lost()], "UNKNOWN 1 keys were set"),
         ] {
-            let error = count_changes(stream::iter(results), "set").await.unwrap_err();
+            let error = count_changes(stream::iter(results), "set", |_| ()).await.unwrap_err();
             assert!(error.text().starts_with(expected), "{error:?}");
         }
         let stalled = stream::iter([refused()]).chain(stream::pending());
-        let error = count_changes(stalled, "set").await.unwrap_err();
+        let error = count_changes(stalled, "set", |_| ()).await.unwrap_err();
         assert!(error.text().starts_with("UNKNOWN 0 keys were set"), "{error:?}");
     }
 }

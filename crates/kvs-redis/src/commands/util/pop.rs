@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::args::{Options, at_least};
 use super::watch::Watch;
 use crate::call::{Call, Server};
-use crate::wire::{ErrorCode, ErrorReply, Request, Response, float};
+use crate::wire::{Detail, ErrorCode, ErrorReply, Request, Response, float};
 
 /// How long a pop with an unknown outcome is repeated.
 pub(crate) const RETRY_MAX: Duration = Duration::from_secs(5);
@@ -179,6 +179,7 @@ pub(crate) async fn at_owner(
     let Some(error) = reply.error() else { return Ok(reply) };
     let outcome = match error.code() {
         ErrorCode::Unknown => Outcome::Unknown,
+        ErrorCode::Unavailable if error.detail() == Detail::Fenced => return Err(DbaError::Fenced),
         ErrorCode::Unavailable => Outcome::NotApplied,
         _ => return Ok(reply),
     };

@@ -7,7 +7,7 @@ use kvs::DbaError;
 use super::{GROUP, Members, write_members, zset};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run_atomic};
+use crate::call::{Call, Command, Group, key, run};
 use crate::commands::set::set;
 use crate::commands::util::algebra::{Aggregate, Combination, Operator, Source};
 use crate::commands::util::args::{Options, args_and_options, at_least, integer};
@@ -96,21 +96,32 @@ async fn combine(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+/// Returns the event of the command `name`, which stores its result.
+fn store_event(name: &[u8]) -> &'static str {
+    match Operator::of_command(name) {
+        Operator::Union => "zunionstore",
+        Operator::Intersection => "zinterstore",
+        Operator::Difference => "zdiffstore",
+    }
+}
+
 /// `ZUNIONSTORE`, `ZINTERSTORE` or `ZDIFFSTORE destination numkeys key [key …] …`
 async fn combine_and_store(call: &mut Call, request: Request) -> CommandResult {
     let ([name, destination], arguments) = args_and_options(request, "zunionstore")?;
     let parsed = Arguments::parse(call, &name, Target::Store, arguments).await?;
     let members = members(parsed.combination.storable()?).await?;
-    store(call, destination, members).await
+    store(call, destination, members, store_event(&name)).await
 }
 
-/// Replaces `destination` with `members`, and replies with their number.
+/// Replaces `destination` with `members`, reports `event`, and replies with their number.
 pub(super) async fn store(
     call: &mut Call,
     destination: Vec<u8>,
     members: Members,
+    event: &'static str,
 ) -> CommandResult {
     let count = members.len() as u64;
+    call.events_of(&destination).storing(event, count).await;
     zset(call, destination).overwrite(members).await?;
     call.reply.count(count);
     Ok(())
@@ -119,7 +130,7 @@ pub(super) async fn store(
 async fn combine_large(call: &mut Call, request: Request) -> Built {
     let ([name, destination], arguments) = args_and_options(request, "zunionstore")?;
     let parsed = Arguments::parse(call, &name, Target::Store, arguments).await?;
-    store_large(call, destination, parsed.combination).await
+    store_large(call, destination, parsed.combination, store_event(&name)).await
 }
 
 /// Like [`store`], for a result of any size.
@@ -127,10 +138,11 @@ pub(super) async fn store_large(
     call: &mut Call,
     destination: Vec<u8>,
     result: Combination,
+    event: &'static str,
 ) -> Built {
     large::check_destination(call, &destination).await?;
     let mut pages = result.pages().await?;
-    let mut new = zset(call, destination).forced_replacement().await?;
+    let mut new = zset(call, &*destination).forced_replacement().await?;
     while let Some(page) = pages.next().await? {
         for member in page {
             new.add(member).await?;
@@ -138,6 +150,7 @@ pub(super) async fn store_large(
     }
     drop(pages);
     let (build, count) = new.into_build().await?;
+    call.events_of(&destination).storing(event, count).await;
     call.reply.count(count);
     Ok(Some(build.into()))
 }
@@ -156,22 +169,22 @@ pub(crate) const COMMANDS: Group = Group {
     name: GROUP,
     commands: &[
         Command::new("ZDIFF", -3, "numkeys key… [WITHSCORES]", "Returns the members of the first set that no other has.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(combine)),
+            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).counted()], run!(combine)),
         Command::new("ZDIFFSTORE", -4, "destination numkeys key…", "Stores the difference of sorted sets.",
             &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).counted()],
             run_any_size!(combine_and_store, combine_large)),
         Command::new("ZINTER", -3, "numkeys key… [WEIGHTS weight…] [AGGREGATE function] [WITHSCORES]",
             "Returns the intersection of sorted sets.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(combine)),
+            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).counted()], run!(combine)),
         Command::new("ZINTERCARD", -3, "numkeys key… [LIMIT limit]", "Counts the intersection of sorted sets.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(zintercard)),
+            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).counted()], run!(zintercard)),
         Command::new("ZINTERSTORE", -4, "destination numkeys key… [WEIGHTS weight…] [AGGREGATE function]",
             "Stores the intersection of sorted sets.",
             &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).counted()],
             run_any_size!(combine_and_store, combine_large)),
         Command::new("ZUNION", -3, "numkeys key… [WEIGHTS weight…] [AGGREGATE function] [WITHSCORES]",
             "Returns the union of sorted sets.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access]).counted()], run_atomic!(combine)),
+            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).counted()], run!(combine)),
         Command::new("ZUNIONSTORE", -4, "destination numkeys key… [WEIGHTS weight…] [AGGREGATE function]",
             "Stores the union of sorted sets.",
             &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).counted()],

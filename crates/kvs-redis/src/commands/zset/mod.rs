@@ -127,6 +127,9 @@ async fn add(call: &mut Call, request: Request, mut options: AddOptions) -> Comm
 
     let set = zset(call, key);
     if let Some((member, by)) = members.pop_if(|_| options.incr) {
+        // Adding zero changes only a set that lacks the member.
+        let is_noop =
+            by == 0.0 && call.events().is_on() && Box::pin(set.score(&*member)).await?.is_some();
         let sum =
             set.increment_if(member, by, condition).await.map_err(|failure| match failure {
                 Failure::Refused(refusal) if refusal.decode::<NotANumber>().is_some() => {
@@ -134,11 +137,14 @@ async fn add(call: &mut Call, request: Request, mut options: AddOptions) -> Comm
                 }
                 failure => DbaError::from(failure).into(),
             })?;
+        if sum.is_some() && !is_noop {
+            call.events().changed("zincr");
+        }
         write_score(&mut call.reply, sum);
     } else {
         let added = set.add_if(members, condition).await?;
-        if added.new + added.updated == 0 {
-            call.silence();
+        if added.new + added.updated > 0 {
+            call.events().changed("zadd");
         }
         call.reply.count(added.new + if options.ch { added.updated } else { 0 });
     }
@@ -149,6 +155,9 @@ async fn add(call: &mut Call, request: Request, mut options: AddOptions) -> Comm
 async fn zrem(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], members) = args_and_values(request, "zrem")?;
     let removed = zset(call, key).remove_all(members).await?;
+    if removed > 0 {
+        call.events().removed("zrem");
+    }
     call.reply.count(removed);
     Ok(())
 }
@@ -201,15 +210,14 @@ async fn rank(call: &mut Call, request: Request, order: Order) -> CommandResult 
     Ok(())
 }
 
-/// Reads a rank and a score in one transaction, so that they belong together.
+fn has_withscore(request: &Request) -> bool {
+    matches!(request.as_slice(), [_, _, _, option] if is(option, "WITHSCORE"))
+}
+
+/// Reads a rank and a score. They belong together, because such a request runs in a transaction.
 async fn rank_with_score(call: &mut Call, request: Request, order: Order) -> CommandResult {
-    if !request.last().is_some_and(|option| is(option, "WITHSCORE")) {
+    if !has_withscore(&request) {
         return Err(ErrorReply::syntax());
-    }
-    if call.transaction.is_none() {
-        let response = call.run_in_transaction(request, None).await;
-        call.reply.append_response(response);
-        return Ok(());
     }
     let [_, key, member, _] = args(request, "zrank")?;
     let set = zset(call, key);
@@ -269,20 +277,22 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("ZCARD", 2, "key", "Returns the number of members.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO])], run!(zcard)),
         Command::new("ZINCRBY", 4, "key increment member", "Adds a number to a member's score.",
-            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(zincrby)),
+            &[Write, DenyOom, Fast, Ordered, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(zincrby)),
         Command::new("ZMSCORE", -3, "key member…", "Returns the scores of several members.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(zmscore)),
         Command::new("ZRANDMEMBER", -2, "key [count [WITHSCORES]]", "Returns random members.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(zrandmember)),
+            &[ReadOnly, Ordered, NotCached], &[key(1, &[RO, Access])], run!(zrandmember)),
         Command::new("ZRANK", -3, "key member [WITHSCORE]", "Returns a member's rank, from the lowest score.",
-            &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(zrank)),
+            &[ReadOnly, Fast, Ordered, Atomic], &[key(1, &[RO, Access])], run!(zrank))
+            .only_if(Atomic, has_withscore),
         Command::new("ZREM", -3, "key member…", "Removes members and returns how many existed.",
             &[Write, Fast, Ordered], &[key(1, &[RW, Delete])], run!(zrem)),
         Command::new("ZREVRANK", -3, "key member [WITHSCORE]", "Returns a member's rank, from the highest score.",
-            &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(zrevrank)),
+            &[ReadOnly, Fast, Ordered, Atomic], &[key(1, &[RO, Access])], run!(zrevrank))
+            .only_if(Atomic, has_withscore),
         Command::new("ZSCAN", -3, "key cursor [MATCH pattern] [COUNT count]",
             "Returns a page of members and the next cursor.",
-            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(zscan)),
+            &[ReadOnly, Ordered, NotCached], &[key(1, &[RO, Access])], run!(zscan)),
         Command::new("ZSCORE", 3, "key member", "Returns a member's score.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(zscore)),
     ],

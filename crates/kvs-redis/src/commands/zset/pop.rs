@@ -51,7 +51,12 @@ impl Pop for ZPop {
     ) -> Result<Option<Members>, DbaError> {
         let zset = call.entities().zset(key).with(options);
         let members: Members = zset.pop(self.count, self.order).await?;
-        Ok((!members.is_empty()).then_some(members))
+        if members.is_empty() {
+            return Ok(None);
+        }
+        let event = if self.order == Order::Ascending { "zpopmin" } else { "zpopmax" };
+        call.events_of(key).removed(event);
+        Ok(Some(members))
     }
 }
 

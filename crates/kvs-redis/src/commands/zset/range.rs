@@ -141,7 +141,7 @@ async fn zrange(call: &mut Call, request: Request) -> CommandResult {
 async fn zrangestore(call: &mut Call, request: Request) -> CommandResult {
     let ([name, destination, source], arguments) = args_and_options(request, "zrangestore")?;
     let members = Query::parse(&name, arguments)?.read(call, source).await?;
-    super::combine::store(call, destination, members).await
+    super::combine::store(call, destination, members, "zrangestore").await
 }
 
 async fn zrangestore_large(call: &mut Call, request: Request) -> Built {
@@ -159,7 +159,7 @@ async fn zrangestore_large(call: &mut Call, request: Request) -> Built {
         vec![Source::of_ranks(source, start..start + count)],
         Aggregate::Sum,
     );
-    super::combine::store_large(call, destination, result).await
+    super::combine::store_large(call, destination, result, "zrangestore").await
 }
 
 /// Parses a request of the form `name key min max`.
@@ -179,7 +179,15 @@ async fn zcount(call: &mut Call, request: Request) -> CommandResult {
 /// `ZREMRANGEBYRANK key start stop`, `ZREMRANGEBYSCORE key min max`, `ZREMRANGEBYLEX key min max`
 async fn zremrange(call: &mut Call, request: Request) -> CommandResult {
     let (key, range) = key_and_range(request)?;
+    let event = match range {
+        ZRange::Score(..) => "zremrangebyscore",
+        ZRange::Lex(..) => "zremrangebylex",
+        _ => "zremrangebyrank",
+    };
     let removed = zset(call, key).remove_range(range).await?;
+    if removed > 0 {
+        call.events().removed(event);
+    }
     call.reply.count(removed);
     Ok(())
 }

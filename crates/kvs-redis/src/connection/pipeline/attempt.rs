@@ -8,6 +8,7 @@ use kvs::DbaError;
 use kvs::entities::{FenceWait, Held, PendingCommits};
 
 use super::job::Job;
+use crate::commands::runner;
 use crate::connection::admission::Cost;
 use crate::state::Reservation;
 use crate::wire::Response;
@@ -33,7 +34,7 @@ impl Attempt {
     pub(super) fn new(job: &mut Job, is_behind: bool) -> Self {
         job.identify();
         let (pending, cost) = (PendingCommits::new(is_behind), job.cost);
-        let handling = (job.handler)(job.call.pipelined(&pending), job.request.clone());
+        let handling = runner::run(job.command, job.call.pipelined(&pending), job.request.clone());
         // A write keeps its reservation until the commit. A read needs it only until the size of its reply is known.
         let handling = if let Cost::Write(_) = cost {
             let server = job.call.server.clone();

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use kvs::{CommandId, Outcome};
 
-use crate::call::{AsyncHandler, Call, Client, Command, Handler, ReplyFuture, database};
-use crate::commands::PopRequest;
+use crate::call::{Call, Client, Command, Flag, ReplyFuture, database};
+use crate::commands::{PopRequest, runner};
 use crate::connection::admission::Cost;
 use crate::connection::undelivered::skipped;
 use crate::wire::{Request, Response};
@@ -13,7 +13,6 @@ use crate::wire::{Request, Response};
 /// A command whose handler has not started, or may have to start again.
 pub(in crate::connection) struct Job {
     pub(super) command: &'static Command,
-    pub(super) handler: AsyncHandler,
     pub(super) call: Call,
     pub(super) request: Request,
     pub(super) cost: Cost,
@@ -34,23 +33,21 @@ impl Job {
         client.server.pipelines.get().is_some()
             && client.transaction.is_none()
             && client.session.is_none()
-            && matches!(command.handler, Handler::Async(_) | Handler::Script)
+            && !command.needs_connection()
             && database::fits_transaction(command)
-            && !database::needs_database_0(command)
-            // It reports the closing to another entity, which must not happen before the commit.
-            && command.name != "BOARD.CLOSE"
+            && !command.has(Flag::OnlyDatabase0)
+            && !command.has(Flag::NotPipelined)
             && keys.next().is_some()
             && (keys.next().is_none() || !database::of(client, Some(command)).is_zero())
     }
 
     /// Creates the job for a request that [fits](Self::fits).
     pub(in crate::connection) fn new(
-        command: &'static Command,
-        (handler, call, request): (AsyncHandler, Call, Request),
+        (command, call, request): (&'static Command, Call, Request),
         cost: Cost,
         has_peers: bool,
     ) -> Box<Self> {
-        Box::new(Self { command, handler, call, request, cost, has_peers, is_retry: false })
+        Box::new(Self { command, call, request, cost, has_peers, is_retry: false })
     }
 
     /// Returns the stored name of a key, which determines the owner.
@@ -101,13 +98,13 @@ impl Job {
 
     /// Runs the command until it is committed.
     pub(super) fn run(self) -> ReplyFuture {
-        let Self { handler, call, request, cost, .. } = self;
+        let Self { command, call, request, cost, .. } = self;
         // Refusing a repeated pop would lose its items.
         if cost == Cost::Free || call.is_repeated {
-            return handler(call, request);
+            return runner::run(command, call, request);
         }
         let server = call.server.clone();
-        cost.admit(&server, handler(call, request))
+        cost.admit(&server, runner::run(command, call, request))
     }
 
     /// Prepares another attempt after one was lost with this `outcome`, and returns whether that is safe. `is_overtaken` says

@@ -28,7 +28,7 @@ use tokio::time::Instant;
 use super::latency::Timer;
 use crate::call::Flag;
 use crate::state::{Memory, Share, reply_or_oom};
-use crate::wire::{ErrorCode, RESERVED_BYTES, Response};
+use crate::wire::{Detail, ErrorCode, RESERVED_BYTES, Response};
 use forward::{Calls, Group};
 use in_flight::{InFlight, Stage};
 
@@ -232,7 +232,7 @@ impl Pipeline {
         let outage = reply.error().filter(|error| {
             matches!(command.keys, Keys::Ordered)
                 && error.code() == ErrorCode::Unavailable
-                && !error.is_fenced()
+                && error.detail() != Detail::Fenced
                 && duration >= SLOW_FAILURE
         });
         let outage = outage.cloned();

@@ -15,10 +15,9 @@ use kvs_frontend::port::RedisStrings;
 use tokio::time::{Instant, timeout_at};
 
 use super::{COMMANDS_MAX, InFlight, Job, Keys, Pipeline, Stage, Work};
-use crate::call::{Call, Forwarded, Pipelines, Requests, Server, Step};
-use crate::commands::registry;
+use crate::call::{Call, Forwarded, Origin, Pipelines, Requests, Server, Step};
+use crate::commands::runner::Sender;
 use crate::connection::admission::Cost;
-use crate::connection::dispatch::async_handler;
 use crate::connection::latency::Timer;
 use crate::wire::{Detail, Protocol, Request, Response};
 
@@ -83,16 +82,15 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
     let time = (deadline - Instant::now()).saturating_sub(START_WITHIN).max(START_WITHIN);
     for (request, pop_id) in requests.into_iter().take(COMMANDS_MAX) {
         let request: Request = request.into_iter().map(|Bytes(argument)| argument).collect();
-        let command = request.first().and_then(|name| registry::find(name));
-        let Some(command) = command.filter(|it| it.accepts_arity(request.len())) else { break };
-        let Some(handler) = async_handler(server, database, command, &request) else { break };
+        let mut call = Call::new(server.clone(), None, protocol, database, user.clone());
+        call.origin = Origin::Pipeline;
+        let Ok(command) = Sender::of(&call).admit(&request) else { break };
         let keys =
             if database.is_zero() { Keys::of(Some(command), &request) } else { Keys::Ordered };
-        let mut call = Call::new(server.clone(), None, protocol, database, user.clone());
         call.pop_id = pop_id.map(CommandId::from_bytes);
         call.deadline = Some(time);
         // The sender has admitted the commands, and times them.
-        let job = Job::new(command, (handler, call, request), Cost::Free, true);
+        let job = Job::new((command, call, request), Cost::Free, true);
         pipeline.add(keys, 0, Timer::start(None), Work::Job(job));
     }
     let last_start = Instant::now() + START_WITHIN;
@@ -108,7 +106,9 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
 
 /// Returns whether the sender has to run a command individually, which gives it more time.
 pub(super) fn needs_more_time(reply: &Response) -> bool {
-    reply.error().is_some_and(|error| error.detail() == Detail::ScriptTimeout || error.is_fenced())
+    reply
+        .error()
+        .is_some_and(|error| matches!(error.detail(), Detail::ScriptTimeout | Detail::Fenced))
 }
 
 /// Returns the result of each command. If the replies are too large, it omits those that the sender can get again, the largest

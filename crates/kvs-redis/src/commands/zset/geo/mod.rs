@@ -18,7 +18,7 @@ use self::scan::{Match, Scan};
 use super::{Members, combine, zset};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, KeySpec, key, run, run_atomic};
+use crate::call::{Call, Command, Group, KeySpec, key, run};
 use crate::commands::util::algebra::Work;
 use crate::commands::util::args::args_and_values;
 use crate::commands::util::large::{self, Built, run_any_size};
@@ -56,8 +56,8 @@ async fn geoadd(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], words) = args_and_values(request, "geoadd")?;
     let (condition, counts_moves, members) = parse_additions(&words)?;
     let added = zset(call, key).add_if(members, condition).await?;
-    if added.new + added.updated == 0 {
-        call.silence();
+    if added.new + added.updated > 0 {
+        call.events().changed("zadd");
     }
     call.reply.count(added.new + if counts_moves { added.updated } else { 0 });
     Ok(())
@@ -133,11 +133,12 @@ async fn geodist(call: &mut Call, request: Request) -> CommandResult {
 
 /// `GEOSEARCH`, `GEOSEARCHSTORE`, `GEORADIUS`, `GEORADIUSBYMEMBER`, and the `_RO` forms of the last two
 async fn search(call: &mut Call, request: Request) -> CommandResult {
+    let event = store_event(&request);
     let query = Query::parse(call, request).await?;
     let matches = Scan::new(&query, Work::default()).select().await;
     if let Some(destination) = query.options.destination.clone() {
         let members = to_store(matches?, &query.options);
-        return combine::store(call, destination, members).await;
+        return combine::store(call, destination, members, event).await;
     }
     let matches = matches.map_err(too_large)?;
     call.reply.array(matches.len());
@@ -145,7 +146,8 @@ async fn search(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// Converts the error of a search that stores nothing. Its wording keeps the search from running again as a large command.
+/// Converts the error of a search that stores nothing. It avoids the wording that other nodes take for
+/// [`TooLarge`](crate::wire::Detail::TooLarge).
 fn too_large(error: DbaError) -> ErrorReply {
     match error {
         DbaError::Limit(LimitError { what, limit, .. }) => ErrorReply::limit(format!(
@@ -153,6 +155,11 @@ fn too_large(error: DbaError) -> ErrorReply {
         )),
         error => error.into(),
     }
+}
+
+fn store_event(request: &Request) -> &'static str {
+    let is_search = request.first().is_some_and(|name| is(name, "GEOSEARCHSTORE"));
+    if is_search { "geosearchstore" } else { "georadiusstore" }
 }
 
 fn to_store(matches: Vec<Match>, options: &SearchOptions) -> Members {
@@ -169,7 +176,7 @@ async fn search_large(call: &mut Call, request: Request) -> Built {
         return search(call, request).await.map(|()| None);
     };
     large::check_destination(call, &destination).await?;
-    let mut new = zset(call, destination).forced_replacement().await?;
+    let mut new = zset(call, &*destination).forced_replacement().await?;
     let mut scan = Scan::new(&query, Work::unlimited());
     if options.count.is_some() && !options.takes_any {
         for member in to_store(scan.select().await?, options) {
@@ -183,6 +190,7 @@ async fn search_large(call: &mut Call, request: Request) -> Built {
         }
     }
     let (build, count) = new.into_build().await?;
+    call.events_of(&destination).storing(store_event(&request), count).await;
     call.reply.count(count);
     Ok(Some(build.into()))
 }
@@ -213,19 +221,19 @@ pub(crate) const COMMANDS: Group = Group {
             &[SOURCE, stored_by("STORE", 6), stored_by("STOREDIST", 6)], run_any_size!(search, search_large)),
         Command::new("GEORADIUS_RO", -6,
             "key longitude latitude radius unit [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC|DESC]",
-            "Returns the members near a position.", &[ReadOnly, Ordered], &[SOURCE], run_atomic!(search)),
+            "Returns the members near a position.", &[ReadOnly, Ordered, Atomic], &[SOURCE], run!(search)),
         Command::new("GEORADIUSBYMEMBER", -5,
             "key member radius unit [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC|DESC] [STORE key|STOREDIST key]",
             "Returns or stores the members near a member.", &[Write, DenyOom, Ordered, OwnTransactions],
             &[SOURCE, stored_by("STORE", 5), stored_by("STOREDIST", 5)], run_any_size!(search, search_large)),
         Command::new("GEORADIUSBYMEMBER_RO", -5,
             "key member radius unit [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC|DESC]",
-            "Returns the members near a member.", &[ReadOnly, Ordered], &[SOURCE], run_atomic!(search)),
+            "Returns the members near a member.", &[ReadOnly, Ordered, Atomic], &[SOURCE], run!(search)),
         Command::new("GEOSEARCH", -7,
             "key [FROMMEMBER member|FROMLONLAT longitude latitude] [BYRADIUS radius unit|BYBOX width height unit] \
              [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
             "Returns the members in a circle or box. Needs a FROM and a BY option.",
-            &[ReadOnly, Ordered], &[SOURCE], run_atomic!(search)),
+            &[ReadOnly, Ordered, Atomic], &[SOURCE], run!(search)),
         Command::new("GEOSEARCHSTORE", -8,
             "destination source [FROMMEMBER member|FROMLONLAT longitude latitude] [BYRADIUS radius unit|BYBOX width height unit] \
              [ASC|DESC] [COUNT count [ANY]] [STOREDIST]",
