@@ -141,12 +141,13 @@ pub async fn serve_shared(
     let mut server = Server::new(kvs, options.strings, Arc::new(member), users, Env::system());
     server.scripts.is_enabled = options.scripts;
     server.scripts.time_max = options.script_time_limit;
-    server.diagnostics = shared.diagnostics.clone();
+    server.telemetry.diagnostics = shared.diagnostics.clone();
     server.tls = shared.security.tls.clone();
     server.id_window = id_window(options.id_window)?;
     let advertised = advertised.flatten();
-    server.topology = options.cluster.then(|| Arc::new(Topology::new(advertised.clone())));
-    server.sentinel =
+    server.discovery.topology =
+        options.cluster.then(|| Arc::new(Topology::new(advertised.clone())));
+    server.discovery.sentinel =
         options.sentinel.then(|| Sentinel::new(advertised, &options.sentinel_services));
     let server = Arc::new(server);
     let listening = listen(address, server.clone()).await;

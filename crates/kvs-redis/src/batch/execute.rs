@@ -143,7 +143,7 @@ impl Batch {
             }
         }
         // An interruption would repeat the work of the other scripts, and monitors would see commands twice.
-        let is_inline = scripts == 1 && !server.monitors.is_active();
+        let is_inline = scripts == 1 && !server.telemetry.monitors.is_active();
         let mut placement = if is_inline { Placement::Inline } else { Placement::Thread };
         loop {
             let committed = self.transact(server, options, undeclared, reply, &mut placement).await;
@@ -242,7 +242,7 @@ impl Batch {
         {
             return Ok(Err(error));
         }
-        deferred.publish(&server.pubsub).await;
+        deferred.publish(&server.messaging.pubsub).await;
         Ok(Ok(()))
     }
 }

@@ -76,7 +76,7 @@ async fn attempt(batch: &mut Batch, server: &Arc<Server>, options: &CallOptions)
         return result;
     }
     let first = batch.keys.iter().min().or(batch.unchanged.first().map(|(key, _)| key));
-    let Some((owners, Bytes(first))) = server.owners.get().zip(first) else {
+    let Some((owners, Bytes(first))) = server.peers.owners.get().zip(first) else {
         return batch.execute(server, options).await?;
     };
     if owners.region.is_here(first)
@@ -153,7 +153,7 @@ async fn advance_session(
 pub(crate) fn serve_peers(server: &Arc<Server>) {
     let Some(sharding) = server.kvs.sharding() else { return };
     match sharding.start(REGION, Receiver(Arc::downgrade(server))) {
-        Ok(region) => drop(server.owners.set(Owners { region, no_server: Mutex::default() })),
+        Ok(region) => drop(server.peers.owners.set(Owners { region, no_server: Mutex::default() })),
         // Another server on this node has already joined the region.
         Err(error) => {
             tracing::debug!(target: TARGET, %error, "this server will not receive forwarded transactions")

@@ -45,7 +45,7 @@ impl Call {
     ) -> Option<T> {
         let blocking = self.blocking.as_deref()?;
         let unblocked = blocking.unblocked();
-        let _blocked = blocking.begin_wait(&self.server.blocked_clients);
+        let _blocked = blocking.begin_wait(&self.server.connections.blocked);
         let mut stop = self.server.stop.subscribe();
         tokio::select! {
             biased;

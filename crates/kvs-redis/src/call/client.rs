@@ -68,7 +68,7 @@ impl Client {
             database_0: Some(Database::ZERO),
             has_selected: false,
             tracker: None,
-            account: Account::new(&server.memory),
+            account: Account::new(&server.capacity.memory),
             server,
             info,
             reply: Reply::default(),
@@ -95,7 +95,7 @@ impl Client {
 
     /// Returns the mode that `HELLO` and `INFO` report.
     pub(crate) fn mode(&self) -> &'static str {
-        match (self.is_sentinel_only, &self.server.topology) {
+        match (self.is_sentinel_only, &self.server.discovery.topology) {
             (true, _) => "sentinel",
             (false, Some(_)) => "cluster",
             (false, None) => "standalone",
@@ -211,7 +211,7 @@ impl Client {
         }
         let server = self.server.clone();
         Box::pin(async move {
-            server.pubsub.announce_subscriptions().await;
+            server.messaging.pubsub.announce_subscriptions().await;
             reply.await
         })
     }

@@ -76,7 +76,7 @@ impl Recorder {
         };
         let reads = (command.may_remove() || command.has(Flag::ComparesKey))
             && (flags.has(GENERIC) || flags.has(self.class()));
-        let is_remote = || server.owners.get().is_some_and(|it| !it.region.is_here(name));
+        let is_remote = || server.peers.owners.get().is_some_and(|it| !it.region.is_here(name));
         command.has(Flag::Write)
             && !command.is_extension()
             && (reads || flags.has(NEW) || is_remote())
@@ -277,7 +277,7 @@ pub(crate) fn publish_events(
     if events.is_empty() {
         return;
     }
-    let key_events = server.key_events.clone();
+    let key_events = server.messaging.key_events.clone();
     let publish = move || {
         events.iter().for_each(|(name, event)| key_events.publish(Topic::Commands, name, event))
     };

@@ -2,7 +2,8 @@
 //!
 //! - [`spec`] defines a row of the [`table`] of commands, [`flag`] its properties, [`key_spec`] how it locates its keys,
 //!   [`syntax`] its arguments, and [`categories`] its ACL categories.
-//! - A synchronous handler gets the [`Client`], and an asynchronous one a [`Call`]. Both lead to the [`Server`].
+//! - A synchronous handler gets the [`Client`], and an asynchronous one a [`Call`]. Both lead to the [`Server`] and its
+//!   [`subsystems`].
 //! - [`login`] keeps a client's user current. [`access`], [`database`] and [`ordering`] check what it may send.
 //! - [`multi`] holds the commands before `EXEC`, and [`batch`] is a transaction on its way to the owner of its keys.
 //! - [`settings`] follows the settings of the ring.
@@ -26,6 +27,7 @@ pub(crate) mod ordering;
 mod server;
 mod settings;
 mod spec;
+mod subsystems;
 pub(crate) mod syntax;
 mod table;
 

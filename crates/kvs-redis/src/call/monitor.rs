@@ -20,8 +20,8 @@ pub(crate) fn show_to_monitors(
     command: &Command,
     request: &[Vec<u8>],
 ) {
-    if server.monitors.is_active() && !command.has(Flag::Admin) {
-        server.monitors.show(
+    if server.telemetry.monitors.is_active() && !command.has(Flag::Admin) {
+        server.telemetry.monitors.show(
             server.env.clock.now_ms(),
             database,
             source,

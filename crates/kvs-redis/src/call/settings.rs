@@ -202,7 +202,7 @@ impl Server {
         // A key that has expired doesn't move, and from now on its event belongs to the real database 0.
         let flags = Flags(settings.notifications);
         if was_moving && settings.phase == MovePhase::Idle && flags.publishes("x") {
-            notifications::report_gap(&self.pubsub.broker);
+            notifications::report_gap(&self.messaging.pubsub.broker);
         }
         if has_new_database || settings.phase == MovePhase::Draining {
             self.drain(settings.database).await;
@@ -255,6 +255,6 @@ impl Server {
 async fn deliver(server: Weak<Server>, events: Arc<Subscription>) {
     while let (page, Some(server)) = (events.next().await, server.upgrade()) {
         let settings = server.settings.get().unwrap_or_default();
-        notifications::deliver(page, settings, &server.pubsub.broker, &server.users);
+        notifications::deliver(page, settings, &server.messaging.pubsub.broker, &server.users);
     }
 }

@@ -127,7 +127,7 @@ pub(super) async fn bind_upload(
             }
         }
     }
-    call.server.chunk_hints.add(directory, [RunRef::marker(chosen)]);
+    call.server.caches.chunk_hints.add(directory, [RunRef::marker(chosen)]);
     Ok(())
 }
 
@@ -166,7 +166,7 @@ type Found = Result<Option<(FileId, RunState)>, ErrorReply>;
 impl Lookup<'_> {
     async fn find(&self) -> Found {
         let server = &self.call.server;
-        if let Some(hint) = server.chunk_hints.get(self.run)
+        if let Some(hint) = server.caches.chunk_hints.get(self.run)
             && let found @ Some(_) = self.verify(hint).await?
         {
             return Ok(found);
@@ -198,7 +198,7 @@ impl Lookup<'_> {
         };
         match found {
             Ok(Some(found)) => {
-                self.call.server.chunk_hints.add(&directory, [run]);
+                self.call.server.caches.chunk_hints.add(&directory, [run]);
                 Ok(Some(found))
             }
             // The name now belongs to a key of another type.

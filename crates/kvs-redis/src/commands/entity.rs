@@ -149,8 +149,9 @@ async fn wait(call: &mut Call, request: Request) -> CommandResult {
     let ([_, timeout], mut arguments) = args_and_options(request, "entity.wait")?;
     let blocking = call.blocking.clone().ok_or_else(ErrorReply::syntax)?;
     let mut slot = blocking.subscription.lock().await;
-    let mut subscription =
-        slot.take().map_or_else(|| Subscription::new(call.entities(), &call.server.memory), Ok)?;
+    let mut subscription = slot
+        .take()
+        .map_or_else(|| Subscription::new(call.entities(), &call.server.capacity.memory), Ok)?;
     let timeout = Duration::from_millis(number(&timeout)?).min(WAIT_MAX);
     while !arguments.is_empty() {
         if arguments.next_is("ADD") {

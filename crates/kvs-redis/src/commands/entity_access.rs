@@ -223,7 +223,7 @@ pub(super) async fn run(
     if let Command::Directory(query) = &command
         && let Ok(found) = answer.read()
     {
-        call.server.chunk_hints.add(name, query.runs_in(&found));
+        call.server.caches.chunk_hints.add(name, query.runs_in(&found));
     }
     // An online backup reads every name that is listed.
     if user.is_read_only_password()

@@ -15,7 +15,7 @@ use crate::wire::{CommandResult, ErrorReply, Request, is, shown};
 fn subscribe(client: &mut Client, request: &[Vec<u8>], kind: Kind) -> CommandResult {
     let Client { subscriber, server, account, info, reply, .. } = client;
     let subscriber =
-        subscriber.get_or_insert_with(|| Subscriber::new(&server.pubsub, account, info));
+        subscriber.get_or_insert_with(|| Subscriber::new(&server.messaging.pubsub, account, info));
     subscriber.subscribe(kind, request.get(1..).unwrap_or_default(), reply)
 }
 
@@ -23,7 +23,7 @@ fn subscribe(client: &mut Client, request: &[Vec<u8>], kind: Kind) -> CommandRes
 fn unsubscribe(client: &mut Client, request: &[Vec<u8>], kind: Kind) -> CommandResult {
     let Client { subscriber, server, account, info, reply, .. } = client;
     let subscriber =
-        subscriber.get_or_insert_with(|| Subscriber::new(&server.pubsub, account, info));
+        subscriber.get_or_insert_with(|| Subscriber::new(&server.messaging.pubsub, account, info));
     subscriber.unsubscribe(kind, request.get(1..).unwrap_or_default(), reply);
     Ok(())
 }
@@ -50,7 +50,7 @@ async fn publish(call: &mut Call, request: Request) -> CommandResult {
     let [name, channel, payload] = args(request, "publish")?;
     check_name(&channel)?;
     // Sentinel clients would send their commands and passwords to the address in the message.
-    if call.server.sentinel.is_some() && channel == SWITCH_MASTER.as_bytes() {
+    if call.server.discovery.sentinel.is_some() && channel == SWITCH_MASTER.as_bytes() {
         return Err(ErrorReply::new(
             "ERR the channel +switch-master is reserved for Sentinel events; nothing was published",
         ));
@@ -58,10 +58,15 @@ async fn publish(call: &mut Call, request: Request) -> CommandResult {
     let kind = if is(&name, "SPUBLISH") { Kind::Shard } else { Kind::Channel };
     let message = Message { kind, channel: Bytes(channel), payload: Bytes(payload) };
     let receivers = match &call.deferred {
-        Some(deferred) => deferred.add(&call.server.pubsub, message).await?,
-        None => {
-            call.server.pubsub.broadcast(pubsub::Request::Publish(message)).response().await.count()
-        }
+        Some(deferred) => deferred.add(&call.server.messaging.pubsub, message).await?,
+        None => call
+            .server
+            .messaging
+            .pubsub
+            .broadcast(pubsub::Request::Publish(message))
+            .response()
+            .await
+            .count(),
     };
     call.reply.count(receivers);
     Ok(())
@@ -107,7 +112,7 @@ async fn introspect(call: &mut Call, request: Request) -> CommandResult {
     let response = if subcommand.ends_with("numsub") && is_counted_by_primary {
         Response::Counts(vec![0; arguments.len()])
     } else {
-        call.server.pubsub.broadcast(query).response().await
+        call.server.messaging.pubsub.broadcast(query).response().await
     };
     let reply = &mut call.reply;
     match response {

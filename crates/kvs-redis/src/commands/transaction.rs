@@ -127,7 +127,7 @@ fn multi(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
         keys: BTreeSet::new(),
         database: client.database,
         bytes: 0,
-        share: Share::new(client.server.memory.replies.clone()),
+        share: Share::new(client.server.capacity.memory.replies.clone()),
         is_aborted: false,
     });
     client.reply.simple("OK");

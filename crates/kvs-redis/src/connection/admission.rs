@@ -65,9 +65,9 @@ impl Cost {
     pub(super) async fn reserve(self, server: &Server) -> Result<Option<Reservation>, ErrorReply> {
         let (bytes, budget) = match self {
             Self::Free => return Ok(None),
-            Self::Write(bytes) => (bytes, &server.budgets.writes),
-            Self::Read(bytes) => (bytes, &server.budgets.reads),
-            Self::Guess => (guess_bytes(), &server.budgets.reads),
+            Self::Write(bytes) => (bytes, &server.capacity.budgets.writes),
+            Self::Read(bytes) => (bytes, &server.capacity.budgets.reads),
+            Self::Guess => (guess_bytes(), &server.capacity.budgets.reads),
         };
         budget.reserve(bytes).await.map(Some).ok_or_else(|| {
             metrics::counter!("kvs_redis_commands_shed_total").increment(1);
@@ -100,7 +100,7 @@ impl Cost {
                 return Ok(FenceWait::releasing(&mut reservation, command).await);
             }
             Self::Read(bytes) => {
-                server.memory.wait_for_replies(bytes).await;
+                server.capacity.memory.wait_for_replies(bytes).await;
                 (command.await, bytes)
             }
             Self::Guess => match timeout(GUESS_LEASE, &mut command).await {
@@ -116,7 +116,7 @@ impl Cost {
         if reply_bytes > expected_bytes
             && let Some(_charge) = Charge::of(reply_bytes)
         {
-            server.memory.wait_for_replies(reply_bytes).await;
+            server.capacity.memory.wait_for_replies(reply_bytes).await;
         }
         Ok(reply)
     }

@@ -54,7 +54,7 @@ impl Dispatcher {
     ) -> Dispatched {
         self.trace.begin();
         self.meter.begin(command, &request);
-        client.server.stats.commands.add(1);
+        client.server.telemetry.stats.commands.add(1);
         if client.user.is_read_only_password()
             && command.is_some_and(|command| command.has(Flag::RunsScript))
         {
@@ -64,7 +64,7 @@ impl Dispatcher {
         self.audit.begin(client, command, &request, checked.as_ref().err());
         if let (Some(command), Err(_)) = (command, &checked)
             && let Some(index) = client.server.commands.index_of(command)
-            && let Some(totals) = client.server.stats.command(index)
+            && let Some(totals) = client.server.telemetry.stats.command(index)
         {
             totals.rejected.add(1);
         }
@@ -90,11 +90,14 @@ impl Dispatcher {
         if let Some(error) = reply.error() {
             client.info.activity().last_error = error.detail();
         }
-        reply.errors().iter().for_each(|error| client.server.stats.count_error(error.text()));
+        reply
+            .errors()
+            .iter()
+            .for_each(|error| client.server.telemetry.stats.count_error(error.text()));
         self.trace.finish(client, duration);
         self.audit.finish(client, reply);
-        client.server.diagnostics.history.record(duration, reply.error().is_some());
-        self.meter.finish(&client.server.stats, duration, reply);
+        client.server.telemetry.diagnostics.history.record(duration, reply.error().is_some());
+        self.meter.finish(&client.server.telemetry.stats, duration, reply);
     }
 }
 

@@ -34,7 +34,7 @@ impl InMemoryPort {
         let settings = server.follow_settings();
         batch::serve_peers(&server);
         super::pipeline::serve_peers(&server);
-        server.pubsub.serve_peers();
+        server.messaging.pubsub.serve_peers();
         let tasks = [outage::watch(server.clone()), run_moves(server.clone())];
         Self { _tasks: tasks.into_iter().chain(settings).collect(), server }
     }

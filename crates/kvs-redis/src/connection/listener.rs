@@ -52,11 +52,11 @@ pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Resu
     let settings = server.follow_settings();
     batch::serve_peers(&server);
     super::pipeline::serve_peers(&server);
-    server.pubsub.serve_peers();
-    server.chunk_hints.serve_peers(&server.kvs);
-    server.disk_sync.serve_peers();
-    let _diagnostics = server.diagnostics.serve_peers(&server.kvs);
-    let topology = match server.topology.clone() {
+    server.messaging.pubsub.serve_peers();
+    server.caches.chunk_hints.serve_peers(&server.kvs);
+    server.peers.disk_sync.serve_peers();
+    let _diagnostics = server.telemetry.diagnostics.serve_peers(&server.kvs);
+    let topology = match server.discovery.topology.clone() {
         Some(topology) => {
             topology.start(server.kvs.clone(), address, server.stop.subscribe()).await
         }
@@ -86,7 +86,7 @@ impl Listening {
     #[doc(hidden)]
     pub fn open_sentinel_port(&mut self, address: SocketAddr) -> io::Result<SocketAddr> {
         let server = self.server.clone();
-        let (Some(sentinel), Some(node)) = (&server.sentinel, server.kvs.node()) else {
+        let (Some(sentinel), Some(node)) = (&server.discovery.sentinel, server.kvs.node()) else {
             return Err(io::Error::other("a sentinel port needs the option `sentinel`"));
         };
         let listener = env::net::bind(address)?;
@@ -119,7 +119,7 @@ async fn accept(
 ) {
     let mut stop = server.stop.subscribe();
     let mut clients = JoinSet::new();
-    let mut unauthenticated = WaitingRoom::new(server.unauthenticated_max);
+    let mut unauthenticated = WaitingRoom::new(server.connections.unauthenticated_max);
     let connections_stop = stop.clone();
     let mut user_changes = server.users.changes();
     let mut gauge_ticks = interval(GAUGE_INTERVAL);
@@ -137,10 +137,10 @@ async fn accept(
                 server.clients().values().for_each(|client| client.wake.notify_one());
             }
             _ = gauge_ticks.tick(), if !is_sentinel_only => {
-                server.stats.tick();
-                server.diagnostics.tick(server.stats.commands_per_second.get(), clients.len());
+                server.telemetry.stats.tick();
+                server.telemetry.diagnostics.tick(server.telemetry.stats.commands_per_second.get(), clients.len());
                 metrics::gauge!("kvs_redis_blocked_clients").set(server.blocked_clients() as f64);
-                let broker = &server.pubsub.broker;
+                let broker = &server.messaging.pubsub.broker;
                 metrics::gauge!("kvs_redis_subscribers").set(broker.subscribers() as f64);
                 metrics::gauge!("kvs_redis_subscriber_backlog_bytes").set(broker.backlog() as f64);
             }

@@ -50,7 +50,7 @@ pub(super) fn read(
         if reply.errors().is_empty() { Ok((reply, bytes)) } else { Err(reply) }
     };
     Box::pin(async move {
-        let cached = server.cached_replies.get(&key, max_age, fetch).await;
+        let cached = server.caches.replies.get(&key, max_age, fetch).await;
         cached.map_or_else(|error| error, |(reply, _)| reply)
     })
 }

@@ -43,7 +43,7 @@ pub(super) fn watch(server: Arc<Server>) -> Background {
                 // A weak quorum helps only the keys that are stored as records.
                 || (server.strings == RedisStrings::Entity && !node.reaches_entities().await);
             failed_checks = if lacks_quorum { failed_checks + 1 } else { 0 };
-            server.outage.set(has_left, failed_checks >= CUT_OFF_CHECKS);
+            server.discovery.outage.set(has_left, failed_checks >= CUT_OFF_CHECKS);
             if has_left || failed_checks % EVICTION_CHECKS == CUT_OFF_CHECKS {
                 evict_waiting_clients(&server, has_left);
             }
@@ -52,7 +52,7 @@ pub(super) fn watch(server: Arc<Server>) -> Background {
 }
 
 fn evict_waiting_clients(server: &Server, has_left: bool) {
-    server.pubsub.disconnect_subscribers();
+    server.messaging.pubsub.disconnect_subscribers();
     for client in server.clients().values() {
         let activity = client.activity();
         if let Some(blocking) = activity.blocking.upgrade() {
@@ -67,7 +67,7 @@ fn evict_waiting_clients(server: &Server, has_left: bool) {
 
 /// Rejects a command that the client must send to another node.
 pub(super) fn check(client: &mut Client, command: &Command) -> Result<(), ErrorReply> {
-    if !client.server.outage.is_down() {
+    if !client.server.discovery.outage.is_down() {
         return Ok(());
     }
     let needs_cluster = (command.accesses_data() || command.has(Flag::PubSub))
@@ -75,14 +75,14 @@ pub(super) fn check(client: &mut Client, command: &Command) -> Result<(), ErrorR
         && !(client.session.is_some() && command.has(Flag::ReadOnly))
         && !command.has(Flag::TypedClient);
     let (is_cluster, is_sentinel) =
-        (client.server.topology.is_some(), client.server.sentinel.is_some());
+        (client.server.discovery.topology.is_some(), client.server.discovery.sentinel.is_some());
     if needs_cluster && (is_cluster || is_sentinel) {
         client.closing |= is_sentinel;
         return Err(ErrorReply::new(if is_cluster { CLUSTER_DOWN } else { DEMOTED }));
     }
     let needs_events =
         command.is_blocking() || command.has(Flag::PubSub) || command.name == "MONITOR";
-    if needs_events && client.server.outage.has_left() {
+    if needs_events && client.server.discovery.outage.has_left() {
         client.closing = true;
         return Err(ErrorReply::new(LEFT));
     }

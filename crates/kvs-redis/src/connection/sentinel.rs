@@ -20,9 +20,13 @@ const TARGET: &str = "kvs::resp::sentinel";
 /// Announces this server, which listens at `bound`, and polls until the handle is dropped. Does nothing without
 /// `--redis-sentinel`.
 pub(super) async fn start(server: Arc<Server>, bound: SocketAddr) -> Option<Background> {
-    server.sentinel.as_ref()?.topology.announce(server.kvs.node()?, bound, server.stop.subscribe());
+    server.discovery.sentinel.as_ref()?.topology.announce(
+        server.kvs.node()?,
+        bound,
+        server.stop.subscribe(),
+    );
     // A node that is not a sentinel lets its clients publish there, and forwards their messages.
-    server.pubsub.broker.reserved_channel.get_or_init(|| Bytes(SWITCH_MASTER.into()));
+    server.messaging.pubsub.broker.reserved_channel.get_or_init(|| Bytes(SWITCH_MASTER.into()));
     poll(&server).await;
     Some(Background::run(async move {
         loop {
@@ -33,10 +37,10 @@ pub(super) async fn start(server: Arc<Server>, bound: SocketAddr) -> Option<Back
 }
 
 async fn poll(server: &Server) {
-    let (Some(sentinel), Some(node)) = (&server.sentinel, server.kvs.node()) else {
+    let (Some(sentinel), Some(node)) = (&server.discovery.sentinel, server.kvs.node()) else {
         return;
     };
-    let is_down = server.outage.is_down() || *server.stop.borrow();
+    let is_down = server.discovery.outage.is_down() || *server.stop.borrow();
     let events = sentinel.poll(node, server.database_0(), is_down).await;
     if !events.is_empty() {
         let local_ip = address_for_subscribers(server);
@@ -55,7 +59,7 @@ fn address_for_subscribers(server: &Server) -> IpAddr {
 fn publish(server: &Server, event: &Event, local_ip: IpAddr) {
     let send = |channel: &str, payload: String| {
         let (channel, payload) = (Bytes(channel.into()), Bytes(payload.into_bytes()));
-        server.pubsub.publish_locally(&Message { kind: Kind::Channel, channel, payload });
+        server.messaging.pubsub.publish_locally(&Message { kind: Kind::Channel, channel, payload });
     };
     let (service, host, port) = (&event.service, event.server.host(local_ip), event.server.port);
     let master = format!("{} {}", event.master.host(local_ip), event.master.port);

@@ -67,10 +67,10 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let (reader, writer) = io::split(stream);
-    let inbox = Inbox::new(reader, &client.server.memory);
+    let inbox = Inbox::new(reader, &client.server.capacity.memory);
     let mut connection = Connection {
         inbox,
-        pipeline: Pipeline::new(&client.server.memory),
+        pipeline: Pipeline::new(&client.server.capacity.memory),
         admission: Admission::default(),
         dispatcher: Dispatcher::default(),
         replies: Vec::new(),
@@ -336,7 +336,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             };
             // A worker that stayed would keep retrying on a node that is cut off or has left.
             self.client.closing |=
-                self.may_block && is_error(&reply) && self.client.server.outage.is_down();
+                self.may_block && is_error(&reply) && self.client.server.discovery.outage.is_down();
             self.dispatcher.finish(&self.client, duration, &reply);
             self.admission.finish(&reply);
             // Like messages, confirmations are sent whatever `CLIENT REPLY` says.
@@ -379,7 +379,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 self.send().await?;
             }
             if payload.len() > REPLIES_BYTES_MAX {
-                self.client.server.stats.bytes_sent.add(payload.len() as u64);
+                self.client.server.telemetry.stats.bytes_sent.add(payload.len() as u64);
                 let limits = self.client.limits();
                 let sending = send(&mut self.writer, &mut self.inbox, payload, limits, None);
                 self.pipeline.run_while(sending).await?;
@@ -467,7 +467,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Sends the buffered replies. Running commands continue, because other clients may be waiting for them.
     async fn send(&mut self) -> io::Result<()> {
-        let stats = &self.client.server.stats;
+        let stats = &self.client.server.telemetry.stats;
         stats.bytes_received.add(mem::take(&mut self.inbox.uncounted_bytes));
         stats.bytes_sent.add(self.replies.len() as u64);
         if self.replies.is_empty() {

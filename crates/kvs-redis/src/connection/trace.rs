@@ -89,7 +89,7 @@ impl Trace {
             Self::announce(client, database, command, request);
         }
         Self::announce(client, database::of(client, Some(command)), command, request);
-        if client.server.diagnostics.slow_log.threshold().is_none() {
+        if client.server.telemetry.diagnostics.slow_log.threshold().is_none() {
             return;
         }
         let count = request.len() + queued().map(|(.., it)| 1 + it.len()).sum::<usize>();
@@ -99,7 +99,7 @@ impl Trace {
     }
 
     fn announce(client: &Client, database: Database, command: &Command, request: &Request) {
-        client.server.diagnostics.key_sampler.count(database, || {
+        client.server.telemetry.diagnostics.key_sampler.count(database, || {
             let is_placeholder =
                 command.name == "ENTITY.EXEC" && entity_access::has_placeholder_name(request);
             command.keys(request).filter(move |_| !is_placeholder)
@@ -109,7 +109,7 @@ impl Trace {
 
     /// Logs the oldest command in flight if it was slow.
     pub(super) fn finish(&mut self, client: &Client, duration: Duration) {
-        let log = &client.server.diagnostics.slow_log;
+        let log = &client.server.telemetry.diagnostics.slow_log;
         let is_slow = log.threshold().is_some_and(|threshold| duration >= threshold);
         if let Some(arguments) = self.pop(is_slow) {
             let client_name = client.info.activity().name.clone();

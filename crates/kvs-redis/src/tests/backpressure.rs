@@ -78,7 +78,7 @@ async fn an_overloaded_node_sheds_large_commands_and_serves_small_ones() {
     let stream = &mut BufReader::new(connect_to(&server).0);
     assert_eq!(reply(stream, "GET k\r\n").await, "$-1\r\n");
 
-    let (reads, writes) = (&server.budgets.reads, &server.budgets.writes);
+    let (reads, writes) = (&server.capacity.budgets.reads, &server.capacity.budgets.writes);
     let taken = (reads.reserve(usize::MAX).await, writes.reserve(usize::MAX).await);
     assert!(reply(stream, &set(100_000)).await.starts_with(SHED));
     assert!(reply(stream, "MGET a b\r\n").await.starts_with(SHED));
@@ -297,7 +297,7 @@ async fn pops_behind_a_slow_command_are_skipped_if_their_client_has_timed_out() 
         replies(send(format!("{fill}\r\nQUIT\r\n")).await).await;
 
         // `MGET` waits for this budget, and `PING` holds back the requests behind it.
-        let budget = server.budgets.reads.reserve(usize::MAX).await;
+        let budget = server.capacity.budgets.reads.reserve(usize::MAX).await;
         let mut stream = send(format!("MGET a b\r\nPING\r\n{pop}\r\nINCR writes\r\n")).await;
         let (early, late) = (Duration::from_millis(10), Duration::from_millis(800));
         sleep(if times_out { late } else { early }).await;

@@ -44,7 +44,7 @@ async fn servers_agree_on_the_primary_and_on_its_successor() {
     let mut servers = Vec::new();
     for node in &nodes {
         let mut server = entity_server(node.clone());
-        server.topology = Some(Arc::new(Topology::new(None)));
+        server.discovery.topology = Some(Arc::new(Topology::new(None)));
         let listening = start(server).await;
         let id = Raw::connect(&listening).await.replies_to("CLUSTER MYID\r\n").await;
         assert!(id.starts_with("$40\r\n"), "{id}");

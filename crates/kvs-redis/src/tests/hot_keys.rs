@@ -40,12 +40,12 @@ async fn a_node_gets_a_channel_from_the_moment_that_it_confirms_a_subscription()
     {
         let publish = format!("PUBLISH {channel} goal\r\n");
         publisher.assert_reply(&publish, ":0\r\n").await;
-        eventually(async || !server.pubsub.is_sent_to(id, channel.as_bytes())).await;
+        eventually(async || !server.messaging.pubsub.is_sent_to(id, channel.as_bytes())).await;
         let mut subscriber = Raw::connect(&subscribing).await;
         let confirmation = format!("*3\r\n{}{}:1\r\n", bulk(command), bulk(name));
         subscriber.assert_reply(format!("{command} {name}\r\n"), confirmation).await;
-        assert!(server.pubsub.is_sent_to(id, channel.as_bytes()));
-        eventually(async || !server.pubsub.is_sent_to(id, b"other")).await;
+        assert!(server.messaging.pubsub.is_sent_to(id, channel.as_bytes()));
+        eventually(async || !server.messaging.pubsub.is_sent_to(id, b"other")).await;
         publisher.assert_reply(&publish, ":1\r\n").await;
     }
 }

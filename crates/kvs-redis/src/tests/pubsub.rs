@@ -194,7 +194,7 @@ async fn messages_cross_nodes_in_order_and_a_loss_disconnects() {
     raw.assert_reply("PUBLISH c lost\r\n", ":1\r\n").await;
     raw.assert_reply("PUBLISH c late\r\n".repeat(100), ":1\r\n".repeat(100)).await;
     timeout(SOON, hung.called.notified()).await.unwrap();
-    other.pubsub.serve_peers();
+    other.messaging.pubsub.serve_peers();
     hung.released.notify_one();
     let [local, remote] = &mut readers;
     assert_eq!(drain(remote).await, 0);

@@ -13,7 +13,7 @@ const JOBS: Database = Database::new(1).unwrap();
 
 fn sentinel(kvs: &Kvs) -> Server {
     let mut server = entity_server(kvs.clone());
-    server.sentinel = Some(Sentinel::new(None, &[("jobs".to_owned(), JOBS)]));
+    server.discovery.sentinel = Some(Sentinel::new(None, &[("jobs".to_owned(), JOBS)]));
     server
 }
 

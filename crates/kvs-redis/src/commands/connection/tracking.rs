@@ -108,7 +108,7 @@ fn enable(
         }
         none => {
             let mut tracker = Tracker::new(
-                Table::shared(&server.tracking, &server.kvs),
+                Table::shared(&server.messaging.tracking, &server.kvs),
                 client.info.clone(),
                 &client.account,
                 mode,

@@ -69,7 +69,7 @@ impl Cursor {
         prefix: &[u8],
         wanted: usize,
     ) -> Result<(Vec<EntityName>, Option<Self>), ErrorReply> {
-        let (Self { bucket, hash }, cursors) = (self, &call.server.cursors);
+        let (Self { bucket, hash }, cursors) = (self, &call.server.caches.cursors);
         let has_token = hash & 1 == 1;
         let position = match call.server.is_upgraded() {
             true if hash == 0 => Ok(Place::part(bucket)),

@@ -106,7 +106,7 @@ async fn keys(call: &mut Call, request: Request) -> CommandResult {
 /// returned.
 async fn randomkey(call: &mut Call, _: Request) -> CommandResult {
     check_listable(call)?;
-    let (database, random_after) = (call.database, &call.server.cursors.random_after);
+    let (database, random_after) = (call.database, &call.server.caches.cursors.random_after);
     let layout =
         call.server.kvs.node().and_then(|node| node.layout()).filter(|_| database.is_zero());
     let buckets = layout.map_or(1, |layout| u64::from(layout.hashing().buckets()));

@@ -46,7 +46,8 @@ impl Replay<'_> {
             let group = if buckets.is_single_node { 0 } else { checkpoint };
             groups.entry(group).or_default().push(Placed { write, index, checkpoint });
         }
-        let has_embedded_owners = self.call.server.owners.get().is_some_and(Owners::has_embedded);
+        let has_embedded_owners =
+            self.call.server.peers.owners.get().is_some_and(Owners::has_embedded);
         let size = if has_embedded_owners { REMOTE_KEYS_MAX } else { usize::MAX };
         let mut loads = Vec::new();
         for group in groups.values() {

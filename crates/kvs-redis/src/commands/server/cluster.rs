@@ -43,7 +43,7 @@ fn cluster(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     let nodes = client.server.cluster_nodes(client.info.local_address.ip()).ok_or_else(disabled)?;
     let reply = &mut client.reply;
     match (name, arguments) {
-        ("INFO", _) => reply.verbatim(&info(&nodes, client.server.outage.is_down())),
+        ("INFO", _) => reply.verbatim(&info(&nodes, client.server.discovery.outage.is_down())),
         ("KEYSLOT", [key]) => reply.count(slot(key).into()),
         ("MYID", _) => reply.bulk_or_null(nodes.iter().find(|it| it.is_myself).map(|it| &it.id)),
         ("MYSHARDID", _) => reply.bulk(SHARD_ID),
@@ -141,7 +141,7 @@ fn write_shards(nodes: &[ClusterNode], reply: &mut Reply) {
 
 /// `ASKING`. No slot ever migrates, so it has no effect.
 fn asking(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
-    client.server.topology.as_ref().ok_or_else(disabled)?;
+    client.server.discovery.topology.as_ref().ok_or_else(disabled)?;
     client.reply.simple("OK");
     Ok(())
 }

@@ -42,14 +42,14 @@ fn settings(server: &Server) -> Vec<(&'static str, String)> {
         ("databases", Database::COUNT.to_string()),
         ("latency-monitor-threshold", "0".to_owned()),
         ("locale-collate", String::new()),
-        ("maxclients", server.clients_max.to_string()),
+        ("maxclients", server.connections.max.to_string()),
         ("maxmemory", max_memory().to_string()),
         ("maxmemory-policy", EVICTION_POLICY.to_owned()),
         (NOTIFICATIONS, server.settings.notifications().to_string()),
         ("proto-max-bulk-len", Limits::FULL.argument_bytes.to_string()),
         ("save", String::new()),
-        (SLOWLOG_THRESHOLD, server.diagnostics.slow_log.threshold_us().to_string()),
-        (SLOWLOG_LENGTH, server.diagnostics.slow_log.length_max().to_string()),
+        (SLOWLOG_THRESHOLD, server.telemetry.diagnostics.slow_log.threshold_us().to_string()),
+        (SLOWLOG_LENGTH, server.telemetry.diagnostics.slow_log.length_max().to_string()),
         ("timeout", "0".to_owned()),
     ];
     settings.extend(ENCODING_PARAMETERS.iter().map(|&(name, default)| (name, default.to_string())));
@@ -63,7 +63,7 @@ async fn config(call: &mut Call, request: Request) -> CommandResult {
         [_, sub, patterns @ ..] if is(sub, "GET") && !patterns.is_empty() => get(call, patterns),
         [_, sub, pairs @ ..] if is(sub, "SET") && pairs.len() >= 2 => set(call, pairs).await?,
         [_, sub] if is(sub, "RESETSTAT") => {
-            call.server.stats.reset();
+            call.server.telemetry.stats.reset();
             call.reply.simple("OK");
         }
         [_, sub] if is(sub, "HELP") => call.server.commands.help("CONFIG", &mut call.reply),
@@ -121,7 +121,7 @@ async fn set(call: &mut Call, pairs: &[Vec<u8>]) -> CommandResult {
         };
         call.server.change_settings(NOTIFICATIONS, edit).await?;
     }
-    let slow_log = &call.server.diagnostics.slow_log;
+    let slow_log = &call.server.telemetry.diagnostics.slow_log;
     if let Some(threshold_us) = threshold_us {
         slow_log.set_threshold_us(threshold_us);
     }

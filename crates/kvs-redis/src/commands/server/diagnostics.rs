@@ -15,7 +15,7 @@ const COUNT_DEFAULT: usize = 10;
 
 /// `SLOWLOG GET [count]|LEN|RESET`
 fn slowlog(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
-    let (log, reply) = (&client.server.diagnostics.slow_log, &mut client.reply);
+    let (log, reply) = (&client.server.telemetry.diagnostics.slow_log, &mut client.reply);
     match request {
         [_, sub, count @ ..] if is(sub, "GET") && count.len() <= 1 => {
             let count = match count.first().map(|count| decimal(count)) {
@@ -55,7 +55,7 @@ fn keeps_the_log(request: &Request) -> bool {
 /// `MONITOR`. As in Redis, a repeated one has no reply.
 fn monitor(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
     if client.monitor.is_none() {
-        client.monitor = Some(Monitor::start(&client.server.monitors, &client.info)?);
+        client.monitor = Some(Monitor::start(&client.server.telemetry.monitors, &client.info)?);
         client.reply.simple("OK");
     }
     Ok(())
@@ -71,7 +71,7 @@ async fn top(call: &mut Call, request: Request) -> CommandResult {
     let count = count.filter(|count| *count <= KEYS_MAX);
     let count =
         count.ok_or_else(|| ErrorReply::new(format!("ERR count must be 0 to {KEYS_MAX}")))?;
-    let top = call.server.diagnostics.top(&call.server.kvs, &call.user, count).await;
+    let top = call.server.telemetry.diagnostics.top(&call.server.kvs, &call.user, count).await;
     call.reply.bulk(json!(top).to_string());
     Ok(())
 }

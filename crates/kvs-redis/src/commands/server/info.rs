@@ -58,9 +58,12 @@ const SECTIONS: &[Section] = &[
     ("Entities", |client| entities(&client.server)),
     ("Replication", |_| lines!["role": "master", "connected_slaves": 0]),
     ("CPU", |_| cpu()),
-    ("Commandstats", |client| client.server.stats.command_lines()),
-    ("Errorstats", |client| client.server.stats.error_lines()),
-    ("Cluster", |client| lines!["cluster_enabled": u8::from(client.server.topology.is_some())]),
+    ("Commandstats", |client| client.server.telemetry.stats.command_lines()),
+    ("Errorstats", |client| client.server.telemetry.stats.error_lines()),
+    (
+        "Cluster",
+        |client| lines!["cluster_enabled": u8::from(client.server.discovery.topology.is_some())],
+    ),
     ("Keyspace", |client| keyspace(&client.server, &client.user)),
 ];
 
@@ -89,7 +92,7 @@ fn general(client: &Client) -> Lines {
         "os": std::env::consts::OS,
         "arch_bits": usize::BITS,
         "process_id": std::process::id(),
-        "run_id": server.run_id,
+        "run_id": server.telemetry.run_id,
         "tcp_port": client.info.local_address.port(),
         "server_time_usec": server.env.clock.now_ms() * 1_000,
         "uptime_in_seconds": uptime,
@@ -104,10 +107,10 @@ fn clients(server: &Server) -> Lines {
     let [tracking_clients, ..] = tracking(server);
     lines![
         "connected_clients": connected,
-        "maxclients": server.clients_max,
+        "maxclients": server.connections.max,
         "blocked_clients": server.blocked_clients(),
         "tracking_clients": tracking_clients,
-        "pubsub_clients": server.pubsub.broker.subscribers(),
+        "pubsub_clients": server.messaging.pubsub.broker.subscribers(),
     ]
 }
 
@@ -139,7 +142,7 @@ fn human(bytes: u64) -> String {
 
 /// There is no `expired_keys`, because a key expires without any event that could be counted.
 fn stats(server: &Server) -> Lines {
-    let (stats, broker) = (&server.stats, &server.pubsub.broker);
+    let (stats, broker) = (&server.telemetry.stats, &server.messaging.pubsub.broker);
     let [_, tracked_keys, tracked_prefixes] = tracking(server);
     let denied = |reason| server.users.refusals().total(reason);
     lines![
@@ -166,7 +169,7 @@ fn stats(server: &Server) -> Lines {
 }
 
 fn tracking(server: &Server) -> [usize; 3] {
-    server.tracking.lock().upgrade().map(|table| table.counts()).unwrap_or_default()
+    server.messaging.tracking.lock().upgrade().map(|table| table.counts()).unwrap_or_default()
 }
 
 fn cpu() -> Lines {
@@ -180,7 +183,7 @@ fn cpu() -> Lines {
 /// Returns the latest background key counts, one line per database whose keys the user may all read.
 fn keyspace(server: &Server, user: &User) -> Lines {
     let counts = match server.strings {
-        RedisStrings::Entity => server.keys.counts(&server.kvs, &server.env),
+        RedisStrings::Entity => server.caches.key_count.counts(&server.kvs, &server.env),
         RedisStrings::Ring => Vec::new(),
     };
     let home = user.home_or(server.database_0());

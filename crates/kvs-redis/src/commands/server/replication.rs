@@ -14,7 +14,9 @@ use crate::wire::{CommandResult, ErrorReply, Request};
 
 /// `ROLE`. Every node accepts writes, so each is a primary.
 fn role(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
-    if let Some(sentinel) = client.server.sentinel.as_ref().filter(|_| client.is_sentinel_only) {
+    if let Some(sentinel) =
+        client.server.discovery.sentinel.as_ref().filter(|_| client.is_sentinel_only)
+    {
         client.reply.array(2);
         client.reply.bulk("sentinel");
         client.reply.strings(Vec::from_iter(sentinel.services.keys()));
@@ -54,7 +56,7 @@ async fn waitaof(call: &mut Call, request: Request) -> CommandResult {
     }
     let replicas = at_least(0, &replicas, "ERR value is out of range, must be positive")?;
     let (timeout, server) = (timeout_ms(&timeout)?, call.server.clone());
-    if local == 1 && !server.disk_sync.is_possible() {
+    if local == 1 && !server.peers.disk_sync.is_possible() {
         return Err(ErrorReply::new(
             "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.",
         ));
@@ -62,7 +64,7 @@ async fn waitaof(call: &mut Call, request: Request) -> CommandResult {
     let wanted = if replicas > 0 { replicas + 1 } else { local.unsigned_abs() };
     let (copies, mut synced) = (acknowledging_replicas(&server) + 1, 0_u64);
     let syncing = async {
-        let mut syncs = server.disk_sync.of_members();
+        let mut syncs = server.peers.disk_sync.of_members();
         let mut unsynced = syncs.len() as u64;
         while synced < wanted
             && let Some(has_synced) = syncs.next().await

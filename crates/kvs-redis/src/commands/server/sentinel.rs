@@ -45,13 +45,13 @@ async fn execute(
     reply: &mut Reply,
 ) -> CommandResult {
     let [_, sub, arguments @ ..] = request else { return Err(ErrorReply::arity("sentinel")) };
-    let (Some(sentinel), Some(node)) = (&server.sentinel, server.kvs.node()) else {
+    let (Some(sentinel), Some(node)) = (&server.discovery.sentinel, server.kvs.node()) else {
         return Err(ErrorReply::new(
             "ERR this node is not a sentinel; start it with --redis-sentinel",
         ));
     };
-    let servers = sentinel.topology.nodes(node.id(), &server.outage, local_ip);
-    let ring = Ring { sentinel, node, servers, is_down: server.outage.is_down() };
+    let servers = sentinel.topology.nodes(node.id(), &server.discovery.outage, local_ip);
+    let ring = Ring { sentinel, node, servers, is_down: server.discovery.outage.is_down() };
     let subcommand = shown(sub).to_ascii_uppercase();
     match (subcommand.as_str(), arguments) {
         ("CKQUORUM", [name]) => {

@@ -106,7 +106,7 @@ pub(crate) async fn begin<'a>(
     entities: &Executor,
     keys: Vec<Vec<u8>>,
 ) -> Result<(Option<SemaphorePermit<'a>>, Fence), DbaError> {
-    let slot = server.large_commands.acquire().await.ok();
+    let slot = server.capacity.large_commands.acquire().await.ok();
     Ok((slot, entities.fence(keys.into_iter().collect(), server.env.random.next_u64()).await?))
 }
 

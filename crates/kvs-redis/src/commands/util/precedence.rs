@@ -73,7 +73,7 @@ impl BlockedPops {
 }
 
 fn has_blocked_clients(server: &Server, database: Database, key: &[u8], kind: &str) -> bool {
-    server.pop_queues.try_lock(&queue_name(database, key, kind.as_bytes())).is_none()
+    server.messaging.pop_queues.try_lock(&queue_name(database, key, kind.as_bytes())).is_none()
 }
 
 /// Returns whether `key` has items of the type `kind`. A failure is left for the command to report.

@@ -70,7 +70,7 @@ impl Watch {
         self.is_first.push(is_first.clone());
         let joined = async move {
             let first_in_line = match &queue {
-                Some(queue) => Some(server.pop_queues.lock(queue).await),
+                Some(queue) => Some(server.messaging.pop_queues.lock(queue).await),
                 None => None,
             };
             is_first.store(true, Ordering::Relaxed);

@@ -61,7 +61,7 @@ impl Route {
 }
 
 fn other_owner(job: &Job) -> Option<[u8; 16]> {
-    job.call.server.owners.get()?.region.other_owner(&job.name())
+    job.call.server.peers.owners.get()?.region.other_owner(&job.name())
 }
 
 /// The result of each job of a call, by its number.
@@ -164,7 +164,7 @@ impl Calls {
 /// Returns whether the owner of `job` is known to run pipelines, and starts to find out if necessary.
 fn runs_pipelines(job: &Job, node: [u8; 16]) -> bool {
     let server = &job.call.server;
-    let Some(pipelines) = server.pipelines.get() else { return false };
+    let Some(pipelines) = server.peers.pipelines.get() else { return false };
     match pipelines.peers.read().get(&node) {
         Some(None) => return true,
         Some(Some(ask_at)) if *ask_at > Instant::now() => return false,
@@ -187,7 +187,7 @@ async fn send(
     let fail_all = |outcome, reason: &str| {
         (0..count).map(|_| Err(failure(outcome, reason))).collect::<Vec<_>>()
     };
-    let pipelines = server.pipelines.get();
+    let pipelines = server.peers.pipelines.get();
     let Some((pipelines, region)) = pipelines.and_then(|it| Some((it, it.region.as_ref()?))) else {
         return fail_all(Outcome::NotApplied, "this server forwards no pipelines");
     };

@@ -30,7 +30,7 @@ impl Job {
         request: &Request,
     ) -> bool {
         let mut keys = command.keys(request);
-        client.server.pipelines.get().is_some()
+        client.server.peers.pipelines.get().is_some()
             && client.transaction.is_none()
             && client.session.is_none()
             && !command.needs_connection()

@@ -40,7 +40,7 @@ pub(in crate::connection) fn serve_peers(server: &Arc<Server>) {
         return;
     };
     let region = sharding.start(REGION, Receiver(Arc::downgrade(server))).ok();
-    server.pipelines.get_or_init(|| Pipelines { region, peers: Default::default() });
+    server.peers.pipelines.get_or_init(|| Pipelines { region, peers: Default::default() });
 }
 
 struct Receiver(Weak<Server>);
@@ -78,7 +78,7 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
     let Requests { is_resp3, database, user, requests } = message;
     let protocol = if is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 };
     let user = if let Some(Step::User(user)) = user { user } else { User::full() };
-    let mut pipeline = Pipeline { calls: None, ..Pipeline::new(&server.memory) };
+    let mut pipeline = Pipeline { calls: None, ..Pipeline::new(&server.capacity.memory) };
     let time = (deadline - Instant::now()).saturating_sub(START_WITHIN).max(START_WITHIN);
     for (request, pop_id) in requests.into_iter().take(COMMANDS_MAX) {
         let request: Request = request.into_iter().map(|Bytes(argument)| argument).collect();

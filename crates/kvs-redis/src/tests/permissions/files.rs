@@ -149,7 +149,7 @@ async fn an_admin_changes_only_the_chunks_that_no_file_has() {
     assert_eq!(contract(&typed).await, b"the contract!");
     // The hints spare the cleanup a search.
     for run in runs(&kvs).await {
-        assert!(fixture.server.chunk_hints.get(FileId::from_array(run)).is_some());
+        assert!(fixture.server.caches.chunk_hints.get(FileId::from_array(run)).is_some());
     }
     files.delete("a").await.unwrap();
     files.cleanup().await.unwrap();
