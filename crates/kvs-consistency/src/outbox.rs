@@ -1,4 +1,7 @@
 //! Delivers the entries in entities' [outboxes](kvs_core::entity::outbox) to their feeds.
+//!
+//! A move of database 0 pulls the keys that a request names, but no request names such a feed. So the courier reads the
+//! phase of the move itself, and delivers nothing to a feed that has yet to move.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

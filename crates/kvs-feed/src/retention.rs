@@ -2,6 +2,8 @@
 //!
 //! Trimming raises the feed's floor. A plain add sees only the header, so it can trim only if no ids are missing, and
 //! entries age without any write. Each command therefore first derives the effective floor: its [`View`].
+//!
+//! The rows of trimmed entries are deleted later: by every 256th add, or by the garbage collector if the feed is idle.
 
 use std::time::Duration;
 

@@ -2,6 +2,13 @@
 //!
 //! Programs use `kvs-server`, `kvs-redis`, `kvs-http` and `kvs-transfer`, which re-export what they need from here. The hidden
 //! modules serve those crates, and may change in any release.
+//!
+//! - `parse`: the parsers of user input.
+//! - `types`: the arguments and replies of commands. A reply is one struct, which each front end writes in its own
+//!   format.
+//! - `access`: users and TLS.
+//! - `status`: the reports of a node.
+//! - `port`: what the Redis port and the HTTP port both need to serve clients.
 
 #![cfg_attr(
     feature = "server",

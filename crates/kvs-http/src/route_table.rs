@@ -1,4 +1,9 @@
 //! The table of `/v1` routes, from which the router and the OpenAPI document are built.
+//!
+//! A new route needs a handler in `api`, and a row in that module's `routes()`. The handler's signature determines the
+//! documented bodies, statuses and headers (`operation.rs`). The row declares the operation ID and the query
+//! parameters, and `validate.rs` refuses all other parameters. A test runs each row's example, and validates the
+//! response against the document.
 
 use super::route::PathKey::{self, Directory, Entity, Ranking, Record};
 use super::route::Route;

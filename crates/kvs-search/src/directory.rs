@@ -1,4 +1,8 @@
 //! tantivy's `Directory` trait, implemented over the local copy of an index.
+//!
+//! tantivy doesn't run directly on the store. A `Directory` over the store would need about 40 commands per update, and
+//! queries would wait for quorums. One index per bucket is no alternative, because totals and pages would vary between
+//! queries. The cost of the local copy is that an index is on disk twice, and has one writer at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Write};

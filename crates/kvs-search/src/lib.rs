@@ -57,6 +57,15 @@
 //! manifest, and every process that searches downloads them into its own local copy. Queries read that copy, and see
 //! each commit atomically. The index therefore takes disk space twice. One process writes at a time: a new writer
 //! fences off the previous one.
+//!
+//! # Modules
+//!
+//! - `published` stores an index as opaque files, `local` keeps the local copy of those files, and `directory` gives
+//!   tantivy access to that copy.
+//! - `commit` combines the changes of many callers into one commit.
+//! - `execute` runs queries (`query`) and searches for typed text (`text`).
+//! - `analysis` turns text into terms, and `rebuild` moves an index to the newest version of that analysis.
+//! - `request` defines what clients and other nodes can ask of a node, and `forward` runs those requests.
 
 mod analysis;
 mod batch;

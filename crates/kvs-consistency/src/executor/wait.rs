@@ -1,4 +1,12 @@
 //! Waiting for a change to a key of any type.
+//!
+//! A reader subscribes to one or more names, reads, and reads again after each notification. Notifications carry no
+//! data, and may be spurious. The subscription is an entry in a table in the reader's process
+//! (`kvs-core/src/notify.rs`). What notifies that table depends on the store:
+//!
+//! - An embedded store notifies it after each write.
+//! - A node subscribes at every replica of the name's bucket (`kvs-rng/src/log/notify`).
+//! - A client subscribes at one server (`kvs-client/src/subscription.rs`).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,15 @@
 //! Routing on a node of a cluster.
+//!
+//! A query takes the first of these paths that applies:
+//!
+//! 1. If it accepts a maximum age, the node's cache answers it (`cached_reads.rs`).
+//! 2. If the local replica is fresh enough for the query's consistency, the query reads that replica without a lock.
+//! 3. If it needn't be linearizable, it goes to a replica in this node's zone (`nearby.rs`).
+//! 4. If two identical queries are already running, it shares a call with any further ones (`cached_reads.rs`).
+//! 5. It runs at the owner, as a write does: directly if that is this node, and otherwise through the region
+//!    (`region.rs`).
+//!
+//! Paths 1, 3 and 4 are only for the queries that `registry/shareable.rs` lists.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,6 +6,9 @@
 //!
 //! To prevent such conflicts, the first step asks the owner to hold the entities' locks under a lease
 //! (`transaction/leases.rs`). Older servers refuse that, and the transaction is then purely optimistic.
+//!
+//! Entities that the transaction only writes are checked too, because a write's reply may depend on the old state. An
+//! example is the sum that `increment` returns.
 
 use std::sync::Arc;
 use std::time::Duration;

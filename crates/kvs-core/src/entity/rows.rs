@@ -1,4 +1,8 @@
 //! Access to the rows of one entity.
+//!
+//! A read first tries `Dba::try_get`, which answers from the write buffer, the row cache or the engine's memory. Only a
+//! read that has to wait boxes a future. The handlers and routers above stay asynchronous, because a synchronous copy
+//! of each would save only about a tenth. `kvs-redis/tests/allocations.rs` pins the allocations of the main commands.
 
 use std::ops::Bound;
 use std::sync::Arc;

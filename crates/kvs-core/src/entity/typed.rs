@@ -3,6 +3,7 @@
 //! A typed handle sends a [`Claim`] with each command that touches values. Data types know nothing of it: they read and write
 //! their header through a [`TypeCheck`], which compares the claim when the header is read, and adds the shapes when it is
 //! written. So the check reads no extra row, and the shapes are deleted, copied and backed up with the header.
+//! The cost is that every write of the header also writes the shapes.
 //!
 //! Shapes are only stored in an entity that is new or empty, because the type of existing data is unknown.
 //!

@@ -2,6 +2,19 @@
 //!
 //! Everything that engines have in common is implemented here: stored keys and envelopes, limits, pagination,
 //! durability, the disk space reserve, and backup and restore.
+//!
+//! # A write
+//!
+//! 1. `rows.rs` checks the limits, and encodes the stored keys and envelopes into one buffer.
+//! 2. The store refuses the write if a sync has failed (`sync.rs`), or if the write would use the disk reserve.
+//! 3. The store calls the engine on the caller's thread. If the engine reports that it would block, the call moves to
+//!    the blocking pool. A write of more than 64 KiB goes to a dedicated thread instead, unless the engine has to sync
+//!    it (`long_writes.rs`).
+//! 4. The write is acknowledged. It now survives a crash of the process. Whether it survives a power loss depends on
+//!    the `Durability`.
+//!
+//! A read also tries the caller's thread first. So a cached read costs little more than with the raw engine, and a slow
+//! disk doesn't stall the async runtime.
 
 mod clock;
 mod copies;

@@ -1,5 +1,8 @@
 //! `GET /v1/events`: server-sent events for feeds, timelines and leaderboards.
 //!
+//! The id of an event holds the reader's position in each feed. A node keeps no state for a reader that has left, so
+//! any node can resume the stream. Views of boards have no positions.
+//!
 //! - [`feeds`]: the changes of feeds and timelines, from the node's [`Hub`].
 //! - [`views`]: the parts of boards that a stream can follow. [`boards`] keeps them current.
 //! - [`sse`]: the wire format, keep-alive comments and the end of a stream.

@@ -1,4 +1,7 @@
 //! How a command waits for another client's write.
+//!
+//! A waiting command holds no lock, admission budget or forwarded call. Its connection keeps reading the socket, so a
+//! disconnect ends the wait.
 
 use std::time::Duration;
 

@@ -32,6 +32,16 @@
 //! earlier acknowledged write. The two would then be siblings, and clocks would pick the winner. To prevent this, each
 //! replica that stores a write responds with any additional versions that it has. Since W > N/2, one of any W replicas
 //! has the earlier write. The coordinating replica then re-versions its write to supersede it, before acknowledging.
+//!
+//! # Layout changes
+//!
+//! Each request carries the layout version in which its bucket last changed (`Layout::records_since`). A replica with a
+//! different version rejects the request. The side with the older layout fetches the newer one, and the coordinator
+//! retries up to three times.
+//!
+//! Data that was read from a bucket before a change of its replicas, or before a garbage collection, must never be
+//! stored in that bucket afterwards. It could bring a deleted record back. Code that sends versions to a replica must
+//! therefore pass the `records_since` from the time when it read them, or read them again.
 
 mod anti_entropy;
 mod bucket_store;

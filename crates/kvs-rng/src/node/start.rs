@@ -1,4 +1,16 @@
 //! Node startup.
+//!
+//! 1. **Identity.** The node reads its id, or generates one in an empty directory. It increments and syncs its
+//!    *incarnation*, which counts its starts (`identity.rs`).
+//! 2. **Data.** The replica determines how the previous run ended, and whether it needs recovery (`replica/start.rs`).
+//! 3. **Network.** The transport, gossip and the layout's Raft start. If the peers are not at their addresses in the
+//!    layout, gossip tries the `join` addresses (`address_change.rs`).
+//! 4. **Stale-directory check.** The node asks its peers whether its data directory is an old copy
+//!    (`stale_directory.rs`). Only then does it open its logs and accept data requests.
+//! 5. **Membership.** A node with a stored layout continues, whichever peers are up. A node without one joins through
+//!    its seeds (`join.rs`), or bootstraps a cluster (`bootstrap.rs`).
+//! 6. **Announcement.** If the node's name or address has changed, it proposes that change to the layout.
+//! 7. **Clock.** The node compares its clock with those of other members (`clock_monitor.rs`).
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -1,4 +1,7 @@
 //! Allocation of unique dots.
+//!
+//! A dot only has to be unique, so a node has one counter for all its buckets. One synced reservation then covers
+//! writes to any of them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

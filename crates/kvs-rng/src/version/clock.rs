@@ -1,4 +1,7 @@
 //! The hybrid logical clock.
+//!
+//! The crate `uhlc` takes its time source as a plain function, but the simulation needs one clock per node. So this
+//! module has its own implementation.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,7 @@
 //! Selects the scheduled backups to delete after a good one.
+//!
+//! Only older backups of the same cluster are candidates, so this is safe even if another node has claimed the next
+//! backup.
 
 use kvs_transfer::location::name::BackupName;
 

@@ -3,6 +3,9 @@
 //! ```text
 //! file     magic and version: 9 bytes │ (opcode │ its arguments, or type │ key │ value)… │ 0xFF │ CRC-64
 //! ```
+//!
+//! The crate `rdb` can't replace this reader. It skips streams and the expiry of hash fields, holds each value in
+//! memory, and verifies no checksum.
 
 use std::io::Read;
 use std::mem;

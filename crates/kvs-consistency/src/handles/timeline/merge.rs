@@ -1,4 +1,8 @@
 //! Reads several feeds as one, with each round of queries batched by node.
+//!
+//! The merge runs in the caller's process. Its first round asks every feed for the position of its last entry, which is
+//! in the feed's header. `selection.rs` then picks the feeds that can be on the page, and how many entries to read from
+//! each. Further rounds follow while a feed may still have an entry for the page.
 
 use std::cmp::Ordering;
 use std::marker::PhantomData;

@@ -6,6 +6,10 @@
 //!
 //! A type that validates its input, such as a date, may reject a sample. The tracer then tries other samples. If none is
 //! accepted, it reaches the later fields of a struct by presenting them as a map, without the earlier ones.
+//!
+//! The crate `serde-reflection` can't replace this tracer. It needs a separate call for each nested enum, and a sample
+//! value for each type that validates its input. But a handle knows only its outermost type, and a reader has no
+//! values. That crate also identifies types by their bare names, so `Pair<u8>` and `Pair<char>` would collide.
 
 use std::any::type_name;
 use std::collections::{BTreeMap, BTreeSet};

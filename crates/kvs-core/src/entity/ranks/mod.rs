@@ -10,6 +10,15 @@
 //! needs it. Without stored counts, it scans from the first row as far as a query requires. An index is dropped if
 //! even fingerprints exceed the budget, and after a failed write. It is also dropped after five to ten idle minutes,
 //! unless building it scanned more than 4,096 rows without stored counts.
+//!
+//! # Keeping an index correct
+//!
+//! Each write updates the index before it releases the entity's lock (`counts.rs`). An index is therefore loaded only
+//! under that lock, or it could miss a write. Code that runs a command without the lock must use `Scope::dry_run`. A
+//! replica that serves local reads has no such lock, and instead discards an index if a write was committed during the
+//! load.
+//!
+//! Inside a command or transaction, a query merges the index with the buffered writes (`changes.rs`).
 
 mod cache;
 mod changes;

@@ -3,6 +3,13 @@
 //! First all nodes stop using database 0. From then on a key is [pulled](pull) into the new database before any command uses it,
 //! while one node moves the others. So a key never changes in its new database while the old copy exists, and every step can be
 //! repeated after a failure.
+//!
+//! The phases are stored in the ring's Redis settings:
+//!
+//! 1. **Draining.** Each node finishes its commands in database 0 (`call/settings.rs`). If a member doesn't confirm
+//!    that, the move is cancelled.
+//! 2. **Moving.** `connection/database_0.rs` pulls a request's keys before it runs, and `batch/script_host.rs` pulls
+//!    those that a script hasn't declared.
 
 use std::future::ready;
 use std::sync::Arc;

@@ -7,6 +7,9 @@
 //! ordered, and joins their batch. Otherwise they all go to the owner in [one call](forward).
 //!
 //! If the owner changes, the jobs whose attempts are lost run again in order. One that a later job has overtaken fails instead.
+//!
+//! Two rules keep that order. A command that follows uncommitted ones runs on the same node as they did, or not at all.
+//! And no command is repeated after a later one has taken effect, except a pop, whose id makes the repetition safe.
 
 mod attempt;
 mod forward;

@@ -1,4 +1,7 @@
 //! Runs the parts of pipelines that other nodes [forward](super::forward).
+//!
+//! All replies must fit one response. So writes that return stored data start one after the other, and the commands
+//! behind a large reply go back to the sender without having run.
 
 use std::cmp::Reverse;
 use std::sync::{Arc, Weak};

@@ -8,6 +8,9 @@
 //! In a single-replica bucket, whatever is on disk is committed, and no entries need to be sent. If such a bucket
 //! appends entries anyway, for example because the store would block, they are not stored: their writes are [applied
 //! immediately](State::apply_at_once).
+//!
+//! Storing those entries too, and applying them once per 32 MiB, was measured. It saves no CPU time on one node, and
+//! little on three.
 
 use super::State;
 use crate::log::disk::writes::Writes;

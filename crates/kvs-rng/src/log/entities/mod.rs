@@ -1,4 +1,9 @@
 //! Executes entity commands in the order of their bucket's log.
+//!
+//! A command takes its entity's lock, and runs against the end of the log: the stored rows, the unapplied entries and
+//! the open batch (`tail.rs`). It then adds its writes to that batch, and releases the lock (`commit.rs`). A command
+//! that fails or is slow has not joined the batch, so it affects only its own entity. The reply waits until the batch
+//! is committed.
 
 mod change_log;
 mod commit;

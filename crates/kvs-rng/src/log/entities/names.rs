@@ -1,4 +1,8 @@
 //! Lists entity names, one bucket at a time.
+//!
+//! A listing skips each bucket that is empty on a majority of its replicas, so empty buckets need no owner. For any
+//! other bucket, the owner confirms its ownership with a majority, applies the committed entries, and reads the
+//! headers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! Read-only views of entity rows: the committed state, and the state at the end of the log.
+//!
+//! The owner caches the stored rows that it reads. The cache is keyed by the epoch, so a later ownership never sees
+//! them.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
 //! Determines a bucket's owner, and takes the bucket over if it has none.
+//!
+//! A command goes to the known owner if that node appears to be up, and otherwise to a live replica. If that replica
+//! knows of another owner, it asks that node first. If the node still owns the bucket, the command is refused with a
+//! redirect to it. Otherwise the replica takes the bucket over.
 
 use std::sync::Arc;
 use std::time::Duration;
