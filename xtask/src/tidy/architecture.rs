@@ -1,4 +1,4 @@
-//! Rule: the tables of crates and modules in `docs/internals/architecture.md` match those that the rules enforce.
+//! Rule: the tables of crates and modules in `docs/internals` match those that the rules enforce.
 //!
 //! Each table is generated between two HTML comments.
 
@@ -13,10 +13,13 @@ use super::modules::{COMMANDS, CORE, MODULES, REDIS, SERVER};
 use super::workspace::Workspace;
 use crate::sh::{Error, Result};
 
-const PATH: &str = "docs/internals/architecture.md";
+const CRATES_PAGE: &str = "docs/internals/architecture.md";
+const MODULES_PAGE: &str = "docs/internals/modules.md";
 
 /// A generated table.
 struct Table {
+    /// The page that contains it.
+    path: &'static str,
     /// The name in its HTML comments.
     name: &'static str,
     /// The heading of its first column.
@@ -25,44 +28,48 @@ struct Table {
 }
 
 const TABLES: [Table; 6] = [
-    Table { name: "layers", row: "crate", layers: LAYERS },
-    Table { name: "modules", row: "module", layers: MODULES },
-    Table { name: "commands", row: "module", layers: COMMANDS },
-    Table { name: "server", row: "module", layers: SERVER },
-    Table { name: "core", row: "module", layers: CORE },
-    Table { name: "redis", row: "module", layers: REDIS },
+    Table { path: CRATES_PAGE, name: "layers", row: "crate", layers: LAYERS },
+    Table { path: MODULES_PAGE, name: "modules", row: "module", layers: MODULES },
+    Table { path: MODULES_PAGE, name: "commands", row: "module", layers: COMMANDS },
+    Table { path: MODULES_PAGE, name: "server", row: "module", layers: SERVER },
+    Table { path: MODULES_PAGE, name: "core", row: "module", layers: CORE },
+    Table { path: MODULES_PAGE, name: "redis", row: "module", layers: REDIS },
 ];
 
 /// Checks that the generated tables are up to date.
 pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
-    let document = workspace.file(PATH).map(|file| file.text.as_str());
-    TABLES.iter().filter_map(|table| table.violation(document)).collect()
+    let check = |table: &Table| {
+        let document = workspace.file(table.path).map(|file| file.text.as_str());
+        table.violation(document)
+    };
+    TABLES.iter().filter_map(check).collect()
 }
 
-/// Regenerates the tables in the document.
+/// Regenerates the tables in their pages.
 pub(super) fn write(root: &Path) -> Result {
-    let path = root.join(PATH);
-    let error = |why: &dyn std::fmt::Display| Error::Message(format!("{PATH}: {why}"));
-    let mut text = fs::read_to_string(&path).map_err(|e| error(&e))?;
     for table in &TABLES {
+        let path = root.join(table.path);
+        let error = |why: &dyn std::fmt::Display| Error::Message(format!("{}: {why}", table.path));
+        let mut text = fs::read_to_string(&path).map_err(|e| error(&e))?;
         let block = table.block(&text).ok_or_else(|| error(&table.no_block()))?;
         text.replace_range(block, &table.text());
+        fs::write(&path, text).map_err(|e| error(&e))?;
     }
-    fs::write(&path, text).map_err(|e| error(&e))
+    Ok(())
 }
 
 impl Table {
     fn violation(&self, document: Option<&str>) -> Option<Violation> {
         let Some(text) = document else {
-            return Some(Violation::new(PATH, 1, "there is no such file"));
+            return Some(Violation::new(self.path, 1, "there is no such file"));
         };
         let Some(block) = self.block(text) else {
-            return Some(Violation::new(PATH, 1, self.no_block()));
+            return Some(Violation::new(self.path, 1, self.no_block()));
         };
         let line = text.get(..block.start).unwrap_or_default().lines().count();
         let what =
             format!("the table of {} is out of date; run `cargo xtask tidy --write`", self.name);
-        (text.get(block) != Some(&self.text())).then(|| Violation::new(PATH, line, what))
+        (text.get(block) != Some(&self.text())).then(|| Violation::new(self.path, line, what))
     }
 
     /// Returns the range of the text between the two comments.
@@ -141,6 +148,14 @@ mod tests {
         assert_eq!(cell("kvs-store"), "all above");
         assert_eq!(cell("kvs-frontend"), "`kvs-store`");
         assert_eq!(table.lines().count(), LAYERS.len() + 2);
+    }
+
+    #[test]
+    fn each_table_is_checked_in_its_own_page() {
+        let page = format!("<!-- layers -->\n{}<!-- /layers -->\n", TABLES[0].text());
+        let workspace = Workspace::new(serde_json::json!([]), &[(CRATES_PAGE, page.as_str())]);
+        let paths: Vec<_> = check(&workspace).into_iter().map(|violation| violation.path).collect();
+        assert_eq!(paths, [MODULES_PAGE; 5]);
     }
 
     #[test]
