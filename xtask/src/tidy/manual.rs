@@ -1,4 +1,4 @@
-//! Rule: the README and the manual stay short.
+//! Rule: the README, the manual and the architecture page stay short.
 //!
 //! Words are counted as by `wc -w`, so code blocks count too.
 
@@ -6,13 +6,18 @@ use super::Violation;
 use super::workspace::{File, Workspace};
 
 /// The maximum number of words in the pages whose paths start with each prefix.
-const WORDS_MAX: &[(&str, usize)] =
-    &[("README.md", 1_000), ("docs/reference/performance.md", 1_200), ("docs/", 45_000)];
+const WORDS_MAX: &[(&str, usize)] = &[
+    ("README.md", 1_000),
+    ("docs/internals/architecture.md", 5_000),
+    ("docs/reference/performance.md", 1_200),
+    ("docs/", 45_000),
+];
 
-/// Counts the words of the hand-written pages for users.
+/// Counts the words of the hand-written pages for users, and of any page with a limit of its own.
 pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
     let check = |&(prefix, limit): &(&str, usize)| {
-        let pages = workspace.files.iter().filter(|it| it.path.starts_with(prefix) && counts(it));
+        let pages = workspace.files.iter().filter(|it| it.path.starts_with(prefix));
+        let pages = pages.filter(|it| it.path == prefix || counts(it));
         let words: usize = pages.map(|page| page.text.split_whitespace().count()).sum();
         let what = format!("{words} words, the limit is {limit}; state each rule once");
         (words > limit).then(|| Violation::new(prefix, 1, what))
@@ -29,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_hand_written_pages_for_users_count() {
+    fn each_limit_counts_only_its_own_pages() {
         for (path, start, words, violations) in [
             ("README.md", "", 1_000, 0),
             ("README.md", "", 1_001, 1),
@@ -37,6 +42,8 @@ mod tests {
             ("docs/guide/a.md", "", 44_999, 0),
             ("docs/guide/a.md", "", 45_000, 1),
             ("docs/internals/a.md", "", 45_000, 0),
+            ("docs/internals/architecture.md", "", 5_000, 0),
+            ("docs/internals/architecture.md", "", 5_001, 1),
             ("docs/reference/a.md", "<!-- Generated ", 45_000, 0),
         ] {
             let text = format!("{start}{}", "word ".repeat(words));
