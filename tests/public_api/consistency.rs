@@ -91,7 +91,7 @@ mod root {
     fields! { Marks { marks, more } }
     methods! { NodeEntities { new } }
     trait_items! { OpenTransaction { run, try_lock, freeze_time, commit, has_conflict } }
-    methods! { LockSet { contains, has_failed, names } }
+    methods! { LockSet { contains, has_failed, is_too_large, names } }
     methods! { Register<String> {
         compare_and_set, delete, exists, expire, get, get_and_expire, lifetime, replace, replace_if,
         replace_until, set, set_if, set_until, take, with,

@@ -39,6 +39,8 @@ struct State {
     commands: usize,
     /// The first reason why the transaction can't commit.
     failure: Option<DbaError>,
+    /// Whether that reason is a limit.
+    is_too_large: bool,
     reserved_bytes: usize,
 }
 
@@ -70,7 +72,9 @@ impl Drop for State {
 impl LockSet {
     /// Creates the set of a transaction that holds the locks of `names`.
     pub(crate) fn new(names: Names) -> Self {
-        Self(Arc::new(Mutex::new(State { names, commands: 0, failure: None, reserved_bytes: 0 })))
+        let state =
+            State { names, commands: 0, failure: None, is_too_large: false, reserved_bytes: 0 };
+        Self(Arc::new(Mutex::new(state)))
     }
 
     /// Returns the names in order.
@@ -86,6 +90,11 @@ impl LockSet {
     /// Returns whether the open transaction can no longer commit. Its commit reports the reason.
     pub fn has_failed(&self) -> bool {
         self.0.lock().failure.is_some()
+    }
+
+    /// Returns whether a command has [failed](Self::has_failed) the transaction by exceeding one of its limits.
+    pub fn is_too_large(&self) -> bool {
+        self.0.lock().is_too_large
     }
 
     /// Makes `open` hold the lock of `name` for a command, or else fails the transaction.
@@ -117,7 +126,11 @@ impl LockSet {
 
     /// Records that a command couldn't run.
     pub(crate) fn fail(&self, error: &DbaError) {
-        self.0.lock().failure.get_or_insert_with(|| failed(error));
+        let mut state = self.0.lock();
+        if state.failure.is_none() {
+            state.failure = Some(failed(error));
+            state.is_too_large = matches!(error, DbaError::Limit(_));
+        }
     }
 
     /// Removes the reason why the transaction can't commit, and returns it.

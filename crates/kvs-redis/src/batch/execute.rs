@@ -231,6 +231,9 @@ impl Batch {
             }
         }
         if let Err(error) = transaction.commit().await {
+            if locks.is_too_large() {
+                return Err(ErrorReply::from(error).with_detail(Detail::TooLarge));
+            }
             let declared: BTreeSet<_> = self.declared();
             undeclared.extend(locks.names().into_iter().filter(|name| !declared.contains(name)));
             return Ok(Err(error));

@@ -176,7 +176,7 @@ impl sharding::Handler for Receiver {
     async fn handle(&self, (): &mut (), batch: Batch, sent: &Sent) -> Handled<Raw> {
         let Some(server) = self.0.upgrade() else {
             // The node has outlived its server. This reply makes the sender execute the batch itself.
-            return Handled::Now(Raw(Response::from(ErrorReply::unsupported()).into_bytes()));
+            return Handled::Now(Raw(Response::from(ErrorReply::no_server()).into_bytes()));
         };
         let options = sent.options();
         let execute = async move {

@@ -16,6 +16,7 @@ use kvs::key_events::Topic;
 use parking_lot::Mutex;
 
 use super::context::{Call, Origin};
+use super::database;
 use super::flag::Flag;
 use super::server::Server;
 use super::spec::{AsyncHandler, Command};
@@ -35,8 +36,6 @@ pub(crate) struct Recorder {
     command: &'static Command,
     /// The stored names of the request's keys.
     names: Vec<Vec<u8>>,
-    /// Those that don't exist yet, if `new` or `keymiss` is on.
-    missing: Mutex<BTreeSet<Vec<u8>>>,
     events: Mutex<Vec<Event>>,
 }
 
@@ -44,8 +43,17 @@ struct Event {
     /// The stored name of the key.
     name: Vec<u8>,
     event: &'static str,
-    /// Whether it applies only if the key is gone after the command.
-    if_gone: bool,
+    when: When,
+}
+
+/// What must be true of a key for its event to apply.
+#[derive(Clone, Copy)]
+enum When {
+    Always,
+    /// It didn't exist before the command. Only the first such event applies.
+    WasMissing,
+    /// It doesn't exist after the command.
+    IsGone,
 }
 
 impl Recorder {
@@ -61,7 +69,6 @@ impl Recorder {
             flags,
             command,
             names: command.keys(request).map(|key| call.database.qualify(key)).collect(),
-            missing: Mutex::default(),
             events: Mutex::default(),
         })
     }
@@ -70,21 +77,22 @@ impl Recorder {
     ///
     /// That is so if they depend on a read before or after the write. It also takes a command to another node that owns
     /// the key, which keeps the events of a key in order.
-    pub(crate) fn needs_transaction(&self, server: &Server) -> bool {
+    pub(crate) fn needs_transaction(&self, server: &Server, request: &Request) -> bool {
         let (Self { flags, command, .. }, [name]) = (self, self.names.as_slice()) else {
             return false;
         };
-        let reads = (command.may_remove() || command.has(Flag::ComparesKey))
+        let reads = (command.may_remove() || command.has_for(Flag::ComparesKey, request))
             && (flags.has(GENERIC) || flags.has(self.class()));
         let is_remote = || server.peers.owners.get().is_some_and(|it| !it.region.is_here(name));
         command.has(Flag::Write)
             && !command.is_extension()
+            && database::fits_transaction(command)
             && (reads || flags.has(NEW) || is_remote())
     }
 
     /// Runs `handler`, and publishes the events that it reports.
     pub(crate) async fn run(
-        mut self,
+        self,
         handler: AsyncHandler,
         mut call: Call,
         request: Request,
@@ -92,10 +100,11 @@ impl Recorder {
         let (server, entities) = (call.server.clone(), call.entities().clone());
         let deferred = call.deferred.clone();
         let pending = call.pipelined.as_ref().map(|(pending, _)| pending.clone());
+        let mut missing = BTreeSet::new();
         if self.flags.has(NEW) || !self.command.has(Flag::Write) {
             for name in &self.names {
                 if !exists(&entities, name).await {
-                    self.missing.get_mut().insert(name.clone());
+                    missing.insert(name.clone());
                 }
             }
         }
@@ -109,10 +118,13 @@ impl Recorder {
         }
 
         let (recorded, mut events) = (mem::take(&mut *recorder.events.lock()), Vec::new());
-        for Event { name, event, if_gone } in recorded {
-            if !if_gone || !exists(&entities, &name).await {
-                events.push((name, event));
-            }
+        for Event { name, event, when } in recorded {
+            let applies = match when {
+                When::Always => true,
+                When::WasMissing => missing.remove(&name),
+                When::IsGone => !exists(&entities, &name).await,
+            };
+            events.extend(applies.then_some((name, event)));
         }
         match deferred {
             Some(deferred) => deferred.add_events(events),
@@ -125,18 +137,16 @@ impl Recorder {
     fn add_own_events(&self) {
         for name in &self.names {
             if !self.command.has(Flag::Write) {
-                if self.missing.lock().remove(name) {
-                    self.add(name, MISS, "keymiss", false);
-                }
+                self.add(name, MISS, "keymiss", When::WasMissing);
             } else if self.command.is_extension() {
-                self.add(name, MODULE, self.command.name, false);
+                self.add(name, MODULE, self.command.name, When::Always);
             }
         }
     }
 
-    fn add(&self, name: &[u8], class: char, event: &'static str, if_gone: bool) {
+    fn add(&self, name: &[u8], class: char, event: &'static str, when: When) {
         if self.flags.has(class) {
-            self.events.lock().push(Event { name: name.to_vec(), event, if_gone });
+            self.events.lock().push(Event { name: name.to_vec(), event, when });
         }
     }
 
@@ -193,7 +203,7 @@ impl Call {
     }
 }
 
-/// Reports the events of one key. They are discarded if the handler then fails.
+/// Reports the events of one key. They are discarded if the handler then fails, unless its error is `PARTIAL`.
 pub(crate) struct Reporter<'a>(Option<Target<'a>>);
 
 struct Target<'a> {
@@ -205,9 +215,11 @@ struct Target<'a> {
 }
 
 impl Reporter<'_> {
-    /// Returns whether events are recorded. A handler that needs another read to find its events skips it otherwise.
+    /// Returns whether a [change](Self::changed) is published. A handler that needs another read to find one skips it otherwise.
     pub(crate) fn is_on(&self) -> bool {
-        self.0.is_some()
+        self.0
+            .as_ref()
+            .is_some_and(|it| it.recorder.flags.has(it.class) || it.recorder.flags.has(NEW))
     }
 
     /// Replaces the class of the command's data type with this letter.
@@ -218,27 +230,25 @@ impl Reporter<'_> {
     /// Reports a write that may have created the key.
     pub(crate) fn changed(&self, event: &'static str) {
         let Some(Target { recorder, name, class, .. }) = &self.0 else { return };
-        if recorder.missing.lock().remove(&**name) {
-            self.created();
-        }
-        recorder.add(name, *class, event, false);
+        recorder.add(name, NEW, "new", When::WasMissing);
+        recorder.add(name, *class, event, When::Always);
     }
 
     /// Reports a write that may have emptied the key, which deletes it.
     pub(crate) fn removed(&self, event: &'static str) {
         let Some(Target { recorder, name, class, .. }) = &self.0 else { return };
-        recorder.add(name, *class, event, false);
-        recorder.add(name, GENERIC, "del", true);
+        recorder.add(name, *class, event, When::Always);
+        recorder.add(name, GENERIC, "del", When::IsGone);
     }
 
     /// Reports that the key is new, even if it replaces another.
     pub(crate) fn created(&self) {
-        self.0.iter().for_each(|it| it.recorder.add(&it.name, NEW, "new", false));
+        self.0.iter().for_each(|it| it.recorder.add(&it.name, NEW, "new", When::Always));
     }
 
     /// Reports an event that belongs to no data type, such as `del`.
     pub(crate) fn generic(&self, event: &'static str) {
-        self.0.iter().for_each(|it| it.recorder.add(&it.name, GENERIC, event, false));
+        self.0.iter().for_each(|it| it.recorder.add(&it.name, GENERIC, event, When::Always));
     }
 
     /// Reports a changed TTL. One that has passed deletes the key.

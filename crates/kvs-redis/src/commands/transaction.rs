@@ -86,8 +86,8 @@ impl Queue {
     }
 }
 
-/// Queues the request if a transaction is open and the checks found no `refusal`, and returns the result of queueing. Hands the request back as `Err` if
-/// the caller must handle it.
+/// Queues the request if a transaction is open and the checks found no `refusal`, and returns the result of queueing.
+/// Hands the request back as `Err` if the caller must handle it.
 pub(crate) fn queue(
     client: &mut Client,
     command: Option<&'static Command>,

@@ -11,7 +11,7 @@ const ROWS_MAX: u32 = 1_000;
 /// A sorted set has two rows per member.
 const MEMBERS: u32 = ROWS_MAX / 2 + 10;
 
-fn lower_limit() -> LoweredLimit {
+pub(super) fn lower_limit() -> LoweredLimit {
     LoweredLimit::transaction_ops(ROWS_MAX as usize)
 }
 
@@ -24,7 +24,7 @@ pub(super) async fn assert_replies(raw: &mut Raw, cases: &[(&str, &str)]) {
 }
 
 /// Returns a store whose sorted set `day` has the members 0, 1, … with those scores.
-async fn store(members: u32) -> Kvs {
+pub(super) async fn store(members: u32) -> Kvs {
     let kvs = Kvs::memory();
     let mut day = kvs.zset::<String>("day").replacement().await.unwrap();
     for n in 0..members {

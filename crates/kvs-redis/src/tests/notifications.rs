@@ -178,6 +178,15 @@ async fn a_transaction_that_does_not_commit_has_no_events() {
 }
 
 #[tokio::test]
+async fn events_do_not_limit_the_size_of_a_write() {
+    let listening = start(entity_server(super::large_keys::store(600).await)).await;
+    let (mut raw, mut subscriber) = enable(listening.address(), "EA").await;
+    let _limit = super::large_keys::lower_limit();
+    assert_eq!(raw.run("ZREMRANGEBYRANK day 1 550").await, ":550\r\n");
+    assert_eq!(subscriber.event().await, "0 zremrangebyrank day");
+}
+
+#[tokio::test]
 async fn a_subscriber_gets_only_the_keys_that_its_user_may_read() {
     let (server, listening) = blocking::listening(server(None)).await;
     let (mut raw, _all) = enable(listening.address(), "EA").await;

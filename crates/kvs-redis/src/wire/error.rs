@@ -17,6 +17,7 @@ use super::argument::{is, shown};
 /// Texts that the nodes of other releases recognize.
 pub(super) const UNSUPPORTED: &str =
     "ERR a forwarded transaction contains a command that this node does not support";
+pub(super) const UNKNOWN_COMMAND: &str = "ERR another node has sent an unknown command";
 pub(super) const TIMED_OUT: &str = "ERR the script ran for more than";
 
 /// The first word of an error, as far as the server itself acts on it. The [crate] lists all codes.
@@ -102,6 +103,11 @@ impl ErrorReply {
     /// Returns the error for a forwarded command that this node can't run.
     pub(crate) fn unsupported() -> Self {
         Self::new(UNSUPPORTED).with_detail(Detail::Unsupported)
+    }
+
+    /// Like [`unsupported`](Self::unsupported), from a node whose server has stopped.
+    pub(crate) fn no_server() -> Self {
+        Self::new(UNKNOWN_COMMAND).with_detail(Detail::Unsupported)
     }
 
     /// Returns the error for scripts that have run for longer than `time`.

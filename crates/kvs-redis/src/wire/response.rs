@@ -10,7 +10,7 @@ use kvs_frontend::access::users::refusals::Reason;
 use serde::{Deserialize, Serialize};
 
 use super::decode::{Decoder, Item, elements, is_error, only_element};
-use super::error::{Detail, ErrorCode, ErrorReply, TIMED_OUT, UNSUPPORTED};
+use super::error::{Detail, ErrorCode, ErrorReply, TIMED_OUT, UNKNOWN_COMMAND, UNSUPPORTED};
 
 /// The encoded reply to a command or a transaction. It is serialized as its bytes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -103,7 +103,7 @@ fn decode_error(text: String) -> ErrorReply {
         Detail::RefusedInScript(reason(message))
     } else if error.contains("was already used for a different command") {
         Detail::KeyReused
-    } else if [UNSUPPORTED, "ERR another node has sent an unknown command"].contains(&error) {
+    } else if [UNSUPPORTED, UNKNOWN_COMMAND].contains(&error) {
         Detail::Unsupported
     } else if error.starts_with(TIMED_OUT) {
         Detail::ScriptTimeout

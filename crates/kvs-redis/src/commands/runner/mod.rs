@@ -4,7 +4,8 @@
 //! [checks](checks) the request, and [`run`] starts it. Nothing else calls a [`Handler`].
 //!
 //! A command that must be atomic goes to the owner of its keys as a [`Batch`]. There it passes through [`run`] again, now inside
-//! a transaction, and only then reaches its handler. So a handler runs once, and never has to route itself.
+//! a transaction, and only then reaches its handler. A [split](Handler::Split) handler chooses its own transactions,
+//! and has a second function that runs in them.
 
 mod checks;
 
@@ -30,14 +31,19 @@ pub(crate) fn run(command: &'static Command, call: Call, request: Request) -> Re
             return Box::pin(ready(ErrorReply::unsupported().into()));
         }
     };
-    let recorder = Recorder::new(&call, command, &request);
-    if is_standalone && needs_transaction(command, &call, &request, recorder.as_ref()) {
-        return in_transaction(command, call, request);
+    if is_standalone && is_atomic_in_database(command, &call, &request) {
+        return Box::pin(async move { in_transaction(command, &call, request).await });
     }
-    match recorder {
-        Some(recorder) => Box::pin(recorder.run(handler, call, request)),
-        None => handler(call, request),
+    if is_standalone && command.has_for(Flag::Atomic, &request) {
+        return Box::pin(async move { call.run_in_transaction(request, None).await });
     }
+    let Some(recorder) = Recorder::new(&call, command, &request) else {
+        return handler(call, request);
+    };
+    if is_standalone && recorder.needs_transaction(&call.server, &request) {
+        return Box::pin(async move { in_transaction(command, &call, request).await });
+    }
+    Box::pin(recorder.run(handler, call, request))
 }
 
 /// Like [`run`], for any command. A synchronous handler has finished when this returns, and its reply is ready.
@@ -56,30 +62,22 @@ pub(crate) fn run_on_connection(
     }
 }
 
-/// Returns whether a request outside a transaction gets one of its own.
-fn needs_transaction(
-    command: &Command,
-    call: &Call,
-    request: &Request,
-    recorder: Option<&Recorder>,
-) -> bool {
+/// Returns whether `request` has several keys in a database other than 0, where every such command is atomic.
+fn is_atomic_in_database(command: &Command, call: &Call, request: &Request) -> bool {
     // An import runs a write outside a transaction only if none can hold it.
-    let is_promised = !call.database.is_zero()
+    !call.database.is_zero()
         && call.origin != Origin::Import
-        && command.keys(request).nth(1).is_some();
-    let is_wanted = is_promised || recorder.is_some_and(|it| it.needs_transaction(&call.server));
-    command.has_for(Flag::Atomic, request) || is_wanted && database::fits_transaction(command)
+        && command.keys(request).nth(1).is_some()
+        && database::fits_transaction(command)
 }
 
-/// Runs a request in a transaction of its own. A pop is repeated if its reply is lost.
-fn in_transaction(command: &Command, call: Call, request: Request) -> ReplyFuture {
+/// Runs a request in a transaction of its own. A pop is repeated if its reply is lost, as it is outside one.
+async fn in_transaction(command: &Command, call: &Call, request: Request) -> Response {
     if !command.pops(&request) {
-        return Box::pin(async move { call.run_in_transaction(request, None).await });
+        return call.run_in_transaction(request, None).await;
     }
-    Box::pin(async move {
-        let reply = pop::atomically(&call, request).await;
-        reply.unwrap_or_else(|error| ErrorReply::from(error).into())
-    })
+    let reply = Box::pin(pop::atomically(call, request)).await;
+    reply.unwrap_or_else(|error| ErrorReply::from(error).into())
 }
 
 /// Runs a script in a transaction of its own.

@@ -220,12 +220,16 @@ async fn xadd(call: &mut Call, mut request: Request) -> CommandResult {
     };
     call.events().changed("xadd");
     if let Some(before) = length
-        && Box::pin(stream.len()).await? <= before
+        && Box::pin(stream.len()).await.is_ok_and(|after| after <= before)
     {
         call.events().changed("xtrim");
     }
     write_id(&mut call.reply, id);
     Ok(())
+}
+
+fn may_trim(request: &Request) -> bool {
+    request.iter().any(|word| is(word, "MAXLEN") || is(word, "MINID"))
 }
 
 /// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`
@@ -334,7 +338,8 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("XADD", -5, "key [NOMKSTREAM] [MAXLEN [operator] count|MINID [operator] id] [LIMIT count] id field value [field value…]",
             "Appends an entry to a stream and returns its id.",
-            &[Write, DenyOom, Fast, Ordered, ComparesKey], &[key(1, &[RW, Update])], run!(xadd)),
+            &[Write, DenyOom, Fast, Ordered, ComparesKey], &[key(1, &[RW, Update])], run!(xadd))
+            .only_if(ComparesKey, may_trim),
         Command::new("XDEL", -3, "key id…", "Deletes entries and returns how many existed.",
             &[Write, Fast, Ordered], &[key(1, &[RW, Delete])], run!(xdel)),
         Command::new("XLEN", 2, "key", "Returns the number of entries.",

@@ -42,7 +42,7 @@ async fn write_bits<T>(
     let before = if call.events().is_on() { Some(Box::pin(string.get()).await?) } else { None };
     let result = write.await.map_err(too_long)?;
     if let Some(before) = before
-        && before != Box::pin(string.get()).await?
+        && !Box::pin(string.get()).await.is_ok_and(|after| after == before)
     {
         call.events().changed("setbit");
     }
@@ -225,11 +225,13 @@ fn parse_operations(mut words: &[Vec<u8>]) -> Result<Vec<(BitField, BitFieldOp)>
 async fn bitfield(call: &mut Call, mut request: Request) -> CommandResult {
     let operations = parse_operations(&request.split_off(request.len().min(2)))?;
     let [name, key] = args(request, "bitfield")?;
-    if is(&name, "BITFIELD_RO") && operations.iter().any(|(_, op)| *op != BitFieldOp::Get) {
+    let writes = operations.iter().any(|(_, op)| *op != BitFieldOp::Get);
+    if is(&name, "BITFIELD_RO") && writes {
         return Err(ErrorReply::new("ERR BITFIELD_RO only supports the GET subcommand"));
     }
     let string = register(call, key);
-    let results = write_bits(call, &string, string.bit_fields(operations)).await?;
+    let running = string.bit_fields(operations);
+    let results = if writes { write_bits(call, &string, running).await? } else { running.await? };
     call.reply.array(results.len());
     for result in results {
         match result {

@@ -304,7 +304,7 @@ async fn getex(call: &mut Call, request: Request) -> CommandResult {
 
 async fn get_and_expire(call: &Call, key: &[u8], expiry: Expiry) -> Result<Option<Raw>, DbaError> {
     let mut changes_ttl = true;
-    if expiry == Expiry::Never && call.events().is_on() {
+    if expiry == Expiry::Never && call.events().in_class('g').is_on() {
         let lifetime = call.entities().lifetime(key, &call.options()).await?;
         changes_ttl = lifetime.is_some_and(|it| it.end_ms.is_some());
     }
@@ -355,7 +355,8 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write, Fast, Ordered, Consumes], &[key(1, &[RW, Access, Delete])], run!(getdel)),
         Command::new("GETEX", -2, "key [EX seconds|PX milliseconds|EXAT time|PXAT time|PERSIST]",
             "Returns the value of a string, and optionally changes its TTL.",
-            &[Write, Fast, Ordered, ComparesKey], &[key(1, &[RW, Access, Update])], run!(getex)),
+            &[Write, Fast, Ordered, ComparesKey], &[key(1, &[RW, Access, Update])], run!(getex))
+            .only_if(ComparesKey, |request| request.len() == 3),
         Command::new("GETSET", 3, "key value", "Sets a string and returns its previous value.",
             &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(getset)),
         Command::new("INCR", 2, "key", "Adds one to an integer.",

@@ -1,7 +1,8 @@
 //! Commands whose results may be too large for one transaction, such as `RENAME` and `ZUNIONSTORE`.
 //!
-//! Such a command first runs in a transaction. If that is [too small](Detail::TooLarge), its keys are [fenced](Fence).
-//! A second function on the client's node then [builds](Build) the result in steps, and a small transaction swaps it in.
+//! Such a command first runs in a transaction. If the result is [too large](Detail::TooLarge) for one, its keys are
+//! [fenced](Fence). A second function on the client's node then [builds](Build) the result in steps, and a small transaction
+//! swaps it in.
 
 use futures_util::future::BoxFuture;
 use kvs::entities::{Build, Executor, Fence};
