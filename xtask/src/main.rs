@@ -75,7 +75,7 @@ enum Task {
     Test(PassThrough),
     /// Check the project rules that the compiler can't.
     Tidy {
-        /// Regenerate the generated tables in docs/internals/architecture.md.
+        /// Regenerate the generated tables in docs/internals.
         #[arg(long)]
         write: bool,
     },
