@@ -16,7 +16,6 @@ use kvs::key_events::Topic;
 use parking_lot::Mutex;
 
 use super::context::{Call, Origin};
-use super::database;
 use super::flag::Flag;
 use super::server::Server;
 use super::spec::{AsyncHandler, Command};
@@ -86,7 +85,6 @@ impl Recorder {
         let is_remote = || server.peers.owners.get().is_some_and(|it| !it.region.is_here(name));
         command.has(Flag::Write)
             && !command.is_extension()
-            && database::fits_transaction(command)
             && (reads || flags.has(NEW) || is_remote())
     }
 

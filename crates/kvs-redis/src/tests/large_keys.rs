@@ -11,7 +11,7 @@ const ROWS_MAX: u32 = 1_000;
 /// A sorted set has two rows per member.
 const MEMBERS: u32 = ROWS_MAX / 2 + 10;
 
-pub(super) fn lower_limit() -> LoweredLimit {
+fn lower_limit() -> LoweredLimit {
     LoweredLimit::transaction_ops(ROWS_MAX as usize)
 }
 

@@ -6,7 +6,7 @@ use kvs::cluster::Level;
 use kvs::key_events::Topic;
 use kvs_core::Scan;
 use kvs_core::entity::{Rows, changelog};
-use kvs_core::testing::SkewedClock;
+use kvs_core::testing::{LoweredLimit, SkewedClock};
 
 use super::nodes::{GROUPS, Ring};
 use super::*;
@@ -179,10 +179,11 @@ async fn a_transaction_that_does_not_commit_has_no_events() {
 
 #[tokio::test]
 async fn events_do_not_limit_the_size_of_a_write() {
-    let listening = start(entity_server(super::large_keys::store(600).await)).await;
+    let listening = start(entity_server(super::large_keys::store(11_000).await)).await;
     let (mut raw, mut subscriber) = enable(listening.address(), "EA").await;
-    let _limit = super::large_keys::lower_limit();
-    assert_eq!(raw.run("ZREMRANGEBYRANK day 1 550").await, ":550\r\n");
+    // A step removes 10,000 members, with two rows each.
+    let _limit = LoweredLimit::transaction_ops(21_000);
+    assert_eq!(raw.run("ZREMRANGEBYRANK day 1 10900").await, ":10900\r\n");
     assert_eq!(subscriber.event().await, "0 zremrangebyrank day");
 }
 

@@ -15,7 +15,7 @@ use super::util::pop;
 use crate::call::{
     Batch, Call, Client, Command, Flag, Handler, Origin, Recorder, ReplyFuture, database,
 };
-use crate::wire::{ErrorReply, Request, Response};
+use crate::wire::{Detail, ErrorReply, Request, Response};
 
 pub(crate) use checks::Sender;
 
@@ -40,8 +40,18 @@ pub(crate) fn run(command: &'static Command, call: Call, request: Request) -> Re
     let Some(recorder) = Recorder::new(&call, command, &request) else {
         return handler(call, request);
     };
-    if is_standalone && recorder.needs_transaction(&call.server, &request) {
-        return Box::pin(async move { in_transaction(command, &call, request).await });
+    if is_standalone
+        && recorder.needs_transaction(&call.server, &request)
+        && database::fits_transaction(command)
+    {
+        return Box::pin(async move {
+            let reply = in_transaction(command, &call, request.clone()).await;
+            if reply.error().is_none_or(|error| error.detail() != Detail::TooLarge) {
+                return reply;
+            }
+            // Events must not lower the limits of a command that works in steps.
+            Box::pin(recorder.run(handler, call, request)).await
+        });
     }
     Box::pin(recorder.run(handler, call, request))
 }
