@@ -22,9 +22,7 @@ mod root {
         CommandAhead, Changed, Apart, DiskFull, MemoryFull, ReplicasFull, Halfway, Folder, LostWrites, Engine, Poisoned,
         Unsupported, Quorum, Ring, WritesBlocked, Restoring, NotOwner, Io, TypeMismatch, Fenced, ..
     } }
-    methods! { DbaError {
-        decode(_, &str), encode(_, &str), is_conflict, is_fenced, is_retryable, outcome,
-    } }
+    methods! { DbaError { decode(_, &str), encode(_, &str), is_conflict, is_retryable, outcome } }
     methods! { Key { check, clustering, new(&str, &str), partition } }
     variants! { Op { Put, Delete } }
     methods! { Op { clustering, value } }

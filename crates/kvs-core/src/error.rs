@@ -381,11 +381,6 @@ impl DbaError {
         }
     }
 
-    /// Returns whether nothing was changed because a command on a large key has [fenced](Self::Fenced) the entity.
-    pub fn is_fenced(&self) -> bool {
-        matches!(self, Self::Fenced)
-    }
-
     /// Returns whether the same call may succeed later. Inside a transaction, retry the whole transaction.
     pub fn is_retryable(&self) -> bool {
         match self {

@@ -210,6 +210,6 @@ async fn every_node_reports_a_fence_to_a_writer_that_does_the_waiting() {
     for n in 0..3 {
         let register = cluster.entities(n).register::<u8>(NAME).with(options.clone());
         let error = register.set(&1).await.unwrap_err();
-        assert!(error.is_fenced(), "node {n}: {error}");
+        assert!(matches!(error, kvs_core::DbaError::Fenced), "node {n}: {error}");
     }
 }
