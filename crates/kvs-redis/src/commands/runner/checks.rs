@@ -41,7 +41,7 @@ const fn checks(origin: Origin) -> &'static [Check] {
     }
 }
 
-/// Who sends a request.
+/// The origin of a request, with its user and its database.
 pub(crate) struct Sender<'a> {
     pub(crate) origin: Origin,
     pub(crate) server: &'a Server,

@@ -155,7 +155,7 @@ pub(crate) enum BoardCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeagueCommand {
-    /// Leagues: print a member's tier and cohort, and who would move up or down
+    /// Leagues: print a member's tier and cohort, and the members that would move up or down
     Cohort {
         /// Board name
         name: String,
@@ -304,7 +304,7 @@ pub(crate) struct Declaration {
     /// TYPE is i64 (the default) or f64, and DIRECTION says what ranks first: high (the default) or low
     #[arg(long, required = true, value_delimiter = ',')]
     pub(crate) columns: Vec<Column>,
-    /// Who wins a tie: first (reached the score first), last (reached it last) or name [default: first]
+    /// Order of equal scores: first (the earliest ranks higher), last (the latest does) or name [default: first]
     #[arg(long, value_name = "RULE")]
     pub(crate) ties: Option<Ties>,
     /// Rankings to maintain, separated by commas: any of all, hour, day, week, month, year and season [default: all]

@@ -56,7 +56,7 @@ pub(crate) enum IndexCommand {
     },
     /// Verify the checksums of an index and of its local copy
     ///
-    /// Damaged files of the local copy are fetched again, and counted in the line `mended`. If the stored index is
+    /// Damaged files of the local copy are fetched again, and the output counts them. If the stored index is
     /// damaged, the command fails and names the damaged part.
     Verify {
         /// Index name
@@ -64,7 +64,8 @@ pub(crate) enum IndexCommand {
     },
     /// Rebuild an index from an earlier release with the current text analysis
     ///
-    /// Searches and writes continue during the rebuild. Does nothing if the index is up to date.
+    /// Searches and writes continue during the rebuild. Does nothing if the index is up to date. A cluster must
+    /// be at feature level 2 or above.
     Rebuild {
         /// Index name
         name: String,
