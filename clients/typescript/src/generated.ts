@@ -301,7 +301,7 @@ export interface components {
             revision: number;
             /**
              * Format: int64
-             * @description When the entry was added, in Unix milliseconds; null if that was below feature level 2.
+             * @description When the entry was added, in Unix milliseconds; null if an early release stored no time.
              */
             time_ms: number | null;
             /** @description A string, or the JSON of a Rust type. It is null if it can't be decoded. */

@@ -1,7 +1,6 @@
 //! Writes a league table to its board, whose columns are points, goal difference and goals.
 //!
-//! A ring below feature level 2 can't declare boards. There the table is a plain leaderboard, as in earlier releases,
-//! whose one score packs the three columns:
+//! An older store may hold the table as a plain leaderboard, whose one score packs the three columns:
 //!
 //! ```text
 //!   81.50320068
@@ -10,13 +9,13 @@
 //!   └┴───────── points: 81
 //! ```
 //!
-//! The first load that can declare the board replaces such a leaderboard. A leaderboard handle reads and removes members
-//! in both forms.
+//! A load replaces such a leaderboard, unless it has members other than the table's teams. A leaderboard handle reads and
+//! removes members in both forms.
 
 use futures_util::TryStreamExt;
 use kvs::board::{BoardError, BoardRefusal, Column, ENTRIES_MAX, Mode, Rules, Ties};
 use kvs::entities::Executor;
-use kvs::{Board, CallOptions, Leaderboard, Outcome, Result};
+use kvs::{Board, CallOptions, Leaderboard, Result};
 
 use crate::standings::{Table, Totals};
 
@@ -84,12 +83,6 @@ impl<'a> LeagueBoard<'a> {
                 self.plain.cleanup().await?;
                 self.declared.declare(&rules).await?;
                 Ok(true)
-            }
-            // Servers refuse in several ways, depending on their release. The plain write reports any other cause.
-            Err(BoardError::Dba(error))
-                if error.outcome() == Outcome::NotApplied && !error.is_retryable() =>
-            {
-                Ok(false)
             }
             Err(error) => Err(error.into()),
         }

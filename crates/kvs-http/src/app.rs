@@ -36,8 +36,6 @@ pub(crate) struct App {
     pub(super) id_window: IdWindow,
     /// The idempotency keys of administrative requests.
     pub(super) admin_keys: MemoryKeys,
-    /// The idempotency keys of other writes, below feature level 2.
-    pub(super) fallback_keys: MemoryKeys,
     pub(super) streams: Arc<Streams>,
     pub(super) command_line: CommandLineSlot,
     pub(super) token_keys: TokenKeys,
@@ -57,7 +55,6 @@ impl App {
             transfers: Arc::new(Semaphore::new(transfers_max())),
             id_window: IdWindow::default(),
             admin_keys: MemoryKeys::default(),
-            fallback_keys: MemoryKeys::default(),
             streams: Arc::new(Streams::new(STREAMS_DEFAULT as usize)),
             command_line: CommandLineSlot::default(),
             token_keys: TokenKeys::default(),

@@ -26,17 +26,8 @@ pub(super) struct Operation {
     pub(super) is_conditional: bool,
     /// Whether the response may depend on more than the URL, for example on the user.
     pub(super) varies: bool,
-    pub(super) key_handling: KeyHandling,
-}
-
-/// What honours the [idempotency key](super::idempotency) of a write.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum KeyHandling {
-    #[default]
-    Middleware,
-    /// The entity, which needs feature level 2.
-    Entity,
-    Handler,
+    /// Whether the handler itself honours the [idempotency key](super::idempotency).
+    pub(super) handles_key: bool,
 }
 
 /// The name and description of a header.

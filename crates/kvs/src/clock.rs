@@ -24,7 +24,7 @@ impl Kvs {
     /// been corrected. Keys that expired in between may return.
     ///
     /// Returns the number of nodes that were reached, which is 1 for an embedded store. The others follow once they hear
-    /// from one of them. Below feature level 3 only one node is reset.
+    /// from one of them.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {

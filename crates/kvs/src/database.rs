@@ -14,8 +14,7 @@ impl Kvs {
     /// Returns a handle to one of the store's 16 databases, like Redis' `SELECT`. A new `Kvs` is in database 0.
     ///
     /// Each database has its own entities, files and full-text indexes. On a cluster, each of the databases 1 to 15 is in
-    /// one bucket. A transaction can therefore include any of its keys, but the database must fit on one node. Those
-    /// databases need feature level 2.
+    /// one bucket. A transaction can therefore include any of its keys, but the database must fit on one node.
     ///
     /// Records exist only in database 0: in another one, [`get`](Self::get), [`put`](Self::put) and the other calls on records
     /// fail with [`Unsupported`](DbaError::Unsupported). [`save`](Self::save), [`load`](Self::load),

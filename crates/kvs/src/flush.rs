@@ -36,7 +36,7 @@ enum Extent {
 
 impl Kvs {
     /// Removes all entities, full-text indexes and files, with one log entry per bucket. Records and users stay.
-    /// Returns `false`, having changed nothing, unless this is a node of a cluster at feature level 2.
+    /// Returns `false`, having changed nothing, unless this is a cluster node.
     ///
     /// # Errors
     /// [`DbaError::Halfway`] if some entities may be removed. Repeating the call removes the rest.
@@ -58,7 +58,7 @@ impl Kvs {
     }
 
     async fn flush(&self, extent: Extent, options: &CallOptions) -> Result<bool> {
-        let Some(node) = self.node().filter(|node| node.entities().cluster().is_upgraded()) else {
+        let Some(node) = self.node() else {
             return Ok(false);
         };
         let has_begun = AtomicBool::new(false);

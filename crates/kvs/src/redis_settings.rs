@@ -10,9 +10,6 @@ impl Kvs {
     /// Reads the settings of the store's Redis ports.
     #[doc(hidden)]
     pub async fn redis_settings(&self) -> Result<RedisSettings> {
-        if !self.has_level_3().await? {
-            return Ok(RedisSettings::default());
-        }
         let register = self.entities().all_databases().register::<Raw>(RedisSettings::NAME);
         RedisSettings::decode(register.get().await?.as_ref())
     }

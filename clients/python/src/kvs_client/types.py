@@ -177,7 +177,7 @@ class FeedEntry(TypedDict):
     """
     time_ms: int | None
     """
-    When the entry was added, in Unix milliseconds; null if that was below feature level 2.
+    When the entry was added, in Unix milliseconds; null if an early release stored no time.
     """
     value: Any
     """

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvs::cluster::Level;
 use kvs::{BACKUP_STATE, DbaError, Kvs, Raw, Register};
 use kvs_macros::boxed;
 use parking_lot::Mutex;
@@ -19,8 +18,6 @@ use utoipa::ToSchema;
 use super::Node;
 use crate::cluster::may_exist;
 
-/// Why no scheduled backup runs below feature level 2.
-pub const NEEDS_UPGRADE: &str = "scheduled backups start only after `kvs ring upgrade`";
 /// How long a status request waits for the cluster before it uses the state that this node last saw.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after a failed backup. It doubles with each further failure, up to [`BACKOFF_MAX_MS`] or the interval.
@@ -47,10 +44,10 @@ pub struct BackupStatus {
     pub last_failure: Option<FailedBackup>,
     /// The number of failed attempts since the last good backup.
     pub failures: u32,
-    /// When the next attempt is due. Null without a schedule, below feature level 2, and while a backup is running.
+    /// When the next attempt is due. Null without a schedule, and while a backup is running.
     #[schema(required)]
     pub next_ms: Option<u64>,
-    /// Why old backups could not be deleted. Null if the last attempt succeeded, and below feature level 3.
+    /// Why old backups could not be deleted. Null if the last attempt succeeded.
     #[schema(required)]
     pub retention_failure: Option<FailedBackup>,
 }
@@ -115,7 +112,7 @@ pub struct BackupState {
     pub last_failure: Option<FailedBackup>,
     /// The number of failed attempts since the last good backup.
     pub failures: u32,
-    /// The failure of the last run of retention. Needs feature level 3.
+    /// The failure of the last run of retention.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention_failure: Option<FailedBackup>,
 }
@@ -278,16 +275,7 @@ impl Backups {
 pub async fn status(node: &dyn Node) -> BackupStatus {
     let Some(backups) = node.backups() else { return BackupStatus::default() };
     backups.refresh().await;
-    let mut status = backups.last_seen();
-    if status.schedule.is_some()
-        && let Some(member) = backups.kvs.node()
-        && let Some(layout) = member.layout().filter(|layout| layout.level() < Level::V2)
-    {
-        let node = layout.member(member.id()).map(|it| it.name.clone()).unwrap_or_default();
-        let failure = FailedBackup { node, at_ms: backups.now_ms(), error: NEEDS_UPGRADE.into() };
-        (status.next_ms, status.last_failure) = (None, Some(failure));
-    }
-    status
+    backups.last_seen()
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ pub enum NodeState {
     Up,
     /// The node did not reply within a second.
     Down,
-    /// The node runs an older release, is still starting, or is embedded in an application.
+    /// The node is still starting, or is embedded in an application.
     Unsupported,
 }
 

@@ -61,16 +61,11 @@ async fn run(
     let claim = match command_line(app)?.effect(user, *database, line) {
         Effect::None => return call.run(None).await.map(Json),
         Effect::Admin => Claim::in_memory(sent.admin_slot(app, line.as_bytes()), false),
-        effect => {
+        Effect::Transaction => return call.run(Some(&sent.text)).await.map(Json),
+        _ => {
             let kvs =
                 app.node.kvs().ok_or_else(ApiError::starting)?.database(user.resolve(*database));
-            match sent.fallback_slot(app, &kvs, NO_NAME, line.as_bytes()) {
-                Some(slot) => Claim::in_memory(slot, false),
-                None if effect == Effect::Transaction => {
-                    return call.run(Some(&sent.text)).await.map(Json);
-                }
-                None => Claim::new(&kvs, NO_NAME, sent.key.request(line.as_bytes()), false),
-            }
+            Claim::new(&kvs, NO_NAME, sent.key.request(line.as_bytes()), false)
         }
     };
     uncancelled(call.run_claimed(claim)).await.map(Json)

@@ -1,4 +1,4 @@
-//! The routes of `/v1/feeds` for times, keys, revisions and retention. They need feature level 2.
+//! The routes of `/v1/feeds` for times, keys, revisions and retention.
 
 use std::time::Duration;
 

@@ -5,9 +5,8 @@ use axum::http::header::{CONTENT_RANGE, IF_RANGE, RANGE};
 use axum::http::{HeaderMap, StatusCode};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use headers::{AcceptRanges, ContentLength, ContentRange, ContentType, HeaderMapExt, IfRange};
-use kvs::cluster::Level;
+use kvs::Condition;
 use kvs::file::{FileError, FileInfo};
-use kvs::{Condition, Kvs};
 use kvs_frontend::port::file_gc::collect_garbage;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -58,14 +57,8 @@ fn validators(file: &FileInfo) -> Validators {
 }
 
 /// Checks the preconditions of a write to an existing file. The write must then be one of the `_if_unchanged` methods.
-fn check(kvs: &Kvs, preconditions: &Preconditions, file: &FileInfo) -> Result<(), ApiError> {
-    preconditions.check_write(Some(&validators(file)))?;
-    let layout = kvs.node().and_then(|node| node.layout());
-    if layout.is_some_and(|layout| layout.level() < Level::V2) {
-        let problem = "conditional changes of a file need feature level 2: run `kvs ring upgrade`; nothing was done";
-        return Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, problem));
-    }
-    Ok(())
+fn check(preconditions: &Preconditions, file: &FileInfo) -> Result<(), ApiError> {
+    preconditions.check_write(Some(&validators(file)))
 }
 
 /// Returns a page of a directory's files, sorted by name.
@@ -152,7 +145,7 @@ async fn put(
     } else {
         match files.stat(&name).await {
             Ok(seen) => {
-                check(&kvs, &preconditions, &seen)?;
+                check(&preconditions, &seen)?;
                 files.put_if_unchanged(&seen, source).await
             }
             Err(FileError::NotFound { .. }) => {
@@ -183,7 +176,7 @@ async fn append(
         Some(Condition::Always | Condition::IfPresent) => files.append(&name, source).await?,
         _ => {
             let seen = files.stat(&name).await?;
-            check(&kvs, &preconditions, &seen)?;
+            check(&preconditions, &seen)?;
             files
                 .append_if_unchanged(&seen, source)
                 .await
@@ -208,7 +201,7 @@ async fn delete(
         }
     } else {
         let seen = files.stat(&name).await?;
-        check(&kvs, &preconditions, &seen)?;
+        check(&preconditions, &seen)?;
         files.delete_if_unchanged(&seen).await?;
     }
     collect_garbage(files);

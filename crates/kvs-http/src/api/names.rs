@@ -1,8 +1,7 @@
 //! `/v1/names`: lists, expires and deletes entities of any type.
 
-use axum::http::StatusCode;
 use kvs::entities::Place;
-use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition, Kvs};
+use kvs::{CallOptions, Expiry, ExpiryCondition, Kvs};
 use kvs_frontend::access::names_from;
 use kvs_frontend::parse::period::Period;
 use serde::Serialize;
@@ -151,13 +150,9 @@ pub(super) async fn set_expiry(
     expiry: Expiry,
     options: &CallOptions,
 ) -> ApiResult<NoContent> {
-    match kvs.entities().expire(name, expiry, ExpiryCondition::Always, options).await {
-        Ok(true) => Ok(NoContent),
-        Ok(false) => Err(not_found(&String::from_utf8_lossy(name))),
-        Err(error @ DbaError::Unsupported { .. }) => {
-            Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, error.to_string()))
-        }
-        Err(error) => Err(error.into()),
+    match kvs.entities().expire(name, expiry, ExpiryCondition::Always, options).await? {
+        true => Ok(NoContent),
+        false => Err(not_found(&String::from_utf8_lossy(name))),
     }
 }
 

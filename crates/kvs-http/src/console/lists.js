@@ -20,12 +20,10 @@ export async function feed(name) {
   const url = (...rest) => path("feeds", name, ...rest);
   const summary = make("span", { class: "quiet" });
   const list = pages(["#ID", "#Time", "Key", "#Revision", "Entry", ""], async (query) => {
-    // A cluster below feature level 2 has only IDs and values.
-    const info = await get(url("info")).catch(() => null);
-    const { entries, next } = await get((info ? url("entries") : url()) + query);
-    summary.textContent = info ? describeFeed(info) : "";
+    const [info, { entries, next }] = await Promise.all([get(url("info")), get(url("entries") + query)]);
+    summary.textContent = describeFeed(info);
     return { items: entries, next: from(next) };
-  }, ({ eid, time_ms, key, revision = 1, value, readable }) => [
+  }, ({ eid, time_ms, key, revision, value, readable }) => [
     String(eid), time_ms ? time(time_ms, "medium") : "", key ?? "", String(revision),
     value === null ? binaryPreview(readable) : short(typeof value === "string" ? value : JSON.stringify(value), url(eid)),
     removeButton(`entry ${eid}`, () => remove(url(eid)), list.reload)]);

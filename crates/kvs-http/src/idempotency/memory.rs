@@ -1,4 +1,4 @@
-//! Idempotency keys in the memory of one node, for requests whose keys the ring can't store.
+//! The idempotency keys of administrative requests, in the memory of one node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,8 +27,8 @@ struct Table {
     bytes: usize,
 }
 
-/// The hashes of a name and of a key.
-type SlotId = (u128, u128);
+/// The hash of a key.
+type SlotId = u128;
 
 struct Entry {
     /// The digest of the request that has used the key.
@@ -46,21 +46,14 @@ pub(crate) struct Slot {
 }
 
 impl MemoryKeys {
-    /// Returns the slot of `key` among the keys of `name`, for a request with these `arguments`.
-    pub(super) fn slot(&self, name: &[u8], key: &[u8], arguments: &[u8], window: Duration) -> Slot {
-        let id = (xxh3_128(name), xxh3_128(key));
+    /// Returns the slot of `key`, for a request with these `arguments`.
+    pub(super) fn slot(&self, key: &[u8], arguments: &[u8], window: Duration) -> Slot {
+        let id = xxh3_128(key);
         Slot { keys: self.clone(), id, digest: xxh3_64(arguments), window }
     }
 }
 
 impl Slot {
-    /// Returns whether a request with this key may have been applied.
-    pub(super) fn is_used(&self) -> bool {
-        let mut table = self.keys.0.lock();
-        table.evict();
-        table.entries.get(&self.id).is_some_and(|it| it.state != State::Ended(End::NotApplied))
-    }
-
     /// Stores `new`, unless the key has a state that `may_replace` rejects. Returns that state.
     ///
     /// # Errors
@@ -132,20 +125,25 @@ mod tests {
 
     const WINDOW: Duration = Duration::from_secs(60);
 
+    fn is_stored(slot: &Slot) -> bool {
+        let mut table = slot.keys.0.lock();
+        table.evict();
+        table.entries.contains_key(&slot.id)
+    }
+
     #[tokio::test(start_paused = true)]
     async fn keys_expire_and_the_oldest_are_evicted_first() {
         let keys = MemoryKeys::default();
-        let slots = [b"a", b"b", b"c"].map(|key| keys.slot(b"name", key, b"", WINDOW));
+        let slots = [b"a", b"b", b"c"].map(|key| keys.slot(key, b"", WINDOW));
         for slot in &slots {
             advance(Duration::from_secs(1)).await;
             let body = Bytes(vec![0; BYTES_MAX / 3]);
             let done = End::Done(Stored { status: 200, body, request_digest: None });
             assert_eq!(slot.store_if(|_| false, State::Ended(done)).unwrap(), None);
         }
-        assert_eq!(slots.each_ref().map(Slot::is_used), [false, true, true]);
-        assert!(!keys.slot(b"other", b"c", b"", WINDOW).is_used());
+        assert_eq!(slots.each_ref().map(is_stored), [false, true, true]);
 
         advance(WINDOW).await;
-        assert_eq!(slots.each_ref().map(Slot::is_used), [false, false, true]);
+        assert_eq!(slots.each_ref().map(is_stored), [false, false, true]);
     }
 }

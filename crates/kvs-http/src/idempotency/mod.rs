@@ -4,7 +4,7 @@
 //! - Every other write runs inside the middleware [`once`], which [`claim`]s the key first and stores the response afterwards.
 //!   The router adds it to each write, so a route can't ignore the header.
 //!
-//! A ring below feature level 2 can't store keys. There, [`once`] handles both kinds, and keeps the keys in [`memory`].
+//! The keys of administrative requests stay in the node's [`memory`].
 //!
 //! [`digest`] tells whether a retry has the same body as the first request.
 
@@ -21,15 +21,14 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use kvs::cluster::Level;
 use kvs::entities::Bytes;
 use kvs::env::uncancelled;
-use kvs::{CallOptions, IdempotencyKey, Kvs, Outcome};
+use kvs::{CallOptions, IdempotencyKey, Outcome};
 use kvs_frontend::access::idempotency_text;
 
 use super::app::App;
 use super::auth::Caller;
-use super::operation::{Content, Describe, KeyHandling, Operation};
+use super::operation::{Content, Describe, Operation};
 use super::request::{Parameters, Store};
 use super::response::{ApiError, ApiResult};
 use super::route::{Needs, Route};
@@ -55,22 +54,7 @@ impl SentKey {
     /// Returns the slot of an administrative request. It is in this node's memory, because those requests must work without a
     /// quorum, and a restore must not delete its own key.
     pub(super) fn admin_slot(&self, app: &App, arguments: &[u8]) -> Slot {
-        app.admin_keys.slot(NO_NAME.as_bytes(), &self.stored_text, arguments, app.id_window.0)
-    }
-
-    /// Returns a slot in this node's memory for a write to `name`, if the ring can't store keys, or couldn't when this key was
-    /// first used.
-    pub(super) fn fallback_slot(
-        &self,
-        app: &App,
-        kvs: &Kvs,
-        name: &str,
-        arguments: &[u8],
-    ) -> Option<Slot> {
-        let name = kvs.selected_database().qualify(name.as_bytes());
-        let slot = app.fallback_keys.slot(&name, &self.stored_text, arguments, app.id_window.0);
-        let level = kvs.node().and_then(|node| node.layout()).map(|layout| layout.level());
-        (level.is_some_and(|level| level < Level::V2) || slot.is_used()).then_some(slot)
+        app.admin_keys.slot(&self.stored_text, arguments, app.id_window.0)
     }
 }
 
@@ -95,7 +79,7 @@ impl FromRequestParts<App> for RequestKey {
 
 impl Describe for RequestKey {
     fn describe(operation: &mut Operation) {
-        operation.key_handling = KeyHandling::Handler;
+        operation.handles_key = true;
     }
 }
 
@@ -114,7 +98,7 @@ impl FromRequestParts<App> for WriteOptions {
 
 impl Describe for WriteOptions {
     fn describe(operation: &mut Operation) {
-        operation.key_handling = KeyHandling::Entity;
+        operation.handles_key = true;
     }
 }
 
@@ -124,23 +108,19 @@ pub(super) struct WriteRoute {
     app: Arc<App>,
     is_admin: bool,
     is_repeatable: bool,
-    key_handling: KeyHandling,
 }
 
 impl WriteRoute {
-    /// Returns `None` if `route` only reads, or if its handler honours the key at every feature level.
+    /// Returns `None` if `route` only reads, or if its handler honours the key.
     pub(super) fn of(route: &Route, app: &App) -> Option<Self> {
-        let (is_admin, key_handling) = (route.needs == Needs::Admin, route.operation.key_handling);
-        let this = || Self {
+        (route.is_write() && !route.operation.handles_key).then(|| Self {
             app: Arc::new(app.clone()),
-            is_admin,
+            is_admin: route.needs == Needs::Admin,
             is_repeatable: route.is_repeatable,
-            key_handling,
-        };
-        (route.is_write() && key_handling != KeyHandling::Handler).then(this)
+        })
     }
 
-    /// Prepares the claim of a request. Returns `None` if the request has no key, or if the entity stores the key with the write.
+    /// Prepares the claim of a request. Returns `None` if the request has no key.
     async fn claim(&self, parts: &mut Parts) -> ApiResult<Option<Claim>> {
         let app = &*self.app;
         let RequestKey(Some(sent)) = RequestKey::from_request_parts(parts, app).await? else {
@@ -157,11 +137,7 @@ impl WriteRoute {
         let in_path = in_path.and_then(|all| all.iter().next().map(|(_, name)| name.to_owned()));
         let name = in_path.or(Parameters::from_uri(&parts.uri)?.take("key"));
         let name = name.as_deref().filter(|name| !name.is_empty()).unwrap_or(NO_NAME);
-        Ok(match sent.fallback_slot(app, &kvs, name, &arguments) {
-            Some(slot) => Some(Claim::in_memory(slot, is_repeatable)),
-            None if self.key_handling == KeyHandling::Entity => None,
-            None => Some(Claim::new(&kvs, name, sent.key.request(&arguments), is_repeatable)),
-        })
+        Ok(Some(Claim::new(&kvs, name, sent.key.request(&arguments), is_repeatable)))
     }
 }
 
@@ -175,8 +151,6 @@ pub(super) async fn once(
     let Some(claim) = route.claim(&mut parts).await? else {
         return Ok(next.run(Request::from_parts(parts, body)).await);
     };
-    // The handler must not use the key too.
-    parts.headers.remove(HEADER);
     // The claim must end even if the client disconnects, which is when it retries.
     uncancelled(async move {
         if let Some(first) = claim.take().await? {

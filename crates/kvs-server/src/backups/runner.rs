@@ -10,11 +10,10 @@ use kvs::archive::ArchiveError;
 use kvs::cluster::ClusterId;
 use kvs::env::{Env, blocking};
 use kvs::{DbaError, Kvs};
-use kvs_frontend::cluster::has_level_3;
 use kvs_frontend::error::{Result, one_line};
 use kvs_frontend::port::shutdown::stopped;
 use kvs_frontend::status::backups::{
-    BackupState, Backups, Claim, FailedBackup, GoodBackup, NEEDS_UPGRADE, RunningBackup,
+    BackupState, Backups, Claim, FailedBackup, GoodBackup, RunningBackup,
 };
 use kvs_transfer::location::name::BackupName;
 use kvs_transfer::location::{Location, local, until};
@@ -105,9 +104,6 @@ impl Runner {
             errors = if claimed.is_err() { errors + 1 } else { 0 };
             match claimed {
                 Ok(Some(claim)) => Box::pin(self.back_up(&claim, &mut stop)).await,
-                Err(DbaError::Unsupported { .. }) if errors % POLLS_PER_WARNING == 5 => {
-                    tracing::warn!(target: TARGET, "{NEEDS_UPGRADE}");
-                }
                 Err(error) if errors % POLLS_PER_WARNING == 5 => {
                     tracing::warn!(target: TARGET, %error, "scheduled backups are waiting for the cluster");
                 }
@@ -326,9 +322,6 @@ impl Runner {
 
     /// Records the error of a run of retention, or clears the previous one.
     async fn record_retention(&self, error: Option<String>) {
-        if !has_level_3(&self.kvs) {
-            return;
-        }
         let at_ms = self.backups.now_ms();
         let failure = error.map(|error| FailedBackup { node: self.node.clone(), at_ms, error });
         let recorded = self.backups.update(|state| state.retention_failure.clone_from(&failure));

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use kvs::cluster::{Hashing, Level};
+use kvs::cluster::Hashing;
 use kvs::{ClusterConfig, Kvs, Raw};
 use kvs_server::{
     BackupSchedule, Builder, HttpOptions, RedisOptions, Security, ServeError, Server,
@@ -191,11 +191,10 @@ async fn transactions_reach_the_keys_of_a_node_whose_server_has_stopped() {
     tokio::join!(first.shutdown(), second.shutdown());
 }
 
-/// Starts a server on a node of its own at feature level `level`, or at the newest.
-async fn node_at(level: Option<Level>) -> (TempDir, Server) {
+/// Starts a server on a node of its own.
+async fn single_node() -> (TempDir, Server) {
     let dir = TempDir::new().unwrap();
-    let mut config = node_config(dir.path(), "n");
-    config.node.level = level.unwrap_or(config.node.level);
+    let config = node_config(dir.path(), "n");
     let options = HttpOptions { archive_dir: dir.path().join("archives"), ..Default::default() };
     let builder = both_ports(&Kvs::cluster(config).await.unwrap()).http_options(options);
     (dir, builder.start().await.unwrap())
@@ -207,7 +206,7 @@ fn key(text: &str) -> String {
 
 #[tokio::test]
 async fn commands_over_http_are_applied_once() {
-    let (_directory, at) = node_at(None).await;
+    let (_directory, at) = single_node().await;
     for (text, command, status, expected) in [
         ("a", "INCRBY coins 50", 200, "(integer) 50"),
         ("a", "INCRBY coins 50", 200, "(integer) 50"),
@@ -234,39 +233,9 @@ async fn commands_over_http_are_applied_once() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn below_feature_level_2_the_node_remembers_keys() {
-    let (_directory, at) = node_at(Some(Level::BASE)).await;
-    let (feed, file, commands) = ("/v1/feeds/goals", "/v1/files/logs/a", "/v1/commands");
-    let prize = r#"{"command":"INCRBY coins 50"}"#;
-    for (method, url, text, body, status, expected) in [
-        ("POST", feed, "a", "x", 201, r#"{"eid":1}"#),
-        ("POST", feed, "a", "x", 201, r#"{"eid":1}"#),
-        ("POST", feed, "a", "y", 422, "already used"),
-        ("DELETE", "/v1/feeds/goals/1", "a", "", 422, "already used"),
-        ("PUT", file, "a", "one", 201, r#"{"size":3}"#),
-        ("POST", file, "b", " two", 200, r#"{"size":7}"#),
-        ("POST", file, "b", " two", 200, r#"{"size":7}"#),
-        ("POST", commands, "a", prize, 200, "(integer) 50"),
-        ("POST", commands, "a", prize, 200, "(integer) 50"),
-        // The keys outlast the upgrade.
-        ("POST", commands, "u", r#"{"command":"RING.UPGRADE"}"#, 200, r#""is_error":false"#),
-        ("POST", feed, "a", "x", 201, r#"{"eid":1}"#),
-        ("POST", commands, "a", prize, 200, "(integer) 50"),
-        ("POST", feed, "b", "x", 201, r#"{"eid":2}"#),
-        ("POST", commands, "b", prize, 200, "(integer) 100"),
-    ] {
-        let (found, response) = send(&at, &format!("{method} {url}"), &key(text), body).await;
-        assert!(
-            found == status && response.contains(expected),
-            "{method} {url} {body}: {found} {response}"
-        );
-    }
-}
-
 #[tokio::test]
 async fn a_load_job_keeps_the_users_unless_it_is_asked_to_replace_them() {
-    let (_directory, at) = node_at(None).await;
+    let (_directory, at) = single_node().await;
     let post = async |url: &str, body: &str| send(&at, &format!("POST {url}"), "", body).await.0;
     assert_eq!(post("/v1/commands", r#"{"command":"ACL SETUSER app on"}"#).await, 200);
     assert_eq!(post("/v1/jobs", r#"{"job":"compact","replace_users":true}"#).await, 400);

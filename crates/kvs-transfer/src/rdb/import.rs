@@ -65,13 +65,6 @@ impl<'a> Checked<'a> {
         progress: &Progress,
     ) -> Result<Self> {
         let store = kvs.map(Kvs::entities);
-        if let Some(store) = store
-            && !store.is_upgraded("import").await?
-        {
-            return Err(Failure::Refused(
-                "an RDB file needs feature level 2; run `kvs ring upgrade` first".to_owned(),
-            ));
-        }
         Self::of(source, Plan::new(kvs, options, names).await?, store, progress).await
     }
 

@@ -46,7 +46,7 @@ impl Load {
         progress: Progress,
     ) -> Result<Self> {
         let table: Table<Value, JsonRecord> = kvs.entities().existing_table(name);
-        let (info, columns) = (table.info().await?, table.columns().await?);
+        let (info, columns) = (table.info().await?, table.columns().await?.unwrap_or_default());
         let key = key.unwrap_or_else(|| info.key.clone());
         if key.is_empty() {
             return Err(Failure::Usage(
@@ -54,15 +54,12 @@ impl Load {
             ));
         }
         let mut notes = Vec::new();
-        let is_typed = columns.as_ref().is_some_and(|columns| columns.is_typed || info.is_empty());
-        if columns.is_none() {
-            notes.push("the cluster can't store column types before `kvs ring upgrade`, so each cell is typed on its own".to_owned());
-        }
+        let is_typed = columns.is_typed || info.is_empty();
         let mut indexes: Vec<_> =
             info.indexes.iter().map(|index| Indexed::of_table(&index.fields)).collect();
         indexes.extend(search_indexes(kvs, name).await);
         let known = Known {
-            types: columns.as_ref().map(|columns| columns.types.clone()).unwrap_or_default(),
+            types: columns.types,
             key,
             indexed: indexes.iter().flat_map(Indexed::ranged).collect(),
             is_untyped: !is_typed,
@@ -81,9 +78,7 @@ impl Load {
         .await?;
         notes.append(&mut documents.notes);
         let types = new_types(&documents, &before, &mut notes);
-        let types = columns
-            .filter(|columns| !types.is_empty() || columns.is_typed != is_typed)
-            .map(|_| types);
+        let types = (!types.is_empty() || columns.is_typed != is_typed).then_some(types);
         Ok(Self { table, documents, version, types, progress, notes })
     }
 

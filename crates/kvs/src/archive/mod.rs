@@ -76,7 +76,7 @@ pub enum ArchiveError {
         /// The operating system's error.
         source: std::io::Error,
     },
-    /// The file is not an archive, is truncated or altered, or needs a newer release or feature level. Nothing was loaded.
+    /// The file is not an archive, is truncated or altered, or needs a newer release. Nothing was loaded.
     #[error("archive {} is refused: {problem}; nothing was loaded", path.display())]
     Refused {
         /// The archive's path.
@@ -153,7 +153,7 @@ impl Kvs {
     /// Writes continue. A cluster pauses them for a few milliseconds (1.5 s at worst) while its nodes take engine
     /// snapshots, and the backup then reads those snapshots.
     ///
-    /// A cluster can't take snapshots if its feature level is too low, or on the backends `fs` and `leveldb`. It then
+    /// A cluster can't take snapshots on the backends `fs` and `leveldb`. It then
     /// refuses writes until the save is done. [`save_online`](Self::save_online) avoids that.
     ///
     /// An existing file is replaced once the new one is complete and on disk. `progress` is called periodically.

@@ -60,8 +60,7 @@ impl Kvs {
     ///
     /// Search indexes that follow a table or hashes are rebuilt, so that they agree with the loaded data.
     ///
-    /// Each key returns to the database that it was saved from. A cluster below feature level 2 refuses an archive with keys
-    /// of databases 1 to 15.
+    /// Each key returns to the database that it was saved from.
     pub async fn load(
         &self,
         path: impl AsRef<Path>,
@@ -76,8 +75,8 @@ impl Kvs {
     /// handle. A directory is restored with its files, and the search index `x` has the name `search/x`. A replacing restore of
     /// the whole archive also [replaces the users](RestoreOptions::replace_users).
     ///
-    /// With [`replace`](RestoreOptions::replace), the selected keys are deleted first. A cluster then needs feature level 2,
-    /// and refuses all other writes until the restore has finished. Reads continue, and see the data that is restored so far.
+    /// With [`replace`](RestoreOptions::replace), the selected keys are deleted first. A cluster then refuses all other writes
+    /// until the restore has finished. Reads continue, and see the data that is restored so far.
     /// An embedded store doesn't block other tasks, so stop their writes first.
     ///
     /// ```
@@ -145,7 +144,10 @@ impl Kvs {
         let plan = Plan::new(selection, self.env.clock.clone());
         let (archive, mut plan) = ArchiveReader::open(path, plan).await?;
         let store = self.database(Database::ZERO);
-        store.check_plan(path, &plan, load_users).await?;
+        if plan.selection.is_partial() && plan.databases.is_empty() {
+            let (path, what) = (path.to_owned(), plan.selection.to_string());
+            return Err(ArchiveError::NotFound { path, what }.into());
+        }
         #[cfg(feature = "search")]
         if !options.replace {
             store.drop_displaced_indexes(path, &plan).await?;
@@ -188,29 +190,6 @@ impl Kvs {
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => Ok(!self.send(super::protocol::Request::Abort).await?.is_empty()),
         }
-    }
-
-    #[boxed]
-    async fn check_plan(&self, path: &Path, plan: &Plan, load_users: LoadUsers) -> Result<()> {
-        let path = path.to_owned();
-        if plan.selection.is_partial() && plan.databases.is_empty() {
-            return Err(ArchiveError::NotFound { path, what: plan.selection.to_string() }.into());
-        }
-        let has_users = plan.users.is_some() && load_users != LoadUsers::Never;
-        let needs_level_2 = has_users || plan.databases.iter().any(|it| !it.is_zero());
-        if needs_level_2 && !self.entities().is_upgraded("databases").await? {
-            let problem =
-                "it has users or keys of databases 1 to 15, which need `kvs ring upgrade`"
-                    .to_owned();
-            return Err(ArchiveError::Refused { path, problem }.into());
-        }
-        if let Some(list) = plan.users.as_ref().filter(|_| has_users)
-            && !Box::pin(self.can_decode_users(list)).await?
-        {
-            let problem = "its users have salted passwords, which need `kvs ring upgrade`; upgrade first, or add --keep-users";
-            return Err(ArchiveError::Refused { path, problem: problem.to_owned() }.into());
-        }
-        Ok(())
     }
 
     /// Deletes the selected keys, and loads those of the archive.

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::selection::{Keys, RestoreOptions};
 use crate::USERS;
-use crate::kvs::{Kvs, Mode};
+use crate::kvs::Kvs;
 
 /// What a restore did with the users in an archive. [`Kvs::restore_with_report`] has an example.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -59,21 +59,6 @@ fn has_users(list: &[u8]) -> bool {
 }
 
 impl Kvs {
-    /// Returns whether all nodes can decode the users `list`. Its version 2, with salted passwords, needs feature level 3.
-    pub(super) async fn can_decode_users(&self, list: &[u8]) -> Result<bool> {
-        Ok(list.first() != Some(&2) || self.has_level_3().await?)
-    }
-
-    pub(crate) async fn has_level_3(&self) -> Result<bool> {
-        match &self.mode {
-            Mode::Embedded { .. } => Ok(true),
-            #[cfg(feature = "cluster")]
-            Mode::Cluster { node, .. } => Ok(node.has_level(crate::cluster::Level::V3)),
-            #[cfg(feature = "client")]
-            Mode::Client(servers) => servers.has_level(3).await,
-        }
-    }
-
     /// Stores the encoded users `list`, if `when` allows it.
     #[boxed]
     pub(super) async fn load_users(&self, list: Vec<u8>, when: LoadUsers) -> Result<RestoredUsers> {

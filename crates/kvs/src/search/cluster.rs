@@ -150,7 +150,7 @@ impl Remote for ForwardToOwner {
             {
                 Err(DbaError::from(error).into())
             }
-            // The owner may be down, or run an older release. Write locally instead.
+            // The owner may be down. Write locally instead.
             Err(_) => Ok(None),
         }
     }

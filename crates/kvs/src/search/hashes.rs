@@ -81,7 +81,7 @@ impl Hashes {
         let mut commands = commands.into_iter();
         while commands.len() > 0 {
             let some = self.store.run_all(commands.by_ref().take(LEDGERS_AT_ONCE).collect());
-            answers.extend(some.try_collect::<Vec<A>>().await.map_err(of_ledgers)?);
+            answers.extend(some.try_collect::<Vec<A>>().await.map_err(other)?);
         }
         Ok(answers)
     }
@@ -218,12 +218,4 @@ fn skip_unindexable<A>(answer: Result<A, Failure>, name: &[u8]) -> Result<Option
         }
         Err(failure) => Err(other(failure)),
     }
-}
-
-fn of_ledgers(failure: Failure) -> SearchError {
-    if !failure.is_unknown_command() {
-        return other(failure);
-    }
-    let on = "while a node of the cluster has an older release; upgrade all nodes first";
-    DbaError::Unsupported { operation: "an index of hashes", on }.into()
 }

@@ -310,8 +310,6 @@ impl Kvs {
         for kvs in kvs_core::Database::all().map(|database| self.database(database)) {
             let names = match kvs.indexes().await {
                 Ok(names) => names,
-                // Below feature level 2, there is only database 0.
-                Err(error) if !error.is_retryable() => return,
                 Err(error) => {
                     return tracing::warn!(%error, "deleted documents remain in search indexes");
                 }
@@ -330,8 +328,7 @@ impl Kvs {
         for name in emptied {
             let built = async {
                 let index = self.existing_index::<()>(&name).await?;
-                // Any search can start the rebuild. Only a fresh one waits for it, but older servers refuse those.
-                index.len().await?;
+                // A fresh search starts the rebuild, and waits for it.
                 Ok(index.search("*").limit(0).fresh().await?.total)
             };
             if let Err::<_, crate::Error>(error) = built.await {

@@ -122,10 +122,6 @@ impl Source for Tables {
     async fn seen_of_hashes(&self, number: u32, news: News) -> Result<(), SearchError> {
         Hashes::of(&self.0).seen(number, &news.last).await
     }
-
-    async fn is_upgraded(&self, index: &str) -> Result<bool, SearchError> {
-        Ok(self.0.is_upgraded(Indexes::directory(index)).await?)
-    }
 }
 
 pub(super) fn other(failure: Failure) -> SearchError {

@@ -79,15 +79,6 @@ async fn a_backup_keeps_all_databases() {
     database(&store, 1).save(&path, |_| {}).await.unwrap();
     #[cfg(feature = "cluster")]
     {
-        let address = "127.0.0.1:0".parse().unwrap();
-        let mut config = kvs::ClusterConfig::new(directory.path().join("old"), address);
-        config.node.level = kvs::cluster::Level::BASE;
-        let old = Kvs::cluster(config).await.unwrap();
-        let error = old.load(&path, |_| {}).await.unwrap_err().to_string();
-        assert!(error.contains("`kvs ring upgrade`; nothing was loaded"), "{error}");
-        assert_eq!(old.get::<u8>("record").await.unwrap(), None);
-        old.shutdown().await;
-
         let node = crate::nodes::start_node(directory.path()).await;
         database(&node, 2).load(&path, |_| {}).await.unwrap();
         assert_filled(&node).await;

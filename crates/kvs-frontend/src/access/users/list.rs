@@ -12,9 +12,9 @@ use super::password::PasswordHash;
 use super::rules::{RuleError, redacted};
 use super::user::{DEFAULT, Origin, User};
 
-/// The first byte of an encoded list without salted passwords, which feature level 2 can decode.
+/// The first byte of an encoded list without salted passwords.
 const UNSALTED: u8 = 1;
-/// The first byte of an encoded list in which each user is followed by its passwords. Needs feature level 3.
+/// The first byte of an encoded list in which each user is followed by its passwords.
 const SALTED: u8 = 2;
 /// The encoded list of a ring that never had users.
 pub(super) const BLANK: &[u8] = &[UNSALTED, 0, 0];
@@ -134,7 +134,7 @@ impl UserList {
         }
     }
 
-    pub(super) fn has_salted_hashes(&self) -> bool {
+    fn has_salted_hashes(&self) -> bool {
         self.users.values().flat_map(|user| &user.passwords).any(PasswordHash::is_salted)
     }
 

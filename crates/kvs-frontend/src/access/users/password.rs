@@ -68,7 +68,6 @@ impl Digest {
 pub enum PasswordHash {
     /// As in Redis.
     Unsalted(Digest),
-    /// Needs feature level 3.
     Salted(SaltedHash),
 }
 
@@ -162,7 +161,7 @@ impl fmt::Debug for PasswordHash {
     }
 }
 
-/// Encodes a user's passwords as feature level 2 does, which leaves out the salted ones.
+/// Encodes only a user's unsalted passwords. The list of users stores the salted ones separately.
 pub(super) mod unsalted_only {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

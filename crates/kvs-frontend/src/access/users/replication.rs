@@ -23,7 +23,7 @@ use super::list::{BLANK, ChangeError, PASSWORD_RULES_MAX, UserList};
 use super::password::{Digest, PasswordHash};
 use super::rules::names_password;
 use crate::access::auth::Passwords;
-use crate::cluster::{has_level_3, may_exist};
+use crate::cluster::may_exist;
 use crate::log_throttle::Throttle;
 
 const TARGET: &str = "kvs::frontend::users::replication";
@@ -131,7 +131,7 @@ impl Users {
         })
     }
 
-    /// Creates or changes a user in the ring, as `ACL SETUSER` does. From feature level 3, plain passwords are salted.
+    /// Creates or changes a user in the ring, as `ACL SETUSER` does. Plain passwords are salted.
     #[boxed]
     pub async fn set(
         &self,
@@ -144,7 +144,7 @@ impl Users {
             return Err(ChangeError::TooManyPasswords);
         }
         let plain = rules.iter().filter_map(|rule| rule.strip_prefix(b">"));
-        let digests = Vec::from_iter(plain.filter(|_| has_level_3(kvs)).map(Digest::of));
+        let digests = Vec::from_iter(plain.map(Digest::of));
         // Hashing comes first, so that a retry after a concurrent change is quick.
         let salted =
             blocking(|| Vec::from_iter(digests.into_iter().map(PasswordHash::salted))).await;
@@ -160,10 +160,6 @@ impl Users {
         kvs: &Kvs,
         edit: impl Fn(&mut UserList) -> Result<T, ChangeError> + Send + Sync + 'static,
     ) -> Result<T, ChangeError> {
-        if kvs.node().is_some_and(|node| !node.entities().is_upgraded()) {
-            let on = "before `kvs ring upgrade`";
-            return Err(DbaError::Unsupported { operation: "changing users", on }.into());
-        }
         let (mut copy, register) = (self.0.copy.lock().await, register(kvs));
         let edit = Arc::new(edit);
         for _ in 0..ATTEMPTS_MAX {
@@ -171,12 +167,8 @@ impl Users {
             let old = stored.as_ref().map(|Raw(bytes)| bytes).or(copy.bytes.as_ref());
             let mut list = UserList::decode(old.map_or(BLANK, Vec::as_slice))?;
             list.share_hashes(&self.list());
-            let (may_salt, edit) = (has_level_3(kvs) || list.has_salted_hashes(), edit.clone());
+            let edit = edit.clone();
             let (result, list) = blocking(move || edit(&mut list).map(|it| (it, list))).await?;
-            if list.has_salted_hashes() && !may_salt {
-                let (operation, on) = ("a salted password hash", "before `kvs ring upgrade`");
-                return Err(DbaError::Unsupported { operation, on }.into());
-            }
             let new = Raw(list.encode()?);
             if register.compare_and_set(stored.as_ref(), Some(&new)).await? {
                 // Unlike its encoding, the list knows the digests of its new passwords.

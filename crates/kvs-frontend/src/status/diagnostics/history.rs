@@ -51,7 +51,7 @@ pub struct Traffic {
     interval_seconds: u64,
     /// One point per interval, newest first.
     points: Vec<TrafficPoint>,
-    /// The nodes that are down, or that run a release without a history.
+    /// The nodes that are down, or that keep no history.
     missing_nodes: Vec<String>,
 }
 

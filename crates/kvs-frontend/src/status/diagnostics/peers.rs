@@ -1,7 +1,7 @@
 //! Asks every member of the ring for its diagnostics.
 //!
 //! Questions and replies are JSON, so that a later release can add fields. An empty reply means that the node doesn't know
-//! the question. A node of an earlier release has no handler at all.
+//! the question. A node without a server has no handler at all.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

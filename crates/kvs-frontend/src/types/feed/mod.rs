@@ -9,7 +9,7 @@ pub mod reply;
 pub use handle::FeedHandle;
 use kvs::{AddOptions, Added, DbaError, Eid, EntryRef, Feed, Raw};
 
-/// Adds an entry. Without options, it uses the plain command, which works at every feature level.
+/// Adds an entry. Without options, it sends the same command as [`Feed::add`].
 pub async fn add(feed: Feed<Raw>, value: Raw, options: AddOptions) -> Result<Added, DbaError> {
     if options == AddOptions::default() {
         return feed.add(&value).await.map(Added::New);
@@ -17,7 +17,7 @@ pub async fn add(feed: Feed<Raw>, value: Raw, options: AddOptions) -> Result<Add
     feed.add_with(&value, options).await
 }
 
-/// Returns an entry's id and value. By id, this works at every feature level.
+/// Returns an entry's id and value.
 pub async fn get(feed: &Feed<Raw>, entry: EntryRef) -> Result<Option<kvs::Entry<Raw>>, DbaError> {
     match entry {
         EntryRef::Eid(eid) => feed.get(eid).await,
@@ -25,7 +25,7 @@ pub async fn get(feed: &Feed<Raw>, entry: EntryRef) -> Result<Option<kvs::Entry<
     }
 }
 
-/// Removes an entry and returns its id if it existed. By id, this works at every feature level.
+/// Removes an entry and returns its id if it existed.
 pub async fn remove(feed: &Feed<Raw>, entry: EntryRef) -> Result<Option<Eid>, DbaError> {
     match entry {
         EntryRef::Eid(eid) => Ok(feed.remove(eid).await?.then_some(eid)),

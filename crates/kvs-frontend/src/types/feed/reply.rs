@@ -25,7 +25,7 @@ pub struct FeedValue {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 pub struct FeedEntry {
     pub eid: u64,
-    /// When the entry was added, in Unix milliseconds; null if that was below feature level 2.
+    /// When the entry was added, in Unix milliseconds; null if an early release stored no time.
     #[cfg_attr(feature = "server", schema(required))]
     pub time_ms: Option<u64>,
     #[cfg_attr(feature = "server", schema(required))]

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::limits::PARTITION_BYTES_MAX;
-use kvs::{CallOptions, Database, DbaError, Expiry, Files, Key, Kvs, Scan};
+use kvs::{CallOptions, Database, Expiry, Files, Key, Kvs, Scan};
 use kvs_frontend::access::check_key;
 use kvs_frontend::access::users::{Denied, Right, User};
 use kvs_frontend::parse::period::Period;
@@ -66,8 +66,7 @@ struct KeyInfo {
 /// The size and TTL of a key.
 #[derive(Serialize, ToSchema)]
 struct KeyDetails {
-    /// The size of an entity's rows and files, or of a record's value. Null for a directory with over 1,000 files, and for
-    /// an entity below feature level 2.
+    /// The size of an entity's rows and files, or of a record's value. Null for a directory with over 1,000 files.
     #[schema(required)]
     size_bytes: Option<u64>,
     /// Null if the key doesn't expire.
@@ -104,13 +103,12 @@ async fn details(kvs: &Kvs, Found { name, kind }: &Found) -> ApiResult<Option<Ke
             let Some(lifetime) = entities.lifetime(name.clone(), &options).await? else {
                 return Ok(None);
             };
-            match entities.stored_size(name.clone(), EXACT_ROWS, &options).await {
-                Err(DbaError::Unsupported { .. }) => (None, lifetime.left),
-                Ok(Some(rows)) if kind == Files::TYPE => {
+            match entities.stored_size(name.clone(), EXACT_ROWS, &options).await? {
+                Some(rows) if kind == Files::TYPE => {
                     let files = file_bytes(kvs, name).await?;
                     (files.map(|files| files.saturating_add(rows)), lifetime.left)
                 }
-                size => (size?, lifetime.left),
+                size => (size, lifetime.left),
             }
         }
     };

@@ -8,8 +8,8 @@ use super::{ArchiveArgs, ListBackupsArgs, RestoreArgs, SaveArgs};
 pub(crate) enum DumpCommand {
     /// Back up the whole store, with all databases, to a zip archive in a file, a pipe or S3
     ///
-    /// The backup is a point-in-time snapshot, and writes continue. A cluster that has older nodes, or uses the fs or
-    /// leveldb backend, cannot take snapshots. It refuses writes until the backup is done, unless you add --online.
+    /// The backup is a point-in-time snapshot, and writes continue. A cluster that uses the fs or leveldb backend
+    /// cannot take snapshots. It refuses writes until the backup is done, unless you add --online.
     ///
     /// An existing archive is replaced only when the new one is complete. For a pipe or S3, the archive is first written
     /// to TMPDIR. S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.

@@ -64,8 +64,7 @@ pub(crate) enum IndexCommand {
     },
     /// Rebuild an index from an earlier release with the current text analysis
     ///
-    /// Searches and writes continue during the rebuild. Does nothing if the index is up to date. A cluster must
-    /// be at feature level 2 or above.
+    /// Searches and writes continue during the rebuild. Does nothing if the index is up to date.
     Rebuild {
         /// Index name
         name: String,

@@ -74,7 +74,7 @@ pub(crate) enum RingCommand {
     /// Reset the ring's time to that of the system clocks
     ///
     /// The ring's time never goes back automatically. Run this after you have corrected clocks that were far ahead.
-    /// Keys that expired only because of the wrong time may reappear. Below feature level 3, run it on each node.
+    /// Keys that expired only because of the wrong time may reappear.
     ResetClock,
     /// DANGER: make the stopped node in --data-dir the only voter of the layout's Raft group
     ///

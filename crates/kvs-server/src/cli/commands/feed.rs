@@ -131,14 +131,6 @@ impl<'a> Reader<'a> {
 
     async fn all(&mut self, range: FeedRange, limit: Option<usize>, long: bool) -> Result {
         let limit = limit.unwrap_or(usize::MAX);
-        if !long && range == (FeedRange { from: range.from, ..FeedRange::default() }) {
-            // This read works at every feature level.
-            let mut entries = self.feed.raw.all(range.from).take(limit);
-            while let Some(entry) = entries.try_next().await? {
-                self.print(&entry).await?;
-            }
-            return Ok(());
-        }
         let mut items = self.feed.raw.items(range).take(limit);
         while let Some(item) = items.try_next().await? {
             match long {

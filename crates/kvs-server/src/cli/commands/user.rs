@@ -17,8 +17,6 @@ use crate::cli::args::user::{NewPassword, Rights, UserCommand};
 use crate::cli::connect::ConnectArgs;
 use crate::cli::input;
 
-/// The feature level from which a ring stores salted hashes.
-const SALTED_LEVEL: u64 = 3;
 const STILL_OPEN: &str = "warning: clients that don't log in still have full access. To refuse them, add an admin and run \
                           `kvs user disable default`";
 const FILES_STILL_WORK: &str =
@@ -100,7 +98,7 @@ async fn set(
     out: &mut Output,
 ) -> Result {
     if let Some(password) = &password {
-        rules.push(format!("#{}", password.hash_for(server).await?.to_text()));
+        rules.push(format!("#{}", password.hash().to_text()));
     }
     server.set_user(name, &rules).await?;
     match password.and_then(|password| password.generated) {
@@ -164,11 +162,11 @@ impl Password {
     }
 
     /// Returns the hash to store. A generated password is too long to guess, so its logins needn't pay for a slow hash.
-    async fn hash_for(&self, server: &Connection) -> Result<PasswordHash> {
-        if self.generated.is_none() && server.has_level(SALTED_LEVEL).await? {
-            return Ok(PasswordHash::salted(self.digest));
+    fn hash(&self) -> PasswordHash {
+        match self.generated {
+            Some(_) => PasswordHash::Unsalted(self.digest),
+            None => PasswordHash::salted(self.digest),
         }
-        Ok(PasswordHash::Unsalted(self.digest))
     }
 
     fn given(source: &NewPassword) -> Result<Option<Self>> {

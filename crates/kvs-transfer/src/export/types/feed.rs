@@ -339,7 +339,6 @@ impl Append {
             let results = self.feed.add_all_keyed(&keyed).await?;
             return Ok(results.iter().filter(|result| matches!(result, Added::New(_))).count());
         }
-        // This also works below feature level 2.
         let values: Vec<_> = keyed.into_iter().map(|(_, value)| value).collect();
         Ok(self.feed.add_all(&values).await?.len())
     }

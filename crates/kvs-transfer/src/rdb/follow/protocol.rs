@@ -1,4 +1,4 @@
-//! The requests and replies of `ENTITY.REPLAY`. They need feature level 3.
+//! The requests and replies of `ENTITY.REPLAY`.
 
 use kvs::Database;
 use kvs::entities::Bytes;

@@ -70,7 +70,7 @@ impl Import<'_> {
 
     async fn start(&self) -> Result<(Lease<'_>, Plan, Receiver)> {
         let target = self.target;
-        // An empty request checks the release, the feature level and the user's rights.
+        // An empty request checks the user's rights.
         let action = Action::Apply { writes: Vec::new(), skips: false };
         target.send(&Request { epoch: 0, action }).await?;
         let stored = State::read(target).await?;

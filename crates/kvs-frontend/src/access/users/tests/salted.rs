@@ -60,7 +60,7 @@ fn the_format_of_salted_hashes_is_stable() {
     assert_eq!(list.encode().unwrap(), bytes);
     assert!((0..bytes.len()).all(|length| UserList::decode(&bytes[..length]).is_err()));
 
-    // A user travels with its transactions as at level 2, and a list without salted hashes is stored so.
+    // A user travels with its transactions without its salted hashes, and a list that has none is stored as version 1.
     let forwarded = postcard::to_extend(&*list.users["a"], vec![1, 0, 1]).unwrap();
     set(&mut list, "a", "<pw").unwrap();
     assert_eq!(list.encode().unwrap(), forwarded);
