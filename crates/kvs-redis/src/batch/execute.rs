@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs::entities::{Bytes, Executor, Failure, LockSet, Unchanged};
+use kvs::entities::{Bytes, Executor, LockSet, Unchanged};
 use kvs::env::Backoff;
 use kvs::{CallOptions, Database, DbaError, Outcome};
 use kvs_frontend::access::users::User;
@@ -191,7 +191,7 @@ impl Batch {
         }
         let (transaction, locks) = match begun {
             Err(error) if should_reroute(&error) => return Ok(Err(error)),
-            begun => begun.map_err(begin_error)?,
+            begun => begun?,
         };
         let first_reply = match once {
             Some(request) => transaction.stored_reply(&keys, request).await,
@@ -345,15 +345,4 @@ async fn run_steps(
         }
     }
     Ok(())
-}
-
-/// Converts the error of a transaction that could not start.
-fn begin_error(error: DbaError) -> ErrorReply {
-    let failure = Failure::from(error);
-    if failure.is_unknown_command() {
-        return ErrorReply::unavailable(
-            "the node that owns the keys runs a release without transactions; upgrade all nodes first",
-        );
-    }
-    DbaError::from(failure).into()
 }

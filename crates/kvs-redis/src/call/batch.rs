@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::context::Call;
-use super::server::Server;
 use crate::wire::{ErrorReply, Protocol, Request, Response};
 
 /// Maximum total size of a transaction's replies.
@@ -36,13 +35,13 @@ pub(crate) enum Step {
     Done(Response),
     /// A request to execute.
     Next(Vec<Bytes>),
-    /// The transaction's idempotency key, as the last step. Needs feature level 2.
+    /// The transaction's idempotency key, as the last step.
     Once(IdempotentRequest),
-    /// Sets the database of the following steps, which is 0 at first. It has no reply. Needs feature level 2.
+    /// Sets the database of the following steps, which is 0 at first. It has no reply.
     Select(Database),
-    /// Marks a pipeline of the third release. It is refused, and the sender then runs the commands individually.
+    /// Unused. It keeps the number of the next variant.
     Pipelined,
-    /// The user whose rights apply to scripts and to undeclared keys, as the first step. Needs feature level 2.
+    /// The user whose rights apply to scripts and to undeclared keys, as the first step.
     User(#[serde(with = "shared")] Arc<User>),
 }
 
@@ -65,9 +64,9 @@ mod shared {
 
 impl Step {
     /// Returns the step that starts a batch of `user`. A batch without one may read everything. That includes the stored users,
-    /// which the read-only password must not read. They exist only at feature level 2, like this step.
-    pub(crate) fn user(server: &Server, user: &Arc<User>) -> Option<Self> {
-        let is_needed = user.is_stored() || (user.is_read_only_password() && server.is_upgraded());
+    /// which the read-only password must not read.
+    pub(crate) fn user(user: &Arc<User>) -> Option<Self> {
+        let is_needed = user.is_stored() || user.is_read_only_password();
         is_needed.then(|| Self::User(user.clone()))
     }
 
@@ -85,8 +84,7 @@ impl Step {
 impl Batch {
     /// Returns the batch that runs only `request`. If it is repeated with the same `once`, it returns its first reply.
     pub(crate) fn single(call: &Call, request: Request, once: Option<IdempotentRequest>) -> Self {
-        let preamble =
-            Step::user(&call.server, &call.user).into_iter().chain(Step::select(call.database));
+        let preamble = Step::user(&call.user).into_iter().chain(Step::select(call.database));
         let keys = call.server.commands.keys(&request);
         let keys = keys.map(|key| Bytes(call.database.qualify(key))).collect();
         Self {
@@ -154,12 +152,11 @@ mod tests {
         assert_eq!(done, b"\x01\x01\x00\x06-ERR\r\n");
     }
 
-    #[tokio::test]
-    async fn a_stored_user_travels_with_its_batch() {
-        let server = crate::tests::server(None);
-        assert!(Step::user(&server, &User::full()).is_none());
+    #[test]
+    fn a_stored_user_travels_with_its_batch() {
+        assert!(Step::user(&User::full()).is_none());
         let user = User::with_rules("app", "on ~app:* +get");
-        let bytes = Step::user(&server, &user).unwrap().to_bytes().unwrap();
+        let bytes = Step::user(&user).unwrap().to_bytes().unwrap();
         assert!(bytes.starts_with(b"\x01\x01\x05\x03app"), "{bytes:?}");
         assert!(matches!(Step::from_bytes(&bytes).unwrap(), Step::User(found) if found == user));
     }

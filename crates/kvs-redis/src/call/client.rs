@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs::{Database, MovePhase, Session};
+use kvs::internal::MovePhase;
+use kvs::{Database, Session};
 use kvs_frontend::access::users::User;
 
 use super::context::Call;

@@ -1,6 +1,6 @@
 //! Which databases a client may select, and what it may do in them.
 
-use kvs::{Database, DbaError};
+use kvs::Database;
 use kvs_frontend::access::users::User;
 use kvs_frontend::port::RedisStrings;
 
@@ -32,15 +32,8 @@ pub(crate) fn parse(server: &Server, user: &User, word: &[u8]) -> Result<Databas
     let database = database.ok_or_else(|| ErrorReply::new("ERR DB index is out of range"))?;
     let database = if database.is_zero() { user.home_or(server.database_0()) } else { database };
     user.check_database(database)?;
-    if database.is_zero() {
-        return Ok(database);
-    }
-    let operation = "a database other than 0";
-    if server.strings == RedisStrings::Ring {
-        return Err(ordering::unavailable(operation));
-    }
-    if !server.is_upgraded() {
-        return Err(DbaError::Unsupported { operation, on: "before `kvs ring upgrade`" }.into());
+    if !database.is_zero() && server.strings == RedisStrings::Ring {
+        return Err(ordering::unavailable("a database other than 0"));
     }
     Ok(database)
 }

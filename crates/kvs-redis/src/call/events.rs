@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use kvs::Expiry;
 use kvs::entities::{Executor, PendingCommits};
-use kvs::key_events::Topic;
+use kvs::internal::key_events::Topic;
 use parking_lot::Mutex;
 
 use super::context::{Call, Origin};

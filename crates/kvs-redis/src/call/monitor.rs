@@ -41,7 +41,11 @@ pub(crate) fn redacted<'a>(
         "AUTH" => 1,
         "ACL" => 2,
         // A restore writes the users with their password hashes.
-        "ENTITY.EXEC" | "ENTITY.LOAD" if request.get(1).is_some_and(|name| name == kvs::USERS) => 2,
+        "ENTITY.EXEC" | "ENTITY.LOAD"
+            if request.get(1).is_some_and(|name| name == kvs::internal::USERS) =>
+        {
+            2
+        }
         "HELLO" => {
             let options = if has(2, "SETNAME") { 4 } else { 2 };
             options + usize::from(has(options, "AUTH"))

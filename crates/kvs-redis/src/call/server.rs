@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kvs::entities::Executor;
-use kvs::entities::operation::Since;
 use kvs::env::Env;
 use kvs::{CallOptions, Database, Kvs};
 use kvs_frontend::access::tls::Tls;
@@ -124,16 +123,6 @@ impl Server {
     /// Returns the executor for the keys of `database`. That of database 0 also takes stored names.
     pub(crate) fn database(&self, database: Database) -> &Executor {
         self.databases.get(usize::from(database.number())).unwrap_or(self.kvs.entities())
-    }
-
-    /// Returns whether the store has the features of level 2, as an embedded one does.
-    pub(crate) fn is_upgraded(&self) -> bool {
-        self.kvs.node().is_none_or(|node| node.entities().is_upgraded())
-    }
-
-    /// Like [`is_upgraded`](Self::is_upgraded), for level 3.
-    pub(crate) fn has_level_3(&self) -> bool {
-        self.kvs.node().is_none_or(|node| node.entities().cluster().supports(b"", Since::Level3))
     }
 
     /// Returns this node's zone, if it has one.

@@ -9,9 +9,9 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use kvs::cluster::OwnerCallError;
 use kvs::env::Background;
-use kvs::internal::REDIS_SETTINGS;
-use kvs::key_events::{Subscription, Topic};
-use kvs::{CallOptions, Consistency, Database, DbaError, MovePhase, Raw, RedisSettings};
+use kvs::internal::key_events::{Subscription, Topic};
+use kvs::internal::{MovePhase, REDIS_SETTINGS, RedisSettings};
+use kvs::{CallOptions, Consistency, Database, DbaError, Raw};
 use kvs_frontend::cluster::may_exist;
 use kvs_frontend::port::RedisStrings;
 use tokio::time::{Instant, sleep, timeout};
@@ -46,9 +46,7 @@ impl Server {
             return None;
         }
         REDIS_SETTINGS.serve(&self.kvs, self, Self::on_refresh, Self::on_fetch);
-        if self.has_level_3() {
-            self.settings.set(None);
-        }
+        self.settings.set(None);
         let server = self.clone();
         Some(Background::run(async move {
             let first_read = async {
@@ -79,9 +77,6 @@ impl Server {
     ) -> CommandResult {
         if self.strings == RedisStrings::Ring {
             return Err(ordering::unavailable(operation));
-        }
-        if !self.has_level_3() {
-            return Err(DbaError::Unsupported { operation, on: "before `kvs ring upgrade`" }.into());
         }
         for attempt in 1.. {
             match self.store_settings(&edit).await {
@@ -118,7 +113,7 @@ impl Server {
     pub(crate) async fn refresh_all(self: &Arc<Self>) -> bool {
         let others = REDIS_SETTINGS.refresh_peers(&self.kvs).collect::<Vec<_>>();
         let (own, others) = futures_util::future::join(self.refresh_settings(), others).await;
-        // A node that hasn't heard of an upgrade yet replies with the defaults.
+        // A node of the previous release that hasn't heard of an upgrade yet replies with the defaults.
         let has_same_database = |stored: Vec<u8>| {
             RedisSettings::decode(Some(&Raw(stored)))
                 .is_ok_and(|it| it.database == self.database_0())
@@ -141,9 +136,7 @@ impl Server {
     pub(crate) async fn refresh_settings(self: &Arc<Self>) -> Result<(), DbaError> {
         let mut delivery = self.settings.delivery.lock().await;
         let is_default = self.settings.get().unwrap_or_default() == RedisSettings::default();
-        let settings = match !is_default
-            || self.has_level_3() && may_exist(&self.kvs, RedisSettings::NAME).await?
-        {
+        let settings = match !is_default || may_exist(&self.kvs, RedisSettings::NAME).await? {
             true => self.kvs.redis_settings().await?,
             false => RedisSettings::default(),
         };

@@ -6,9 +6,10 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use kvs::Kvs;
-use kvs::entities::{Locks, ReplyCache};
+use kvs::entities::Locks;
 use kvs::env::{Env, open_files_max};
-use kvs::key_events::KeyEvents;
+use kvs::internal::ReplyCache;
+use kvs::internal::key_events::KeyEvents;
 use kvs_frontend::status::diagnostics::Diagnostics;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;

@@ -16,10 +16,10 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt, TryStreamExt};
 use kvs::file::{DirectoryCommand, FileError, FileId, RunRef, RunState, run_of_partition};
-use kvs::{Database, Files, Key, RowRef};
+use kvs::internal::RowRef;
+use kvs::{Database, Files, Key};
 use kvs_frontend::access::users::{Denied, Right};
 use kvs_frontend::access::{self, sees_everything};
-use kvs_frontend::cluster::has_level_3;
 use ring::digest::{Context, SHA256};
 
 use super::entity_access;
@@ -37,7 +37,7 @@ pub(super) enum Use {
 
 /// Returns the run in a record's partition, if the partition holds chunks.
 pub(super) fn run_in(partition: &[u8]) -> Option<FileId> {
-    run_of_partition(partition.strip_prefix(kvs::CHUNKS_PREFIX)?)
+    run_of_partition(partition.strip_prefix(kvs::internal::CHUNKS_PREFIX)?)
 }
 
 /// Returns whether the user's requests to `partition` need [`authorize`].
@@ -60,8 +60,8 @@ pub(super) async fn check_admin_write(
 ) -> Result<(), ErrorReply> {
     let (run, records) = (run_in(partition).ok_or(Denied::Key)?, call.server.kvs.records());
     for &(row, new) in rows {
-        // The empty row is a record. Below level 3, nodes share no hints, so a cleanup would search all keys for each run.
-        if row.is_empty() || (new.is_none() && !has_level_3(&call.server.kvs)) {
+        // The empty row is a record.
+        if row.is_empty() {
             continue;
         }
         let stored = records.get(&Key::new(partition, row)).await?;
@@ -87,8 +87,9 @@ pub(super) async fn authorize(
     match (usage, state) {
         (Use::Read, _) | (Use::Upload, RunState::Pending) | (Use::Delete, RunState::Garbage) => {
             let id = stored.to_array();
-            let group = partition.get(kvs::CHUNKS_PREFIX.len() + id.len()..).unwrap_or_default();
-            Ok([kvs::CHUNKS_PREFIX, &id, group].concat())
+            let group =
+                partition.get(kvs::internal::CHUNKS_PREFIX.len() + id.len()..).unwrap_or_default();
+            Ok([kvs::internal::CHUNKS_PREFIX, &id, group].concat())
         }
         _ => Err(immutable()),
     }
@@ -109,19 +110,11 @@ pub(super) async fn bind_upload(
 ) -> Result<(), ErrorReply> {
     let (adds_upload, files) = (command.adds_upload(), call.server.kvs.files(directory));
     let Some(run) = command.upload_mut() else { return Ok(()) };
-    // Below level 3, the chunks may pass through a node that stores them under the client's id.
-    let hashes_ids = has_level_3(&call.server.kvs);
-    if !hashes_ids && !call.user.may_write_all_it_reads() {
-        // A reader of a directory could claim the id of an upload that has no chunks yet.
-        let problem = "No permissions to write files directly before `kvs ring upgrade`, because this user has \
-            read-only keys; use FILE.PUT or HTTP";
-        return Err(Denied::Command(problem.to_owned()).into());
-    }
     let chosen = *run;
     match find_upload(&files, directory, chosen).await? {
         Some((stored, _)) => *run = stored,
         None => {
-            *run = if hashes_ids { hashed(directory, chosen) } else { chosen };
+            *run = hashed(directory, chosen);
             if adds_upload && files.has_chunks(*run).await? {
                 return Err(immutable());
             }
@@ -131,7 +124,7 @@ pub(super) async fn bind_upload(
     Ok(())
 }
 
-/// Returns the stored id and the state of an uncommitted upload. It keeps the `chosen` id if it began below feature level 3.
+/// Returns the stored id and the state of an uncommitted upload. It keeps the `chosen` id if an admin or an earlier release began it.
 async fn find_upload(
     files: &Files,
     directory: &[u8],
@@ -209,9 +202,6 @@ impl Lookup<'_> {
 
     async fn search_database(&self, database: Database) -> Found {
         let (server, user) = (&self.call.server, &self.call.user);
-        if !database.is_zero() && !server.is_upgraded() {
-            return Ok(None);
-        }
         let mut names = access::names(server.database(database), user, b"");
         while let Some(key) = names.try_next().await? {
             if key.kind == Files::TYPE

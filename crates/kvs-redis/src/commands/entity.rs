@@ -35,7 +35,8 @@ const NAMES_MAX: usize = 256;
 
 /// `ENTITY.EXEC name command [ID id]`
 async fn exec(call: &mut Call, request: Request) -> CommandResult {
-    let writes_users = request.get(1).is_some_and(|name| name == kvs::USERS) && !is_query(&request);
+    let writes_users =
+        request.get(1).is_some_and(|name| name == kvs::internal::USERS) && !is_query(&request);
     let ([_, name, command], mut arguments) = args_and_options(request, "entity.exec")?;
     let mut options = call.options();
     if arguments.next_is("ID") {
@@ -68,7 +69,7 @@ async fn read(call: &mut Call, request: Request) -> CommandResult {
 async fn load(call: &mut Call, request: Request) -> CommandResult {
     run_batch(call, &request, "ENTITY.LOAD", ("whole entities", entities::Command::is_load))
         .await?;
-    if request.iter().skip(1).step_by(2).any(|name| name == kvs::RedisSettings::NAME)
+    if request.iter().skip(1).step_by(2).any(|name| name == kvs::internal::RedisSettings::NAME)
         && call.transaction.is_none()
     {
         Box::pin(call.server.refresh_all()).await;
@@ -78,7 +79,7 @@ async fn load(call: &mut Call, request: Request) -> CommandResult {
 
 /// `ENTITY.WRITE name command [name command…]`
 async fn write(call: &mut Call, request: Request) -> CommandResult {
-    if request.iter().skip(1).step_by(2).any(|name| name == kvs::USERS) {
+    if request.iter().skip(1).step_by(2).any(|name| name == kvs::internal::USERS) {
         return Err(ErrorReply::new("ERR ENTITY.WRITE can't write the users; nothing was changed"));
     }
     run_batch(
@@ -199,8 +200,10 @@ fn only_reads(command: &entities::Command) -> bool {
 fn audit_exec(request: &Request) -> Audit {
     match request.as_slice() {
         [_, _, command, ..] if entities::Command::is_flush(command) => Audit::Repeated("flush"),
-        [_, name, ..] if name == kvs::USERS && is_query(request) => Audit::Repeated("read users"),
-        [_, name, ..] if name == kvs::USERS => Audit::Step("write users"),
+        [_, name, ..] if name == kvs::internal::USERS && is_query(request) => {
+            Audit::Repeated("read users")
+        }
+        [_, name, ..] if name == kvs::internal::USERS => Audit::Step("write users"),
         [_, _, command, ..] if entities::Command::is_whole_write(command) => {
             Audit::Repeated("load keys")
         }
@@ -210,7 +213,7 @@ fn audit_exec(request: &Request) -> Audit {
 
 /// Audits the writes of an import.
 fn audit_load(request: &Request) -> Audit {
-    let has_users = request.iter().skip(1).step_by(2).any(|name| name == kvs::USERS);
+    let has_users = request.iter().skip(1).step_by(2).any(|name| name == kvs::internal::USERS);
     if has_users { Audit::Step("write users") } else { Audit::Repeated("load keys") }
 }
 

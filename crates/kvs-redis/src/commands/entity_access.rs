@@ -3,8 +3,8 @@
 //! Such a command names entities by their stored names, in any database, and may contain other commands. A write may return
 //! data, so it also needs the right to read.
 
-use kvs::entities::{Answer, Command, Entities as _, KeyCommand, Names, Place};
-use kvs::timeline::TimelineCommand;
+use kvs::entities::{Answer, Command, Entities as _, Names, Place};
+use kvs::internal::{KeyCommand, TimelineCommand};
 use kvs::{CallOptions, Consistency, Database, Files, Lifetime};
 use kvs_frontend::access::users::{Denied, Right, User};
 use kvs_frontend::access::{self, check_key, idempotency_text, index_in, may_read};
@@ -13,7 +13,7 @@ use super::chunks;
 use crate::call::Call;
 use crate::wire::{CommandResult, ErrorReply};
 
-/// The names whose TTL a client asks for, only to find out the feature level.
+/// The names whose TTL a client of an earlier release asks for, only to find out the feature level.
 const PROBED_NAMES: [&[u8]; 2] = [b"databases", b"import"];
 /// The name that a client addresses listings to.
 const LISTING_NAME: &[u8] = b"names";
@@ -137,7 +137,7 @@ fn check_is_no_upload(_: &[u8], part: &Command) -> CommandResult {
 /// Refuses a command on the stored users, who have password hashes. A listing's name only selects the database.
 fn check_hides_users(stored: &[u8], part: &Command) -> CommandResult {
     let is_listing = matches!(part, Command::Names { .. } | Command::Count { .. });
-    if stored == kvs::USERS && !is_listing { Err(Denied::Admin.into()) } else { Ok(()) }
+    if stored == kvs::internal::USERS && !is_listing { Err(Denied::Admin.into()) } else { Ok(()) }
 }
 
 /// Checks a command on one entity. If that stores an index, the check is added to `indexes` instead.
@@ -148,7 +148,9 @@ fn check_part(
     indexes: &mut Vec<IndexUse>,
 ) -> CommandResult {
     // An import reads where database 0 is.
-    if stored == kvs::RedisSettings::NAME && matches!(part, Command::Register(_)) && part.is_query()
+    if stored == kvs::internal::RedisSettings::NAME
+        && matches!(part, Command::Register(_))
+        && part.is_query()
     {
         return Ok(());
     }
@@ -213,7 +215,7 @@ pub(super) async fn run(
         Command::Key(KeyCommand::Lifetime { kind: None })
             if PROBED_NAMES.contains(&key) && !may_read(user, database, key) =>
         {
-            // Stored users exist only at feature level 2.
+            // The probe only needs to succeed, and must not reveal the key.
             return Ok(Answer::value(None::<Lifetime>));
         }
         _ => {}
@@ -230,7 +232,7 @@ pub(super) async fn run(
         && matches!(command, Command::Names { .. })
         && let Ok(mut page) = answer.read::<Names>()
     {
-        page.names.retain(|found| found.name != kvs::USERS);
+        page.names.retain(|found| found.name != kvs::internal::USERS);
         return Ok(Answer::value(page));
     }
     Ok(redact(user, name, &command, answer))

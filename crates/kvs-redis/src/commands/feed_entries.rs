@@ -1,5 +1,4 @@
-//! The `FEED.*` commands for times, keys, revisions, retention and changes. They need feature level 2, and reply with
-//! the same maps as HTTP.
+//! The `FEED.*` commands for times, keys, revisions, retention and changes. They reply with the same maps as HTTP.
 
 use std::time::Duration;
 

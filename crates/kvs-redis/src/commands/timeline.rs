@@ -1,7 +1,8 @@
 //! Timelines: `TIMELINE.*`. A user sees only the followed feeds that it may read, and can follow no others.
 
 use futures_util::future::try_join;
-use kvs::timeline::{Merge, Timeline, TimelineCursor, redact_marker};
+use kvs::internal::redact_marker;
+use kvs::timeline::{Merge, Timeline, TimelineCursor};
 use kvs::{DbaError, Raw};
 use kvs_frontend::access::users::Right;
 use kvs_frontend::types::timeline::{COUNT_DEFAULT, Page};

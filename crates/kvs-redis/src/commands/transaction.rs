@@ -9,7 +9,7 @@ use std::mem;
 
 use futures_util::FutureExt;
 use kvs::entities::{Bytes, IdempotentRequest};
-use kvs::{Database, DbaError, IdempotencyKey};
+use kvs::{Database, IdempotencyKey};
 use kvs_frontend::access::users::{Denied, User};
 use kvs_frontend::port::RedisStrings;
 
@@ -210,14 +210,7 @@ fn exec_key(
 ) -> Result<Option<IdempotencyKey>, ErrorReply> {
     match request.as_slice() {
         [_] => Ok(None),
-        [_, keyword, text] if is(keyword, "ID") => {
-            // An older owner couldn't decode the batch.
-            if !server.is_upgraded() {
-                let (operation, on) = ("an idempotency key", "before `kvs ring upgrade`");
-                return Err(DbaError::Unsupported { operation, on }.into());
-            }
-            Ok(Some(server.idempotency_key(user, text)?))
-        }
+        [_, keyword, text] if is(keyword, "ID") => Ok(Some(server.idempotency_key(user, text)?)),
         _ => Err(ErrorReply::arity("exec")),
     }
 }
@@ -237,8 +230,7 @@ fn execute(
     let Queue { commands, keys, share, .. } = queue;
     let (server, options) = (client.server.clone(), client.call().options());
     let is_resp3 = client.reply.protocol == Protocol::Resp3;
-    let (mut steps, mut selected) =
-        (Vec::from_iter(Step::user(&server, &client.user)), Database::ZERO);
+    let (mut steps, mut selected) = (Vec::from_iter(Step::user(&client.user)), Database::ZERO);
     let mut reply_bytes = 0;
     for (command, database, request) in commands {
         // Each command runs in the database that it was checked in, even after an `AUTH` has moved the connection.

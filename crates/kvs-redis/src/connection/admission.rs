@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs::entities::FenceWait;
+use kvs::internal::FenceWait;
 use kvs_frontend::port::reply_buffer::Charge;
 use tokio::time::timeout;
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kvs::{Database, MovePhase, RedisSettings};
+use kvs::Database;
+use kvs::internal::{MovePhase, RedisSettings};
 use tokio::time::timeout;
 
 use crate::call::{Client, Command, Flag};

@@ -9,8 +9,9 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs::internal::SCRIPTS_PARTITION;
 use kvs::memory::Pool;
-use kvs::{Batch, CallOptions, DbaError, Key, Kvs, SCRIPTS_PARTITION, Scan};
+use kvs::{Batch, CallOptions, DbaError, Key, Kvs, Scan};
 use parking_lot::RwLock;
 use tokio::time::{Instant, sleep};
 

@@ -13,10 +13,9 @@ use kvs::entities::Bytes;
 use kvs::file::{FileId, RunRef};
 use kvs::internal::Service;
 use kvs::{DbaError, Kvs, Value as _};
-use kvs_frontend::cluster::has_level_3;
 use parking_lot::Mutex;
 
-/// Replies with the hint for a run. Needs feature level 3.
+/// Replies with the hint for a run.
 const SERVICE: Service = Service { region: "redis/chunks", timeout: Duration::from_secs(1) };
 /// The number of hints in a generation.
 const GENERATION_HINTS: usize = 4_096;
@@ -73,7 +72,7 @@ impl Hints {
 
 /// Asks all other members for their hints, and streams those in the order of their arrival.
 pub(crate) fn of_peers(kvs: &Kvs, run: FileId) -> BoxStream<'_, Hint> {
-    let replies = SERVICE.call_all(kvs.node().filter(|_| has_level_3(kvs)), &run.to_array());
+    let replies = SERVICE.call_all(kvs.node(), &run.to_array());
     let hints = replies.filter_map(move |(_, reply)| async move {
         Hint::decode(&reply.ok()?).ok().filter(|hint| hint.run.run == run)
     });
@@ -82,7 +81,7 @@ pub(crate) fn of_peers(kvs: &Kvs, run: FileId) -> BoxStream<'_, Hint> {
 
 #[cfg(test)]
 mod tests {
-    use kvs::RowRef;
+    use kvs::internal::RowRef;
 
     use super::*;
 

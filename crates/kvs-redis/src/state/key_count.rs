@@ -2,14 +2,12 @@
 //!
 //! Counting reads every key, so it runs in the background with pauses, and callers get the last result.
 
-use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::TryStreamExt;
-use kvs::entities::Executor;
+use kvs::entities::KeyCount;
 use kvs::env::{Background, Env};
-use kvs::{Database, DbaError, Kvs};
+use kvs::{Database, Kvs};
 use parking_lot::Mutex;
 
 /// The pause between counts, as a multiple of the last count's duration.
@@ -22,32 +20,10 @@ pub(crate) struct KeyCounter {
     counting: Mutex<Option<Background>>,
 }
 
-/// The result of a count.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Count {
-    pub(crate) keys: u64,
-    /// The keys with a TTL; unknown on a cluster below feature level 2.
-    pub(crate) expiring: Option<u64>,
-}
-
-impl Count {
-    /// Counts the keys of the executor's database.
-    pub(crate) async fn of(entities: &Executor) -> Result<Self, DbaError> {
-        match entities.count().await {
-            Ok(count) => Ok(Self { keys: count.keys, expiring: Some(count.expiring) }),
-            Err(DbaError::Unsupported { .. }) => {
-                let keys = entities.names("").try_fold(0, |count, _| ready(Ok(count + 1)));
-                Ok(Self { keys: keys.await?, expiring: None })
-            }
-            Err(error) => Err(error),
-        }
-    }
-}
-
 #[derive(Debug, Default)]
 struct Last {
     /// The databases that could be counted.
-    counts: Vec<(Database, Count)>,
+    counts: Vec<(Database, KeyCount)>,
     /// When to count again, on the monotonic clock.
     next: Duration,
 }
@@ -55,7 +31,7 @@ struct Last {
 impl KeyCounter {
     /// Returns the last count of database 0 and of each other one that has keys. Starts a new count in the background if
     /// it is due.
-    pub(crate) fn counts(&self, kvs: &Kvs, env: &Env) -> Vec<(Database, Count)> {
+    pub(crate) fn counts(&self, kvs: &Kvs, env: &Env) -> Vec<(Database, KeyCount)> {
         let (begin, mut last) = (env.clock.monotonic(), self.last.lock());
         if begin >= last.next {
             last.next = Duration::MAX;
@@ -64,7 +40,7 @@ impl KeyCounter {
             *self.counting.lock() = Some(Background::run(async move {
                 let mut counts = Vec::new();
                 for database in Database::all() {
-                    let count = Count::of(&entities.database(database)).await.ok();
+                    let count = entities.database(database).count().await.ok();
                     counts.extend(
                         count
                             .filter(|it| it.keys > 0 || database.is_zero())

@@ -34,7 +34,7 @@ pub(crate) use blocking::{Blocking, Input, PATIENCE_MIN};
 pub(crate) use budget::{Budgets, Reservation, read_bytes};
 pub(crate) use client_info::ClientInfo;
 pub(crate) use cursors::{Cursors, TOKEN_BITS};
-pub(crate) use key_count::{Count, KeyCounter};
+pub(crate) use key_count::KeyCounter;
 pub(crate) use memory::{Account, Allocation, Memory, Share, reply_or_oom};
 pub(crate) use monitor::{Backlog, Monitor, Monitors};
 pub(crate) use outage::Outage;

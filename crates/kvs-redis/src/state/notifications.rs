@@ -1,14 +1,15 @@
 //! Keyspace notifications: their setting, and their delivery to this node's subscribers.
 //!
-//! Each node follows the [key events](kvs::key_events) of the whole ring. It names the channels itself, because the number of a
+//! Each node follows the [key events](kvs::internal::key_events) of the whole ring. It names the channels itself, because the number of a
 //! database and the right to a key depend on the subscriber.
 
 use std::fmt;
 use std::sync::Arc;
 
+use kvs::Database;
 use kvs::entities::Bytes;
-use kvs::key_events::Page;
-use kvs::{Database, MovePhase, RedisSettings};
+use kvs::internal::key_events::Page;
+use kvs::internal::{MovePhase, RedisSettings};
 use kvs_frontend::access::may_read;
 use kvs_frontend::access::users::{User, Users};
 

@@ -2,9 +2,10 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
+use kvs::Database;
 use kvs::env::Background;
-use kvs::key_events::Topic;
-use kvs::{Database, MovePhase, RedisSettings};
+use kvs::internal::key_events::Topic;
+use kvs::internal::{MovePhase, RedisSettings};
 use tokio::sync::{Mutex, Notify};
 
 use super::notifications::Flags;

@@ -18,8 +18,7 @@ pub(crate) struct Subscription {
 
 impl Subscription {
     pub(crate) fn new(entities: &Executor, memory: &Memory) -> Result<Self, DbaError> {
-        let unsupported =
-            DbaError::Unsupported { operation: "ENTITY.WAIT", on: "before `kvs ring upgrade`" };
+        let unsupported = DbaError::Unsupported { operation: "ENTITY.WAIT", on: "on this store" };
         let changed = entities.changes().ok_or(unsupported)?.subscribe();
         Ok(Self { changed, memory: Account::new(memory).allocation() })
     }

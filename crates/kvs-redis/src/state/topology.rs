@@ -102,7 +102,7 @@ pub(crate) struct ClusterNode {
 /// The result of polling one member.
 enum Polled {
     Online(Announcement),
-    /// The node is up, but has no such server. It may be of an older release.
+    /// The node is up, but has no such server.
     NoServer,
     /// The node is up, but its server is stopping or sends its clients away.
     Withdrawn,

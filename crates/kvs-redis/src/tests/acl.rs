@@ -134,18 +134,3 @@ async fn the_log_has_the_entries_of_redis() {
         assert_eq!(replies, "*0\r\n-ERR value is not an integer or out of range\r\n+OK\r\n*0\r\n");
     }
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_ring_at_level_2_gets_no_salted_hash() {
-    let directory = tempfile::tempdir().unwrap();
-    let (newer, archive) = (Kvs::memory(), directory.path().join("backup.zip"));
-    let older = node_at(&directory.path().join("node"), kvs::cluster::Level::V2).await;
-    for (kvs, expected) in [(&newer, "pbkdf2:"), (&older, HASH)] {
-        let (_listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
-        let listed = raw.replies_to("ACL SETUSER app on >pw\r\nACL LIST\r\n").await;
-        assert!(listed.contains(&format!("user app on #{expected}")), "{listed}");
-    }
-    newer.save(&archive, |_| {}).await.unwrap();
-    let refused = older.load(&archive, |_| {}).await.unwrap_err().to_string();
-    assert!(refused.contains("salted passwords"), "{refused}");
-}

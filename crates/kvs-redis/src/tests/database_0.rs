@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use futures_util::TryStreamExt;
 use futures_util::future::join_all;
-use kvs::internal::REDIS_SETTINGS;
-use kvs::{Database, MovePhase, RedisSettings};
+use kvs::Database;
+use kvs::internal::{MovePhase, REDIS_SETTINGS, RedisSettings};
 
 use super::nodes::{GROUPS, Ring};
 use super::*;

@@ -151,7 +151,7 @@ async fn a_user_sees_only_the_top_keys_that_it_may_read() {
 async fn top_covers_all_nodes() {
     let directory = tempfile::tempdir().unwrap();
     let nodes: [Kvs; 3] = start_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
-    // The third node has no server, like one of an earlier release.
+    // The third node has no server.
     let mut servers = Vec::new();
     for (kvs, key) in nodes.iter().zip(["first", "second"]) {
         let listening = start(entity_server(kvs.clone())).await;

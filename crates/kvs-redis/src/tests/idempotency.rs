@@ -1,7 +1,5 @@
 //! `ID text` on writes and on `EXEC`.
 
-use kvs::cluster::Level;
-
 use super::*;
 
 const REUSED: &str = "-ERR command id \"a\" on ";
@@ -111,16 +109,11 @@ async fn a_stored_reply_is_never_sent_in_another_protocol() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ids_need_feature_level_2_and_flushall_forgets_them() {
+async fn flushall_forgets_the_ids() {
     let directory = tempfile::tempdir().unwrap();
-    let kvs = node_at(directory.path(), Level::BASE).await;
+    let kvs = node_in(directory.path()).await;
     let (_listening, mut raw) = start_connected(entity_server(kvs.clone())).await;
-    for requests in ["FEED.ADD f x ID a\r\n", "MULTI\r\nFEED.ADD f x\r\nEXEC ID a\r\n"] {
-        let replies = raw.replies_to(requests).await;
-        assert!(replies.contains("before `kvs ring upgrade`"), "{replies}");
-    }
     let cases = [
-        ("EXISTS f; RING.UPGRADE", ":0 "),
         ("FEED.ADD f x ID a", ":1 "),
         ("FLUSHALL", ""),
         ("FEED.ADD f y ID a; FEED.LEN f", ":1 :1 "),

@@ -102,13 +102,6 @@ async fn node_in(directory: &Path) -> Kvs {
     Kvs::cluster(node_config(directory)).await.unwrap()
 }
 
-/// Starts a single-node cluster at the feature level `level`.
-async fn node_at(directory: &Path, level: kvs::cluster::Level) -> Kvs {
-    let mut config = ClusterConfig::new(directory, "127.0.0.1:0".parse().unwrap());
-    config.node.level = level;
-    Kvs::cluster(config).await.unwrap()
-}
-
 /// Configures a node with few buckets, which keep scans and rebalances quick.
 fn node_config(directory: &Path) -> ClusterConfig {
     let mut config = ClusterConfig::new(directory, "127.0.0.1:0".parse().unwrap());

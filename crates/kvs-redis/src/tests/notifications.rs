@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kvs::cluster::Level;
-use kvs::key_events::Topic;
+use kvs::internal::key_events::Topic;
 use kvs_core::Scan;
 use kvs_core::entity::{Rows, changelog};
 use kvs_core::testing::{LoweredLimit, SkewedClock};
@@ -339,19 +338,4 @@ async fn a_subscriber_that_never_reads_is_disconnected() {
         assert!(count < 5_000, "a gigabyte is buffered");
     }
     drop(slow);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_settings_and_tracking_need_level_3() {
-    let directory = tempfile::tempdir().unwrap();
-    let node = node_at(directory.path(), Level::V2).await;
-    let (_listening, mut raw) = start_connected(entity_server(node.clone())).await;
-    raw.prepare("HELLO 3; CONFIG SET notify-keyspace-events ''").await;
-    for request in
-        ["CONFIG SET notify-keyspace-events Ex", "RING.DATABASE 1 MOVE", "CLIENT TRACKING ON"]
-    {
-        let reply = raw.run(request).await;
-        assert!(reply.starts_with("-ERR") && reply.contains("ring upgrade"), "{request}: {reply}");
-    }
-    node.shutdown().await;
 }

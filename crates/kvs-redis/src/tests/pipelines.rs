@@ -209,7 +209,7 @@ async fn a_script_runs_once_whatever_its_error_says() {
     let ring = super::nodes::Ring::start::<3>().await;
     let mut raw = Raw::connect(&ring.ports[0]).await;
     raw.prepare("SELECT 1").await;
-    let fenced = format!("UNAVAILABLE {}", kvs::entities::FENCED);
+    let fenced = format!("UNAVAILABLE {}", kvs::internal::FENCED);
     for text in ["ERR the script ran for more than one lap", &fenced] {
         let script = "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])";
         // The first pipelines find out that the owner runs them.

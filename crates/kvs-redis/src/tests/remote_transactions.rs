@@ -14,7 +14,7 @@ async fn connect(kvs: Kvs) -> (Listening, Kvs) {
     (listening, remote)
 }
 
-/// A server that grants no leases, like those of older releases.
+/// Connects to an embedded store, which grants no leases.
 async fn connect_without_leases() -> (Listening, Kvs) {
     connect(Kvs::memory()).await
 }
@@ -89,23 +89,4 @@ async fn the_closure_runs_again_after_a_conflict_only() {
         assert_eq!(kvs.register::<i64>("count").get().await.unwrap(), Some(4));
     });
     spawned.await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn below_feature_level_2_conflicts_are_retried() {
-    let directory = tempfile::tempdir().unwrap();
-    let (_listening, kvs) =
-        connect(node_at(directory.path(), kvs::cluster::Level::BASE).await).await;
-    let step = kvs.transaction(["count"]).await.unwrap();
-    kvs.increment("count", 1).await.unwrap();
-    assert!(step.commit().await.unwrap_err().is_conflict());
-
-    let increment = || {
-        kvs.transact(
-            ["count"],
-            |step| async move { step.register::<i64>("count").increment(1).await },
-        )
-    };
-    let counts = try_join_all((0..8).map(|_| increment())).await.unwrap();
-    assert_eq!(BTreeSet::from_iter(counts), (2..=9).collect());
 }

@@ -3,7 +3,8 @@
 use futures_util::TryStreamExt;
 use kvs::Value as _;
 use kvs::cluster::Quorum;
-use kvs::entities::{Bytes, Command, IMPORT_PREFIX};
+use kvs::entities::{Bytes, Command};
+use kvs::internal::IMPORT_PREFIX;
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs_consistency::{BuildCommand, WholeCommand};
 use kvs_transfer::rdb::follow::protocol::{Action, Checkpoints, Reply, Request, SnapshotWrite};

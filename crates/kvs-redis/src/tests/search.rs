@@ -128,38 +128,3 @@ async fn a_fresh_text_search_sees_the_last_write_to_a_table() {
     assert!(replies.starts_with("*4 $5 total :2 $4 hits *1 *6 $3 key $1 2 "), "{replies}");
     kvs.shutdown().await;
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_new_analysis_needs_feature_level_2() {
-    let directory = tempfile::tempdir().unwrap();
-    let (backup, embedded) = (directory.path().join("backup.zip"), Kvs::memory());
-    let fields = Fields::new().text("name");
-    let clubs = embedded.index::<Value>("clubs", &fields).await.unwrap();
-    clubs.put([("1", json!({ "name": "FC東京" }))]).await.unwrap();
-    embedded.save(&backup, |_| {}).await.unwrap();
-
-    let kvs = node_at(&directory.path().join("node"), kvs::cluster::Level::BASE).await;
-    let listening = start(entity_server(kvs.clone())).await;
-    let remote = typed_client(&listening).await;
-    remote.load(&backup, |_| {}).await.unwrap();
-    for name in ["created", "clubs"] {
-        let index = remote.index::<Value>(name, &fields).await.unwrap();
-        assert_eq!(index.analysis().await.unwrap(), Some(1), "{name}");
-    }
-    let table = remote.table::<u8, Value>("cities", &kvs::Indexes::new()).await.unwrap();
-    table.put(&1, &json!({ "name": "東京都" })).await.unwrap();
-    let cities = remote.index_of_table::<Value>("cities", &fields, "cities").await.unwrap();
-    let mut raw = Raw::connect(&listening).await;
-    let refused = raw.replies_to("SEARCH.REBUILD clubs\r\n").await;
-    assert!(refused.contains("kvs ring upgrade"), "{refused}");
-
-    raw.replies_to("RING.UPGRADE\r\n").await;
-    let clubs = remote.existing_index::<Value>("clubs").await.unwrap();
-    assert!(clubs.rebuild().await.unwrap());
-    assert_eq!(clubs.search("東京").await.unwrap().total, 1);
-    raw.assert_reply("SEARCH.REBUILD clubs\r\nSEARCH.REBUILD cities\r\n", ":0\r\n:1\r\n").await;
-    // The rebuilt index still follows its table.
-    table.put(&2, &json!({ "name": "京都府" })).await.unwrap();
-    assert_eq!(cities.search("京都").fresh().await.unwrap().total, 2);
-    kvs.shutdown().await;
-}

@@ -73,7 +73,7 @@ async fn the_master_is_the_owner_whenever_the_owner_is_a_sentinel() {
     eventually(async || nodes.iter().filter(|kvs| owns(kvs)).count() == 1).await;
     nodes.sort_by_cached_key(owns);
 
-    // Like a node of an older release, the owner doesn't answer as a sentinel.
+    // The owner doesn't answer as a sentinel.
     let others = [start(sentinel(&nodes[0])).await, start(sentinel(&nodes[1])).await];
     eventually(async || {
         let port = master_port(&others[0]).await;

@@ -174,17 +174,6 @@ async fn streams_on_a_cluster_node_match_redis() {
     node.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn consumers_are_listed_at_level_2() {
-    let directory = tempfile::tempdir().unwrap();
-    let node = node_at(directory.path(), kvs::cluster::Level::V2).await;
-    let (_listening, mut raw) = start_connected(entity_server(node.clone())).await;
-    raw.replies_to("XGROUP CREATE s g $ MKSTREAM\r\nXREADGROUP GROUP g c STREAMS s >\r\n").await;
-    let reply = raw.replies_to("XINFO CONSUMERS s g\r\n").await;
-    assert!(reply.starts_with("*1\r\n*8\r\n") && !reply.contains(":-1"), "{reply}");
-    node.shutdown().await;
-}
-
 /// Returns the reply of a read that found the entry `ms-0` with the field `f` and the value `v`.
 fn found(key: &str, ms: u8) -> String {
     let entry = format!("*2\r\n$3\r\n{ms}-0\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kvs::key_events::Topic;
+use kvs::internal::key_events::Topic;
 use kvs_core::testing::SkewedClock;
 
 use super::nodes::{GROUPS, Ring};

@@ -124,7 +124,9 @@ impl ErrorReply {
         match (self.code, self.detail) {
             (ErrorCode::Unknown, _) => Some(Self::unavailable(self.cause())),
             (ErrorCode::Unavailable, _) => Some(self.clone()),
-            (_, Detail::Limit | Detail::TooLarge) if kvs::Safeguard::LimitsAbort.is_on() => {
+            (_, Detail::Limit | Detail::TooLarge)
+                if kvs::internal::Safeguard::LimitsAbort.is_on() =>
+            {
                 Some(self.clone())
             }
             _ => None,

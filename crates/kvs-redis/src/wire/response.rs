@@ -5,7 +5,8 @@
 
 use std::ops::Deref;
 
-use kvs::entities::{Bytes, FENCED};
+use kvs::entities::Bytes;
+use kvs::internal::FENCED;
 use kvs_frontend::access::users::refusals::Reason;
 use serde::{Deserialize, Serialize};
 

@@ -70,12 +70,9 @@ fn enable(
     mode: Mode,
     mut prefixes: BTreeSet<Vec<u8>>,
 ) -> Result<&mut Tracker, ErrorReply> {
-    let (server, operation) = (&client.server, "CLIENT TRACKING");
+    let server = &client.server;
     if server.strings == RedisStrings::Ring {
-        return Err(ordering::unavailable(operation));
-    }
-    if !server.has_level_3() {
-        return Err(DbaError::Unsupported { operation, on: "before `kvs ring upgrade`" }.into());
+        return Err(ordering::unavailable("CLIENT TRACKING"));
     }
     if client.reply.protocol != Protocol::Resp3 {
         return refuse("CLIENT TRACKING needs RESP3; send HELLO 3 first");

@@ -228,8 +228,7 @@ impl Transfer {
         let (mut pages, mut copy, mut exists) = (source.rows_of(from), target.load(to), false);
         let (mut rows, mut bytes) = (0, 0);
         // A build can't put a feed in the place of every other type.
-        let can_build =
-            call.server.has_level_3() && replaced.is_none_or(|it| RedisType::of(&it).is_some());
+        let can_build = replaced.is_none_or(|it| RedisType::of(&it).is_some());
         while let Some(page) = pages.try_next().await? {
             exists = true;
             rows += page.len();

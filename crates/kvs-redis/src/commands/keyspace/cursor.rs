@@ -16,7 +16,7 @@
 //! A node that doesn't know a token starts that bucket again, in hash order, which needs no state. Such a cursor stands for
 //! the keys of its bucket with an equal or higher hash, and all keys of later buckets. Keys are not stored in hash order, so
 //! each reply rereads the whole bucket. To bound that cost, a reply grows with the bucket, so that about [`READS`] replies
-//! cover a bucket of any size. Below feature level 2 every scan works this way, because older nodes take any cursor for a hash.
+//! cover a bucket of any size.
 //!
 //! Either way, a key that exists throughout the scan is never missed.
 
@@ -71,9 +71,9 @@ impl Cursor {
     ) -> Result<(Vec<EntityName>, Option<Self>), ErrorReply> {
         let (Self { bucket, hash }, cursors) = (self, &call.server.caches.cursors);
         let has_token = hash & 1 == 1;
-        let position = match call.server.is_upgraded() {
-            true if hash == 0 => Ok(Place::part(bucket)),
-            true if has_token => cursors.take(hash >> 1, call.database, bucket).ok_or(0),
+        let position = match hash {
+            0 => Ok(Place::part(bucket)),
+            _ if has_token => cursors.take(hash >> 1, call.database, bucket).ok_or(0),
             _ => Err(hash),
         };
         let position = match position {
@@ -139,8 +139,7 @@ impl LowestHashes {
     fn offer(&mut self, name: EntityName) {
         self.seen += 1;
         let hash = xxh3_64(&name.name) & HASH_MAX & !1;
-        // The cursor of an older node may be odd.
-        if hash < (self.from & !1) || self.end.is_some_and(|end| hash >= end) {
+        if hash < self.from || self.end.is_some_and(|end| hash >= end) {
             return;
         }
         self.names.insert((hash, name));

@@ -3,7 +3,7 @@
 //! Each runs in a transaction, so `DUMP` reads one snapshot and `RESTORE` is atomic.
 
 use kvs::collections::stream::StreamItem;
-use kvs::{DbaError, Expiry, Raw, env};
+use kvs::{Expiry, Raw, env};
 use kvs_frontend::access::users::Categories;
 use kvs_frontend::types::typed_values;
 use kvs_transfer::rdb::{Payload, PayloadError, RedisType, encode};
@@ -166,13 +166,6 @@ async fn check_restore(
     let (now_ms, is_small) = (call.server.kvs.now_ms(), payload.len() <= INLINE_BYTES_MAX);
     let decode = move || decode(&payload, now_ms);
     let payload = if is_small { decode() } else { env::blocking(decode).await }?;
-    if !entities.is_upgraded(&*key).await? {
-        return Err(DbaError::Unsupported {
-            operation: "RESTORE",
-            on: "before `kvs ring upgrade`",
-        }
-        .into());
-    }
     large::check_destination(call, &key).await?;
     Ok((key, payload, expiry))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvs::entities::IMPORT_PREFIX;
+use kvs::internal::IMPORT_PREFIX;
 use kvs::{Database, DbaError, Raw, Register, Value};
 use kvs_transfer::rdb::follow::protocol;
 use serde::{Deserialize, Serialize};

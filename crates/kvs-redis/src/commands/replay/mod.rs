@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
-use kvs::entities::{self, Bytes, Entities as _, IMPORT_PREFIX, IdempotentRequest, KeyCommand};
+use kvs::entities::{Bytes, IdempotentRequest};
 use kvs::{CallOptions, DbaError, Expiry, ExpiryCondition, Raw, Value};
 use kvs_frontend::access::users::Categories;
 use kvs_frontend::port::RedisStrings;
@@ -117,10 +117,8 @@ impl Replay<'_> {
     async fn run(&self, action: Action) -> Result<Reply, Halt> {
         let mut buckets = Buckets::new(self.call)?;
         match action {
-            Action::Apply { writes, .. } if writes.is_empty() => self.check_level().await?,
             Action::Apply { writes, .. } => self.apply(buckets, writes).await?,
             Action::Fence { checkpoints, all_buckets } => {
-                self.check_level().await?;
                 // A delayed fence must not recreate the checkpoints of a finished import.
                 if !is_current(&self.call.server.kvs, self.epoch).await? {
                     return Ok(Reply::Superseded);
@@ -138,14 +136,6 @@ impl Replay<'_> {
             }
         }
         Ok(Reply::Done(mem::take(&mut *self.skipped.lock())))
-    }
-
-    async fn check_level(&self) -> Result<(), DbaError> {
-        let (check, options) =
-            (entities::Command::Key(KeyCommand::CheckLevel3), CallOptions::default());
-        let reply =
-            self.call.server.kvs.entities().run(&IMPORT_PREFIX.into(), check, &options).await?;
-        Ok(reply.take::<()>()?)
     }
 
     async fn fence(&self, number: u32, checkpoints: Checkpoints) -> Result<(), Halt> {

@@ -17,8 +17,9 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use kvs::env::{Background, Backoff};
+use kvs::internal::{MovePhase, RedisSettings};
 use kvs::limits::{PARTITION_BYTES_MAX, check_partition};
-use kvs::{Database, DbaError, Files, MovePhase, RedisSettings};
+use kvs::{Database, DbaError, Files};
 use kvs_frontend::access::is_internal;
 use kvs_frontend::access::users::{Denied, User};
 use kvs_transfer::rdb::follow::uses_database_0_or;
@@ -69,12 +70,11 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
             "Grant it that database first",
         );
     }
-    if database != server.database_0() && is_importing(server, database).await? {
+    // A live import would continue in the wrong database.
+    if database != server.database_0() && uses_database_0_or(&server.kvs, database).await? {
         return refuse("an import is unfinished", "Let it finish, or run `kvs import --finish`");
     }
-    let has_keys = moves
-        && server.has_level_3()
-        && server.database(database).names(b"").try_next().await?.is_some();
+    let has_keys = moves && server.database(database).names(b"").try_next().await?.is_some();
     let edit = |settings: &mut RedisSettings| {
         if settings.phase != MovePhase::Idle {
             let is_same = settings.database == database;
@@ -99,11 +99,6 @@ async fn set(server: &Arc<Server>, database: Database, moves: bool) -> CommandRe
         Ok(())
     };
     server.change_settings(OPERATION, edit).await
-}
-
-/// Returns whether a live import would write to the wrong database once `database` is served as database 0.
-async fn is_importing(server: &Server, database: Database) -> Result<bool, DbaError> {
-    Ok(server.has_level_3() && uses_database_0_or(&server.kvs, database).await?)
 }
 
 /// Returns whether `request` uses keys that it doesn't name, and so has to wait until all keys have moved.

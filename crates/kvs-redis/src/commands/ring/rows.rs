@@ -188,7 +188,7 @@ async fn keys(call: &mut Call, request: Request) -> CommandResult {
     let mut found = stream::iter(Vec::from_iter(listings)).flatten();
     let (mut keys, mut more) = (Vec::new(), false);
     while let Some(key) = found.try_next().await? {
-        if kvs::is_script(&key) || !call.may_read(key.partition()) {
+        if kvs::internal::is_script(&key) || !call.may_read(key.partition()) {
             continue;
         }
         more = keys.len() == limit;

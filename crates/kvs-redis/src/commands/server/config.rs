@@ -1,6 +1,7 @@
 //! `CONFIG`, for the few settings that clients and tools query. Only the slow log and keyspace notifications can be changed.
 
-use kvs::{Database, RedisSettings};
+use kvs::Database;
+use kvs::internal::RedisSettings;
 use kvs_frontend::access::glob;
 use kvs_frontend::access::users::refusals::ACL_LOG_ENTRIES_MAX;
 

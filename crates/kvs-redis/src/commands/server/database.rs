@@ -11,7 +11,6 @@ use kvs_frontend::access::users::{Categories, Right};
 use crate::call::Flag::*;
 use crate::call::{Call, Command, Group, Needs, run};
 use crate::commands::keyspace::scan::check_listable;
-use crate::state::Count;
 use crate::wire::{CommandResult, ErrorReply, Request, is};
 
 /// Maximum number of concurrent deletions in a key-by-key flush.
@@ -21,7 +20,7 @@ const CONCURRENT_DELETES_MAX: usize = 64;
 async fn dbsize(call: &mut Call, _: Request) -> CommandResult {
     check_listable(call)?;
     let count = if call.user.may_all(Right::Read, call.database) {
-        Count::of(call.entities()).await?.keys
+        call.entities().count().await?.keys
     } else {
         let names = access::names(call.entities(), &call.user, b"");
         names.try_fold(0, |count, _| ready(Ok(count + 1))).await?
@@ -34,8 +33,7 @@ async fn dbsize(call: &mut Call, _: Request) -> CommandResult {
 async fn flushall(call: &mut Call, request: Request) -> CommandResult {
     let (kvs, options) = (&call.server.kvs, flush_options(call, &request)?);
     if !kvs.flush_buckets(&options).await? {
-        let count = if call.server.is_upgraded() { Database::COUNT } else { 1 };
-        for database in Database::all().take(count) {
+        for database in Database::all() {
             flush_keys(kvs.database(database), options.clone()).await?;
         }
     }

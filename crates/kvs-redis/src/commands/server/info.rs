@@ -192,9 +192,9 @@ fn keyspace(server: &Server, user: &User) -> Lines {
         counts.into_iter().filter(|(it, _)| user.may_all(Right::Read, *it) && !is_hidden(*it));
     let lines = counts.map(|(database, count)| {
         let database = if database == home { 0 } else { database.number() };
-        let expires = count.expiring.map(|it| format!(",expires={it}")).unwrap_or_default();
+        let expires = count.expiring;
         // In Redis an average TTL of 0 means that it is unknown.
-        (format!("db{database}"), format!("keys={}{expires},avg_ttl=0", count.keys))
+        (format!("db{database}"), format!("keys={},expires={expires},avg_ttl=0", count.keys))
     });
     lines.collect()
 }

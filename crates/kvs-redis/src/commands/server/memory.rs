@@ -37,11 +37,7 @@ async fn memory(call: &mut Call, request: Request) -> CommandResult {
     let size = match string::value(call, key.clone()).await {
         Err(DbaError::WrongType { .. }) => {
             let exact_rows = samples.saturating_mul(ROWS_PER_SAMPLE);
-            match call.entities().stored_size(key, exact_rows, &call.options()).await {
-                // Below feature level 2, only strings have a size.
-                Err(DbaError::Unsupported { .. }) => None,
-                size => size?,
-            }
+            call.entities().stored_size(key, exact_rows, &call.options()).await?
         }
         value => value?.map(|value| (key.len() + value.len()) as u64),
     };

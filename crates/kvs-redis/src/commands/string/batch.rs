@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt};
-use kvs::entities::{Executor, into_waves};
+use kvs::entities::Executor;
+use kvs::internal::into_waves;
 use kvs::{BoxStream, CallOptions, Condition, DbaError, Expiry, Raw, Registers};
 use kvs_frontend::port::RedisStrings;
 

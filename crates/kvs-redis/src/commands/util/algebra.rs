@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use kvs::collections::zset::ZRange;
-use kvs::entities::{Sorted, Sorter};
+use kvs::internal::{Sorted, Sorter};
 use kvs::limits::{VALUE_BYTES_MAX, at_most, transaction_ops_max};
 use kvs::{DbaError, Order, Set, ZSet};
 

@@ -5,7 +5,8 @@
 //! swaps it in.
 
 use futures_util::future::BoxFuture;
-use kvs::entities::{Build, Executor, Fence};
+use kvs::entities::Executor;
+use kvs::internal::{Build, Fence};
 use kvs::{CallOptions, DbaError, Expiry};
 use kvs_transfer::rdb::RedisType;
 use tokio::sync::SemaphorePermit;

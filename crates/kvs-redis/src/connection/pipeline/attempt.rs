@@ -5,7 +5,8 @@ use std::task::{Context, Poll, ready};
 
 use futures_util::future::{BoxFuture, FutureExt};
 use kvs::DbaError;
-use kvs::entities::{FenceWait, Held, PendingCommits};
+use kvs::entities::{Held, PendingCommits};
+use kvs::internal::FenceWait;
 
 use super::job::Job;
 use crate::commands::runner;

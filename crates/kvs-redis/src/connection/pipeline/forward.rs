@@ -1,6 +1,6 @@
 //! Sends a pipeline's jobs to their owners, in one call for each node.
 //!
-//! An embedded node or one of an earlier release doesn't run pipelines. So jobs go to a node individually until it has answered
+//! An embedded node doesn't run pipelines. So jobs go to a node individually until it has answered
 //! an empty call.
 
 use std::sync::Arc;
@@ -130,7 +130,7 @@ impl Calls {
         let requests = Requests {
             is_resp3: call.reply.protocol == Protocol::Resp3,
             database: call.database,
-            user: Step::user(&call.server, &call.user),
+            user: Step::user(&call.user),
             requests: jobs.iter().map(request).collect(),
         };
         let cost = jobs.iter().fold(Cost::Free, |cost, job| cost.and(job.cost));

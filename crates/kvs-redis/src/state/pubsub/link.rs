@@ -4,7 +4,7 @@
 //! a call. If a call fails or the queue overflows, the next batch that arrives reports the loss, and the receiver
 //! disconnects the subscribers that it had at that time.
 //!
-//! A member without a Redis port, or of an earlier release, has no handler for these calls and no subscribers.
+//! A member without a Redis port has no handler for these calls and no subscribers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::ready;

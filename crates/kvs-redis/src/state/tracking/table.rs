@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use kvs::entities::Bytes;
 use kvs::env::Background;
-use kvs::key_events::{Page, Topic};
+use kvs::internal::key_events::{Page, Topic};
 use kvs::limits::{at_most, check_partition};
 use kvs::memory::Pool;
 use kvs::{CallOptions, Database, DbaError, Kvs};

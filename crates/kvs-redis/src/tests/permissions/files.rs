@@ -2,7 +2,7 @@
 
 use futures_util::{StreamExt, TryStreamExt};
 use kvs::Value as _;
-use kvs::cluster::{Level, Quorum};
+use kvs::cluster::Quorum;
 use kvs::entities::Bytes;
 use kvs::file::FileId;
 
@@ -73,13 +73,15 @@ impl Session {
 }
 
 fn partition(run: Run) -> Vec<u8> {
-    [kvs::CHUNKS_PREFIX, &run, &[0; 8]].concat()
+    [kvs::internal::CHUNKS_PREFIX, &run, &[0; 8]].concat()
 }
 
 /// Returns the run of each stored chunk.
 async fn runs(kvs: &Kvs) -> Vec<Run> {
-    let keys = kvs.node().unwrap().ring().keys_after(kvs::CHUNKS_PREFIX, None);
-    let run = |key: kvs::Key| *key.partition()[kvs::CHUNKS_PREFIX.len()..].first_chunk().unwrap();
+    let keys = kvs.node().unwrap().ring().keys_after(kvs::internal::CHUNKS_PREFIX, None);
+    let run = |key: kvs::Key| {
+        *key.partition()[kvs::internal::CHUNKS_PREFIX.len()..].first_chunk().unwrap()
+    };
     keys.map_ok(run).try_collect().await.unwrap()
 }
 
@@ -89,40 +91,37 @@ async fn contract(kvs: &Kvs) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_chunk_is_immutable_and_has_the_rights_of_its_directory() {
-    for level in [Level::V2, Level::V3] {
-        let directory = tempfile::tempdir().unwrap();
-        let kvs = node_at(directory.path(), level).await;
-        kvs.files("legal:files").put_bytes("a", CONTRACT).await.unwrap();
-        let (fixture, run) = (Fixture::on(kvs.clone()).await, runs(&kvs).await[0]);
-        let mut app = Session::open(&fixture, BOTH).await;
-        assert!(app.get(run).await.contains("the contract"));
-        app.assert_cannot_change(run).await;
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = node_in(directory.path()).await;
+    kvs.files("legal:files").put_bytes("a", CONTRACT).await.unwrap();
+    let (fixture, run) = (Fixture::on(kvs.clone()).await, runs(&kvs).await[0]);
+    let mut app = Session::open(&fixture, BOTH).await;
+    assert!(app.get(run).await.contains("the contract"));
+    app.assert_cannot_change(run).await;
 
-        fixture.set("app", APP);
-        app.assert_cannot_change(run).await;
-        assert_eq!(app.get(run).await, "NOPERM");
-        assert_eq!(app.send(&[b"RING.SCAN", &partition(run)]).await, "NOPERM");
+    fixture.set("app", APP);
+    app.assert_cannot_change(run).await;
+    assert_eq!(app.get(run).await, "NOPERM");
+    assert_eq!(app.send(&[b"RING.SCAN", &partition(run)]).await, "NOPERM");
 
-        // The user's own directory can't adopt the run.
-        app.begin("app:files", run).await;
-        app.put(run, b"the forgery!").await;
-        app.commit("app:files", run).await;
-        assert_eq!(app.get(run).await, "NOPERM");
-        assert!(!app.send(&[b"FILE.GET", b"app:files", b"a"]).await.contains("the contract"));
-        app.abandon("app:files", run).await;
-        let in_batch = app
-            .execute("app:files", &[&[1, 14, 0, 1, 9], b"app:files", &[19, 1, 5, 3], &run])
-            .await;
-        assert_eq!(in_batch, "NOPERM");
-        kvs.files("app:files").cleanup().await.unwrap();
-        assert_eq!(contract(&kvs).await, CONTRACT);
-    }
+    // The user's own directory can't adopt the run.
+    app.begin("app:files", run).await;
+    app.put(run, b"the forgery!").await;
+    app.commit("app:files", run).await;
+    assert_eq!(app.get(run).await, "NOPERM");
+    assert!(!app.send(&[b"FILE.GET", b"app:files", b"a"]).await.contains("the contract"));
+    app.abandon("app:files", run).await;
+    let in_batch =
+        app.execute("app:files", &[&[1, 14, 0, 1, 9], b"app:files", &[19, 1, 5, 3], &run]).await;
+    assert_eq!(in_batch, "NOPERM");
+    kvs.files("app:files").cleanup().await.unwrap();
+    assert_eq!(contract(&kvs).await, CONTRACT);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_admin_changes_only_the_chunks_that_no_file_has() {
     let directory = tempfile::tempdir().unwrap();
-    let kvs = node_at(directory.path(), Level::V3).await;
+    let kvs = node_in(directory.path()).await;
     kvs.files("legal:files").put_bytes("a", CONTRACT).await.unwrap();
     let (fixture, run) = (Fixture::on(kvs.clone()).await, runs(&kvs).await[0]);
     let address = fixture.listening.address().to_string();
@@ -159,7 +158,7 @@ async fn an_admin_changes_only_the_chunks_that_no_file_has() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_id_that_two_directories_share_names_two_runs() {
     let directory = tempfile::tempdir().unwrap();
-    let kvs = node_at(directory.path(), Level::V3).await;
+    let kvs = node_in(directory.path()).await;
     let fixture = Fixture::on(kvs.clone()).await;
     let (mut app, run) = (Session::open(&fixture, BOTH).await, [7; 16]);
     app.begin("app:files", run).await;
@@ -198,22 +197,20 @@ async fn loaded_rows_do_not_become_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_typed_client_uploads_and_cleans_up_at_each_level() {
-    for (level, rules) in [(Level::V2, APP), (Level::V3, "~app:* %R~legal:* +@all")] {
-        let directory = tempfile::tempdir().unwrap();
-        let fixture = Fixture::on(node_at(directory.path(), level).await).await;
-        let files = fixture.connect("app", rules).await.files("app:files");
-        let files = files.chunk_bytes(1_024).unwrap();
-        files.put_bytes("a", &[1; 2_000]).await.unwrap();
-        files.append_bytes("a", &[2]).await.unwrap();
-        assert_eq!(files.copy("a", "b").await.unwrap(), 2_001);
-        let broken =
-            futures_util::stream::iter([Ok(vec![3; 2_000]), Err(std::io::Error::other("gone"))]);
-        files.put("a", Box::pin(broken)).await.unwrap_err();
-        files.delete("a").await.unwrap();
-        assert_eq!(files.cleanup().await.unwrap().chunks, 4);
-        assert_eq!(runs(&fixture.server.kvs).await.len(), 2);
-    }
+async fn a_typed_client_uploads_and_cleans_up() {
+    let directory = tempfile::tempdir().unwrap();
+    let fixture = Fixture::on(node_in(directory.path()).await).await;
+    let files = fixture.connect("app", "~app:* %R~legal:* +@all").await.files("app:files");
+    let files = files.chunk_bytes(1_024).unwrap();
+    files.put_bytes("a", &[1; 2_000]).await.unwrap();
+    files.append_bytes("a", &[2]).await.unwrap();
+    assert_eq!(files.copy("a", "b").await.unwrap(), 2_001);
+    let broken =
+        futures_util::stream::iter([Ok(vec![3; 2_000]), Err(std::io::Error::other("gone"))]);
+    files.put("a", Box::pin(broken)).await.unwrap_err();
+    files.delete("a").await.unwrap();
+    assert_eq!(files.cleanup().await.unwrap().chunks, 4);
+    assert_eq!(runs(&fixture.server.kvs).await.len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

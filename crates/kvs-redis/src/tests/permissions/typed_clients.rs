@@ -156,7 +156,7 @@ async fn no_user_gets_the_stored_replies_of_another() {
 #[tokio::test]
 async fn the_read_only_password_cannot_read_the_users() {
     let fixture = Fixture::start().await;
-    let users = |kvs: &Kvs| kvs.entities().all_databases().register::<u8>(kvs::USERS);
+    let users = |kvs: &Kvs| kvs.entities().all_databases().register::<u8>(kvs::internal::USERS);
     users(&fixture.server.kvs).set(&7).await.unwrap();
     fixture.admin().await.prepare(r#"RPUSH digits "\x0f""#).await;
     let passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
