@@ -1,9 +1,12 @@
 //! How a handler reports its [keyspace events](crate::state::notifications).
 //!
 //! A handler calls [`Call::events`] where it knows what it has changed, with the names and in the order that Redis uses.
-//! That costs nothing while notifications are off. While they are on, a [`Recorder`] collects the events, and publishes them
-//! once the command is committed. The recorder also adds the events that no handler knows: `new`, `keymiss`, and the `del` of a
-//! collection that has become empty.
+//! That costs nothing unless the settings publish a class of events that the command can have. In that case a [`Recorder`] collects
+//! the events, and publishes them once the command is committed.
+//!
+//! The recorder also adds the events that no handler knows: `new`, `keymiss`, and the `del` of a collection that has become
+//! empty. It finds them by reading the key's header, which works wherever the command runs. A transaction answers such a read
+//! from its own header writes, if it has any.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -59,8 +62,11 @@ impl Recorder {
     /// Returns a recorder if `request` may cause an event that is published.
     pub(crate) fn new(call: &Call, command: &'static Command, request: &Request) -> Option<Self> {
         let flags = call.server.settings.notifications();
-        let is_wanted = flags.publishes_writes() && command.has(Flag::Write)
-            || flags.publishes("m") && command.has(Flag::ReadOnly);
+        let may_report = || {
+            flags.has(NEW) || flags.has(class_of(command)) || has_other_classes(command, request)
+        };
+        let is_wanted = command.has(Flag::Write) && flags.publishes_writes() && may_report()
+            || command.has(Flag::ReadOnly) && flags.publishes("m");
         let is_reported = || {
             command.has_keys() && !command.has(Flag::OnlyDatabase0) && call.origin != Origin::Import
         };
@@ -81,7 +87,7 @@ impl Recorder {
             return false;
         };
         let reads = (command.may_remove() || command.has_for(Flag::ComparesKey, request))
-            && (flags.has(GENERIC) || flags.has(self.class()));
+            && (flags.has(GENERIC) || flags.has(class_of(command)));
         let is_remote = || server.peers.owners.get().is_some_and(|it| !it.region.is_here(name));
         command.has(Flag::Write)
             && !command.is_extension()
@@ -147,19 +153,28 @@ impl Recorder {
             self.events.lock().push(Event { name: name.to_vec(), event, when });
         }
     }
+}
 
-    /// Returns the letter that enables the events of the command's data type.
-    fn class(&self) -> char {
-        match self.command.group {
-            "string" | "bitmap" | "hyperloglog" => '$',
-            "list" => 'l',
-            "set" => 's',
-            "hash" => 'h',
-            "sorted-set" | "geo" => 'z',
-            "stream" => 't',
-            _ => GENERIC,
-        }
+/// Returns the letter that enables the events of the command's data type.
+fn class_of(command: &Command) -> char {
+    match command.group {
+        "string" | "bitmap" | "hyperloglog" => '$',
+        "list" => 'l',
+        "set" => 's',
+        "hash" => 'h',
+        "sorted-set" | "geo" => 'z',
+        "stream" => 't',
+        _ => GENERIC,
     }
+}
+
+/// Returns whether a write may report events besides `new` and those of its [own class](class_of). One with several key specs
+/// may store an empty result, which deletes its destination.
+fn has_other_classes(command: &Command, request: &Request) -> bool {
+    command.may_remove()
+        || command.key_specs.len() > 1
+        || command.has_for(Flag::SetsTtl, request)
+        || command.is_extension()
 }
 
 impl Call {
@@ -195,7 +210,7 @@ impl Call {
             call: self,
             recorder,
             name: name(recorder),
-            class: recorder.class(),
+            class: class_of(recorder.command),
         };
         Reporter(self.recorder.as_deref().map(target))
     }

@@ -53,6 +53,8 @@ pub(crate) enum Flag {
     OwnTransactions,
     /// Compares its key before and after the write to find its events, so it needs a transaction while they are on.
     ComparesKey,
+    /// Changes a string's TTL, and so has generic events such as `expire`.
+    SetsTtl,
     /// Must not start before the earlier commands of its pipeline are committed, nor finish before its own commit.
     NotPipelined,
     /// Only reads its keys, but its reply depends on something else too.

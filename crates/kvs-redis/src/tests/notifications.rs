@@ -168,6 +168,25 @@ async fn the_letters_select_the_events() {
     }
 }
 
+/// A command runs without a recorder if its row says that it has no generic events.
+#[tokio::test]
+async fn generic_events_do_not_depend_on_the_other_classes() {
+    let mut rounds = Vec::new();
+    for flags in ["EA", "Eg"] {
+        let listening = start(server(None)).await;
+        let (mut raw, mut subscriber) = enable(listening.address(), flags).await;
+        for request in writes().chain(["SET last v", "DEL last"]) {
+            raw.run(request).await;
+        }
+        let mut events = subscriber.events_before("del last").await;
+        events.retain(|it| matches!(it.split(' ').nth(1), Some("del" | "expire" | "persist")));
+        events.sort_unstable();
+        rounds.push(events);
+    }
+    assert!(rounds[0].len() > 20, "{rounds:?}");
+    assert_eq!(rounds[0], rounds[1]);
+}
+
 #[tokio::test]
 async fn a_transaction_that_does_not_commit_has_no_events() {
     let listening = start(server(None)).await;

@@ -355,7 +355,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write, Fast, Ordered, Consumes], &[key(1, &[RW, Access, Delete])], run!(getdel)),
         Command::new("GETEX", -2, "key [EX seconds|PX milliseconds|EXAT time|PXAT time|PERSIST]",
             "Returns the value of a string, and optionally changes its TTL.",
-            &[Write, Fast, Ordered, ComparesKey], &[key(1, &[RW, Access, Update])], run!(getex))
+            &[Write, Fast, Ordered, ComparesKey, SetsTtl], &[key(1, &[RW, Access, Update])], run!(getex))
             .only_if(ComparesKey, |request| request.len() == 3),
         Command::new("GETSET", 3, "key value", "Sets a string and returns its previous value.",
             &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(getset)),
@@ -371,12 +371,13 @@ pub(crate) const COMMANDS: Group = Group {
             "Sets several strings atomically, unless any of the keys exists.",
             &[Write, DenyOom, Ordered, Atomic], &[key(1, &[OW, Insert]).range(-1, 2)], run!(msetnx)),
         Command::new("PSETEX", 4, "key milliseconds value", "Sets a string with a TTL in milliseconds.",
-            &[Write, DenyOom], &[key(1, &[OW, Update])], run!(psetex)),
+            &[Write, DenyOom, SetsTtl], &[key(1, &[OW, Update])], run!(psetex)),
         Command::new("SET", -3, "key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT time|PXAT time|KEEPTTL]",
             "Sets the value of a string.",
-            &[Write, DenyOom], &[key(1, &[RW, Access, Update]).variable_flags(set_key_flags)], run!(set)),
+            &[Write, DenyOom, SetsTtl], &[key(1, &[RW, Access, Update]).variable_flags(set_key_flags)], run!(set))
+            .only_if(SetsTtl, |request| request.len() > 4),
         Command::new("SETEX", 4, "key seconds value", "Sets a string with a TTL in seconds.",
-            &[Write, DenyOom], &[key(1, &[OW, Update])], run!(setex)),
+            &[Write, DenyOom, SetsTtl], &[key(1, &[OW, Update])], run!(setex)),
         Command::new("SETNX", 3, "key value", "Sets a string unless the key exists.",
             &[Write, DenyOom, Fast, Ordered], &[key(1, &[OW, Insert])], run!(setnx)),
     ],
