@@ -35,6 +35,10 @@ pub(crate) enum Flag {
     NoMulti,
     /// Runs immediately inside `MULTI` instead of being queued.
     NotQueued,
+    /// Ends the transaction that `MULTI` has begun.
+    EndsMulti,
+    /// Doesn't count as the next command after `CLIENT CACHING`.
+    KeepsCaching,
     /// Needs totally ordered writes, and is therefore rejected with `redis_strings = ring`.
     Ordered,
     /// Runs a script, which may read and write any key.
@@ -65,6 +69,14 @@ pub(crate) enum Flag {
     ReturnsData,
     /// Replies with text for people, which the console shows without quotes.
     ReturnsText,
+    /// Replies with a length, so `INFO` counts 0 as a miss.
+    ReturnsLength,
+    /// Replies with one value for each key, which `INFO` counts as a hit or a miss.
+    ReturnsEachValue,
+    /// Replies with the number of its keys that exist, which `INFO` counts as hits.
+    ReturnsKeyCount,
+    /// Starts its reply with the key that it has popped from.
+    ReturnsKey,
     /// Is sent for the items that it takes, like a pop, but can't be undone.
     Consumes,
     /// Belongs to no numbered database, because it works on records or takes stored names.

@@ -41,5 +41,5 @@ pub(crate) use key_spec::{BeginSearch, FindKeys, KeyFlag, KeySpec, key};
 pub(crate) use monitor::{redacted, show_to_monitors};
 pub(crate) use multi::{Queue, Watching};
 pub(crate) use server::Server;
-pub(crate) use spec::{Audit, Command, Group, Handler, Needs, ReplyFuture, run};
+pub(crate) use spec::{Audit, Command, Group, Handler, Needs, ReplyFuture, Undo, run};
 pub(crate) use table::Table;

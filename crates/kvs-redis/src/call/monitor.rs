@@ -8,7 +8,6 @@ use super::client::Client;
 use super::flag::Flag;
 use super::server::Server;
 use super::spec::Command;
-use crate::wire::is;
 
 const REDACTED: &[u8] = b"(redacted)";
 
@@ -36,26 +35,7 @@ pub(crate) fn redacted<'a>(
     command: &Command,
     request: &'a [Vec<u8>],
 ) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-    let has = |index: usize, word| request.get(index).is_some_and(|argument| is(argument, word));
-    let shown = match command.name {
-        "AUTH" => 1,
-        "ACL" => 2,
-        // A restore writes the users with their password hashes.
-        "ENTITY.EXEC" | "ENTITY.LOAD"
-            if request.get(1).is_some_and(|name| name == kvs::internal::USERS) =>
-        {
-            2
-        }
-        "HELLO" => {
-            let options = if has(2, "SETNAME") { 4 } else { 2 };
-            options + usize::from(has(options, "AUTH"))
-        }
-        "CONFIG" => {
-            let is_secret = |index: &usize| has(*index, "requirepass") || has(*index, "masterauth");
-            (0..request.len()).find(is_secret).map_or(usize::MAX, |index| index + 1)
-        }
-        _ => usize::MAX,
-    };
+    let shown = command.first_secret.and_then(|find| find(request)).unwrap_or(usize::MAX);
     let arguments = request.iter().enumerate();
     arguments.map(move |(index, it)| if index < shown { it.as_slice() } else { REDACTED })
 }

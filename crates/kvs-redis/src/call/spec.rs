@@ -4,7 +4,7 @@
 //! commands of their own.
 
 use futures_util::future::BoxFuture;
-use kvs::Database;
+use kvs::{Database, End};
 use kvs_frontend::access::users::{Categories, Denied, User};
 
 use super::client::Client;
@@ -45,6 +45,24 @@ pub(crate) struct Command {
     pub(crate) needs: Option<Needs>,
     /// The ACL categories that replace those of its group.
     pub(crate) categories: Option<Categories>,
+    /// Present if the command is a pop that can be undone.
+    pub(crate) undo: Option<Undo>,
+    pub(super) first_secret: Option<FindArgument>,
+}
+
+/// Where the items of a pop are [put back](crate::commands::put_back) if no client has received them.
+#[derive(Clone, Copy)]
+pub(crate) enum Undo {
+    List(End),
+    /// At the end of the list that the argument after the keys names.
+    ListWithEnd,
+    SortedSet,
+    Set,
+    /// From the front of the second list to the back of the first. A move that doesn't block is never undone: it loses
+    /// nothing, and may be sent only for its effect.
+    Move,
+    /// Like `Move`, between the ends that the arguments after the keys name.
+    MoveWithEnds,
 }
 
 /// What a user needs for a command. Every command but a [`Login`](Self::Login) one must also be allowed by the user's rules.
@@ -102,6 +120,9 @@ pub(crate) type AsyncHandler = fn(Call, Request) -> ReplyFuture;
 /// A test that depends on a request's arguments.
 type Predicate = fn(&Request) -> bool;
 
+/// Returns the index of an argument in a request, which may be malformed.
+type FindArgument = fn(&[Vec<u8>]) -> Option<usize>;
+
 /// Makes a [`Handler`] from an `async fn(&mut Call, Request) -> CommandResult`, or a [split](Handler::Split) one from two.
 macro_rules! run {
     (@boxed $function:expr) => {
@@ -156,6 +177,8 @@ impl Command {
             audit: None,
             needs: None,
             categories: None,
+            undo: None,
+            first_secret: None,
         }
     }
 
@@ -167,6 +190,16 @@ impl Command {
     /// Lets read-only clients send exactly the requests that `predicate` accepts, whatever the command's flags.
     pub(crate) const fn read_only_if(self, predicate: Predicate) -> Self {
         Self { read_only_if: Some(predicate), ..self }
+    }
+
+    /// Declares how the pop is undone.
+    pub(crate) const fn undo(self, undo: Undo) -> Self {
+        Self { undo: Some(undo), ..self }
+    }
+
+    /// Declares the first argument that might be a password. Monitors and logs show none from there on.
+    pub(crate) const fn first_secret(self, find: FindArgument) -> Self {
+        Self { first_secret: Some(find), ..self }
     }
 
     /// Declares which requests are audited, in place of the [default](Self::audit_of).

@@ -212,6 +212,6 @@ pub(super) const COMMANDS: Group = Group {
             "Lists and changes the users.",
             &[NoScript, NoMulti, Loading, Stale], &[], run!(acl))
             .needs(Needs::Subcommands(&[("CAT", Needs::Login), ("GENPASS", Needs::Login), ("WHOAMI", Needs::Login)]))
-            .read_only_if(is_for_all).audit(audit),
+            .read_only_if(is_for_all).audit(audit).first_secret(|_| Some(2)),
     ],
 };

@@ -220,6 +220,11 @@ fn audit_load(request: &Request) -> Audit {
 /// The handlers check the names in their requests, with [`entity_access`].
 const CHECKED_BY_HANDLER: Needs = Needs::Custom(|_, _, _| Ok(()));
 
+/// Finds the encoded command of a request on the users. A restore writes them with their password hashes.
+fn find_users(request: &[Vec<u8>]) -> Option<usize> {
+    (request.get(1)? == kvs::USERS).then_some(2)
+}
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "generic",
@@ -227,11 +232,11 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("ENTITY.EXEC", -3, "name command [ID id]",
             "Executes an encoded entity command from a typed client.",
             &[Write, DenyOom, OnlyDatabase0, TypedClient, StoredNames], &[key(1, &[RW, Access, Update])], run!(exec)).read_only_if(is_query).audit(audit_exec)
-            .needs(CHECKED_BY_HANDLER).categories(Categories::NONE),
+            .needs(CHECKED_BY_HANDLER).categories(Categories::NONE).first_secret(find_users),
         Command::new("ENTITY.LOAD", -3, "name command [name command…]",
             "Writes whole entities from a typed client.",
             &[Write, DenyOom, NoMulti, OnlyDatabase0, TypedClient, StoredNames], &[key(1, &[OW, Update]).range(-1, 2)], run!(load)).needs(CHECKED_BY_HANDLER)
-            .categories(Categories::NONE).audit(audit_load),
+            .categories(Categories::NONE).audit(audit_load).first_secret(find_users),
         Command::new("ENTITY.READ", -3, "name query [name query…]",
             "Executes encoded entity queries from a typed client.",
             &[ReadOnly, NoMulti, OnlyDatabase0, TypedClient, StoredNames], &[key(1, &[RO, Access]).range(-1, 2)], run!(read)).needs(CHECKED_BY_HANDLER)

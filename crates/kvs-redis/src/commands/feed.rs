@@ -360,7 +360,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("FEED.HEAD", -2, "fid [RAW]", "Returns the newest entry.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(head)),
         Command::new("FEED.LEN", 2, "fid", "Returns the number of entries.",
-            &[ReadOnly, Fast], &[key(1, &[RO])], run!(len)),
+            &[ReadOnly, Fast, ReturnsLength], &[key(1, &[RO])], run!(len)),
         Command::new("FEED.NEXT", -3, "fid eid [RAW]", "Returns the next older entry.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(next)),
         Command::new("FEED.PREV", -3, "fid eid [RAW]", "Returns the next newer entry.",

@@ -138,7 +138,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("LEADERBOARD.CLEAR", 2, "id", "Removes all members.",
             &[Write], &[key(1, &[RW, Delete])], run!(clear)),
         Command::new("LEADERBOARD.LEN", 2, "id", "Returns the number of members.",
-            &[ReadOnly, Fast], &[key(1, &[RO])], run!(len)),
+            &[ReadOnly, Fast, ReturnsLength], &[key(1, &[RO])], run!(len)),
         Command::new("LEADERBOARD.RANK", 3, "id member", "Returns a member's rank; 1 is the best.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(rank)),
         Command::new("LEADERBOARD.REMOVE", 3, "id member", "Removes a member and returns its score.",

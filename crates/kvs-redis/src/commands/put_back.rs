@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::ring::database::follow;
 use super::util::pop::retry_key;
 use super::util::watch::Watch;
-use crate::call::{Command, Flag, Server};
+use crate::call::{Command, Flag, Server, Undo};
 use crate::wire::{Request, float, is, shown, values};
 
 /// How long the pops of one connection are retried. It is less than the window of their idempotency keys.
@@ -25,41 +25,10 @@ pub(crate) struct PopRequest {
     pub(crate) request: Request,
 }
 
-/// How a command removes its items.
-#[derive(Clone, Copy)]
-enum Kind {
-    List(End),
-    /// The end follows the keys.
-    ListWithEnd,
-    SortedSet,
-    Set,
-    /// The ends follow the keys, unless they are those of `BRPOPLPUSH`.
-    Move,
-}
-
-impl Kind {
-    /// Returns the kind of `command`, and whether its reply starts with the key. A move that doesn't block is left out: it
-    /// loses nothing, and may be sent only for its effect.
-    fn of(command: &Command) -> Option<(Self, bool)> {
-        Some(match command.name {
-            "LPOP" => (Self::List(End::Front), false),
-            "RPOP" => (Self::List(End::Back), false),
-            "BLPOP" => (Self::List(End::Front), true),
-            "BRPOP" => (Self::List(End::Back), true),
-            "LMPOP" | "BLMPOP" => (Self::ListWithEnd, true),
-            "ZPOPMIN" | "ZPOPMAX" => (Self::SortedSet, false),
-            "BZPOPMIN" | "BZPOPMAX" | "ZMPOP" | "BZMPOP" => (Self::SortedSet, true),
-            "SPOP" => (Self::Set, false),
-            "BLMOVE" | "BRPOPLPUSH" => (Self::Move, false),
-            _ => return None,
-        })
-    }
-}
-
 impl PopRequest {
     /// Returns whether [`put_back`] can undo `command`.
     pub(crate) fn can_undo(command: &Command) -> bool {
-        Kind::of(command).is_some()
+        command.undo.is_some()
     }
 
     /// Returns whether `command` is sent for the items that it takes, whether or not it can be undone.
@@ -98,38 +67,38 @@ impl PopRequest {
         reply: &[u8],
         options: CallOptions,
     ) -> Result<(), DbaError> {
-        let Some((kind, starts_with_key)) = Kind::of(self.command) else { return Ok(()) };
+        let Some(undo) = self.command.undo else { return Ok(()) };
         let keys: Vec<&[u8]> = self.command.keys(&self.request).map(Vec::as_slice).collect();
         let mut items: Vec<&[u8]> = values(reply).collect();
-        let key = if starts_with_key && !items.is_empty() {
+        let key = if self.command.has(Flag::ReturnsKey) && !items.is_empty() {
             Some(items.remove(0))
         } else {
             keys.first().copied()
         };
         let Some(key) = key else { return Ok(()) };
-        match kind {
-            Kind::List(end) => {
+        match undo {
+            Undo::List(end) => {
                 entities.list::<Vec<u8>>(key).with(options).put_back(end, items).await
             }
-            Kind::ListWithEnd => {
+            Undo::ListWithEnd => {
                 // The name, the timeout of a blocking command and the number of keys come first.
                 let end = self.end_at(2 + usize::from(self.command.is_blocking()) + keys.len());
                 entities.list::<Vec<u8>>(key).with(options).put_back(end, items).await
             }
-            Kind::SortedSet => {
+            Undo::SortedSet => {
                 let mut members = Vec::new();
                 for [member, score] in items.as_chunks::<2>().0 {
                     members.extend(float::parse_bound(score).map(|score| (member.to_vec(), score)));
                 }
                 entities.zset::<Vec<u8>>(key).with(options).put_back(members).await
             }
-            Kind::Set => entities.set::<Vec<u8>>(key).with(options).put_back(items).await,
-            Kind::Move => {
+            Undo::Set => entities.set::<Vec<u8>>(key).with(options).put_back(items).await,
+            Undo::Move | Undo::MoveWithEnds => {
                 let (Some(&destination), Some(&element)) = (keys.get(1), items.first()) else {
                     return Ok(());
                 };
-                let (from, to) = match self.command.name {
-                    "BLMOVE" => (self.end_at(3), self.end_at(4)),
+                let (from, to) = match undo {
+                    Undo::MoveWithEnds => (self.end_at(3), self.end_at(4)),
                     _ => (End::Back, End::Front),
                 };
                 move_back(entities, element, (key, from), (destination, to)).await

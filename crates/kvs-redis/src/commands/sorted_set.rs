@@ -94,7 +94,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("SORTED.INSERT", 3, "ns value", "Adds an element.",
             &[Write, DenyOom], &[key(1, &[RW, Insert])], run!(insert)),
         Command::new("SORTED.LEN", 2, "ns", "Returns the number of elements.",
-            &[ReadOnly, Fast], &[key(1, &[RO])], run!(len)),
+            &[ReadOnly, Fast, ReturnsLength], &[key(1, &[RO])], run!(len)),
         Command::new("SORTED.REMOVE", 3, "ns value", "Removes an element.",
             &[Write], &[key(1, &[RW, Delete])], run!(remove)),
     ],

@@ -4,59 +4,12 @@
 //! and misses, which are read off the reply, so that no handler has to count anything.
 
 use std::collections::VecDeque;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use crate::call::{Command, Flag};
 use crate::commands::registry;
 use crate::state::Stats;
 use crate::wire::{Decoder, Item, Request, elements, is_absent, is_error};
-
-/// The lookup of each command, in the order of the table.
-static LOOKUPS: LazyLock<Vec<Lookup>> =
-    LazyLock::new(|| registry::all().iter().map(Lookup::of).collect());
-
-/// How a command's reply shows whether it has found anything.
-#[derive(Clone, Copy, Debug)]
-enum Lookup {
-    /// The command doesn't count as a lookup.
-    None,
-    /// A miss is null or empty.
-    Value,
-    /// A miss is 0.
-    Length,
-    /// Each element is the value of a key.
-    Values,
-    /// The reply is the number of keys that exist.
-    Count,
-}
-
-impl Lookup {
-    fn of(command: &Command) -> Self {
-        match command.name {
-            _ if !command.has(Flag::ReadOnly) || command.key_specs.is_empty() => Self::None,
-            "PFCOUNT" => Self::Length,
-            "MGET" => Self::Values,
-            "EXISTS" | "TOUCH" => Self::Count,
-            name if name.ends_with("LEN") || name.ends_with("CARD") => Self::Length,
-            _ => Self::Value,
-        }
-    }
-
-    /// Returns the number of hits and of lookups.
-    fn hits(self, reply: &[u8], arguments: u64) -> (u64, u64) {
-        match self {
-            Self::None => (0, 0),
-            Self::Value => ((!is_absent(reply)).into(), 1),
-            Self::Length => ((reply != b":0\r\n").into(), 1),
-            Self::Values => (elements(reply).filter(|it| !is_absent(it)).count() as u64, arguments),
-            Self::Count => match Decoder(reply).next() {
-                Some(Item::Integer(count)) => (count.unsigned_abs(), arguments),
-                _ => (0, arguments),
-            },
-        }
-    }
-}
 
 /// Pairs the requests of one connection with their replies, and counts them.
 #[derive(Default)]
@@ -96,14 +49,12 @@ impl Meter {
             return self.queued.push(request);
         }
         request.count_outcome(stats, reply);
-        match command.name {
-            "MULTI" if reply == b"+OK\r\n" => self.queued = vec![request],
-            "EXEC" | "DISCARD" | "RESET" => {
-                let queued = std::mem::take(&mut self.queued);
-                let outcomes = queued.iter().skip(1).zip(elements(reply));
-                outcomes.for_each(|(request, reply)| request.count_outcome(stats, reply));
-            }
-            _ => {}
+        if command.has(Flag::EndsMulti) {
+            let queued = std::mem::take(&mut self.queued);
+            let outcomes = queued.iter().skip(1).zip(elements(reply));
+            outcomes.for_each(|(request, reply)| request.count_outcome(stats, reply));
+        } else if command.name == "MULTI" && reply == b"+OK\r\n" {
+            self.queued = vec![request];
         }
     }
 
@@ -116,14 +67,31 @@ impl Meter {
 impl Started {
     /// Counts the error, hits or misses in the reply to this request.
     fn count_outcome(&self, stats: &Stats, reply: &[u8]) {
-        let Some((totals, lookup)) = stats.command(self.index).zip(LOOKUPS.get(self.index)) else {
-            return;
-        };
+        let Some(totals) = stats.command(self.index) else { return };
         if is_error(reply) {
             return totals.errors.add(1);
         }
-        let (hits, lookups) = lookup.hits(reply, self.arguments);
+        let (hits, lookups) = self.hits(reply);
         stats.hits.add(hits);
         stats.misses.add(lookups.saturating_sub(hits));
+    }
+
+    /// Returns the number of hits and of lookups in `reply`.
+    fn hits(&self, reply: &[u8]) -> (u64, u64) {
+        let Self { command, arguments, .. } = *self;
+        if !command.has(Flag::ReadOnly) || command.key_specs.is_empty() {
+            (0, 0)
+        } else if command.has(Flag::ReturnsLength) {
+            ((reply != b":0\r\n").into(), 1)
+        } else if command.has(Flag::ReturnsEachValue) {
+            (elements(reply).filter(|it| !is_absent(it)).count() as u64, arguments)
+        } else if command.has(Flag::ReturnsKeyCount) {
+            match Decoder(reply).next() {
+                Some(Item::Integer(count)) => (count.unsigned_abs(), arguments),
+                _ => (0, arguments),
+            }
+        } else {
+            ((!is_absent(reply)).into(), 1)
+        }
     }
 }

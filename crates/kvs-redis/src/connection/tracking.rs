@@ -28,8 +28,8 @@ pub(super) fn begin(
     }
     // `CLIENT CACHING` applies to the next command, or to a whole transaction.
     let keeps_caching = match client.transaction {
-        Some(_) => !matches!(command.name, "EXEC" | "DISCARD"),
-        None => matches!(command.name, "CLIENT" | "MULTI"),
+        Some(_) => !command.has(Flag::EndsMulti),
+        None => command.has(Flag::KeepsCaching),
     };
     let tracker = client.tracker.as_mut()?;
     tracker.is_exception &= keeps_caching;

@@ -416,7 +416,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("BOARD.INFO", 2, "key", "Returns a board's rules and readable periods.",
             &[ReadOnly], &[key(1, &[RO, Access])], run!(info)),
         Command::new("BOARD.LEN", -2, "key [PERIOD period]", "Returns the number of members.",
-            &[ReadOnly, Fast], &[key(1, &[RO])], run!(count)),
+            &[ReadOnly, Fast, ReturnsLength], &[key(1, &[RO])], run!(count)),
         Command::new("BOARD.MSUBMIT", -6, "key mode [WITHDATA] [PERIOD period] [SHARED] [UNRANKED] [ID text] ENTRIES member score [data] [member score [data]…]",
             "Submits the scores of several members atomically. The mode is SET, ADD or BEST.",
             &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(submit_all)),

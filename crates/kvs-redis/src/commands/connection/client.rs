@@ -155,6 +155,6 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("CLIENT", -2, "CACHING answer|GETNAME|GETREDIR|ID|INFO|KILL filter…|LIST [TYPE type] [ID id…]|MAXAGE milliseconds|NO-EVICT mode|NO-TOUCH mode|REPLY mode|SETINFO attribute value|SETNAME name|\
              TRACKING switch [BCAST] [PREFIX prefix…] [OPTIN] [OPTOUT] [NOLOOP]|TRACKINGINFO|UNBLOCK id [reason]",
             "Configures this connection, or lists, unblocks or closes the node's connections.",
-            &[NoScript, Loading, Stale, ReturnsText, InSentinel], &[], Handler::Sync(client)).needs(NEEDS),
+            &[NoScript, Loading, Stale, ReturnsText, InSentinel, KeepsCaching], &[], Handler::Sync(client)).needs(NEEDS),
     ],
 };

@@ -202,17 +202,25 @@ fn write_hello(client: &mut Client) {
     }
 }
 
+/// Finds where the credentials of a `HELLO` request may start.
+fn find_credentials(request: &[Vec<u8>]) -> Option<usize> {
+    let option = if is(request.get(2)?, "SETNAME") { 4 } else { 2 };
+    Some(option + usize::from(is(request.get(option)?, "AUTH")))
+}
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "connection",
     commands: &[
         Command::new("AUTH", -2, "[username] password", "Authenticates the connection.",
-            &[NoScript, Loading, Stale, Fast, NoAuth, ConnectionState, InSentinel], &[], Handler::Sync(auth)).needs(Needs::Login),
+            &[NoScript, Loading, Stale, Fast, NoAuth, ConnectionState, InSentinel], &[], Handler::Sync(auth)).needs(Needs::Login)
+            .first_secret(|_| Some(1)),
         Command::new("ECHO", 2, "message", "Returns its argument.",
             &[Loading, Stale, Fast], &[], Handler::Sync(echo)).needs(Needs::Login),
         Command::new("HELLO", -1, "[protover] [AUTH username password] [SETNAME name]",
             "Selects the protocol version, and optionally authenticates.",
-            &[NoScript, Loading, Stale, Fast, NoAuth, ConnectionState, InSentinel], &[], Handler::Sync(hello)).needs(Needs::Login),
+            &[NoScript, Loading, Stale, Fast, NoAuth, ConnectionState, InSentinel], &[], Handler::Sync(hello)).needs(Needs::Login)
+            .first_secret(find_credentials),
         Command::new("PING", -1, "[message]", "Returns PONG, or its argument.",
             &[Fast, WhileSubscribed, InSentinel], &[], Handler::Sync(ping)).needs(Needs::Login),
         Command::new("QUIT", -1, "", "Closes the connection.",
@@ -222,7 +230,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("READWRITE", 1, "", "Makes reads linearizable again.",
             &[Loading, Stale, Fast, ConnectionState], &[], Handler::Sync(readwrite)).needs(Needs::Login),
         Command::new("RESET", 1, "", "Resets the connection to its initial state.",
-            &[NoScript, Loading, Stale, Fast, NoAuth, NotQueued, ConnectionState, WhileSubscribed], &[], Handler::Sync(reset)).needs(Needs::Login),
+            &[NoScript, Loading, Stale, Fast, NoAuth, NotQueued, ConnectionState, WhileSubscribed, EndsMulti], &[], Handler::Sync(reset)).needs(Needs::Login),
         Command::new("SELECT", 2, "index", "Selects one of the databases 0 to 15.",
             &[Loading, Stale, Fast, ConnectionState], &[], Handler::Sync(select)).needs(Needs::Login),
     ],

@@ -201,7 +201,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("LINSERT", 5, "key before-or-after pivot element", "Inserts an element next to another.",
             &[Write, DenyOom, Ordered], &[key(1, &[RW, Insert])], run!(linsert)),
         Command::new("LLEN", 2, "key", "Returns the number of elements.",
-            &[ReadOnly, Fast, Ordered], &[key(1, &[RO])], run!(llen)),
+            &[ReadOnly, Fast, Ordered, ReturnsLength], &[key(1, &[RO])], run!(llen)),
         Command::new("LPOS", -3, "key element [RANK rank] [COUNT count] [MAXLEN len]",
             "Returns the indexes of matching elements.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(lpos)),

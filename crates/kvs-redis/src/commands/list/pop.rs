@@ -9,7 +9,7 @@ use kvs::{CallOptions, DbaError, End, List};
 use super::{GROUP, end_of, list, pop_event, push_event};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, Handler, KeySpec, key, run};
+use crate::call::{Call, Command, Group, Handler, KeySpec, Undo, key, run};
 use crate::commands::util::args::{Options, args_and_options};
 use crate::commands::util::pop::{self, Pop, Popped};
 use crate::wire::{CommandResult, ErrorCode, ErrorReply, Reply, Request, Response, is, is_absent};
@@ -221,25 +221,26 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("BLMOVE", 6, "source destination from-end to-end timeout",
             "Moves an element to another list, or waits for one.",
-            &[Write, DenyOom, Blocking, Ordered], &[SOURCE, DESTINATION], MOVE),
+            &[Write, DenyOom, Blocking, Ordered], &[SOURCE, DESTINATION], MOVE).undo(Undo::MoveWithEnds),
         Command::new("BLMPOP", -5, "timeout numkeys key… left-or-right [COUNT count]",
             "Pops elements from the first non-empty list, or waits for one.",
-            &[Write, Blocking, Ordered], &[key(2, &[RW, Access, Delete]).counted()], run!(blmpop)),
+            &[Write, Blocking, Ordered, ReturnsKey], &[key(2, &[RW, Access, Delete]).counted()], run!(blmpop))
+            .undo(Undo::ListWithEnd),
         Command::new("BLPOP", -3, "key… timeout", "Pops the first element of the first non-empty list, or waits for one.",
-            &[Write, Blocking, Ordered], &[SOURCE.range(-2, 1)], run!(blpop)),
+            &[Write, Blocking, Ordered, ReturnsKey], &[SOURCE.range(-2, 1)], run!(blpop)).undo(Undo::List(End::Front)),
         Command::new("BRPOP", -3, "key… timeout", "Pops the last element of the first non-empty list, or waits for one.",
-            &[Write, Blocking, Ordered], &[SOURCE.range(-2, 1)], run!(blpop)),
+            &[Write, Blocking, Ordered, ReturnsKey], &[SOURCE.range(-2, 1)], run!(blpop)).undo(Undo::List(End::Back)),
         Command::new("BRPOPLPUSH", 4, "source destination timeout",
             "Moves the last element to the front of another list, or waits for one.",
-            &[Write, DenyOom, Blocking, Ordered], &[SOURCE, DESTINATION], MOVE),
+            &[Write, DenyOom, Blocking, Ordered], &[SOURCE, DESTINATION], MOVE).undo(Undo::Move),
         Command::new("LMOVE", 5, "source destination from-end to-end", "Moves an element to another list atomically.",
             &[Write, DenyOom, Ordered], &[SOURCE, DESTINATION], MOVE),
         Command::new("LMPOP", -4, "numkeys key… left-or-right [COUNT count]", "Pops elements from the first non-empty list.",
-            &[Write, Ordered], &[SOURCE.counted()], run!(lmpop)),
+            &[Write, Ordered, ReturnsKey], &[SOURCE.counted()], run!(lmpop)).undo(Undo::ListWithEnd),
         Command::new("LPOP", -2, "key [count]", "Removes and returns the first elements.",
-            &[Write, Fast, Ordered], &[SOURCE], run!(lpop)),
+            &[Write, Fast, Ordered], &[SOURCE], run!(lpop)).undo(Undo::List(End::Front)),
         Command::new("RPOP", -2, "key [count]", "Removes and returns the last elements.",
-            &[Write, Fast, Ordered], &[SOURCE], run!(lpop)),
+            &[Write, Fast, Ordered], &[SOURCE], run!(lpop)).undo(Undo::List(End::Back)),
         Command::new("RPOPLPUSH", 3, "source destination", "Moves the last element to the front of another list atomically.",
             &[Write, DenyOom, Ordered], &[SOURCE, DESTINATION], MOVE),
     ],

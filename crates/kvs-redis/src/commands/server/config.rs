@@ -164,6 +164,11 @@ fn changes_nothing(request: &Request) -> bool {
     }
 }
 
+/// Finds the value of the first parameter that is a password.
+fn find_password(request: &[Vec<u8>]) -> Option<usize> {
+    Some(request.iter().position(|it| is(it, "requirepass") || is(it, "masterauth"))? + 1)
+}
+
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "server",
@@ -171,6 +176,6 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("CONFIG", -2, "GET pattern…|RESETSTAT|SET parameter value",
             "Returns or sets configuration parameters, or resets the statistics.",
             &[Admin, NoScript, Loading, Stale], &[], run!(config)).read_only_if(changes_nothing)
-            .needs(Needs::Subcommands(&[("GET", Needs::Keys)])),
+            .needs(Needs::Subcommands(&[("GET", Needs::Keys)])).first_secret(find_password),
     ],
 };

@@ -95,7 +95,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("SINTER", -2, "key…", "Returns the intersection of sets.",
             &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).range(-1, 1)], run!(combine)),
         Command::new("SINTERCARD", -3, "numkeys key… [LIMIT limit]", "Counts the intersection of sets.",
-            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).counted()], run!(sintercard)),
+            &[ReadOnly, Ordered, Atomic, ReturnsLength], &[key(1, &[RO, Access]).counted()], run!(sintercard)),
         // Redis 7.2 describes this destination as `RW`, unlike the others.
         Command::new("SINTERSTORE", -3, "destination key…", "Stores the intersection of sets.",
             &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[RW, Update]), key(2, &[RO, Access]).range(-1, 1)],

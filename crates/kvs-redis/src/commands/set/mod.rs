@@ -10,7 +10,7 @@ use super::util::pop::{self, Pop};
 use super::util::scan::{self, ScanOptions};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run};
+use crate::call::{Call, Command, Group, Undo, key, run};
 use crate::wire::{CommandResult, ErrorReply, Reply, Request, decimal};
 
 /// The group name in `COMMAND DOCS`.
@@ -200,7 +200,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("SADD", -3, "key member…", "Adds members and returns how many are new.",
             &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Insert])], run!(sadd)),
         Command::new("SCARD", 2, "key", "Returns the number of members.",
-            &[ReadOnly, Fast, Ordered], &[key(1, &[RO])], run!(scard)),
+            &[ReadOnly, Fast, Ordered, ReturnsLength], &[key(1, &[RO])], run!(scard)),
         Command::new("SISMEMBER", 3, "key member", "Returns whether the set has a member.",
             &[ReadOnly, Fast, Ordered], &[key(1, &[RO])], run!(sismember)),
         Command::new("SMEMBERS", 2, "key", "Returns all members.",
@@ -210,7 +210,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("SMOVE", 4, "source destination member", "Moves a member to another set atomically.",
             &[Write, Fast, Ordered, Atomic], &[key(1, &[RW, Access, Delete]), key(2, &[RW, Insert])], run!(smove)),
         Command::new("SPOP", -2, "key [count]", "Removes and returns random members.",
-            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete])], run!(spop)),
+            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete])], run!(spop)).undo(Undo::Set),
         Command::new("SRANDMEMBER", -2, "key [count]", "Returns random members.",
             &[ReadOnly, Ordered, NotCached], &[key(1, &[RO, Access])], run!(srandmember)),
         Command::new("SREM", -3, "key member…", "Removes members and returns how many existed.",

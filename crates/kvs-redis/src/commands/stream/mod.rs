@@ -343,7 +343,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("XDEL", -3, "key id…", "Deletes entries and returns how many existed.",
             &[Write, Fast, Ordered], &[key(1, &[RW, Delete])], run!(xdel)),
         Command::new("XLEN", 2, "key", "Returns the number of entries.",
-            &[ReadOnly, Fast, Ordered], &[key(1, &[RO])], run!(xlen)),
+            &[ReadOnly, Fast, Ordered, ReturnsLength], &[key(1, &[RO])], run!(xlen)),
         Command::new("XRANGE", -4, "key start end [COUNT count]", "Returns the entries in a range of ids, oldest first.",
             &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(xrange)),
         Command::new("XREVRANGE", -4, "key end start [COUNT count]", "Returns the entries in a range of ids, newest first.",

@@ -89,7 +89,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("PFADD", -2, "key [element…]", "Adds elements to a HyperLogLog, and returns whether it changed.",
             &[Write, DenyOom, Fast, Ordered, Atomic], &[key(1, &[RW, Insert])], run!(pfadd)),
         Command::new("PFCOUNT", -2, "key…", "Estimates the number of distinct elements in the union of HyperLogLogs.",
-            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).range(-1, 1)], run!(pfcount))
+            &[ReadOnly, Ordered, Atomic, ReturnsLength], &[key(1, &[RO, Access]).range(-1, 1)], run!(pfcount))
             .only_if(Atomic, |request| request.len() > 2),
         Command::new("PFMERGE", -2, "destination [source…]", "Adds the elements of other HyperLogLogs to the first.",
             &[Write, DenyOom, Ordered, Atomic], &[key(1, &[RW, Access, Insert]), key(2, &[RO, Access]).range(-1, 1)], run!(pfmerge)),

@@ -364,7 +364,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("INCRBY", 3, "key increment", "Adds to an integer.",
             &[Write, DenyOom, Fast, Ordered, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(incrby)),
         Command::new("MGET", -2, "key…", "Returns the values of several strings, up to 32 MiB in total.",
-            &[ReadOnly, Fast], &[key(1, &[RO, Access]).range(-1, 1)], run!(mget)),
+            &[ReadOnly, Fast, ReturnsEachValue], &[key(1, &[RO, Access]).range(-1, 1)], run!(mget)),
         Command::new("MSET", -3, "key value [key value…]", "Sets several strings, not atomically.",
             &[Write, DenyOom], &[key(1, &[OW, Update]).range(-1, 2)], run!(mset)),
         Command::new("MSETNX", -3, "key value [key value…]",

@@ -98,7 +98,7 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("SETRANGE", 4, "key offset value", "Overwrites part of a string.",
             &[Write, DenyOom, Ordered], &[key(1, &[RW, Update])], run!(setrange)),
         Command::new("STRLEN", 2, "key", "Returns the length of a string.",
-            &[ReadOnly, Fast], &[key(1, &[RO])], run!(strlen)),
+            &[ReadOnly, Fast, ReturnsLength], &[key(1, &[RO])], run!(strlen)),
         Command::new("SUBSTR", 4, "key start end", "Returns a substring. The old name of GETRANGE.",
             &[ReadOnly], &[key(1, &[RO, Access])], run!(getrange)),
     ],

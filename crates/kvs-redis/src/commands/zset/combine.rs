@@ -177,7 +177,7 @@ pub(crate) const COMMANDS: Group = Group {
             "Returns the intersection of sorted sets.",
             &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).counted()], run!(combine)),
         Command::new("ZINTERCARD", -3, "numkeys key… [LIMIT limit]", "Counts the intersection of sorted sets.",
-            &[ReadOnly, Ordered, Atomic], &[key(1, &[RO, Access]).counted()], run!(zintercard)),
+            &[ReadOnly, Ordered, Atomic, ReturnsLength], &[key(1, &[RO, Access]).counted()], run!(zintercard)),
         Command::new("ZINTERSTORE", -4, "destination numkeys key… [WEIGHTS weight…] [AGGREGATE function]",
             "Stores the intersection of sorted sets.",
             &[Write, DenyOom, Ordered, OwnTransactions], &[key(1, &[OW, Update]), key(2, &[RO, Access]).counted()],

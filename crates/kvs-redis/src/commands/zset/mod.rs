@@ -275,7 +275,7 @@ pub(crate) const COMMANDS: Group = Group {
             "Sets scores atomically and returns how many members are new.",
             &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Update])], run!(zadd)),
         Command::new("ZCARD", 2, "key", "Returns the number of members.",
-            &[ReadOnly, Fast, Ordered], &[key(1, &[RO])], run!(zcard)),
+            &[ReadOnly, Fast, Ordered, ReturnsLength], &[key(1, &[RO])], run!(zcard)),
         Command::new("ZINCRBY", 4, "key increment member", "Adds a number to a member's score.",
             &[Write, DenyOom, Fast, Ordered, ReturnsNumber], &[key(1, &[RW, Access, Update])], run!(zincrby)),
         Command::new("ZMSCORE", -3, "key member…", "Returns the scores of several members.",

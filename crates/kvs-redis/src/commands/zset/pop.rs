@@ -6,7 +6,7 @@ use kvs::{CallOptions, DbaError, Order, ZSet};
 use super::{GROUP, Members, write_member, write_members, write_pairs};
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
-use crate::call::{Call, Command, Group, key, run};
+use crate::call::{Call, Command, Group, Undo, key, run};
 use crate::commands::util::args::{Options, args_and_options};
 use crate::commands::util::pop::{self, Pop, Popped};
 use crate::wire::{CommandResult, ErrorReply, Reply, Request, is};
@@ -122,16 +122,19 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("BZMPOP", -5, "timeout numkeys key… min-or-max [COUNT count]",
             "Pops members from the first non-empty key, or waits for one.",
-            &[Write, Blocking, Ordered], &[key(2, &[RW, Access, Delete]).counted()], run!(bzmpop)),
+            &[Write, Blocking, Ordered, ReturnsKey], &[key(2, &[RW, Access, Delete]).counted()], run!(bzmpop))
+            .undo(Undo::SortedSet),
         Command::new("BZPOPMAX", -3, "key… timeout", "Pops the highest score of the first non-empty key, or waits for one.",
-            &[Write, Blocking, Fast, Ordered], &[key(1, &[RW, Access, Delete]).range(-2, 1)], run!(bzpop)),
+            &[Write, Blocking, Fast, Ordered, ReturnsKey], &[key(1, &[RW, Access, Delete]).range(-2, 1)], run!(bzpop))
+            .undo(Undo::SortedSet),
         Command::new("BZPOPMIN", -3, "key… timeout", "Pops the lowest score of the first non-empty key, or waits for one.",
-            &[Write, Blocking, Fast, Ordered], &[key(1, &[RW, Access, Delete]).range(-2, 1)], run!(bzpop)),
+            &[Write, Blocking, Fast, Ordered, ReturnsKey], &[key(1, &[RW, Access, Delete]).range(-2, 1)], run!(bzpop))
+            .undo(Undo::SortedSet),
         Command::new("ZMPOP", -4, "numkeys key… min-or-max [COUNT count]", "Pops members from the first non-empty key.",
-            &[Write, Ordered], &[key(1, &[RW, Access, Delete]).counted()], run!(zmpop)),
+            &[Write, Ordered, ReturnsKey], &[key(1, &[RW, Access, Delete]).counted()], run!(zmpop)).undo(Undo::SortedSet),
         Command::new("ZPOPMAX", -2, "key [count]", "Removes and returns the members with the highest scores.",
-            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete])], run!(zpop)),
+            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete])], run!(zpop)).undo(Undo::SortedSet),
         Command::new("ZPOPMIN", -2, "key [count]", "Removes and returns the members with the lowest scores.",
-            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete])], run!(zpop)),
+            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete])], run!(zpop)).undo(Undo::SortedSet),
     ],
 };
