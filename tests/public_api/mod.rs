@@ -7,7 +7,7 @@
 //! A compile error here means that a change breaks users' programs. If a release had the path, keep
 //! it working with a re-export or an alias. Otherwise update the list. Add new public items too.
 
-#![allow(dead_code, unused_imports, reason = "items are only named, never used")]
+#![allow(dead_code, deprecated, unused_imports, reason = "items are only named, never used")]
 
 /// Names associated functions and constants.
 ///

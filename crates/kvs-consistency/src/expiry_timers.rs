@@ -11,7 +11,7 @@ use kvs_core::entity::{Begun, Rows, Turn, header};
 use kvs_core::key_events::Topic;
 use kvs_core::{Batch, CallOptions, DbaError, EntityStore, Result};
 
-use crate::timers::{self, LogWrites, log_of};
+use crate::timers::{self, LogWrites};
 
 /// How long a timer waits for the lock of its key.
 const BUSY_KEY_WAIT: Duration = Duration::from_millis(250);
@@ -41,6 +41,31 @@ async fn last_header(store: &dyn EntityStore, name: &[u8]) -> Result<Option<Vec<
     Rows::new(store.transactions().rows_at(0), name).header().await
 }
 
+/// Returns the entity's expiry time after `writes`, if they change its header.
+fn written_expiry(writes: &Batch) -> Option<Option<u64>> {
+    let written = writes.ops().iter().rfind(|op| *op.clustering() == header::CLUSTERING)?;
+    Some(written.value().and_then(header::expires_at_ms))
+}
+
+/// Returns whether `writes` to a locked entity, whose header is `current`, may need an [`update`]. It never waits.
+pub(crate) fn may_move(
+    store: &dyn EntityStore,
+    name: &[u8],
+    current: Option<&[u8]>,
+    writes: &Batch,
+) -> bool {
+    let Some(after) = written_expiry(writes).filter(|_| are_kept(store)) else { return false };
+    let differs = |before: Option<&[u8]>| before.and_then(header::expires_at_ms) != after;
+    if current.is_some() {
+        return differs(current);
+    }
+    // An entity that has expired may still have its timer.
+    match store.transactions().rows_at(0).try_get(name, &header::CLUSTERING) {
+        Some(Ok(last)) => differs(last.as_deref()),
+        _ => true,
+    }
+}
+
 /// Adds to `log_writes` what moves the timer of a locked entity. Call it before its `writes` are submitted. `rows` must see the
 /// same time as the command.
 pub(crate) async fn update(
@@ -50,10 +75,10 @@ pub(crate) async fn update(
     log_writes: &mut LogWrites,
 ) -> Result<()> {
     let name = rows.name();
-    let written = writes.ops().iter().rfind(|op| *op.clustering() == header::CLUSTERING);
-    let Some((written, log)) = written.zip(log_of(store, name)) else { return Ok(()) };
+    let Some((after, log)) = written_expiry(writes).zip(store.change_logs().log_of(name)) else {
+        return Ok(());
+    };
     let before = last_header(store, name).await?.as_deref().and_then(header::expires_at_ms);
-    let after = written.value().and_then(header::expires_at_ms);
     if before == after {
         return Ok(());
     }
@@ -76,7 +101,7 @@ pub(crate) async fn update(
 
 /// Adds the timer of an entity that got its TTL while there was no subscriber.
 pub(crate) async fn repair(store: &dyn EntityStore, name: Arc<[u8]>) -> Result<()> {
-    if let Some(log) = log_of(store, &name)
+    if let Some(log) = store.change_logs().log_of(&name)
         && missing(store, &log, &name).await?.is_some()
         && let Begun::Turn(turn) = store.begin(name.clone(), &CallOptions::default()).await?
         && let Some(timer) = missing(store, &log, &name).await?
@@ -141,7 +166,7 @@ async fn lock(store: &dyn EntityStore, name: &Arc<[u8]>, options: &CallOptions) 
 }
 
 fn is_in(store: &dyn EntityStore, log: &Arc<[u8]>, name: &[u8]) -> bool {
-    log_of(store, name).as_ref() == Some(log)
+    store.change_logs().log_of(name).as_ref() == Some(log)
 }
 
 async fn report(

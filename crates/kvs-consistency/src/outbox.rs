@@ -3,18 +3,16 @@
 //! A move of database 0 pulls the keys that a request names, but no request names such a feed. So the courier reads the
 //! phase of the move itself, and delivers nothing to a feed that has yet to move.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::codec::{Bytes, Raw};
 use kvs_core::entity::Scope;
-use kvs_core::entity::operation::{LifecycleStep, Since};
+use kvs_core::entity::operation::LifecycleStep;
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::env::Env;
 use kvs_core::simulated::Safeguard;
 use kvs_core::{CallOptions, CommandId, Database, DbaError, EntityStore, Outcome};
-use parking_lot::Mutex;
 use tokio::task::yield_now;
 
 use crate::execute;
@@ -22,8 +20,6 @@ use crate::redis_settings::{MovePhase, RedisSettings};
 use crate::registry::{Command, DataType, Failure, FeedItem, FeedPage};
 use crate::reply::Answer;
 
-/// The maximum number of entities whose due times a [`Courier`] remembers. The others wait for the next walk.
-const TIMERS_MAX: usize = 100_000;
 /// An entry whose id is up to a day ahead of the feed's clock waits for that clock. With a new id it could be added twice, because
 /// the feed accepts a delayed attempt with the old one once its clock catches up.
 const AHEAD_MS_MAX: u64 = 86_400_000;
@@ -54,22 +50,17 @@ impl Sender for LocalSender<'_> {
     }
 }
 
-type Timers = BTreeMap<Arc<[u8]>, (u64, &'static DataType)>;
-
 /// Empties the outboxes that are due, and those that the garbage collector's walk finds.
-///
-/// Below feature level 3 there are no stored [timers](crate::timers), so the courier remembers the due times that it has seen.
 #[derive(Default)]
 pub(crate) struct Courier {
     /// Reaches entities on other nodes. `None` in an embedded store.
     sender: Option<Box<dyn Sender>>,
-    timers: Mutex<Timers>,
 }
 
 impl Courier {
     /// Creates the courier of a cluster node.
     pub(crate) fn new(sender: impl Sender + 'static) -> Self {
-        Self { sender: Some(Box::new(sender)), timers: Mutex::default() }
+        Self { sender: Some(Box::new(sender)) }
     }
 
     /// Empties the outbox of one entity, if its type has one.
@@ -77,52 +68,36 @@ impl Courier {
         &self,
         store: &dyn EntityStore,
         name: &Arc<[u8]>,
-        data_type: &'static DataType,
+        data_type: &DataType,
         env: &Env,
     ) -> Result<(), Failure> {
         let Some(command) = (data_type.lifecycle)(LifecycleStep::Outbox(None)) else {
             return Ok(());
         };
-        self.timers.lock().remove(name);
         // A dry run needs neither the entity's lock nor the ownership of its bucket.
         let (dry_run, options) =
             (Arc::new(Scope::dry_run(name.clone(), store.rows())), CallOptions::default());
-        let mut outbox: Outbox = command.apply(dry_run, name, &options, env).await?.take()?;
-        if let Some(outgoing) = &outbox.next {
-            let local = LocalSender(store, env);
-            let sender: &dyn Sender = match &self.sender {
-                Some(sender) => &**sender,
-                None => &local,
-            };
-            let may_move =
-                store.cluster().supports(name, Since::Level3) && Safeguard::ClosingsWait.is_on();
-            if may_move {
-                check_not_moving(sender, &feed_of(name, outgoing)).await?;
+        let outbox: Outbox = command.apply(dry_run, name, &options, env).await?.take()?;
+        let Some(outgoing) = &outbox.next else { return Ok(()) };
+        let local = LocalSender(store, env);
+        let sender: &dyn Sender = match &self.sender {
+            Some(sender) => &**sender,
+            None => &local,
+        };
+        let may_move = Safeguard::ClosingsWait.is_on();
+        if may_move {
+            check_not_moving(sender, &feed_of(name, outgoing)).await?;
+        }
+        // A move that starts now leaves an entry in database 0 behind, so its receipt needs another check.
+        let checks_moves = may_move && Database::of(name).is_zero();
+        let delivered = deliver(sender, name, data_type, &options, checks_moves).await;
+        delivered.inspect_err(|error| {
+            if error.is_refusal() {
+                let key = name.escape_ascii();
+                tracing::warn!(%key, %error, "can't add an entry to the key's feed; will retry");
             }
-            // A move that starts now leaves an entry in database 0 behind, so its receipt needs another check.
-            let checks_moves = may_move && Database::of(name).is_zero();
-            let delivered = deliver(sender, name, data_type, &options, checks_moves).await;
-            outbox = delivered.inspect_err(|error| {
-                if error.is_refusal() {
-                    let key = name.escape_ascii();
-                    tracing::warn!(%key, %error, "can't add an entry to the key's feed; will retry");
-                }
-            })?;
-        }
-        let mut timers = self.timers.lock();
-        if let Some(due_ms) = outbox.due_ms.filter(|_| timers.len() < TIMERS_MAX)
-            && !store.cluster().supports(name, Since::Level3)
-        {
-            timers.insert(name.clone(), (due_ms, data_type));
-        }
+        })?;
         Ok(())
-    }
-
-    /// Returns the entities whose outboxes are due.
-    pub(crate) fn due(&self, now_ms: u64) -> Vec<(Arc<[u8]>, &'static DataType)> {
-        let timers = self.timers.lock();
-        let due = timers.iter().filter(|(_, (due_ms, _))| *due_ms <= now_ms);
-        due.map(|(name, (_, data_type))| (name.clone(), *data_type)).collect()
     }
 }
 

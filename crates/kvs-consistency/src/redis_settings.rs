@@ -4,7 +4,7 @@ use kvs_core::codec::Raw;
 use kvs_core::{Database, Result, Value};
 use serde::{Deserialize, Serialize};
 
-/// The stored settings. They need feature level 3.
+/// The stored settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RedisSettings {
     /// The database that the ports serve as database 0.

@@ -107,19 +107,17 @@ impl Answer {
         Self(Repr::Value(output))
     }
 
-    /// Returns whether the owner failed to decode the command or the entity's rows.
-    pub(crate) fn is_decode_failure(&self) -> bool {
-        matches!(self.failure(), Some(Failure::Dba(DbaError::Decode { .. })))
-    }
-
     /// Returns the error of a node that has rejected the command because of its own state, such as a full disk or an upgrade
     /// that it hasn't learned of. It says nothing about earlier attempts, because the node may no longer be the owner.
     pub(crate) fn rejection(&self) -> Option<DbaError> {
         let failure = self.failure().filter(|it| !it.is_refusal() && !it.is_conflict())?;
         // On the wire, these errors lose their own variants.
-        (failure.outcome() == Outcome::NotApplied
-            && (failure.is_retryable() || failure.may_be_unsupported()))
-        .then(|| failure.into())
+        let is_about_node = failure.is_retryable()
+            || matches!(
+                failure,
+                Failure::Dba(DbaError::Unsupported { .. } | DbaError::Ring { .. })
+            );
+        (is_about_node && failure.outcome() == Outcome::NotApplied).then(|| failure.into())
     }
 
     /// Applies `change` to the failure, if the command failed.

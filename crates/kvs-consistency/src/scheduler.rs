@@ -23,7 +23,7 @@ use tokio::task::yield_now;
 use crate::expiry_timers::{self, Due};
 use crate::outbox::Courier;
 use crate::registry::DataType;
-use crate::timers::{KEY_BYTES, log_of, reset};
+use crate::timers::{KEY_BYTES, reset};
 
 /// The pause between two checks.
 pub(crate) const PERIOD: Duration = Duration::from_secs(2);
@@ -139,15 +139,9 @@ impl<'a> Check<'a> {
     async fn run(&self, kind: Kind, known: &mut Known) -> bool {
         let (store, now_ms) = (self.store, self.now_ms);
         let _no_restore = store.catalog().block_restores().await;
-        if kind == Kind::Outbox {
-            for (name, data_type) in self.courier.due(now_ms) {
-                self.courier.visit(store, &name, data_type, self.env).await.ok();
-            }
-        }
         let mut logs = store.change_logs().local_logs();
         logs.retain(|(log, version)| {
-            let is_idle = matches!(known.get(log), Some(Seen::FirstDue { version: seen, due_ms }) if Some(*seen) == *version && *due_ms > now_ms);
-            !is_idle && log_of(store, log).is_some()
+            !matches!(known.get(log), Some(Seen::FirstDue { version: seen, due_ms }) if Some(*seen) == *version && *due_ms > now_ms)
         });
         let logs = Vec::from_iter(
             logs.into_iter().map(|(log, version)| (known.remove(&log), log, version)),
@@ -252,7 +246,7 @@ impl<'a> Check<'a> {
 
     async fn run_outbox(&self, log: &Arc<[u8]>, key: Vec<u8>, name: Arc<[u8]>) -> Result<()> {
         let (_slot, store, mut earliest_ms) = (self.slots.acquire().await, self.store, 0);
-        if log_of(store, &name).as_ref() == Some(log)
+        if store.change_logs().log_of(&name).as_ref() == Some(log)
             && let Some(kind) = header::type_of(&*store.rows(), &name).await?
             && let Some(data_type) = DataType::named(&kind)
             && let Err(failure) = self.courier.visit(store, &name, data_type, self.env).await

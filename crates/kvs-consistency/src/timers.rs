@@ -1,4 +1,4 @@
-//! Stored timers, which say when entities' [outboxes](crate::outbox) are due. They need feature level 3.
+//! Stored timers, which say when entities' [outboxes](crate::outbox) are due.
 //!
 //! ```text
 //! ┌────┬───────────────┬──────────────────────┐
@@ -13,7 +13,6 @@
 use std::sync::Arc;
 
 use kvs_core::entity::changelog::TIMERS;
-use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Begun, Rows, header};
 use kvs_core::{Batch, CallOptions, EntityStore, Result};
 use xxhash_rust::xxh3::xxh3_128;
@@ -43,11 +42,6 @@ async fn stored_due_ms(store: &dyn EntityStore, name: &[u8]) -> Result<Option<u6
     Ok(Rows::new(store.rows(), name).header().await?.as_deref().and_then(due_ms))
 }
 
-/// Returns the change log that has the entity's timer, if the store keeps timers.
-pub(crate) fn log_of(store: &dyn EntityStore, name: &[u8]) -> Option<Arc<[u8]>> {
-    store.change_logs().log_of(name).filter(|_| store.cluster().supports(name, Since::Level3))
-}
-
 /// Adds to `writes` what moves the timer of a locked entity to `due_ms`. Call it before the entity's own writes are submitted.
 pub(crate) async fn set(
     store: &dyn EntityStore,
@@ -57,7 +51,7 @@ pub(crate) async fn set(
 ) -> Result<()> {
     let before = stored_due_ms(store, name).await?;
     if before != Some(due_ms)
-        && let Some(log) = log_of(store, name)
+        && let Some(log) = store.change_logs().log_of(name)
     {
         let batch = replace(name, before.map(|before| key(before, name)), Some(due_ms));
         add(writes, log, batch);
@@ -83,7 +77,7 @@ fn replace(name: &[u8], old: Option<Vec<u8>>, due_ms: Option<u64>) -> Batch {
 
 /// Adds the entity's timer if it is missing.
 pub(crate) async fn repair(store: &dyn EntityStore, name: &Arc<[u8]>) -> Result<()> {
-    if let Some(log) = log_of(store, name)
+    if let Some(log) = store.change_logs().log_of(name)
         && let Some(due_ms) = stored_due_ms(store, name).await?
         && Rows::new(store.rows(), &log).get(key(due_ms, name)).await?.is_none()
     {
@@ -101,7 +95,7 @@ pub(crate) async fn reset(
     earliest_ms: u64,
 ) -> Result<()> {
     // A timer that was restored from another ring may be in the wrong bucket.
-    let is_local = log_of(store, name).as_ref() == Some(log);
+    let is_local = store.change_logs().log_of(name).as_ref() == Some(log);
     let locked = if is_local { name } else { log };
     let Begun::Turn(turn) = store.begin(locked.clone(), &CallOptions::default()).await? else {
         return Ok(());

@@ -134,7 +134,7 @@ pub trait Dba: Send + Sync + 'static {
     }
 
     /// Returns whether data types may write the formats of feature level 3 to this store. That is so in an embedded entity
-    /// store, and on a ring that has reached the level.
+    /// store and on a ring. A plain store keeps the older formats.
     ///
     /// ```
     /// use std::sync::Arc;

@@ -114,8 +114,6 @@ impl CallOptions {
 
     /// Makes a write through an entity's handle idempotent under a key of the caller's choice. Use such a handle for that one
     /// write only. Reads, records, files and calls on many entities ignore the key.
-    ///
-    /// A cluster below feature level 2 refuses the write.
     pub fn idempotency_key(self, key: IdempotencyKey) -> Self {
         Self { idempotency_key: Some(key), ..self }
     }

@@ -3,7 +3,7 @@
 use kvs_core::codec::{Bytes, Encoded, Raw};
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
-    Access, Context, LifecycleStep, Operation, Output, PAGE_ITEMS_MAX, Since, page_items,
+    Access, Context, LifecycleStep, Operation, Output, PAGE_ITEMS_MAX, page_items,
 };
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::env::Env;
@@ -19,8 +19,7 @@ use crate::range::FeedRange;
 use crate::retention::Retention;
 use crate::state::State;
 
-/// A feed command or query. Entries are encoded as [`Value`]s. The commands after [`Newer`](Self::Newer) need feature
-/// level 2.
+/// A feed command or query. Entries are encoded as [`Value`]s.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum FeedCommand {
@@ -146,11 +145,6 @@ pub enum FeedCommand {
     /// Returns an upper bound on the entries' [stamps](crate::EntryStamp), or `None` if there are certainly no entries.
     /// Reads only the header.
     Newest,
-    /// A write that keeps the format of feature level 1. The owner creates it, and never sends it. It has no number on
-    /// the wire, so it must stay the last variant.
-    #[doc(hidden)]
-    #[serde(skip)]
-    BeforeUpgrade(Box<Self>),
 }
 
 /// An encoded feed entry.
@@ -192,6 +186,7 @@ impl FeedCommand {
     }
 
     /// Returns whether the feed with this header can only be stored at feature level 2.
+    #[deprecated(since = "0.2.0", note = "every serving ring has feature level 3")]
     pub fn needs_level_2(header: &[u8]) -> bool {
         State::read(b"", Some(header)).is_ok_and(|state| state.is_upgraded())
     }
@@ -207,17 +202,9 @@ impl FeedCommand {
         state.header()
     }
 
-    /// Returns the command without [`BeforeUpgrade`](Self::BeforeUpgrade).
-    fn inner(&self) -> &Self {
-        match self {
-            Self::BeforeUpgrade(command) => command,
-            command => command,
-        }
-    }
-
     /// Returns the entries of a plain add.
     fn plain_entries(&self) -> Option<&[Bytes]> {
-        match self.inner() {
+        match self {
             Self::Add { entry } => Some(std::slice::from_ref(entry)),
             Self::AddAll { entries } => Some(entries),
             _ => None,
@@ -226,7 +213,7 @@ impl FeedCommand {
 
     /// Returns the reply to a plain add whose first entry got the id `first`.
     fn added(&self, first: Eid) -> Output {
-        match self.inner() {
+        match self {
             Self::AddAll { entries } => {
                 Output::new((first.0..).map(Eid).take(entries.len()).collect::<Vec<_>>())
             }
@@ -235,22 +222,11 @@ impl FeedCommand {
     }
 
     async fn run(self, context: Context<'_>) -> Result<Output> {
-        let mut feed = open(context);
-        let command = match self {
-            Self::BeforeUpgrade(command) if command.since() >= Since::Level2 => {
-                let on = "before `kvs ring upgrade`";
-                return Err(DbaError::Unsupported { operation: "this command", on });
+        let feed = open(context);
+        Ok(match self {
+            Self::Add { .. } | Self::AddAll { .. } => {
+                self.added(feed.add_plain(self.plain_entries().unwrap_or_default()).await?)
             }
-            Self::BeforeUpgrade(command) => {
-                feed.upgrades = false;
-                *command
-            }
-            command => command,
-        };
-        if let Some(entries) = command.plain_entries() {
-            return Ok(command.added(feed.add_plain(entries).await?));
-        }
-        Ok(match command {
             Self::Remove { eid } => Output::new(feed.remove(eid).await?),
             Self::RemoveAfter { eid } => Output::new(feed.remove_after(eid).await?),
             Self::Clear => Output::new(feed.clear().await?),
@@ -279,9 +255,6 @@ impl FeedCommand {
             Self::Info => Output::new(feed.info().await?),
             Self::Changes { start, limit } => {
                 Output::new(feed.changes(start, limit.min(PAGE_ITEMS_MAX) as usize).await?)
-            }
-            Self::Add { .. } | Self::AddAll { .. } | Self::BeforeUpgrade(_) => {
-                return Err(DbaError::decode("command", "it is wrapped twice"));
             }
         })
     }
@@ -318,13 +291,12 @@ impl Operation for FeedCommand {
             | Self::Edit { .. }
             | Self::RemoveItem { .. }
             | Self::SetRetention { .. }
-            | Self::Restore { .. }
-            | Self::BeforeUpgrade(_) => Access::Write,
+            | Self::Restore { .. } => Access::Write,
         }
     }
 
     fn value_use(&self) -> Option<ValueUse> {
-        Some(match self.inner() {
+        Some(match self {
             Self::Remove { .. }
             | Self::RemoveAfter { .. }
             | Self::RemoveItem { .. }
@@ -354,27 +326,6 @@ impl Operation for FeedCommand {
 
     fn leaves_garbage(&self) -> bool {
         !(self.is_query() || self.is_header_only() || matches!(self, Self::Cleanup))
-    }
-
-    fn since(&self) -> Since {
-        match self.inner() {
-            Self::Add { .. }
-            | Self::Remove { .. }
-            | Self::RemoveAfter { .. }
-            | Self::Clear
-            | Self::Cleanup
-            | Self::Get { .. }
-            | Self::Page { .. }
-            | Self::Prev { .. }
-            | Self::Len => Since::FirstRelease,
-            Self::AddAll { .. } | Self::Newer { .. } => Since::SecondRelease,
-            _ => Since::Level2,
-        }
-    }
-
-    fn before_upgrade(&self, is_upgraded: impl FnOnce() -> bool) -> Option<Self> {
-        let is_write = !self.is_query() && !matches!(self, Self::BeforeUpgrade(_));
-        (is_write && !is_upgraded()).then(|| Self::BeforeUpgrade(Box::new(self.clone())))
     }
 
     /// Checks that each new entry starts with the tag of its encoding.
@@ -413,9 +364,7 @@ impl Operation for FeedCommand {
             return Err(DbaError::decode("command", "it needs more than the feed's header"));
         };
         let mut state = State::read(name, header.filter(|_| !entries.is_empty()))?;
-        if !matches!(self, Self::BeforeUpgrade(_)) {
-            state.upgrade(env);
-        }
+        state.upgrade(env);
         let values = entries.iter().map(|entry| entry.0.as_slice());
         let (first, writes) = append_to(state, values, env.clock.now_ms())?;
         Ok((self.added(first), writes))

@@ -26,10 +26,8 @@ pub const ENTRIES_AT_ONCE_MAX: usize = 5_000;
 /// 1 to 1,024 bytes, and an entry at most 16 MiB including its key.
 pub struct Feed<T> {
     pub(crate) rows: Rows,
-    /// `None` stands for the system clock.
+    /// `None` stands for the system clock. Writes then don't [upgrade](State::upgrade) the feed.
     pub(crate) env: Option<Env>,
-    /// Whether a write [upgrades](State::upgrade) the feed. That needs an `env`.
-    pub(crate) upgrades: bool,
     entries: PhantomData<fn() -> T>,
 }
 
@@ -53,12 +51,7 @@ impl<T: Value> Feed<T> {
     /// Returns a handle to the feed `name` in `dba`. It keeps the format of the feed that it finds, and creates a feed in
     /// the format of feature level 1, whose entries have no time.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
-        Self {
-            rows: Rows::new(dba, name.as_ref()),
-            env: None,
-            upgrades: false,
-            entries: PhantomData,
-        }
+        Self { rows: Rows::new(dba, name.as_ref()), env: None, entries: PhantomData }
     }
 
     /// Sets the options of this handle's calls.
@@ -70,7 +63,7 @@ impl<T: Value> Feed<T> {
     /// Sets the clock for times and retention. Writes then use the format of feature level 2.
     #[must_use]
     pub fn with_env(self, env: Env) -> Self {
-        Self { env: Some(env), upgrades: true, ..self }
+        Self { env: Some(env), ..self }
     }
 
     /// Adds an entry and returns its id. Costs one small read and a batch of two rows.
@@ -239,7 +232,7 @@ impl<T: Value> Feed<T> {
 
     /// Prepares `state` for a write.
     pub(crate) fn upgrade(&self, state: &mut State) {
-        if let Some(env) = self.env.as_ref().filter(|_| self.upgrades) {
+        if let Some(env) = &self.env {
             state.upgrade(env);
         }
     }

@@ -219,7 +219,7 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
     /// ```
     ///
     /// # Errors
-    /// Fails on a cluster below feature level 2, and with [`SearchError::Changed`] if the index's fields are replaced
+    /// Fails with [`SearchError::Changed`] if the index's fields are replaced
     /// during the rebuild. The index is then unchanged.
     pub async fn rebuild(&self) -> Result<bool> {
         Box::pin(self.shared.rebuild()).await

@@ -23,7 +23,7 @@ use crate::local::Local;
 use crate::published::{KeyState, MANIFEST, Manifest, Publisher, current, newest};
 use crate::request::{Answer, Remote, Request};
 use crate::shared::{SEARCHES_MAX, Shared, TRIES_MAX, empty};
-use crate::source::{Moment, Source, newest_analysis, no_hashes};
+use crate::source::{Moment, Source, no_hashes};
 use crate::writer::fields_of;
 
 /// The default for [`Indexes::idle`].
@@ -193,7 +193,7 @@ impl Indexes {
             }
             None => {
                 check_new(name, &files).await?;
-                let (about, meta) = empty(fields, self.analysis(name).await?, 0)?;
+                let (about, meta) = empty(fields, Analysis::V2, 0)?;
                 Publisher::take(&files, &self.env, Some((&about, &meta))).await?;
             }
         }
@@ -230,7 +230,7 @@ impl Indexes {
                 operation: "following a table",
                 on: "on a store without tables",
             })?;
-            let (about, meta) = empty(fields, self.analysis(name).await?, 0)?;
+            let (about, meta) = empty(fields, Analysis::V2, 0)?;
             let followed = FollowState { table: table.to_owned(), moment: Moment::default() };
             let new = Some((about.as_str(), meta.as_str()));
             Publisher::take_to_follow(&files, &self.env, new, Some(followed)).await?;
@@ -277,7 +277,7 @@ impl Indexes {
             // A random generation keeps this index from using the change log of an earlier one with the same name. It
             // has 31 bits, so that it can still grow.
             let number = u32::try_from(self.env.random.next_u64() >> 33).unwrap_or_default();
-            let (about, meta) = empty(&schema.fields()?, self.analysis(name).await?, 0)?;
+            let (about, meta) = empty(&schema.fields()?, Analysis::V2, 0)?;
             let followed = Some(FollowState::new_hashes(schema, number)?);
             let new = Some((about.as_str(), meta.as_str()));
             let published =
@@ -361,14 +361,6 @@ impl Indexes {
         self.existing(name, files).await?.reset().await
     }
 
-    /// Rebuilds the index `name` with the old text analysis if the ring is below feature level 2, so that all its nodes
-    /// can read the index. Call this after a restore.
-    #[doc(hidden)]
-    #[boxed]
-    pub async fn downgrade(&self, name: &str, files: Files) -> Result<()> {
-        self.existing(name, files).await?.downgrade().await
-    }
-
     /// Removes the deleted documents of the index `name` from its files.
     #[doc(hidden)]
     #[boxed]
@@ -423,11 +415,6 @@ impl Indexes {
             Some(shared) => shared.exists().await,
             None => Self::exists(files).await,
         }
-    }
-
-    /// Returns the analysis for the new index `name`.
-    async fn analysis(&self, name: &str) -> Result<Analysis> {
-        newest_analysis(self.source.as_deref(), name).await
     }
 
     /// Returns the name prefix of the local directories of the index `name`.

@@ -1,4 +1,4 @@
-//! Rebuilds an index with another version of the text analysis, while it serves searches and writes.
+//! Rebuilds an index with the newest version of the text analysis, while it serves searches and writes.
 //!
 //! The documents of a snapshot are indexed again in a scratch directory. The rebuild then catches up with the commits
 //! that happened in the meantime. Writes wait only during the last catch-up and the upload. The new index replaces the
@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use kvs_core::DbaError;
 use kvs_core::env::{after, blocking, spawn};
 use kvs_macros::boxed;
 use tantivy::{DocAddress, DocId, SegmentReader};
@@ -23,7 +22,6 @@ use crate::published::{Publisher, current};
 use crate::replacement::ScratchDir;
 use crate::shared::{Shared, TRIES_MAX, empty};
 use crate::snapshot::{Snapshot, document};
-use crate::source;
 use crate::writer::{Indexer, Segments, analysis_of, changes_of, with_changes};
 
 /// The maximum number of catch-ups before writes are paused.
@@ -39,35 +37,17 @@ impl Shared {
         analysis_of(&current(&self.files).await?.ok_or(SearchError::NoIndex)?.1)
     }
 
-    /// Returns the newest analysis that all nodes can read.
-    pub(crate) async fn newest_analysis(&self) -> Result<Analysis> {
-        source::newest_analysis(self.source.as_deref(), &self.name).await
-    }
-
     /// Moves the index to the newest analysis. Returns `false` if it already has it.
     pub(crate) async fn rebuild(self: &Arc<Self>) -> Result<bool> {
         if self.analysis().await? != Some(Analysis::V1) {
             return Ok(false);
         }
-        if self.newest_analysis().await? == Analysis::V1 {
-            let (operation, on) = (
-                "rebuilding an index",
-                "on a ring at feature level 1; upgrade all nodes, and then run `kvs ring upgrade`",
-            );
-            return Err(DbaError::Unsupported { operation, on }.into());
-        }
         while self.analysis().await? == Some(Analysis::V1) {
             if !self.forward_rebuild().await? {
-                self.reindex(Analysis::V2).await?;
+                self.reindex().await?;
             }
         }
         Ok(true)
-    }
-
-    /// Moves the index back to the old analysis if the ring has nodes that can't read the new one.
-    pub(crate) async fn downgrade(self: &Arc<Self>) -> Result<()> {
-        let (used, newest) = (self.analysis().await?, self.newest_analysis().await?);
-        if used > Some(newest) { self.reindex(newest).await } else { Ok(()) }
     }
 
     /// Starts a rebuild in the background unless one is running, and waits for it for up to [`WAIT`]. Returns the index's
@@ -91,19 +71,19 @@ impl Shared {
 
     /// Boxed, so that the futures of all other requests stay small.
     fn reindex_owned(self: Arc<Self>) -> Pin<Box<dyn Future<Output = Result<()>> + Send>> {
-        Box::pin(async move { self.reindex(Analysis::V2).await })
+        Box::pin(async move { self.reindex().await })
     }
 
-    /// Replaces the index with a copy that uses `analysis`.
+    /// Replaces the index with a copy that uses the newest analysis.
     #[boxed]
-    async fn reindex(self: &Arc<Self>, analysis: Analysis) -> Result<()> {
+    async fn reindex(self: &Arc<Self>) -> Result<()> {
         let scratch = ScratchDir::lock(self).await?;
         let snapshot = self.latest().await?;
-        if snapshot.analysis == analysis {
+        if snapshot.analysis == Analysis::V2 {
             return Ok(());
         }
         let (fields, local) = (snapshot.fields.clone(), &scratch.local);
-        let (about, meta) = empty(&fields, analysis, 0)?;
+        let (about, meta) = empty(&fields, Analysis::V2, 0)?;
         let indexer = Indexer::open(&self.name, local, &fields, &meta).await?;
         let (copy, _) = IndexCopy { indexer, of: None }.update(snapshot).await?;
         // Finish the large merges while writes continue.
@@ -196,4 +176,61 @@ fn difference<'a>(
         let is_missing = move |id: &DocId| same.is_none_or(|it: &SegmentReader| it.is_deleted(*id));
         segment.doc_ids_alive().filter(is_missing).map(move |id| DocAddress::new(ordinal, id))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_core::engine::fs::Fs;
+    use kvs_core::entity::LocalEntities;
+    use kvs_core::env::Env;
+    use kvs_core::file::Files;
+    use kvs_core::{Durability, RowKind, Store};
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::{Fields, Index, Indexes, Search};
+
+    async fn keys(search: Search<Value>) -> String {
+        Vec::from_iter(search.await.unwrap().hits.into_iter().map(|hit| hit.key)).join("|")
+    }
+
+    /// Creates an index with the first version of the analysis.
+    async fn old_index(store: &Store) -> Index<Value> {
+        let entities = Arc::new(LocalEntities::new(Arc::new(store.rows(RowKind::Entity))));
+        let (chunks, env) = (Arc::new(store.rows(RowKind::Chunk)), store.env());
+        let files = Files::new(entities, chunks, Indexes::directory("any"), env.clone());
+        let fields = Fields::new().text("title");
+        let (about, meta) = empty(&fields, Analysis::V1, 0).unwrap();
+        Publisher::take(&files, env, Some((&about, &meta))).await.unwrap();
+        Indexes::new(store.copies(), env.clone()).open("any", files, Some(&fields)).await.unwrap()
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_rebuild_keeps_concurrent_writes() {
+        let temp = tempfile::tempdir().unwrap();
+        let store = Store::new(Fs::open(temp.path()).unwrap(), Durability::Os, Env::system());
+        let index = old_index(&store).await;
+        let titled = |title: &str| (title.to_owned(), json!({ "title": title }));
+        index.put(["FC東京", "Spider-Man"].map(titled)).await.unwrap();
+        index.put((0..500).map(|n| titled(&format!("old {n}")))).await.unwrap();
+        assert_eq!(index.analysis().await.unwrap(), Some(1));
+        assert_eq!(keys(index.search("東京")).await, "");
+        assert_eq!(keys(index.search_text("spiderman")).await, "Spider-Man");
+
+        let rebuilt = index.clone();
+        let (rebuild, mut writes) = (spawn(async move { rebuilt.rebuild().await }), 0);
+        while writes < 500 && (writes == 0 || !rebuild.is_finished()) {
+            index.put([titled(&format!("new {writes}"))]).await.unwrap();
+            index.delete([format!("old {writes}")]).await.unwrap();
+            writes += 1;
+            assert_eq!(index.search("new").await.unwrap().total, writes);
+        }
+        assert!(rebuild.await.unwrap().unwrap() && !index.rebuild().await.unwrap());
+        assert_eq!(index.analysis().await.unwrap(), Some(2));
+        assert_eq!(keys(index.search("東京")).await, "FC東京");
+        assert_eq!(index.search("new").await.unwrap().total, writes);
+        assert_eq!(index.search("old").await.unwrap().total, 500 - writes);
+        index.put([titled("東京都")]).await.unwrap();
+        assert_eq!(index.verify().await.unwrap().documents, 503);
+    }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use tokio::sync::OwnedMutexGuard;
 
+use crate::analysis::Analysis;
 use crate::batch::Batch;
 use crate::document::changes;
 use crate::error::{Result, SearchError};
@@ -59,7 +60,7 @@ impl<T> Replacement<T> {
             return Err(followed.refusal());
         }
         let changed = changes_of(&manifest)?;
-        let (about, meta) = empty(fields, shared.newest_analysis().await?, changed + 1)?;
+        let (about, meta) = empty(fields, Analysis::V2, changed + 1)?;
         let scratch = ScratchDir::lock(&shared).await?;
         let indexer = Indexer::open(&shared.name, &scratch.local, fields, &meta).await?;
         Ok(Self { shared, about, changed, indexer, scratch, documents: PhantomData })

@@ -25,7 +25,7 @@ pub(crate) enum Task {
     Follow(Moment, Vec<Change>),
     /// Like `Find`, with options that earlier releases don't know.
     Search(QuerySpec, SearchOptions),
-    /// Starts or awaits a rebuild. Needs feature level 2.
+    /// Starts or awaits a rebuild.
     Rebuild,
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::analysis::Analysis;
 use crate::error::{Result, SearchError};
 use crate::published::{Publisher, current};
 use crate::shared::{Shared, TRIES_MAX, empty};
@@ -26,8 +27,8 @@ impl Shared {
         let (Some(followed), Some(source)) = (&manifest.followed, &self.source) else {
             return Ok(false);
         };
-        let (fields, analysis) = (fields_of(&manifest)?, self.newest_analysis().await?);
-        let (about, meta) = empty(&fields, analysis, changes_of(&manifest)? + 1)?;
+        let (about, meta) =
+            empty(&fields_of(&manifest)?, Analysis::V2, changes_of(&manifest)? + 1)?;
         let mut publisher = Publisher::replacing(&self.files, &self.env, id, about, meta.clone());
         publisher.set_followed(Some(followed.detached(&self.env)));
         publisher.publish(meta, BTreeSet::new(), &self.local).await?;

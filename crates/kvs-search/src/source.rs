@@ -4,7 +4,6 @@ use async_trait::async_trait;
 use kvs_core::DbaError;
 use serde::{Deserialize, Serialize};
 
-use crate::analysis::Analysis;
 use crate::error::{Result, SearchError};
 use crate::hashes::HashSchema;
 
@@ -67,8 +66,8 @@ pub trait Source: Send + Sync + 'static {
         Err(no_hashes())
     }
 
-    /// Returns whether the store that holds `index` is at feature level 2. Below that level, some nodes may run a
-    /// release that only knows version 1 of the text analysis.
+    /// Returns whether the store that holds `index` is at feature level 2. Indexes never call it.
+    #[deprecated(since = "0.2.0", note = "every serving ring has feature level 3")]
     async fn is_upgraded(&self, _index: &str) -> Result<bool> {
         Ok(true)
     }
@@ -77,12 +76,4 @@ pub trait Source: Send + Sync + 'static {
 /// Returns the error for a source that doesn't support hashes.
 pub(crate) fn no_hashes() -> SearchError {
     DbaError::Unsupported { operation: "an index of hashes", on: "on this store" }.into()
-}
-
-/// Returns the analysis for the new index `index`: the newest that all nodes can read.
-pub(crate) async fn newest_analysis(source: Option<&dyn Source>, index: &str) -> Result<Analysis> {
-    match source {
-        Some(source) if !source.is_upgraded(index).await? => Ok(Analysis::V1),
-        _ => Ok(Analysis::V2),
-    }
 }

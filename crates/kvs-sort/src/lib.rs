@@ -53,14 +53,14 @@
 //! Sorted rows alone give a rank only by counting all entries above. There are two ways to avoid that, and the store
 //! determines which one a leaderboard uses.
 //!
-//! **Index rows with counts.** In an embedded store, and on a ring at feature level 2, each entry is a row of a
+//! **Index rows with counts.** In an embedded store and on a ring, each entry is a row of a
 //! [`Ranking`](kvs_core::entity::Ranking), and counts in the writer's memory give its rank.
 //! That memory holds the entries of the leaderboards in use, or about two bytes per entry under pressure. The
 //! counts of larger *blocks* are also stored. A block has up to about 4,000 entries, or 1/256 of a leaderboard with
 //! more than a million. So a new score is four small writes. A leaderboard of up to 1,000 entries has no index rows:
 //! its order is derived from the scores, and cached while it is in use.
 //!
-//! **A skip list.** Other stores keep no counts, and older nodes read no other format. There the ranking is an
+//! **A skip list.** Other stores keep no counts. There the ranking is an
 //! *indexable skip list* (Pugh, 1990). Its entries are grouped into *nodes* of about 16 (Golovin, 2010), and each node
 //! is a row. The level above has the first entry of each node, and the number of entries up to the next node, again in
 //! nodes of about 16, and so on. A rank is the sum of the numbers left of the search path. With a million members, that

@@ -5,7 +5,7 @@ use kvs_core::codec::{Bytes, Encoded};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
-use kvs_core::entity::operation::{Access, Context, Operation, Output, Since, page_items};
+use kvs_core::entity::operation::{Access, Context, Operation, Output, page_items};
 use kvs_core::entity::typed::ValueUse;
 use serde::{Deserialize, Serialize};
 
@@ -78,8 +78,7 @@ pub enum HashCommand {
     },
     /// Returns the hash's TTL as an optional [`Lifetime`](kvs_core::entity::expiry::Lifetime).
     Lifetime,
-    /// Like [`StringCommand::IncrementFloat`](crate::string::StringCommand::IncrementFloat), for a field. Needs feature
-    /// level 2.
+    /// Like [`StringCommand::IncrementFloat`](crate::string::StringCommand::IncrementFloat), for a field.
     IncrementFloat {
         /// The field.
         field: Bytes,
@@ -103,7 +102,7 @@ impl HashCommand {
         }
     }
 
-    /// Returns whether this is the header of a hash in the [compact form](super), which needs feature level 3.
+    /// Returns whether this is the header of a hash in the [compact form](super).
     ///
     /// ```
     /// use kvs_collections::hash::HashCommand;
@@ -160,13 +159,6 @@ impl Operation for HashCommand {
         })
     }
 
-    fn since(&self) -> Since {
-        match self {
-            Self::IncrementFloat { .. } => Since::Level2,
-            _ => Since::SecondRelease,
-        }
-    }
-
     fn leaves_garbage(&self) -> bool {
         matches!(self, Self::Clear { .. } | Self::Expire { .. })
     }
@@ -202,11 +194,5 @@ impl Operation for HashCommand {
             }
             Self::Lifetime => Output::new(hash.lifetime(clock.now_ms()).await?),
         })
-    }
-
-    /// A client of an earlier release restores a compact hash as it is, whatever the feature level.
-    async fn after_copy(context: Context<'_>) -> Result<bool, RegisterError> {
-        Hash { rows: context.into_rows() }.convert_below_level_3().await?;
-        Ok(false)
     }
 }

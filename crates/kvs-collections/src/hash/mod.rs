@@ -1,6 +1,6 @@
 //! Hashes: maps from fields to values.
 //!
-//! A hash has one of two forms. From feature level 3 on, it starts in the *compact form*: up to 128 fields of 2 KiB in
+//! A hash has one of two forms. In an entity store, it starts in the *compact form*: up to 128 fields of 2 KiB in
 //! total are in its header, in insertion order, so that a command touches one row. A hash that outgrows this converts to
 //! the *row form*, with one row per field, and never converts back.
 
@@ -278,18 +278,6 @@ impl Hash {
             header.commit(&self.rows, batch).await?;
         }
         Ok(header)
-    }
-
-    /// Converts a restored hash that the store may not hold in the compact form.
-    async fn convert_below_level_3(&self) -> Result<()> {
-        if self.rows.dba().has_level_3() {
-            return Ok(());
-        }
-        let Some(stored) = self.rows.header().await? else { return Ok(()) };
-        if Compact::matches(&stored) {
-            self.convert(Compact::decode(stored)?).await?;
-        }
-        Ok(())
     }
 
     async fn value<'a>(&self, form: &'a Form, field: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {

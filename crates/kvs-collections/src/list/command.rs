@@ -4,7 +4,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::CollectionState;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
-    Access, Context, LifecycleStep, Movement, Operation, OperationError, Output, Since, TypeError,
+    Access, Context, LifecycleStep, Movement, Operation, OperationError, Output, TypeError,
     page_items,
 };
 use kvs_core::env::Env;
@@ -175,7 +175,7 @@ pub enum ListCommand {
     },
     /// Performs [`LifecycleStep::Cleanup`].
     Cleanup,
-    /// Like [`Push`](Self::Push), to undo a pop. It may use the disk reserve, as that pop did. Needs feature level 3.
+    /// Like [`Push`](Self::Push), to undo a pop. It may use the disk reserve, as that pop did.
     PutBack {
         /// The end.
         end: End,
@@ -210,10 +210,6 @@ impl Operation for ListCommand {
 
     fn lifecycle(step: LifecycleStep) -> Option<Self> {
         (step == LifecycleStep::Cleanup).then_some(Self::Cleanup)
-    }
-
-    fn since(&self) -> Since {
-        if matches!(self, Self::PutBack { .. }) { Since::Level3 } else { Since::Level2 }
     }
 
     fn movement(&self) -> Option<Movement> {

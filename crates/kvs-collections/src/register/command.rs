@@ -3,7 +3,7 @@
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::lifecycle::RowLayout;
-use kvs_core::entity::operation::{Access, Context, Operation, Output, Since};
+use kvs_core::entity::operation::{Access, Context, Operation, Output};
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::env::Env;
 use kvs_core::{Batch, Result};
@@ -73,7 +73,7 @@ pub enum RegisterCommand {
     },
     /// Returns the TTL as an optional [`Lifetime`].
     Lifetime,
-    /// Reads or changes part of the value, and keeps the TTL. Needs feature level 2.
+    /// Reads or changes part of the value, and keeps the TTL.
     String(StringCommand),
 }
 
@@ -128,14 +128,6 @@ impl Operation for RegisterCommand {
                 ValueUse::Nothing
             }
         })
-    }
-
-    fn since(&self) -> Since {
-        match self {
-            Self::SetUntil { .. } | Self::Expire { .. } | Self::Lifetime => Since::SecondRelease,
-            Self::String(_) => Since::Level2,
-            _ => Since::FirstRelease,
-        }
     }
 
     async fn apply(self, context: Context<'_>) -> Result<Output, RegisterError> {

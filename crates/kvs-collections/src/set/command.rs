@@ -3,9 +3,7 @@
 use kvs_core::codec::Bytes;
 use kvs_core::entity::CollectionState;
 use kvs_core::entity::lifecycle::RowLayout;
-use kvs_core::entity::operation::{
-    Access, Context, Operation, OperationError, Output, Since, page_items,
-};
+use kvs_core::entity::operation::{Access, Context, Operation, OperationError, Output, page_items};
 use kvs_core::limits::at_most;
 use kvs_core::{Batch, Result};
 use serde::{Deserialize, Serialize};
@@ -60,7 +58,7 @@ pub enum SetCommand {
         /// The maximum number of members.
         count: u64,
     },
-    /// Like [`Add`](Self::Add), to undo a pop. It may use the disk reserve, as that pop did. Needs feature level 3.
+    /// Like [`Add`](Self::Add), to undo a pop. It may use the disk reserve, as that pop did.
     PutBack {
         /// The members.
         members: Vec<Bytes>,
@@ -83,10 +81,6 @@ impl Operation for SetCommand {
                 Access::Write
             }
         }
-    }
-
-    fn since(&self) -> Since {
-        if matches!(self, Self::PutBack { .. }) { Since::Level3 } else { Since::Level2 }
     }
 
     fn leaves_garbage(&self) -> bool {

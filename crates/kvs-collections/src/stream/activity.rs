@@ -1,8 +1,8 @@
 //! When a consumer was last seen, and when it was last active.
 //!
 //! A consumer is *seen* when it tries to read or claim, and *active* when that gives it a pending entry. Its row has the first
-//! time. While the second one differs, it is in a row of its own, so a busy consumer writes nothing extra. That row needs
-//! feature level 3.
+//! time. While the second one differs, it is in a row of its own, so a busy consumer writes nothing extra. A plain store
+//! has no such row.
 
 use kvs_core::codec::Bytes;
 use kvs_core::{Result, Value};

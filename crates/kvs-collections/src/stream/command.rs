@@ -3,7 +3,7 @@
 use kvs_core::codec::Bytes;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
-    Access, Context, LifecycleStep, Operation, OperationError, Output, Since,
+    Access, Context, LifecycleStep, Operation, OperationError, Output,
 };
 use kvs_core::entity::{CollectionState, header};
 use kvs_core::env::Env;
@@ -176,7 +176,7 @@ pub enum GroupCommand {
         consumer: Bytes,
     },
     /// Like [`Consumers`](Self::Consumers), but pairs each consumer with the time at which it last got a pending entry
-    /// (`Option<u64>`). Needs feature level 3.
+    /// (`Option<u64>`).
     Activity,
 }
 
@@ -197,13 +197,6 @@ impl Operation for StreamCommand {
                 ..
             } => Access::ReadSnapshot,
             _ => Access::Write,
-        }
-    }
-
-    fn since(&self) -> Since {
-        match self {
-            Self::Group { command: GroupCommand::Activity, .. } => Since::Level3,
-            _ => Since::Level2,
         }
     }
 

@@ -4,7 +4,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::CollectionState;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
-    Access, Context, Operation, OperationError, Output, Since, TypeError, page_items,
+    Access, Context, Operation, OperationError, Output, TypeError, page_items,
 };
 use kvs_core::limits::at_most;
 use kvs_core::{Batch, DbaError, Result};
@@ -109,7 +109,7 @@ pub enum ZSetCommand {
         is_reversed: bool,
     },
     /// Adds the members that don't exist, to undo a pop. It may use the disk reserve, as that pop did. Returns
-    /// [`Added`](super::Added). Needs feature level 3.
+    /// [`Added`](super::Added).
     PutBack {
         /// The members and their scores.
         members: Vec<ScoredMember>,
@@ -157,10 +157,6 @@ impl Operation for ZSetCommand {
             | Self::Pop { .. }
             | Self::PutBack { .. } => Access::Write,
         }
-    }
-
-    fn since(&self) -> Since {
-        if matches!(self, Self::PutBack { .. }) { Since::Level3 } else { Since::Level2 }
     }
 
     fn leaves_garbage(&self) -> bool {

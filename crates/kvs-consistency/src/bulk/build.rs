@@ -48,7 +48,7 @@ pub struct Build {
 }
 
 impl Executor {
-    /// Starts to build a new value for the entity `name`, and aborts any other build of it. Needs feature level 3.
+    /// Starts to build a new value for the entity `name`, and aborts any other build of it.
     #[doc(hidden)]
     pub async fn build(&self, name: impl Into<Vec<u8>>) -> Result<Build> {
         Build::begin(&self.entity(name)).await

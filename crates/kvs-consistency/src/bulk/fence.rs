@@ -31,7 +31,7 @@ pub struct Fence {
 }
 
 impl Executor {
-    /// Fences the entities `names`. `holder` must be random. Needs feature level 3.
+    /// Fences the entities `names`. `holder` must be random.
     #[doc(hidden)]
     pub async fn fence(&self, names: BTreeSet<Vec<u8>>, holder: u64) -> Result<Fence> {
         let mut fence = Fence { executor: self.clone(), holder, unchanged: Unchanged::new() };

@@ -46,7 +46,7 @@ pub(crate) trait RankedType<T, E>: Send {
 }
 
 /// The new entries of a sorted set, of a leaderboard or of a board's period. Readers see the old entries until
-/// [`finish`](Self::finish) swaps in all new ones at once. Writers don't wait. Needs feature level 3.
+/// [`finish`](Self::finish) swaps in all new ones at once. Writers don't wait.
 ///
 /// The entries may come in any order, and each member only once. They are sorted in the temporary directory, so memory doesn't
 /// limit their number. A replacement that fails or is dropped changes nothing. It fails if another one of the same key starts

@@ -9,10 +9,7 @@
 //! The first number in the postcard is the command's row in the registry. For a data type, the second number selects the
 //! type's command. Both numbers follow the order of the variants and never change.
 //!
-//! Older nodes don't know every command; [`Command::since`] says which do. A command of feature level 2 is refused
-//! before it is sent until the ring is upgraded. A node of the first release rejects newer commands as undecodable, and
-//! the sender explains that error from the protocol version that it negotiated with the node. A client sends a probe
-//! instead (`routing/probe.rs`).
+//! The owner refuses a command of a feature level that its ring hasn't reached; see [`Command::check_level`].
 
 mod build;
 mod decode;
@@ -23,16 +20,14 @@ mod parts;
 mod redact;
 mod size;
 
-use std::iter::successors;
 use std::sync::Arc;
 
-use kvs_core::codec::Bytes;
 use kvs_core::entity::header;
 use kvs_core::entity::operation::{Access, Context, LifecycleStep, Since};
 use kvs_core::entity::typed::stamp;
 use kvs_core::env::Env;
 use kvs_core::limits::at_most;
-use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Result};
+use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Result};
 use kvs_macros::boxed;
 use postcard::ser_flavors;
 
@@ -43,8 +38,6 @@ use crate::reply::Answer;
 
 const VERSION: u8 = 1;
 const LENGTH: &str = "command length in bytes";
-/// The reason for refusing a command of a feature level that the ring hasn't reached.
-pub(crate) const BEFORE_UPGRADE: &str = "before `kvs ring upgrade`";
 
 impl Command {
     /// Encodes the command.
@@ -137,67 +130,23 @@ impl Command {
         }
     }
 
-    /// Returns the oldest nodes that know the command.
-    pub(crate) fn since(&self) -> Since {
-        match self.untyped() {
-            Self::TypeOf | Self::Hold | Self::At { .. } | Self::Vacate { .. } => {
-                Since::FirstRelease
-            }
-            Self::Whole(WholeCommand::Replace { .. }) => Since::Level2,
-            Self::Build(_) | Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
-            Self::Watch
-            | Self::Together(_)
-            | Self::Become { .. }
-            | Self::Names { .. }
-            | Self::Several(_)
-            | Self::Ledger(_)
-            | Self::Whole(_) => Since::SecondRelease,
-            command => command.operation_since().unwrap_or(Since::Level2),
+    /// Returns the feature level that the command needs.
+    fn since(&self) -> Since {
+        match self {
+            Self::Key(KeyCommand::CheckLevel3) => Since::Level3,
+            command => command.operation_since().unwrap_or(Since::FirstRelease),
         }
     }
 
-    /// Fails if the command needs a feature level that the cluster hasn't reached.
+    /// Fails if the command needs a feature level that the ring hasn't reached. The owner calls this once it has locked the
+    /// entity.
     pub(crate) fn check_level(&self, store: &dyn EntityStore, name: &[u8]) -> Result<()> {
-        if Database::is_reserved(name) && !store.cluster().supports(name, Since::Level2) {
-            let operation = "a database other than 0";
-            return Err(DbaError::Unsupported { operation, on: BEFORE_UPGRADE });
+        let supports = |since| store.cluster().supports(name, since);
+        // A write with an idempotency key needs the level of the command that it wraps.
+        if supports(Since::LATEST) || supports(self.clone().split_key()?.0.since()) {
+            return Ok(());
         }
-        let is_refused = |since| since >= Since::Level2 && !store.cluster().supports(name, since);
-        if !is_refused(self.since()) {
-            // A transaction may hold a write with an idempotency key, and that a command of any level.
-            let nested = |command: &Self| {
-                Self::from_bytes(&command.nested().filter(|_| is_refused(Since::Level3))?.0).ok()
-            };
-            return match successors(nested(self), nested).take(2).any(|it| is_refused(it.since())) {
-                true => {
-                    Err(DbaError::Unsupported { operation: "this command", on: BEFORE_UPGRADE })
-                }
-                false => Ok(()),
-            };
-        }
-        let operation = match self.untyped() {
-            Self::Lease(_) => "a lease",
-            Self::Count { .. } => "counting keys",
-            Self::Build(_) => "replacing a large key",
-            Self::Key(KeyCommand::Expire { .. }) => "a TTL on a key of this type",
-            Self::Key(KeyCommand::Overwrite { .. }) => "overwriting a key of another type",
-            Self::Key(KeyCommand::Idempotent { .. } | KeyCommand::FindReply { .. }) => {
-                "an idempotency key"
-            }
-            _ => "this command",
-        };
-        Err(DbaError::Unsupported { operation, on: BEFORE_UPGRADE })
-    }
-
-    /// Returns the encoded command that this one wraps. Each step of a transaction adds one to those of the earlier steps.
-    fn nested(&self) -> Option<&Bytes> {
-        match self.untyped() {
-            Self::Together(step) | Self::Lease(LeaseCommand::Step { step, .. }) => {
-                step.commands.last().map(|(_, last)| last)
-            }
-            Self::Key(KeyCommand::Idempotent { command, .. }) => Some(command),
-            _ => None,
-        }
+        Err(DbaError::Unsupported { operation: "this command", on: "before `kvs ring upgrade`" })
     }
 
     /// Returns whether the command needs nothing but its entity's rows, and no service of the store.

@@ -3,7 +3,6 @@
 use kvs_core::DbaError;
 use kvs_core::codec::Bytes;
 
-use super::BEFORE_UPGRADE;
 use crate::protocol::lease::Granted;
 use crate::protocol::transaction::StepReply;
 use crate::protocol::{EntityRows, LeaseCommand, Together, WholeCommand};
@@ -44,11 +43,6 @@ impl Command {
                 for (clustering, Bytes(value)) in stored {
                     let value = redact_row(&clustering.0, value, shows)?;
                     rows.extend(value.map(|value| (clustering, Bytes(value))));
-                }
-                // An older owner pages timelines. The client would take an empty page for the last one.
-                if more && rows.is_empty() {
-                    let operation = "dumping a timeline with this many unreadable feeds";
-                    return Err(DbaError::Unsupported { operation, on: BEFORE_UPGRADE }.into());
                 }
                 Answer::value(EntityRows { rows, more })
             }

@@ -9,7 +9,7 @@ use std::future::{Ready, ready};
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, Either, FutureExt};
-use kvs_core::entity::operation::{PAGE_ITEMS_MAX, Since, page_items};
+use kvs_core::entity::operation::{PAGE_ITEMS_MAX, page_items};
 use kvs_core::entity::{self, Begun, Rows, Scope, Started, Turn, header};
 use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Database, Dba, EntityStore, Result, Value};
@@ -64,10 +64,8 @@ pub async fn start(
     env: &Env,
 ) -> Result<Started<Answer>, Failure> {
     let digest = if options.command.is_some() { digest(command) } else { 0 };
-    let mut command = Command::from_bytes(command)?;
-    command.adapt_to(store, &name);
+    let command = Command::from_bytes(command)?;
     command.check()?;
-    command.check_level(store, &name)?;
     let turn = try_lock(store, &name, &command, options).await;
     begin(store, &name, Cow::Owned(command), turn, digest, options, env).await
 }
@@ -150,11 +148,12 @@ type Starting<'a> = Either<
 
 /// Runs a command and submits it. Without a `turn`, it first waits for the entity's lock.
 ///
-/// A command that has the lock, and needs only a header that is in memory, is submitted before this returns.
+/// A command that has the lock, and needs only a header that is in memory, is submitted before this returns, unless it
+/// moves an expiry timer.
 fn begin<'a>(
     store: &'a dyn EntityStore,
     name: &'a Arc<[u8]>,
-    mut command: Cow<'a, Command>,
+    command: Cow<'a, Command>,
     turn: Option<Turn>,
     digest: u64,
     options: &'a CallOptions,
@@ -163,24 +162,28 @@ fn begin<'a>(
     let Some(turn) = turn else {
         return Either::Right(Box::pin(with_lock(store, name, command, digest, options, env)));
     };
-    if let Some(older) = command.before_upgrade(|| store.cluster().supports(name, Since::Level2)) {
-        command = Cow::Owned(older);
+    if let Err(error) = command.check_level(store, name) {
+        return Either::Left(ready(Err(error.into())));
     }
     let stored = || store.rows_of(&turn).try_get(name, &header::CLUSTERING)?.ok();
     if command.is_header_only()
-        && (!expiry_timers::are_kept(store) || command.is_query())
         && let Some(header) = store.header_of(&turn).or_else(stored)
         && !header.as_deref().is_some_and(|header| command.needs_rows(header))
     {
-        let applied = match command.apply_to_header(name, header.as_deref(), env) {
-            Err(failure) if failure.is_refusal() => Ok((failure.into(), Batch::new())),
-            applied => applied,
+        let (answer, writes) = match command.apply_to_header(name, header.as_deref(), env) {
+            Ok(applied) => applied,
+            Err(failure) if failure.is_refusal() => (failure.into(), Batch::new()),
+            Err(failure) => return Either::Left(ready(Err(failure))),
         };
-        return Either::Left(ready(applied.and_then(|(answer, writes)| {
-            let reply = StoredReply::new(digest, answer);
-            let (reply, submitted) = entity::submit(store, turn, reply, writes, Vec::new())?;
-            Ok((reply.answer, submitted))
-        })));
+        let reply = StoredReply::new(digest, answer);
+        if !expiry_timers::may_move(store, name, header.as_deref(), &writes) {
+            return Either::Left(ready(submit(store, turn, reply, writes, Vec::new())));
+        }
+        return Either::Right(Box::pin(async move {
+            let (rows, mut log_writes) = (Rows::new(store.rows(), name), Vec::new());
+            expiry_timers::update(store, rows, &writes, &mut log_writes).await?;
+            submit(store, turn, reply, writes, log_writes)
+        }));
     }
     Either::Right(Box::pin(with_rows(store, name, command.into_owned(), turn, digest, env)))
 }
@@ -250,7 +253,16 @@ async fn with_rows(
         ))
         .await?;
     }
-    let reply = StoredReply::new(digest, answer);
+    submit(store, turn, StoredReply::new(digest, answer), writes, log_writes)
+}
+
+fn submit(
+    store: &dyn EntityStore,
+    turn: Turn,
+    reply: StoredReply,
+    writes: Batch,
+    log_writes: timers::LogWrites,
+) -> Result<Started<Answer>, Failure> {
     let (reply, submitted) = entity::submit(store, turn, reply, writes, log_writes)?;
     Ok((reply.answer, submitted))
 }

@@ -12,8 +12,7 @@ use crate::routing::database::{split_view, view};
 impl Executor {
     /// Returns an executor for the keys of `database`, in the same store or transaction. A new executor is in database 0.
     ///
-    /// On a cluster, all keys of a database other than 0 are in one bucket, so a transaction can include any of them. Such a
-    /// database needs feature level 2.
+    /// On a cluster, all keys of a database other than 0 are in one bucket, so a transaction can include any of them.
     ///
     /// ```
     /// # use std::sync::Arc;

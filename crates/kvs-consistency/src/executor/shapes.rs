@@ -2,15 +2,15 @@
 
 use kvs_core::codec::Shapes;
 use kvs_core::entity::typed::Claim;
-use kvs_core::{CallOptions, DbaError, Result};
+use kvs_core::{CallOptions, Result};
 
 use super::Executor;
 use crate::protocol::KeyCommand;
-use crate::registry::{Command, Failure};
+use crate::registry::Command;
 
 impl Executor {
     /// Returns the shapes that the entity `name` stores. It has none if it was created as raw bytes, with a type that can't be
-    /// traced, or below feature level 2.
+    /// traced, or by a release without shapes.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -35,11 +35,7 @@ impl Executor {
         options: &CallOptions,
     ) -> Result<Option<Shapes>> {
         let entity = self.entity(name).with(options.clone()).without_command();
-        match entity.run(Command::Key(KeyCommand::Shapes)).await {
-            Err(Failure::Dba(DbaError::Unsupported { .. })) => Ok(None),
-            Err(failure) if failure.may_be_unsupported() && !failure.is_refusal() => Ok(None),
-            shapes => Ok(shapes?),
-        }
+        Ok(entity.run(Command::Key(KeyCommand::Shapes)).await?)
     }
 
     /// Returns an executor whose handles act as the type with these shapes, whatever their own type is. Use it with handles

@@ -32,7 +32,7 @@ const BACKOFF: Backoff = Backoff::from_millis(4, 500);
 ///
 /// On a cluster of several nodes, all its entities must be in one bucket ([`Apart`](kvs_core::DbaError::Apart)). If
 /// another process owns them, that process holds the locks for up to 2 seconds between commands and 10 seconds in
-/// total. After that, after a failover, and on a cluster below feature level 2, a concurrent change makes the
+/// total. After that, or after a failover, a concurrent change makes the
 /// transaction fail with a [conflict](kvs_core::DbaError::is_conflict). [`Executor::transact`] retries those.
 ///
 /// ```

@@ -86,14 +86,14 @@ impl Waiter {
 
     /// Waits until one of the entities may have changed since the waiter was created, or since the last call. Cancel-safe.
     ///
-    /// It can return without a change, for example after a failover. On a ring below feature level 2 it just sleeps, for up to
+    /// It can return without a change, for example after a failover. If the store reports no commits, it just sleeps, for up to
     /// 500 ms. An entity that expires causes no wake-up until it is garbage-collected.
     pub async fn changed(&mut self) {
         match &mut self.subscription {
             Some(subscription) => subscription.next().await,
             None => {
                 self.backoff.wait().await;
-                // The ring may have been upgraded.
+                // A client can subscribe only inside a runtime.
                 self.subscribe();
             }
         }

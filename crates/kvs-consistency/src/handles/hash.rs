@@ -12,7 +12,6 @@ use kvs_core::entity::operation::Operation;
 use kvs_core::{BoxStream, DbaError, Result, Value, stream};
 
 use super::macros::handle;
-use super::register::EXPIRING;
 use crate::executor::{Entity, Executor, Paging};
 use crate::limits::checked_limit;
 use crate::registry::{Command, Failure};
@@ -194,12 +193,8 @@ impl<V: Value> Hash<V> {
 
     /// Changes the hash's expiry time if `condition` holds. Returns `false` if it doesn't, or if the hash doesn't
     /// exist. Writes to fields keep the expiry time.
-    ///
-    /// # Errors
-    /// See [`Register::expire`](crate::Register::expire).
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
-        let expired = self.run(HashCommand::Expire { expiry, condition }).await;
-        expired.map_err(|failure| failure.for_operation(EXPIRING))
+        Ok(self.run(HashCommand::Expire { expiry, condition }).await?)
     }
 
     /// Returns the hash's TTL, or `None` if the hash doesn't exist.

@@ -278,9 +278,6 @@ where
 
     /// Changes when the whole leaderboard expires. Returns `false` if it doesn't exist or `condition` isn't met. Writes keep
     /// the TTL, unless they leave it empty. See [`Executor::expire`] for an example.
-    ///
-    /// # Errors
-    /// Fails on a cluster below feature level 2.
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
         match self.entity.expire(LeaderboardCommand::TYPE, expiry, condition).await {
             Err(error) if is_declared(&error) => {

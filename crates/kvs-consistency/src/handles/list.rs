@@ -8,7 +8,7 @@ use kvs_core::entity::operation::Operation;
 use kvs_core::{BoxStream, Result, Value};
 
 use super::macros::handle;
-use super::members::{all_bytes, all_pages, bytes, convert_all, overwrite, put_back};
+use super::members::{all_bytes, all_pages, bytes, convert_all, overwrite};
 use crate::executor::{Entity, Executor};
 use crate::registry::{Command, Failure};
 
@@ -22,8 +22,7 @@ impl Executor {
 /// A Redis list: the type that `LPUSH` creates. Indexes start at 0, and negative ones count from the back.
 ///
 /// Elements are stored as given, so Redis clients see the same bytes. Use `List<Vec<u8>>` unless all of them are UTF-8: a
-/// [pop](Self::pop) fails to convert an element only after it has removed it. A list exists as long as it has an element. On a
-/// cluster, this type needs feature level 2.
+/// [pop](Self::pop) fails to convert an element only after it has removed it. A list exists as long as it has an element.
 ///
 /// A reply holds at most 16 MiB, and one call pushes at most 99,000 elements. Beyond that, a call fails with
 /// [`Limit`](kvs_core::DbaError::Limit) and changes nothing.
@@ -120,7 +119,7 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> List<M> {
         convert_all(self.run(ListCommand::Pop { end, count }).await?)
     }
 
-    /// Undoes a [`pop`](Self::pop) that has returned `elements`. From feature level 3 on, this also works on a full disk.
+    /// Undoes a [`pop`](Self::pop) that has returned `elements`. This also works on a full disk.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -143,9 +142,7 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> List<M> {
     ) -> Result<()> {
         let mut elements = all_bytes(elements);
         elements.reverse();
-        let push = ListCommand::Push { end, elements: elements.clone(), must_exist: false };
-        let command = Command::List(ListCommand::PutBack { end, elements });
-        put_back::<u64>(&self.entity, command, Command::List(push)).await.map(drop)
+        self.run::<u64>(ListCommand::PutBack { end, elements }).await.map(drop)
     }
 
     /// Replaces the element at `index`.

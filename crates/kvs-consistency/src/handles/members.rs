@@ -64,15 +64,3 @@ pub(super) async fn overwrite<A: Value>(
     }
     Ok(entity.run(add).await?)
 }
-
-/// Runs `command`, which undoes a pop. Below feature level 3 it runs `add` instead, which fails on a full disk.
-pub(super) async fn put_back<A: Value>(
-    entity: &Entity,
-    command: Command,
-    add: Command,
-) -> Result<A> {
-    match entity.run(command).await.map_err(DbaError::from) {
-        Err(DbaError::Unsupported { .. }) => Ok(entity.run(add).await?),
-        result => result,
-    }
-}

@@ -16,7 +16,7 @@ use kvs_core::{DbaError, Outcome, Result, Value};
 use super::macros::handle;
 use crate::executor::{Entity, Executor};
 use crate::protocol::KeyCommand;
-use crate::registry::{Command, DataType, Failure};
+use crate::registry::{Command, Failure};
 
 impl Executor {
     /// Returns a handle to the register `name`, with a value of type `T`.
@@ -24,9 +24,6 @@ impl Executor {
         Register::new(self.entity(name).of_values::<T>())
     }
 }
-
-/// The operation that an error names if an older owner can't change expiry times.
-pub(super) const EXPIRING: &str = "setting a TTL";
 
 /// A single optional value of type `T`, whose writes have one order.
 ///
@@ -131,9 +128,6 @@ impl<T: Value> Register<T> {
     /// assert_eq!(goals.get().await?, Some(58));
     /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
     /// ```
-    ///
-    /// # Errors
-    /// Replacing another type fails on a cluster below feature level 2.
     pub async fn overwrite(&self, value: &T, condition: Condition, expiry: Expiry) -> Result<bool> {
         let must_exist = match condition {
             Condition::Always => false,
@@ -147,16 +141,7 @@ impl<T: Value> Register<T> {
         };
         let header = Bytes(header::encode_bytes(RegisterCommand::TYPE, &value.to_bytes()?)?);
         let command = Command::Key(KeyCommand::Overwrite { header, must_exist, expiry });
-        let unsupported = match self.entity.run(command).await {
-            Err(failure) if failure.may_be_unsupported() => failure,
-            is_set => return Ok(is_set?),
-        };
-        match self.set_until(value, condition, expiry).await {
-            Err(DbaError::WrongType { found, .. }) if DataType::is_replaced_by_set(&found) => {
-                Err(unsupported.into())
-            }
-            is_set => is_set,
-        }
+        Ok(self.entity.run(command).await?)
     }
 
     /// Like [`set_until`](Self::set_until), but also returns the previous value.
@@ -171,13 +156,9 @@ impl<T: Value> Register<T> {
     }
 
     /// Changes the expiry time if `condition` holds. Returns `false` if it doesn't, or if there is no value.
-    ///
-    /// # Errors
-    /// [`Unsupported`](DbaError::Unsupported) if the owner runs a release without TTLs.
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
         let command = RegisterCommand::Expire { expiry, condition, returning: false };
-        let change: Result<RegisterChange, _> = self.run(command).await;
-        Ok(change.map_err(|failure| failure.for_operation(EXPIRING))?.applied)
+        Ok(self.run::<RegisterChange>(command).await?.applied)
     }
 
     /// Returns the value and changes its expiry time.
@@ -243,7 +224,6 @@ impl<T: Value> Register<T> {
         let value = Bytes(value.to_bytes()?);
         Ok(self
             .run(match expiry {
-                // Every release knows `Set`.
                 Expiry::Never => RegisterCommand::Set { value, condition, returning },
                 expiry => RegisterCommand::SetUntil { value, condition, returning, expiry },
             })

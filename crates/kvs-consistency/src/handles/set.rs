@@ -8,7 +8,7 @@ use kvs_core::entity::operation::Operation;
 use kvs_core::{BoxStream, Result, Value};
 
 use super::macros::handle;
-use super::members::{Page, all_bytes, all_pages, convert_all, overwrite, put_back};
+use super::members::{Page, all_bytes, all_pages, convert_all, overwrite};
 use crate::executor::{Entity, Executor};
 use crate::limits::checked_limit;
 use crate::registry::Command;
@@ -23,8 +23,7 @@ impl Executor {
 /// A Redis set: the type that `SADD` creates. Its members are distinct and have no order.
 ///
 /// Members are stored as given, so Redis clients see the same bytes. Use `Set<Vec<u8>>` unless all of them are UTF-8: a
-/// [pop](Self::pop) fails to convert a member only after it has removed it. A set exists as long as it has a member. On a
-/// cluster, this type needs feature level 2.
+/// [pop](Self::pop) fails to convert a member only after it has removed it. A set exists as long as it has a member.
 ///
 /// A reply holds at most 16 MiB. One call can add 49,000 members of up to 128 bytes, and remove at least 24,000. Beyond its limit, a
 /// call fails with [`Limit`](kvs_core::DbaError::Limit) and changes nothing.
@@ -137,7 +136,7 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> Set<M> {
         convert_all(self.run(SetCommand::Pop { count }).await?)
     }
 
-    /// Undoes a [`pop`](Self::pop) that has returned `members`. From feature level 3 on, this also works on a full disk.
+    /// Undoes a [`pop`](Self::pop) that has returned `members`. This also works on a full disk.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -157,10 +156,7 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> Set<M> {
         members: impl IntoIterator<Item = impl Into<Vec<u8>>>,
     ) -> Result<()> {
         let members = all_bytes(members);
-        let add = Command::Set(SetCommand::Add { members: members.clone() });
-        put_back::<u64>(&self.entity, Command::Set(SetCommand::PutBack { members }), add)
-            .await
-            .map(drop)
+        self.run::<u64>(SetCommand::PutBack { members }).await.map(drop)
     }
 
     /// Replaces the key with a set of these members; see [`ZSet::overwrite`](crate::ZSet::overwrite).

@@ -183,9 +183,6 @@ where
 
     /// Changes when the whole set expires. Returns `false` if it doesn't exist or `condition` isn't met. Writes keep
     /// the TTL, unless they leave it empty. See [`Executor::expire`] for an example.
-    ///
-    /// # Errors
-    /// Fails on a cluster below feature level 2.
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
         self.entity.expire(SortedCommand::TYPE, expiry, condition).await
     }

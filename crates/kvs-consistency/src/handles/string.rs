@@ -7,17 +7,13 @@ use kvs_collections::string::{
     BitField, BitFieldOp, BitRange, FloatError, Overflow, StringCommand,
 };
 use kvs_core::codec::{Bytes, Raw};
-use kvs_core::{DbaError, Outcome, Result, Value};
+use kvs_core::{Result, Value};
 
 use super::{Hash, Register};
-use crate::executor::Entity;
 use crate::registry::Command;
 
-/// The maximum number of compare-and-set attempts below feature level 2.
-const TRIES_MAX: usize = 1_000;
-
 /// These methods run at the register's owner, and keep its TTL. A missing value counts as an empty string. A write fails with
-/// [`Limit`](DbaError::Limit) if the string would exceed 16 MiB, or 8 MiB on a cluster below feature level 2.
+/// [`Limit`](kvs_core::DbaError::Limit) if the string would exceed 16 MiB.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -85,8 +81,7 @@ impl Register<Raw> {
     }
 
     async fn run_on_string<A: Value>(&self, command: StringCommand) -> Result<A> {
-        let at_owner = Command::Register(RegisterCommand::String(command.clone()));
-        Target { entity: &self.entity, field: None }.run(at_owner, command).await
+        Ok(self.entity.run(Command::Register(RegisterCommand::String(command))).await?)
     }
 }
 
@@ -101,68 +96,11 @@ impl Hash<Raw> {
         by: impl Into<Vec<u8>>,
     ) -> Result<String, RegisterError> {
         let (field, by) = (Bytes(field.into()), Bytes(by.into()));
-        let at_owner = HashCommand::IncrementFloat { field: field.clone(), by: by.clone() };
-        let target = Target { entity: &self.entity, field: Some(field) };
         let sum: Sum =
-            target.run(Command::Hash(at_owner), StringCommand::IncrementFloat(by)).await?;
+            self.entity.run(Command::Hash(HashCommand::IncrementFloat { field, by })).await?;
         Ok(sum?)
     }
 }
 
 /// The reply to a decimal increment.
 type Sum = Result<String, FloatError>;
-
-/// A register, or a field of a hash.
-struct Target<'a> {
-    entity: &'a Entity,
-    field: Option<Bytes>,
-}
-
-impl Target<'_> {
-    /// Sends `at_owner`. Below feature level 2, runs the equivalent `command` in this process instead.
-    async fn run<A: Value>(&self, at_owner: Command, command: StringCommand) -> Result<A> {
-        let options = self.entity.options();
-        // An id stands for one command, so it can't cover the attempts of a loop.
-        let has_id = options.command.is_some() || options.idempotency_key.is_some();
-        match self.entity.run(at_owner).await {
-            Err(failure) if failure.may_be_unsupported() && (command.is_query() || !has_id) => {
-                Box::pin(self.read_modify_write(command)).await
-            }
-            reply => Ok(reply?),
-        }
-    }
-
-    async fn read_modify_write<A: Value>(&self, command: StringCommand) -> Result<A> {
-        for _ in 0..TRIES_MAX {
-            let value = self.get().await?;
-            let (output, new) = command.apply(value.as_ref().map(|value| value.0.as_slice()))?;
-            if new.is_none() || self.compare_and_set(value, new.map(Bytes)).await? {
-                return output.take();
-            }
-        }
-        Err(DbaError::Ring {
-            operation: "command",
-            reason: format!(
-                "gave up after {TRIES_MAX} conflicts with concurrent writes to the key"
-            ),
-            outcome: Outcome::NotApplied,
-            is_retryable: true,
-        })
-    }
-
-    async fn get(&self) -> Result<Option<Bytes>> {
-        let Some(field) = self.field.clone() else {
-            return Ok(self.entity.run(Command::Register(RegisterCommand::Get)).await?);
-        };
-        let get = Command::Hash(HashCommand::Get { fields: vec![field] });
-        Ok(self.entity.run::<Vec<Option<Bytes>>>(get).await?.pop().flatten())
-    }
-
-    async fn compare_and_set(&self, expected: Option<Bytes>, new: Option<Bytes>) -> Result<bool> {
-        let command = match self.field.clone() {
-            Some(field) => Command::Hash(HashCommand::CompareAndSet { field, expected, new }),
-            None => Command::Register(RegisterCommand::CompareAndSet { expected, new }),
-        };
-        Ok(self.entity.run(command).await?)
-    }
-}

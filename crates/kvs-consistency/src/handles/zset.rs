@@ -10,7 +10,7 @@ use kvs_core::entity::operation::Operation;
 use kvs_core::{BoxStream, DbaError, Order, Outcome, Result, Value, stream};
 
 use super::macros::handle;
-use super::members::{bytes, convert, overwrite, put_back};
+use super::members::{bytes, convert, overwrite};
 use crate::executor::{Entity, Executor, Paging};
 use crate::limits::checked_limit;
 use crate::registry::{Command, Failure};
@@ -29,7 +29,7 @@ impl Executor {
 ///
 /// Members are stored as given, so Redis clients see the same bytes. Use `ZSet<Vec<u8>>` unless all of them are UTF-8: a
 /// [pop](Self::pop) fails to convert a member only after it has removed it. Scores may be infinite, but not NaN. A set exists
-/// as long as it has a member. On a cluster, this type needs feature level 2.
+/// as long as it has a member.
 ///
 /// A reply holds at most 16 MiB, and one call adds or removes at most 49,000 members. Beyond that, a call fails with
 /// [`Limit`](DbaError::Limit) and changes nothing.
@@ -272,8 +272,8 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> ZSet<M> {
         typed(self.run(ZSetCommand::Pop { count, is_reversed }).await?)
     }
 
-    /// Undoes a [`pop`](Self::pop) that has returned `members`. A member that was added again keeps its new score. From
-    /// feature level 3 on, this also works on a full disk.
+    /// Undoes a [`pop`](Self::pop) that has returned `members`. A member that was added again keeps its new score.
+    /// This also works on a full disk.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -295,9 +295,7 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> ZSet<M> {
     ) -> Result<()> {
         let members =
             Vec::from_iter(members.into_iter().map(|(member, score)| (bytes(member), score)));
-        let add = ZSetCommand::Add { members: members.clone(), condition: AddCondition::ONLY_NEW };
-        let command = Command::ZSet(ZSetCommand::PutBack { members });
-        put_back::<Added>(&self.entity, command, Command::ZSet(add)).await.map(drop)
+        self.run::<Added>(ZSetCommand::PutBack { members }).await.map(drop)
     }
 
     async fn run<A: Value>(&self, command: ZSetCommand) -> Result<A> {

@@ -2,18 +2,15 @@
 
 use futures_util::TryStreamExt;
 use kvs_core::codec::Bytes;
-use kvs_core::entity::expiry::Lifetime;
 use kvs_core::entity::header;
-use kvs_core::entity::lifecycle::MARKER;
 use kvs_core::entity::staging::Staged;
-use kvs_core::entity::typed;
 use kvs_core::{BoxStream, DbaError, Outcome, Result, stream};
 use kvs_macros::boxed;
 
 use crate::command::dump::FIRST_ROW;
 use crate::executor::{Entity, Executor, Paging};
-use crate::protocol::{EntityRows, KeyCommand, WholeCommand};
-use crate::registry::{Command, DataType, Row, may_be_unsupported};
+use crate::protocol::{EntityRows, WholeCommand};
+use crate::registry::{Command, DataType, Row};
 
 /// The buffered rows are written when they reach either limit.
 const BYTES_AT_ONCE: usize = 4 << 20;
@@ -67,30 +64,17 @@ impl Executor {
         EntityLoader { entity, header: None, rows, bytes: 0, load: None, is_complete: false }
     }
 
-    /// Replaces the entity `name` with the [rows of](Self::rows_of) one of Redis' types. From feature level 3 on, readers see the old
+    /// Replaces the entity `name` with the [rows of](Self::rows_of) one of Redis' types. Readers see the old
     /// value until the new one is complete.
     #[doc(hidden)]
     #[boxed]
-    pub async fn replace_rows(
-        &self,
-        name: Vec<u8>,
-        mut pages: BoxStream<'_, Vec<Row>>,
-    ) -> Result<()> {
-        if has_level_3(&self.entity(&*name)).await? {
-            let mut build = self.build(name).await?;
-            return if build.copy(pages).await? { build.swap(self, None).await } else { Ok(()) };
-        }
-        let mut loader = self.load(name);
-        while let Some(page) = pages.try_next().await? {
-            for (clustering, value) in page {
-                loader.add(clustering, value).await?;
-            }
-        }
-        loader.finish().await
+    pub async fn replace_rows(&self, name: Vec<u8>, pages: BoxStream<'_, Vec<Row>>) -> Result<()> {
+        let mut build = self.build(name).await?;
+        if build.copy(pages).await? { build.swap(self, None).await } else { Ok(()) }
     }
 
     /// Like [`load`](Self::load) for many entities, each with all its rows. Small ones are written in batches, and each
-    /// replaces its predecessor atomically. Needs feature level 2.
+    /// replaces its predecessor atomically.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -110,18 +94,7 @@ impl Executor {
     /// # Errors
     /// Any of the entities may have been written. It is safe to load all of them again.
     #[boxed]
-    pub async fn load_all(&self, mut entities: Vec<(Vec<u8>, Vec<Row>)>) -> Result<()> {
-        let mut is_below_level_3 = false;
-        for (name, rows) in &mut entities {
-            let header = rows.iter().find(|(clustering, _)| clustering.is_empty());
-            let Some((_, header)) = header else { continue };
-            let Some(data_type) = level_3_type(header) else { continue };
-            if !is_below_level_3 && has_level_3(&self.entity(name.as_slice())).await? {
-                break;
-            }
-            is_below_level_3 = true;
-            *rows = (data_type.to_level_2)(header)?;
-        }
+    pub async fn load_all(&self, entities: Vec<(Vec<u8>, Vec<Row>)>) -> Result<()> {
         let (small, mut rest): (Vec<_>, Vec<_>) = entities.into_iter().partition(|(_, rows)| {
             let bytes: usize =
                 rows.iter().map(|(clustering, value)| clustering.len() + value.len()).sum();
@@ -151,22 +124,7 @@ impl Executor {
     }
 }
 
-/// Returns the entity's type if this header has a format of feature level 3.
-fn level_3_type(header: &[u8]) -> Option<&'static DataType> {
-    let data_type = DataType::named(&header::kind(header).ok()?)?;
-    (data_type.needs_level_3)(header).then_some(data_type)
-}
-
-/// Asks the entity's owner whether the store is at feature level 3.
-async fn has_level_3(entity: &Entity) -> Result<bool> {
-    match entity.run::<()>(Command::Key(KeyCommand::CheckLevel3)).await {
-        Ok(()) => Ok(true),
-        Err(failure) if failure.may_be_unsupported() => Ok(false),
-        Err(failure) => Err(failure.into()),
-    }
-}
-
-/// Restores an entity from its rows. Below feature level 3, a format of that level is converted to the older one.
+/// Restores an entity from its rows.
 ///
 /// A small entity is written atomically. A large one has the type `loading` and refuses other commands until the load
 /// is [finished](Self::finish). To recover from an interrupted load, load the entity again or remove it. If two loads
@@ -188,11 +146,9 @@ impl EntityLoader {
     #[boxed]
     pub async fn add(&mut self, clustering: Vec<u8>, value: Vec<u8>) -> Result<()> {
         if *clustering == header::CLUSTERING {
-            let data_type = header::kind(&value).ok().and_then(|kind| DataType::named(&kind));
-            if data_type.is_some_and(|data_type| (data_type.needs_level_2)(&value)) {
-                self.check_level_2().await?;
-            }
-            self.header = Some(Bytes(self.convert_if_needed(value).await?));
+            let layout = header::kind(&value).ok().and_then(|kind| DataType::layout_of(&kind));
+            self.is_complete = layout.is_some_and(|it| it.is_header_only(&value));
+            self.header = Some(Bytes(value));
             return Ok(());
         }
         if self.header.is_none()
@@ -201,9 +157,6 @@ impl EntityLoader {
             || Staged::is_key(&clustering)
         {
             return Ok(());
-        }
-        if clustering == MARKER {
-            self.check_level_2().await?;
         }
         let bytes = clustering.len() + value.len();
         if !self.rows.is_empty()
@@ -216,40 +169,10 @@ impl EntityLoader {
         Ok(())
     }
 
-    /// Returns the header to store. If it has a format that the store can't hold yet, buffers the rows of the older one.
-    async fn convert_if_needed(&mut self, header: Vec<u8>) -> Result<Vec<u8>> {
-        let Some(data_type) = level_3_type(&header) else { return Ok(header) };
-        self.is_complete = data_type.layout.is_some_and(|it| it.is_header_only(&header));
-        if has_level_3(&self.entity).await? {
-            return Ok(header);
-        }
-        let mut rows = (data_type.to_level_2)(&header)?.into_iter();
-        let header = rows.next().map_or(header, |(_, converted)| converted);
-        for (clustering, value) in rows {
-            self.bytes += clustering.len() + value.len();
-            self.rows.push((Bytes(clustering), Bytes(value)));
-        }
-        Ok(header)
-    }
-
-    /// Fails below feature level 2, before anything is overwritten with rows that older nodes would misread.
-    async fn check_level_2(&self) -> Result<()> {
-        let query = Command::Key(KeyCommand::Lifetime { kind: None });
-        self.entity.run::<Option<Lifetime>>(query).await?;
-        Ok(())
-    }
-
     /// Writes the remaining rows and the header, which makes the entity visible.
     #[boxed]
     pub async fn finish(mut self) -> Result<()> {
-        let Some(mut header) = self.header.take() else { return Ok(()) };
-        // Older nodes can't read a header with shapes, and the entity works without them.
-        if let Some(plain) = typed::without_shapes(&header.0) {
-            match self.check_level_2().await {
-                Err(error) if may_be_unsupported(&error) => header = Bytes(plain),
-                checked => checked?,
-            }
-        }
+        let Some(header) = self.header.take() else { return Ok(()) };
         let header = (Bytes(header::CLUSTERING.to_vec()), header);
         if self.bytes + header.1.0.len() > BYTES_AT_ONCE && !self.rows.is_empty() {
             self.write_part().await?;

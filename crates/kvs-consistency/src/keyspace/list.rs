@@ -69,9 +69,6 @@ impl Executor {
     /// assert_eq!((count.keys, count.expiring), (1, 0));
     /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
     /// ```
-    ///
-    /// # Errors
-    /// Fails on a cluster below feature level 2.
     #[boxed]
     pub async fn count(&self) -> Result<KeyCount> {
         let entity = self.entity(ANY);
@@ -94,9 +91,7 @@ impl Executor {
     #[boxed]
     pub async fn names_from(&self, prefix: &[u8], place: Place, limit: u32) -> Result<Names> {
         let command = Command::Names { prefix: Bytes(prefix.to_vec()), place, limit };
-        let names = self.entity(ANY).run(command).await;
-        let mut page: Names =
-            names.map_err(|failure: Failure| failure.for_operation("listing names"))?;
+        let mut page: Names = self.entity(ANY).run(command).await?;
         if self.hides_databases() {
             page.names.retain(|found| !Database::is_reserved(&found.name));
             page.next = page.next.map(Place::skip_databases);

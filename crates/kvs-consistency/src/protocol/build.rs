@@ -1,4 +1,4 @@
-//! The steps of [building](kvs_core::entity::staging) a large value beside the old one. They need feature level 3.
+//! The steps of [building](kvs_core::entity::staging) a large value beside the old one.
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Expiry;

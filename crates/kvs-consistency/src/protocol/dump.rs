@@ -40,7 +40,7 @@ pub enum WholeCommand {
         rows: Vec<(Bytes, Bytes)>,
     },
     /// Replaces the entity with a complete one, unless the name has more than a page of rows. Returns whether it did. Safe
-    /// to repeat. Needs feature level 2.
+    /// to repeat.
     Replace {
         /// Clustering keys and values, including the header.
         rows: Vec<(Bytes, Bytes)>,

@@ -5,7 +5,7 @@ use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::idempotency::IdempotentRequest;
 use serde::{Deserialize, Serialize};
 
-/// A command that works the same for every data type. Needs feature level 2.
+/// A command that works the same for every data type.
 ///
 /// ```
 /// use kvs_consistency::{Command, KeyCommand};

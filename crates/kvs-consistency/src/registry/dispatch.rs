@@ -52,9 +52,7 @@ macro_rules! registry {
 
             pub(crate) fn operation_since(&self) -> Option<Since> {
                 match self.untyped() {
-                    $($(Self::$variant(command) => {
-                        Some(Operation::since(command).max(<$operation>::DATA_TYPE.since))
-                    })?)*
+                    $($(Self::$variant(command) => Some(<$operation as Operation>::since(command)),)?)*
                     _ => None,
                 }
             }
@@ -99,15 +97,6 @@ macro_rules! registry {
                 match self.untyped() {
                     $($(Self::$variant(command) => <$operation>::needs_rows(command, header),)?)*
                     _ => false,
-                }
-            }
-
-            pub(crate) fn before_upgrade(&self, is_upgraded: impl FnOnce() -> bool) -> Option<Self> {
-                match self.untyped() {
-                    $($(Self::$variant(command) => {
-                        <$operation>::before_upgrade(command, is_upgraded).map(Self::$variant)
-                    })?)*
-                    _ => None,
                 }
             }
 

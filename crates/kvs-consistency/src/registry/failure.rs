@@ -70,17 +70,10 @@ impl Failure {
         }
     }
 
-    /// Returns whether the command was refused because the entity's owner runs a release that doesn't know it. A
-    /// forwarding node determines this from the owner's protocol version, and a client by sending a probe.
+    /// Returns `false`. Every owner knows all commands of its ring's feature level.
+    #[deprecated(since = "0.2.0", note = "it is always false")]
     pub fn is_unknown_command(&self) -> bool {
-        matches!(self, Self::Dba(DbaError::Unsupported { on: OLDER_OWNER, .. }))
-    }
-
-    /// Returns whether this may be the refusal of a command that needs a higher feature level. A client can't tell for
-    /// sure: a server of an earlier release reports a decoding error, and the wire format has no variant for
-    /// [`DbaError::Unsupported`]. Nothing was changed, so the caller can try older commands instead.
-    pub(crate) fn may_be_unsupported(&self) -> bool {
-        matches!(self, Self::Dba(error) if may_be_unsupported(error))
+        false
     }
 
     /// Returns the entity's name in the error of a data type.
@@ -102,22 +95,9 @@ impl Failure {
         }
     }
 
-    /// Creates the failure for which [`is_unknown_command`](Self::is_unknown_command) is true.
-    pub(crate) fn unknown_command() -> Self {
-        DbaError::Unsupported { operation: "this command", on: OLDER_OWNER }.into()
-    }
-
     /// Creates the failure of a command that can't run where it was sent.
     pub(crate) fn invalid_command(reason: &str) -> Self {
         DbaError::decode(COMMAND, reason).into()
-    }
-
-    /// Converts to a [`DbaError`]. If the owner doesn't know the command, the message names `operation`.
-    pub(crate) fn for_operation(self, operation: &'static str) -> DbaError {
-        match self.is_unknown_command() {
-            true => DbaError::Unsupported { operation, on: OLDER_OWNER },
-            false => self.into(),
-        }
     }
 
     /// Returns whether the failure follows from the command and the entity's rows alone. Such a refusal is treated like
@@ -136,16 +116,6 @@ impl Failure {
             _ => true,
         }
     }
-}
-
-/// See [`Failure::may_be_unsupported`].
-pub(crate) fn may_be_unsupported(error: &DbaError) -> bool {
-    matches!(
-        error,
-        DbaError::Unsupported { .. }
-            | DbaError::Decode { .. }
-            | DbaError::Ring { outcome: Outcome::NotApplied, is_retryable: false, .. }
-    )
 }
 
 impl From<OperationError> for Failure {
@@ -200,6 +170,3 @@ convert!(
 
 /// The operation that errors name if no better name is known.
 pub(super) const COMMAND: &str = "command";
-/// The reason in [`Failure::unknown_command`].
-const OLDER_OWNER: &str =
-    "while a node of the cluster has an older release; upgrade all nodes first";

@@ -27,7 +27,6 @@ use crate::protocol::{
 pub(crate) use board::{FeedItem, FeedPage};
 use dispatch::registry;
 pub use failure::Failure;
-pub(crate) use failure::may_be_unsupported;
 pub(crate) use replies::{is_dumped_in_one_page, redact_marker, redact_row};
 pub(crate) use wire_error::WireError;
 
@@ -35,22 +34,15 @@ registry! {
     /// Returns the entity's type as an optional string.
     TypeOf,
     /// A feed command.
-    Feed: kvs_feed::FeedCommand {
-        since: Since::FirstRelease,
-        needs_level_2: kvs_feed::FeedCommand::needs_level_2,
-        with_epoch: Some(kvs_feed::FeedCommand::with_epoch),
-    },
+    Feed: kvs_feed::FeedCommand { with_epoch: Some(kvs_feed::FeedCommand::with_epoch) },
     /// A sorted-set command.
-    Sorted: kvs_sort::SortedCommand { since: Since::FirstRelease },
+    Sorted: kvs_sort::SortedCommand {},
     /// A leaderboard command.
-    Leaderboard: kvs_sort::LeaderboardCommand { since: Since::FirstRelease },
+    Leaderboard: kvs_sort::LeaderboardCommand {},
     /// A register command.
-    Register: kvs_collections::register::RegisterCommand {
-        since: Since::FirstRelease,
-        is_replaced_by_set: true,
-    },
+    Register: kvs_collections::register::RegisterCommand { is_replaced_by_set: true },
     /// A command on a directory of files.
-    Directory: kvs_core::file::DirectoryCommand { since: Since::FirstRelease, is_movable: false },
+    Directory: kvs_core::file::DirectoryCommand { is_movable: false },
     /// Takes a snapshot of the entity for later [`At`](Self::At) queries, and returns its id (`u64`).
     Hold,
     /// Runs a query against a snapshot.
@@ -87,41 +79,34 @@ registry! {
         limit: u32,
     },
     /// A table command.
-    Table: kvs_sort::table::TableCommand {
-        since: Since::SecondRelease,
-        needs_level_2: kvs_sort::table::TableCommand::needs_level_2,
-    },
+    Table: kvs_sort::table::TableCommand {},
     /// A batch of independent commands. The entity that it is sent to only selects the node.
     Several(Several),
     /// A hash command.
     Hash: kvs_collections::hash::HashCommand {
-        since: Since::SecondRelease,
         is_replaced_by_set: true,
         has_changelog: true,
-        needs_level_3: kvs_collections::hash::HashCommand::is_compact,
-        to_level_2: kvs_collections::hash::HashCommand::to_row_form,
     },
     /// A command on a bucket's change log.
     Ledger(LedgerCommand),
     /// Dumps or restores the rows of an entity of any type.
     Whole(WholeCommand),
-    /// A step of a remote transaction that holds its locks. Needs feature level 2.
+    /// A step of a remote transaction that holds its locks.
     Lease(LeaseCommand),
     /// Counts the entities on a page of [`Names`](Self::Names): a [`KeyCount`](kvs_core::entity::KeyCount). The
-    /// entity that it is sent to selects the database. Needs feature level 2.
+    /// entity that it is sent to selects the database.
     Count {
         /// The cursor to start from.
         place: Place,
     },
-    /// Deletes all entities in the bucket that it is sent to, and returns `()`. Needs feature level 2.
+    /// Deletes all entities in the bucket that it is sent to, and returns `()`.
     Flush,
-    /// Deletes, expires or overwrites an entity of any type. Needs feature level 2.
+    /// Deletes, expires or overwrites an entity of any type.
     Key(KeyCommand),
-    /// A command on a declared board. Needs feature level 2.
+    /// A command on a declared board.
     Board: kvs_sort::board::BoardCommand {
         due_ms: Some(kvs_sort::board::due_ms),
         has_replaceable_parts: true,
-        needs_level_3: kvs_sort::board::needs_level_3,
     },
     /// A command on a Redis sorted set.
     ZSet: kvs_collections::zset::ZSetCommand { is_replaced_by_set: true },
@@ -133,7 +118,7 @@ registry! {
     List: kvs_collections::list::ListCommand { is_replaced_by_set: true },
     /// A command on a Redis set.
     Set: kvs_collections::set::SetCommand { is_replaced_by_set: true },
-    /// A step of building a large value beside the old one. Needs feature level 3.
+    /// A step of building a large value beside the old one.
     Build(BuildCommand),
 }
 
@@ -163,14 +148,6 @@ type DueTime = fn(header: &[u8]) -> Option<u64>;
 pub(crate) struct DataType {
     /// The name in the entity's header.
     pub(crate) name: &'static str,
-    /// The oldest nodes that know the type. Default: feature level 2.
-    pub(crate) since: Since,
-    /// Returns whether the entity with this header has a format of feature level 2, for a type that is older. Default: no.
-    pub(crate) needs_level_2: fn(header: &[u8]) -> bool,
-    /// Returns whether this header has a format of feature level 3. Default: no.
-    pub(crate) needs_level_3: fn(header: &[u8]) -> bool,
-    /// Converts such a header to the rows of the older format, starting with the new header. Default: fails.
-    pub(crate) to_level_2: fn(header: &[u8]) -> kvs_core::Result<Vec<Row>>,
     /// Whether `SET` may overwrite a key of this type, as it does for every Redis type. Default: no.
     pub(crate) is_replaced_by_set: bool,
     /// Whether writes are recorded in the change log, for search indexes. Default: no.
@@ -216,15 +193,6 @@ impl DataType {
     {
         Self {
             name: O::TYPE,
-            since: Since::Level2,
-            needs_level_2: |_| false,
-            needs_level_3: |_| false,
-            to_level_2: |_| {
-                Err(kvs_core::DbaError::Unsupported {
-                    operation: "restoring a key of feature level 3",
-                    on: "before `kvs ring upgrade`",
-                })
-            },
             is_replaced_by_set: false,
             has_changelog: false,
             is_movable: true,

@@ -7,14 +7,9 @@
 //! │ tag 03 │ length: u16 │ claim │ the command │
 //! └────────┴─────────────┴───────┴─────────────┘
 //! ```
-//!
-//! Below feature level 2 the claim is dropped, and the command runs unchecked.
 
-use std::mem;
-
-use kvs_core::entity::operation::Since;
 use kvs_core::entity::typed::{Claim, TypeCheck, ValueUse};
-use kvs_core::{DbaError, EntityStore, Result};
+use kvs_core::{DbaError, Result};
 
 use super::Command;
 use crate::protocol::KeyCommand;
@@ -60,15 +55,6 @@ impl Command {
         match self {
             Self::Typed(typed) => &typed.command,
             command => command,
-        }
-    }
-
-    /// Drops the claim if `store` can't store shapes yet.
-    pub(crate) fn adapt_to(&mut self, store: &dyn EntityStore, name: &[u8]) {
-        if let Self::Typed(typed) = self
-            && !store.cluster().supports(name, Since::Level2)
-        {
-            *self = mem::replace(&mut typed.command, Self::TypeOf);
         }
     }
 

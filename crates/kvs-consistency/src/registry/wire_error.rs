@@ -124,7 +124,7 @@ pub(crate) enum WireError {
         key: Box<str>,
         other: Box<str>,
     },
-    /// The error of any data type that needs feature level 2 or higher.
+    /// The error of any data type without a variant of its own.
     Refused(Refusal),
     TypeMismatch {
         kind: String,

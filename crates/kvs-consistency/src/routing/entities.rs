@@ -31,8 +31,8 @@ pub trait Entities: Send + Sync + 'static {
         options: &CallOptions,
     ) -> Result<Answer>;
 
-    /// Like [`execute`](Self::execute), for a decoded command. The default encodes it, and reports if the server is too
-    /// old to know it. Implementations that run it in this process avoid the encoding.
+    /// Like [`execute`](Self::execute), for a decoded command. The default encodes it. Implementations that
+    /// run it in this process avoid the encoding.
     ///
     /// # Errors
     /// See [`execute`](Self::execute).
@@ -42,7 +42,7 @@ pub trait Entities: Send + Sync + 'static {
         command: Command,
         options: &CallOptions,
     ) -> Result<Answer> {
-        super::probe::run(self, name, command, options).await
+        self.execute(name, command.to_bytes()?, options).await
     }
 
     /// Sends the commands that other nodes own, in one batch per node. Returns the replies in the order of the

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::entity::Changes;
-use kvs_core::entity::operation::{Access, Since};
+use kvs_core::entity::operation::Access;
 use kvs_core::env::{Background, Env, after};
 use kvs_core::{CallOptions, Dba, EntityStore, Result};
 use parking_lot::Mutex;
@@ -87,8 +87,8 @@ impl Entities for Local {
         transaction::begin(store, env, names.clone(), unchanged, options).await.map(Some)
     }
 
-    fn checks_types(&self, name: &[u8]) -> bool {
-        self.store.cluster().supports(name, Since::Level2)
+    fn checks_types(&self, _: &[u8]) -> bool {
+        true
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {

@@ -10,7 +10,6 @@ mod local;
 mod nearby;
 mod node;
 mod pipelined;
-mod probe;
 mod region;
 mod remote_transaction;
 mod restore;

@@ -19,7 +19,6 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use futures_util::stream::{BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
-use kvs_core::entity::operation::Since;
 use kvs_core::entity::staging::FenceWait;
 use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
@@ -32,7 +31,6 @@ use super::entities::Entities;
 use super::nearby::NearbyReplicas;
 use super::region::{EntityRegion, reason_of};
 use super::throttle::ReadThrottle;
-use crate::command::BEFORE_UPGRADE;
 use crate::execute;
 use crate::gc;
 use crate::outbox::Courier;
@@ -167,12 +165,8 @@ impl NodeEntities {
         let (mut sent, mut bytes) = (Vec::new(), 0);
         for index in indexes {
             let Some((name, command)) = commands.get(index) else { continue };
-            // A client attaches claims at any feature level, but an older node can't decode them.
-            let command = if self.checks_types(name) { command } else { command.untyped() };
             // An invalid command reports its error when it is run individually.
-            let Ok(encoded) =
-                command.check_level(&*self.store, name).and_then(|()| command.to_bytes())
-            else {
+            let Ok(encoded) = command.to_bytes() else {
                 continue;
             };
             bytes += name.len() + encoded.len();
@@ -322,30 +316,13 @@ impl NodeEntities {
         options: &CallOptions,
         waits_for_fences: bool,
     ) -> Result<Answer> {
-        let (since, mut fence) = (command.since(), FenceWait::default());
-        let answer = loop {
+        let mut fence = FenceWait::default();
+        loop {
             match self.region.execute(name, command.to_bytes()?, options).await {
                 Err(DbaError::Fenced) if waits_for_fences && fence.pause().await => {}
-                result => break result?,
+                result => return result,
             }
-        };
-        // This node has checked the feature level, so the owner has yet to learn of the upgrade.
-        if (since >= Since::Level2 || Database::is_reserved(name))
-            && answer.rejection().is_some_and(|it| it.to_string().contains(BEFORE_UPGRADE))
-        {
-            let reason = "the key's owner has not learned of `kvs ring upgrade` yet".to_owned();
-            return Err(DbaError::Ring {
-                operation: "command",
-                reason,
-                outcome: Outcome::NotApplied,
-                is_retryable: true,
-            });
         }
-        // Checked after the call, because the owner's protocol version is known only once it is connected.
-        let is_unknown = since > Since::FirstRelease
-            && answer.is_decode_failure()
-            && !self.store.cluster().supports(name, since);
-        Ok(if is_unknown { Failure::unknown_command().into() } else { answer })
     }
 }
 
@@ -357,11 +334,7 @@ impl Entities for NodeEntities {
         command: Vec<u8>,
         options: &CallOptions,
     ) -> Result<Answer> {
-        // Below feature level 2, `run` checks each command against what the other nodes know.
-        if Command::is_listing(&command)
-            || Command::is_lease(&command)
-            || !self.store.cluster().supports(name, Since::Level2)
-        {
+        if Command::is_listing(&command) || Command::is_lease(&command) {
             return self.run(name, Command::from_bytes(&command)?, options).await;
         }
         if options.consistency != Consistency::Linearizable
@@ -385,13 +358,11 @@ impl Entities for NodeEntities {
     async fn run(
         &self,
         name: &Arc<[u8]>,
-        mut command: Command,
+        command: Command,
         options: &CallOptions,
     ) -> Result<Answer> {
         // The rare paths are boxed to keep this future small, because thousands are in flight.
-        command.adapt_to(&*self.store, name);
         command.check()?;
-        command.check_level(&*self.store, name)?;
         match command {
             Command::Names { .. } | Command::Count { .. } if Database::is_reserved(name) => {
                 return Box::pin(self.list_database(name, command, options)).await;
@@ -435,7 +406,7 @@ impl Entities for NodeEntities {
         let (store, env) = (&*self.store, &self.env);
         let turn = execute::try_lock(store, name, &command, &options).await;
         if turn.is_none() && !self.region.is_here(name) {
-            // Fail early: with an owner on an older release, the region would retry until the deadline.
+            // A write that the owner would refuse needs no round trip.
             if !command.is_query() {
                 self.check_writable(&options)?;
             }
@@ -498,8 +469,8 @@ impl Entities for NodeEntities {
         Some(&self.waiter_reads)
     }
 
-    fn checks_types(&self, name: &[u8]) -> bool {
-        self.store.cluster().supports(name, Since::Level2)
+    fn checks_types(&self, _: &[u8]) -> bool {
+        true
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {

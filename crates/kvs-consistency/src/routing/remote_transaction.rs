@@ -5,7 +5,7 @@
 //! Optimistic Methods for Concurrency Control*, 1981), so the replies already returned are still valid at commit time.
 //!
 //! To prevent such conflicts, the first step asks the owner to hold the entities' locks under a lease
-//! (`transaction/leases.rs`). Older servers refuse that, and the transaction is then purely optimistic.
+//! (`transaction/leases.rs`). An embedded store refuses that, and the transaction is then purely optimistic.
 //!
 //! Entities that the transaction only writes are checked too, because a write's reply may depend on the old state. An
 //! example is the sum that `increment` returns.
@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::codec::Bytes;
-use kvs_core::entity::operation::Since;
 use kvs_core::env::spawn;
 use kvs_core::limits::at_most;
 use kvs_core::{CallOptions, DbaError, Result, Value};
@@ -25,7 +24,7 @@ use tokio::sync::Mutex;
 use super::entities::Entities;
 use crate::protocol::lease::{Granted, LeaseCommand};
 use crate::protocol::transaction::{StepReply, Together, Unchanged, bytes};
-use crate::registry::{Command, Failure, may_be_unsupported};
+use crate::registry::Command;
 use crate::reply::Answer;
 use crate::transaction::{Names, OpenTransaction, failed, refused};
 
@@ -116,8 +115,6 @@ impl Remote {
 #[async_trait]
 impl OpenTransaction for Remote {
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
-        // An owner that grants no lease is below feature level 2, and may not know claims.
-        let command = if self.lease.is_some() { command } else { command.split_claim().0 };
         let mut state = self.state.lock().await;
         let State { sent, failed, .. } = &mut *state;
         match failed {
@@ -125,16 +122,7 @@ impl OpenTransaction for Remote {
             Some(_) => return Err(refused("the transaction has ended")),
             None => {}
         }
-        let ran = match self.next(sent, name, &command).await {
-            // Each step repeats all earlier commands, so the transaction can continue with older ones.
-            Err(error)
-                if command.since() >= self.lease.map_or(Since::Level2, |_| Since::Level3)
-                    && may_be_unsupported(&error) =>
-            {
-                return Ok(Failure::from(error).into());
-            }
-            ran => ran,
-        };
+        let ran = self.next(sent, name, &command).await;
         if let Err(error) = &ran {
             *failed = Some(self::failed(error));
         } else if command.is_query() {

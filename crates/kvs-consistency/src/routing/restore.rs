@@ -1,4 +1,4 @@
-//! The wire format of a command that belongs to a restore. It needs feature level 2.
+//! The wire format of a command that belongs to a restore.
 //!
 //! ```text
 //! ┌──────┬────────────────────────┬─────────────┐

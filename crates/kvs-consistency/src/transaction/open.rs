@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvs_core::entity::operation::{Context, LifecycleStep, Since};
+use kvs_core::entity::operation::{Context, LifecycleStep};
 use kvs_core::entity::{Begun, Marked, Rows, Scope, Submitted, Turn, header, lifecycle, whole};
 use kvs_core::env::Env;
 use kvs_core::limits::{at_most, transaction_bytes_max, transaction_ops_max};
@@ -35,8 +35,6 @@ pub(crate) struct Open {
     ops: usize,
     bytes: usize,
     growth: Growth,
-    /// Whether the store is at feature level 2.
-    is_upgraded: bool,
     /// The holder of the fences that the commit ends.
     unfences: Option<u64>,
 }
@@ -74,21 +72,11 @@ impl Open {
             Begun::Turn(turn) => turn,
             Begun::Done(result) => return Ok(Opened::Done(result)),
         };
-        let (rows, is_upgraded) =
-            (store.rows(), store.cluster().supports(turn.name(), Since::Level2));
+        let rows = store.rows();
         let scopes = names.into_iter().map(|name| (name, None)).collect();
         let (logged, growth) = (Names::new(), Growth::default());
-        let mut open = Self {
-            turn,
-            rows,
-            scopes,
-            logged,
-            ops: 0,
-            bytes: 0,
-            growth,
-            is_upgraded,
-            unfences: None,
-        };
+        let mut open =
+            Self { turn, rows, scopes, logged, ops: 0, bytes: 0, growth, unfences: None };
         for (name, watched) in unchanged {
             let scope = open.scope(name)?;
             if !store.transactions().is_unchanged(name, watched.number)
@@ -179,7 +167,6 @@ impl Open {
                 return Ok(Answer::value(true));
             }
             Command::At { query, .. } => Command::from_bytes(&query.0)?,
-            command if !self.is_upgraded => command.split_claim().0,
             command => command,
         };
         if let Command::Become { other, is_moved } = command {
@@ -198,7 +185,6 @@ impl Open {
             Ok(parts) => parts,
             Err(failure) => return Ok(failure.into()),
         };
-        let command = command.before_upgrade(|| self.is_upgraded).unwrap_or(command);
         let (is_logged, movement) = (command.is_logged(), command.movement());
         let _undo_if_cancelled = UndoOnDrop(&scope);
         let answer = command.apply_once(request, &scope, name, env).await?;
@@ -246,8 +232,7 @@ impl Open {
         if from == to {
             return Ok(true);
         }
-        // Below feature level 2 no garbage may be left, so all rows of both entities must fit into the transaction.
-        let layout = DataType::layout_of(&header::kind(&header)?).filter(|_| self.is_upgraded);
+        let layout = DataType::layout_of(&header::kind(&header)?);
 
         // Log both names, whatever their types: a search index checks the type itself.
         self.logged.insert(to.clone());

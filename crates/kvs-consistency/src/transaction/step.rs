@@ -73,6 +73,7 @@ pub(super) async fn run_step(
     let mut last = None;
     for (entity, command) in commands {
         let command = Command::from_bytes(&command.0)?;
+        command.check_level(store, &entity.0)?;
         last = Some(open.run(&name(&entity), command, env).await?);
     }
     if is_last {

@@ -3,14 +3,15 @@
 mod board;
 mod equivalence;
 mod expiry;
+mod feature_level;
 mod feed;
 mod hash;
 mod idempotency;
-mod older_nodes;
 mod pages;
 mod refused;
 mod released_store;
 mod schema_upgrade;
+mod string;
 mod table;
 mod timeline;
 mod watching;

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::TryStreamExt;
 use kvs_consistency::{EntityHandler, Executor, NodeEntities, REGION};
-use kvs_core::Store;
+use kvs_core::entity::LocalEntities;
 use kvs_core::env::{Env, ManualClock};
+use kvs_core::{Dba, Store};
 use kvs_rng::coordinator::{Layouts, PeerError, Peers};
 use kvs_rng::hash::Hashing;
 use kvs_rng::identity::{ClusterId, Incarnation, NodeId};
@@ -103,10 +105,6 @@ impl Cluster {
 
     /// Starts a cluster with a replication factor of three.
     pub(crate) async fn seeded(nodes: u16, seed: u64) -> Arc<Self> {
-        Self::at_level(nodes, seed, Level::LATEST).await
-    }
-
-    pub(crate) async fn at_level(nodes: u16, seed: u64, level: Level) -> Arc<Self> {
         let (env, clock) = Env::manual(1_700_000_000_000, seed);
         let ids: Vec<_> = (0..nodes).map(|_| NodeId::new(&env)).collect();
         let member = |n: u16| {
@@ -117,7 +115,8 @@ impl Cluster {
         let hashing = Hashing::new(32, 16).unwrap();
         let found = Layout::found(cluster, "t", hashing, VIRTUAL_NODES_DEFAULT, quorum, member(0));
         let join = |layout: Layout, n| layout.apply(&Change::Join(member(n))).unwrap();
-        let layout = Mutex::new(Arc::new((1..nodes).fold(found.unwrap().with_level(level), join)));
+        let layout =
+            Mutex::new(Arc::new((1..nodes).fold(found.unwrap().with_level(Level::LATEST), join)));
         let (nodes, cut, calls) = (Mutex::default(), Mutex::default(), Mutex::default());
         let links = Arc::new(Links { nodes, layout, cut, down: Mutex::default(), calls });
         let mut entities = Vec::new();
@@ -143,10 +142,11 @@ impl Cluster {
         Arc::new(Self { links, ids, entities, env, clock })
     }
 
-    /// Raises the feature level on all nodes.
-    pub(crate) fn upgrade(&self) {
-        let upgraded = Layout::clone(&self.links.layout()).with_level(Level::LATEST);
-        *self.links.layout.lock() = Arc::new(upgraded);
+    /// Copies the entity `name` from a plain store, where data types write their oldest formats.
+    pub(crate) async fn restore(&self, name: &str, plain: Arc<dyn Dba>) {
+        let source = Executor::local(Arc::new(LocalEntities::new(plain)), self.env.clone());
+        let rows = source.rows_of(name).try_concat().await.unwrap();
+        self.entities(0).load_all(vec![(name.into(), rows)]).await.unwrap();
     }
 
     /// Returns an executor that routes commands from one node.

@@ -1,45 +1,22 @@
-//! Feeds across a ring upgrade and a failover.
+//! Feeds of the oldest format, and across a failover.
 
-use kvs_core::{CommandId, Key};
-use kvs_feed::{Eid, FeedCommand, FeedEvent, FeedStart};
-use kvs_rng::layout::Level;
+use std::sync::Arc;
+
+use kvs_core::{CommandId, RowKind, Store};
+use kvs_feed::{Eid, FeedEvent, FeedStart};
 
 use super::*;
 
-async fn is_upgraded(cluster: &Cluster) -> bool {
-    let rows = cluster.logs(cluster.replicas(FEED)[0]).entities().rows();
-    FeedCommand::needs_level_2(&rows.get(&Key::new(FEED, "")).await.unwrap().unwrap())
-}
-
 #[tokio::test(start_paused = true)]
-async fn a_feed_keeps_the_old_format_until_the_ring_is_upgraded() {
-    let cluster = Cluster::at_level(3, 1, Level::BASE).await;
-    for node in 0..3 {
-        let kvs = cluster.entities(node);
-        let feed = kvs.feed::<u64>(FEED);
-        let eids = feed.add_all(&[1, 2, 3]).await.unwrap();
-        feed.add(&4).await.unwrap();
-        feed.remove(eids[2]).await.unwrap();
-        feed.remove_after(eids[1]).await.unwrap();
-        let step = kvs.transaction([FEED], &CallOptions::default()).await.unwrap();
-        step.feed::<u64>(FEED).add(&5).await.unwrap();
-        step.commit().await.unwrap();
-        let error = feed.put("k", &6).await.unwrap_err();
-        assert!(error.to_string().contains("kvs ring upgrade"), "{error}");
-        assert!(!is_upgraded(&cluster).await);
-    }
-    cluster.upgrade();
+async fn a_feed_of_the_oldest_format_continues_with_times() {
+    let cluster = Cluster::new(3).await;
+    let plain = Arc::new(Store::memory().rows(RowKind::Entity));
+    kvs_feed::Feed::<u64>::new(plain.clone(), FEED).add(&6).await.unwrap();
+    cluster.restore(FEED, plain).await;
     let feed = cluster.entities(0).feed::<u64>(FEED);
-    assert_eq!(feed.add(&7).await.unwrap(), Eid(16));
-    assert!(is_upgraded(&cluster).await);
-    assert_eq!(feed.item(Eid(15)).await.unwrap().unwrap().time_ms, None);
-    assert!(feed.item(Eid(16)).await.unwrap().unwrap().time_ms.is_some());
-
-    let old = Cluster::at_level(3, 2, Level::BASE).await;
-    let (clustering, header) =
-        cluster.entities(0).rows_of(FEED).try_concat().await.unwrap().remove(0);
-    let error = old.entities(0).load(FEED).add(clustering, header).await.unwrap_err();
-    assert!(error.to_string().contains("kvs ring upgrade"), "{error}");
+    assert_eq!(feed.add(&7).await.unwrap(), Eid(2));
+    assert_eq!(feed.item(Eid(1)).await.unwrap().unwrap().time_ms, None);
+    assert!(feed.item(Eid(2)).await.unwrap().unwrap().time_ms.is_some());
 }
 
 #[tokio::test(start_paused = true)]

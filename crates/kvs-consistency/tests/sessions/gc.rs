@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use kvs_consistency::{Condition, Expiry, ExpiryCondition};
-use kvs_core::{CallOptions, DbaError, Scan};
-use kvs_rng::layout::Level;
+use kvs_consistency::{Expiry, ExpiryCondition};
+use kvs_core::{CallOptions, Scan};
 use tokio::time::sleep;
 
 use crate::sessions::cluster::Cluster;
@@ -54,35 +53,4 @@ async fn the_next_owner_collects_a_deleted_entity_and_spares_its_successor() {
     assert_eq!(set.flatten().try_collect::<Vec<_>>().await.unwrap(), [2_999]);
     assert!(set.expire(HOUR, ExpiryCondition::Always).await.unwrap());
     assert!(set.lifetime().await.unwrap().unwrap().left.is_some());
-}
-
-#[tokio::test(start_paused = true)]
-async fn below_level_2_nothing_is_written_that_older_nodes_would_misread() {
-    let cluster = Cluster::at_level(3, 1, Level::BASE).await;
-    let (options, always) = (CallOptions::default(), ExpiryCondition::Always);
-    let names_the_command = |error: DbaError| {
-        assert!(error.to_string().contains("kvs ring upgrade"), "{error}");
-    };
-    for node in 0..3 {
-        let kvs = cluster.entities(node);
-        let feed = kvs.feed::<u64>("k");
-        feed.add_all(&[7; 300]).await.unwrap();
-        names_the_command(feed.expire(HOUR, always).await.unwrap_err());
-        names_the_command(kvs.expire("k", HOUR, always, &options).await.unwrap_err());
-        assert_eq!(kvs.lifetime("k", &options).await.unwrap().unwrap().left, None);
-        let register = kvs.register::<u64>("k");
-        let refused = register.overwrite(&7, Condition::Always, Expiry::Never).await;
-        assert!(matches!(refused, Err(DbaError::WrongType { .. })), "{refused:?}");
-
-        let step = kvs.transaction(["k"], &options).await.unwrap();
-        assert!(step.remove("k", &options).await.unwrap());
-        step.commit().await.unwrap();
-        assert_eq!(data_rows(&cluster, cluster.replicas("k")[0], "k").await, 0);
-
-        kvs.hash::<u64>("k").put("f", &7).await.unwrap();
-        assert!(kvs.expire("k", HOUR, always, &options).await.unwrap());
-        assert!(kvs.lifetime("k", &options).await.unwrap().unwrap().left.is_some());
-        names_the_command(register.overwrite(&7, Condition::Always, HOUR).await.unwrap_err());
-        assert!(kvs.remove("k", &options).await.unwrap());
-    }
 }

@@ -1,12 +1,11 @@
-//! Small hashes across a ring upgrade and a restore.
+//! Small hashes in both forms, and their restore.
 
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use kvs_consistency::{Command, Executor, Expiry, ExpiryCondition, WholeCommand};
+use kvs_consistency::{Command, Executor, Expiry, ExpiryCondition, HashCommand, WholeCommand};
 use kvs_core::CallOptions;
 use kvs_core::codec::Bytes;
-use kvs_rng::layout::Level;
 
 use crate::sessions::cluster::Cluster;
 
@@ -19,11 +18,12 @@ async fn create(kvs: &Executor, name: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_hash_that_is_created_after_the_upgrade_is_compact() {
-    let cluster = Cluster::at_level(3, 1, Level::V2).await;
+async fn only_a_new_hash_is_compact() {
+    let cluster = Cluster::new(3).await;
     let kvs = cluster.entities(0);
     create(kvs, "old").await;
-    cluster.upgrade();
+    let rows = HashCommand::to_row_form(&dump(kvs, "old").await[0].1).unwrap();
+    kvs.load_all(vec![(b"old".to_vec(), rows)]).await.unwrap();
     create(kvs, "old").await;
     create(kvs, "new").await;
     let step = kvs.transaction(["in a transaction"], &CallOptions::default()).await.unwrap();
@@ -37,7 +37,7 @@ async fn only_a_hash_that_is_created_after_the_upgrade_is_compact() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_converts_a_compact_hash_below_level_3() {
+async fn a_restore_keeps_a_hash_compact() {
     let source = Cluster::new(3).await;
     let (kvs, options) = (source.entities(0), CallOptions::default());
     create(kvs, "h").await;
@@ -47,30 +47,22 @@ async fn a_restore_converts_a_compact_hash_below_level_3() {
     // An archive of an embedded store also has the rows of deleted hashes.
     rows.push(([&[0x80][..], &[0; 10], b"deleted"].concat(), vec![1, 1, 0]));
 
-    for (level, stored) in [(Level::BASE, 3), (Level::V2, 3), (Level::V3, 1)] {
-        let target = Cluster::at_level(3, 2, level).await;
-        let (kvs, mut names) = (target.entities(0), vec!["loaded"]);
-        let mut loader = kvs.load("loaded");
-        for (clustering, value) in rows.clone() {
-            loader.add(clustering, value).await.unwrap();
-        }
-        loader.finish().await.unwrap();
-        if level >= Level::V2 {
-            kvs.load_all(vec![(b"batched".to_vec(), rows.clone())]).await.unwrap();
-            // A client of an earlier release sends the rows as they are.
-            let rows = rows.iter().cloned().map(|(key, value)| (Bytes(key), Bytes(value)));
-            let put = Command::Whole(WholeCommand::Put { rows: rows.collect() });
-            let replies = kvs.run_all::<bool>(vec![(b"sent".as_slice().into(), put)]);
-            assert_eq!(replies.try_collect::<Vec<_>>().await.unwrap(), [true]);
-            names.extend(["batched", "sent"]);
-        }
-        for name in names {
-            assert_eq!(dump(kvs, name).await.len(), stored, "{name} at {level:?}");
-            let hash = kvs.hash::<u64>(name);
-            assert_eq!(hash.get_all(["goals", "caps"]).await.unwrap(), [Some(7), Some(9)]);
-            assert!(hash.lifetime().await.unwrap().unwrap().left.is_some());
-            let shapes = kvs.shapes(name, &options).await.unwrap();
-            assert_eq!(shapes.is_some(), level >= Level::V2, "{name} at {level:?}");
-        }
+    let mut loader = kvs.load("loaded");
+    for (clustering, value) in rows.clone() {
+        loader.add(clustering, value).await.unwrap();
+    }
+    loader.finish().await.unwrap();
+    kvs.load_all(vec![(b"batched".to_vec(), rows.clone())]).await.unwrap();
+    let rows = rows.iter().cloned().map(|(key, value)| (Bytes(key), Bytes(value)));
+    let put = Command::Whole(WholeCommand::Put { rows: rows.collect() });
+    let replies = kvs.run_all::<bool>(vec![(b"sent".as_slice().into(), put)]);
+    assert_eq!(replies.try_collect::<Vec<_>>().await.unwrap(), [true]);
+    for name in ["loaded", "batched", "sent"] {
+        assert_eq!(dump(kvs, name).await.len(), 1, "{name}");
+        let hash = kvs.hash::<u64>(name);
+        assert_eq!(hash.get_all(["goals", "caps"]).await.unwrap(), [Some(7), Some(9)]);
+        assert!(hash.lifetime().await.unwrap().unwrap().left.is_some());
+        let shapes = kvs.shapes(name, &options).await.unwrap();
+        assert!(shapes.is_some(), "{name}");
     }
 }

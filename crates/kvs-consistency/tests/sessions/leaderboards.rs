@@ -1,8 +1,9 @@
-//! Leaderboards on a cluster that is upgraded.
+//! Leaderboards of the oldest format on a cluster.
+
+use std::sync::Arc;
 
 use kvs_consistency::collect_garbage;
-use kvs_core::Scan;
-use kvs_rng::layout::Level;
+use kvs_core::{RowKind, Scan, Store};
 
 use crate::sessions::cluster::Cluster;
 
@@ -20,17 +21,19 @@ async fn nodes_and_index_rows(cluster: &Cluster, node: usize) -> [usize; 2] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_skip_list_is_converted_after_the_upgrade_and_across_a_failover() {
-    let cluster = Cluster::at_level(3, 1, Level::BASE).await;
+async fn a_skip_list_is_converted_across_a_failover() {
+    let cluster = Cluster::new(3).await;
     let replicas = cluster.replicas(NAME);
     let board = cluster.entities(replicas[2]).leaderboard::<u32>(NAME);
+    let plain = Arc::new(Store::memory().rows(RowKind::Entity));
+    let old = kvs_sort::Leaderboard::<u32>::new(plain.clone(), NAME);
     for scores in Vec::from_iter((0..MEMBERS).map(|n| (n, f64::from(n)))).chunks(1_000) {
-        board.set_all(scores).await.unwrap();
+        old.set_all(scores).await.unwrap();
     }
+    cluster.restore(NAME, plain).await;
     let [nodes, index_rows] = nodes_and_index_rows(&cluster, replicas[0]).await;
     assert!(nodes > 100 && index_rows == 0, "{nodes} nodes, {index_rows} index rows");
 
-    cluster.upgrade();
     for step in 0..7 {
         if step == 3 {
             assert_eq!(nodes_and_index_rows(&cluster, replicas[0]).await[1], 1_500);

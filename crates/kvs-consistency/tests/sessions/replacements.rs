@@ -5,7 +5,6 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use kvs_consistency::{Executor, collect_garbage};
 use kvs_core::{CallOptions, DbaError, Order, Result, Scan};
-use kvs_rng::layout::Level;
 use kvs_sort::board::{Column, Cycle, Period, Rules, Submission};
 use tokio::time::{sleep, timeout};
 
@@ -111,10 +110,8 @@ async fn a_replaced_set_has_ranks_and_takes_writes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_replacement_changes_nothing() {
-    let cluster = Cluster::at_level(3, 1, Level::V2).await;
+    let cluster = Cluster::new(3).await;
     let scores = cluster.entities(0).zset::<String>(NAME);
-    assert!(matches!(replace(cluster.entities(0), 1).await, Err(DbaError::Unsupported { .. })));
-    cluster.upgrade();
     let begin = async || {
         let mut new = scores.replacement().await.unwrap();
         new.add(("ann".to_owned(), 1.0)).await.unwrap();

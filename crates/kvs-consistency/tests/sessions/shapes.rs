@@ -10,7 +10,6 @@ use kvs_core::codec::{Bytes, Encoded, Initial, Raw};
 use kvs_core::entity::LocalEntities;
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, RowKind, Schema, Store, Value, Versioned};
-use kvs_rng::layout::Level;
 use kvs_sort::board::{Column, Rules};
 use serde::{Deserialize, Serialize};
 
@@ -214,43 +213,17 @@ async fn shapes_follow_an_entity_through_transactions_and_dumps() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn data_from_before_the_upgrade_gets_no_shape() {
-    let cluster = Cluster::at_level(3, 1, Level::BASE).await;
-    for node in 0..3 {
-        let kvs = cluster.entities(node);
-        kvs.feed("old").add(&SCORE).await.unwrap();
-        let step = kvs.transaction(["set"], &CallOptions::default()).await.unwrap();
-        step.sorted("set").insert(&node).await.unwrap();
-        step.commit().await.unwrap();
-        assert_eq!(stored(kvs, "old").await, None);
-    }
-    cluster.upgrade();
+async fn data_without_a_shape_gets_none() {
+    let cluster = Cluster::new(3).await;
+    let plain = Arc::new(Store::memory().rows(RowKind::Entity));
+    kvs_feed::Feed::new(plain.clone(), "old").add(&SCORE).await.unwrap();
+    cluster.restore("old", plain).await;
     let kvs = cluster.entities(0);
     for name in ["old", "new"] {
         kvs.feed(name).add(&Event::Goal(1)).await.unwrap();
     }
-    assert_eq!([stored(kvs, "old").await, stored(kvs, "set").await], [None, None]);
+    assert_eq!(stored(kvs, "old").await, None);
     assert_eq!(stored(kvs, "new").await.as_deref(), Some("Event"));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_batch_carries_no_claims_before_the_upgrade() {
-    let cluster = Cluster::at_level(3, 1, Level::BASE).await;
-    let kvs = cluster.entities(0);
-    let add = Command::Feed(FeedCommand::Add { entry: Bytes(String::new().to_bytes().unwrap()) });
-    // The command as a client sends it, which doesn't know the feature level.
-    let add = Command::from_bytes(&[&[3, 0, 0][..], &add.to_bytes().unwrap()].concat()).unwrap();
-    let names: Vec<_> = (0..12).map(|n| format!("feed {n}")).collect();
-    for name in &names {
-        // Gives the bucket an owner, without which nothing is batched.
-        kvs.register::<u8>(&**name).get().await.unwrap();
-    }
-    let adds = names.iter().map(|name| (Arc::from(name.as_bytes()), add.clone()));
-    kvs.run_all::<Raw>(adds.collect()).try_collect::<Vec<_>>().await.unwrap();
-    cluster.upgrade();
-    for name in &names {
-        assert_eq!(stored(kvs, name).await, None);
-    }
 }
 
 #[tokio::test]

@@ -13,8 +13,6 @@
 //! - a new entity must keep clear of the old rows (see [`has_marker`]), and
 //! - [`sweep`] also covers the rows below [`OUTLASTING`]. Without the marker it leaves them alone.
 //!
-//! Nodes below feature level 2 ignore the marker, so it must not be written on such a cluster.
-//!
 //! All functions here expect the caller to hold the entity's lock.
 //!
 //! ```

@@ -110,13 +110,14 @@ pub trait Operation: Serialize + DeserializeOwned + Clone + Send + Sync + 'stati
         None
     }
 
-    /// Returns the oldest nodes that know this command. Override it for commands that are newer than their type.
+    /// Returns the feature level that the owner requires for this command. Every serving ring has level 3, so override it only
+    /// for a command of a later level.
     fn since(&self) -> Since {
         Since::FirstRelease
     }
 
-    /// Returns the command that the owner runs instead of this one unless `is_upgraded` reports feature level 2. Override
-    /// it for an older command that writes a newer format.
+    /// Returns the equivalent command for a ring below feature level 2. The store never calls it.
+    #[deprecated(since = "0.2.0", note = "every serving ring has feature level 3")]
     fn before_upgrade(&self, _is_upgraded: impl FnOnce() -> bool) -> Option<Self> {
         None
     }
@@ -203,7 +204,7 @@ pub enum Movement {
 pub enum Since {
     /// Every node knows it.
     FirstRelease,
-    /// Nodes of the first release don't know it. It works at feature level 1 if the entity's owner is newer.
+    /// Nodes of the first release don't know it.
     SecondRelease,
     /// The command needs feature level 2.
     Level2,
@@ -211,12 +212,16 @@ pub enum Since {
     Level3,
 }
 
+impl Since {
+    /// The newest feature level. A ring that supports it can run every command.
+    pub const LATEST: Self = Self::Level3;
+}
+
 /// An optional command that type-independent code runs, mostly in the background.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LifecycleStep {
     /// Removes all items in constant time and keeps the header. Replies with their number (`u64`).
-    /// Only deletion below feature level 2 uses it.
     Clear,
     /// Deletes a bounded number of rows of removed items. Replies with their number and whether more remain.
     /// The garbage collector runs it.

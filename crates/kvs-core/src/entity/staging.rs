@@ -1,4 +1,4 @@
-//! Rows that are built beside an entity's value, and then swapped in with one small write. Needs feature level 3.
+//! Rows that are built beside an entity's value, and then swapped in with one small write.
 //!
 //! A *build* writes its rows to a key range that the header doesn't refer to, so readers keep seeing the old value. A record
 //! under the same name keeps the garbage collector away from that range:

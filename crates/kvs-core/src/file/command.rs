@@ -15,7 +15,7 @@ use super::{FileError, Files, Result};
 use crate::batch::Batch;
 use crate::codec::Value;
 use crate::dba::Dba;
-use crate::entity::operation::{Access, Context, Operation, Output, Since};
+use crate::entity::operation::{Access, Context, Operation, Output};
 use crate::error::DbaError;
 use crate::page::RowRef;
 use crate::scan::prefix_end;
@@ -196,14 +196,6 @@ impl Operation for DirectoryCommand {
 
     fn access(&self) -> Access {
         if self.is_query() { Access::ReadRow } else { Access::Write }
-    }
-
-    fn since(&self) -> Since {
-        match self.0 {
-            Step::CommitIf { .. } => Since::SecondRelease,
-            Step::CommitIfUnchanged { .. } | Step::DeleteIfUnchanged { .. } => Since::Level2,
-            _ => Since::FirstRelease,
-        }
     }
 
     async fn apply(self, context: Context<'_>) -> Result<Output> {

@@ -18,9 +18,6 @@ impl Files {
     /// Like [`put`](Self::put), but fails if the file was replaced, appended to or deleted since `seen` was read. The
     /// check and the write are atomic.
     ///
-    /// On a cluster, the `_if_unchanged` methods need feature level 2: nodes of earlier releases
-    /// refuse them.
-    ///
     /// ```
     /// # use std::sync::Arc;
     /// # use kvs_core::entity::LocalEntities;

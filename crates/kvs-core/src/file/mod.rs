@@ -281,7 +281,6 @@ impl Files {
     ///
     /// # Errors
     /// [`FileError::Replaced`] if the current file has a different id, and the errors of [`append`](Self::append).
-    /// During a cluster upgrade, an owner that predates this command refuses it.
     pub async fn put_if(
         &self,
         name: &str,

@@ -64,7 +64,6 @@ pub const LANGUAGES: [Language; 18] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Analysis {
     V1 = 1,
-    /// Needs feature level 2.
     V2 = 2,
 }
 

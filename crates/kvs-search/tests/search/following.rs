@@ -12,12 +12,10 @@ use super::*;
 
 /// A store with one hash and no tables.
 #[derive(Default)]
-pub(super) struct OneHash {
+struct OneHash {
     /// The generation of the subscribed index.
     subscribed: Mutex<Option<u32>>,
     is_dirty: AtomicBool,
-    /// Whether the store is at feature level 1.
-    pub(super) is_old: AtomicBool,
 }
 
 #[async_trait]
@@ -57,10 +55,6 @@ impl Source for OneHash {
     async fn seen_of_hashes(&self, _: u32, _: News) -> Result<()> {
         self.is_dirty.store(false, Ordering::SeqCst);
         Ok(())
-    }
-
-    async fn is_upgraded(&self, _: &str) -> Result<bool> {
-        Ok(!self.is_old.load(Ordering::SeqCst))
     }
 }
 

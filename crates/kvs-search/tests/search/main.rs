@@ -7,7 +7,6 @@ mod catalog;
 mod following;
 mod matches;
 mod queries;
-mod rebuild;
 mod replace_and_verify;
 mod text;
 mod writers;

@@ -6,7 +6,7 @@ use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::Collection;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
-    Access, Context, LifecycleStep, Operation, OperationError, Output, Since,
+    Access, Context, LifecycleStep, Operation, OperationError, Output,
 };
 use kvs_core::entity::outbox::{Outbox, Receipt};
 use kvs_core::entity::typed::ValueUse;
@@ -211,18 +211,18 @@ pub enum BoardCommand {
         submissions: Vec<Submission<OrderedBytes>>,
     },
     /// Reopens the current period of each kind whose open period lies in the future. Returns a list with the
-    /// [`PeriodInfo`] of each. Needs feature level 3.
+    /// [`PeriodInfo`] of each.
     Rewind {
         /// Whether the entries of future periods may be deleted. If not, the command is refused if there are any.
         discard: bool,
     },
-    /// Returns where to stage the entries that will replace those of an open period. Needs feature level 3.
+    /// Returns where to stage the entries that will replace those of an open period.
     #[doc(hidden)]
     NewEntries { period: Option<Period> },
-    /// Swaps in the `len` staged entries, and returns `()`. Needs feature level 3.
+    /// Swaps in the `len` staged entries, and returns `()`.
     #[doc(hidden)]
     SwapEntries { new: Box<NewEntries>, len: u64 },
-    /// Like `Submit`, but returns [`Updated`](super::Updated). This and all later commands need feature level 3.
+    /// Like `Submit`, but returns [`Updated`](super::Updated).
     #[doc(hidden)]
     SubmitUnranked {
         period: Option<Period>,
@@ -406,25 +406,6 @@ impl Operation for BoardCommand {
             | Self::Info { .. }
             | Self::Read { .. } => Access::ReadSnapshot,
             _ => Access::Write,
-        }
-    }
-
-    fn since(&self) -> Since {
-        match self {
-            Self::Declare { rules } if rules.needs_level_3() => Since::Level3,
-            Self::Declare { .. }
-            | Self::Submit { .. }
-            | Self::Remove { .. }
-            | Self::Clear { .. }
-            | Self::CloseSeason { .. }
-            | Self::Roll
-            | Self::Cleanup
-            | Self::Outbox(_)
-            | Self::Info { .. }
-            | Self::Read { .. }
-            | Self::ConfirmOpen { .. }
-            | Self::Restore { .. } => Since::Level2,
-            _ => Since::Level3,
         }
     }
 

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `00` | no value |
 //! | `01`, value | a value |
-//! | `02`, optional value, extension | needs feature level 3 |
+//! | `02`, optional value, extension | a value or none, with an extension |
 
 use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

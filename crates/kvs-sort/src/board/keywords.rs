@@ -111,9 +111,9 @@ pub enum PeriodKind {
     Monthly,
     /// Periods numbered from 1, which the application closes.
     Season,
-    /// Hours. Needs feature level 3.
+    /// Hours.
     Hourly,
-    /// Years. Needs feature level 3.
+    /// Years.
     Yearly,
 }
 

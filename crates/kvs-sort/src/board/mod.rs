@@ -75,7 +75,6 @@ pub use rules::{Column, Rules};
 pub use score::{Number, Score};
 pub use start::Start;
 pub(crate) use state::is_empty;
-pub use state::needs_level_3;
 
 /// The type name in a board's header.
 pub const TYPE: &str = "board";

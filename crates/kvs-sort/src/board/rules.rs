@@ -110,7 +110,7 @@ pub struct Rules {
     extension: Option<Box<Extension>>,
 }
 
-/// The rules that need feature level 3.
+/// The rules that the first format of a board lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Extension {
     /// The kinds of periods that are not a [`Cycle`], with their positions among all.
@@ -209,19 +209,19 @@ impl Rules {
         Self { periods, ..self }.extend(|it| it.periods = others)
     }
 
-    /// Sets when calendar periods start. Needs feature level 3.
+    /// Sets when calendar periods start.
     #[must_use]
     pub fn start(self, start: Start) -> Self {
         self.extend(|it| it.start = start)
     }
 
-    /// Seats the members in cohorts, in the first kind of period that closes. Needs feature level 3.
+    /// Seats the members in cohorts, in the first kind of period that closes.
     #[must_use]
     pub fn league(self, league: League) -> Self {
         self.extend(|it| it.league = Some(league))
     }
 
-    /// Sends the closings to a feed in the board's database, which many boards may share. Needs feature level 3.
+    /// Sends the closings to a feed in the board's database, which many boards may share.
     #[must_use]
     pub fn closings(self, feed: impl Into<String>) -> Self {
         self.extend(|it| it.closings = Some(feed.into()))
@@ -296,10 +296,6 @@ impl Rules {
     /// Returns the feed that [`closings`](Self::closings) has set.
     pub fn shared_feed(&self) -> Option<&str> {
         self.extension.as_ref()?.closings.as_deref()
-    }
-
-    pub(super) fn needs_level_3(&self) -> bool {
-        self.extension.is_some()
     }
 
     /// Validates the rules, and returns them in the form that is stored and compared.

@@ -28,7 +28,7 @@ pub(super) struct State {
     pub(super) tail: Extended<Outgoing, Extension>,
 }
 
-/// The state that needs feature level 3.
+/// The state that the first format of a board lacks.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Extension {
     /// Whether any summary has a revision.
@@ -39,14 +39,6 @@ pub(super) struct Extension {
     pub(super) floors: Vec<(PeriodKind, u32)>,
     /// The first period and cohort of a league whose moves have not been written to the tier rows.
     pub(super) unapplied: (u32, Seat),
-}
-
-/// Returns whether the board with this header has a format of feature level 3.
-#[doc(hidden)]
-pub fn needs_level_3(header: &[u8]) -> bool {
-    kvs_core::entity::header::state(header).is_ok_and(|Collection::<State> { state, .. }| {
-        state.rules.needs_level_3() || state.tail.extension != Extension::default()
-    })
 }
 
 impl CollectionState for State {

@@ -3,9 +3,7 @@
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
-use kvs_core::entity::operation::{
-    Access, Context, LifecycleStep, Operation, Output, Since, page_items,
-};
+use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output, page_items};
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::limits::at_most;
 use kvs_core::{DbaError, Versioned};
@@ -85,7 +83,7 @@ pub enum LeaderboardCommand {
         /// Members and their new scores.
         scores: Vec<(OrderedBytes, f64)>,
     },
-    /// Like `Remove`, but also removes the member from the journal of the stored counts. Needs feature level 3.
+    /// Like `Remove`, but also removes the member from the journal of the stored counts.
     Erase {
         /// The member.
         member: OrderedBytes,
@@ -176,14 +174,6 @@ impl Operation for LeaderboardCommand {
 
     fn leaves_garbage(&self) -> bool {
         matches!(self, Self::Clear)
-    }
-
-    fn since(&self) -> Since {
-        match self {
-            Self::SetAll { .. } => Since::SecondRelease,
-            Self::Erase { .. } => Since::Level3,
-            _ => Since::FirstRelease,
-        }
     }
 
     async fn apply(self, context: Context<'_>) -> Result<Output, LeaderboardError> {

@@ -5,9 +5,7 @@ use std::ops::Bound;
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
-use kvs_core::entity::operation::{
-    Access, Context, LifecycleStep, Operation, Output, Since, page_items,
-};
+use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output, page_items};
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::{BoxStream, DbaError, Result, stream};
 use serde::{Deserialize, Serialize};
@@ -116,13 +114,6 @@ impl Operation for SortedCommand {
 
     fn leaves_garbage(&self) -> bool {
         matches!(self, Self::Clear)
-    }
-
-    fn since(&self) -> Since {
-        match self {
-            Self::InsertAll { .. } => Since::SecondRelease,
-            _ => Since::FirstRelease,
-        }
     }
 
     async fn apply(self, context: Context<'_>) -> Result<Output> {

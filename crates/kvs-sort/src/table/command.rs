@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kvs_core::codec::{Bytes, JsonRecord};
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
-use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output, Since};
+use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output};
 use kvs_core::{Result, Value, Versioned};
 use serde::{Deserialize, Serialize};
 
@@ -97,9 +97,9 @@ pub enum TableCommand {
         /// The last key of that page.
         last: TableKey,
     },
-    /// Returns the table's [`Columns`](super::Columns). Needs feature level 2.
+    /// Returns the table's [`Columns`](super::Columns).
     Columns,
-    /// Stores the types of columns. Returns `()`. Needs feature level 2.
+    /// Stores the types of columns. Returns `()`.
     DeclareColumns {
         /// The columns by name.
         types: BTreeMap<String, Column>,
@@ -133,6 +133,7 @@ impl TableCommand {
     }
 
     /// Returns whether the table with this header can only be stored at feature level 2.
+    #[deprecated(since = "0.2.0", note = "every serving ring has feature level 3")]
     pub fn needs_level_2(header: &[u8]) -> bool {
         header::state::<Versioned<State>>(header).is_ok_and(|state| state.0.has_columns())
     }
@@ -188,13 +189,6 @@ impl Operation for TableCommand {
 
     fn access(&self) -> Access {
         if self.is_query() { Access::ReadRow } else { Access::Write }
-    }
-
-    fn since(&self) -> Since {
-        match self {
-            Self::Columns | Self::DeclareColumns { .. } => Since::Level2,
-            _ => Since::SecondRelease,
-        }
     }
 
     fn lifecycle(step: LifecycleStep) -> Option<Self> {

@@ -3,10 +3,9 @@
 use super::*;
 
 #[test]
-fn putting_back_has_a_stable_encoding_and_needs_level_3() {
+fn putting_back_has_a_stable_encoding() {
     use kvs_collections::list::{End, ListCommand};
     use kvs_collections::set::SetCommand;
-    use kvs_core::entity::operation::Since;
 
     let item = || Bytes(b"i".to_vec());
     let list = ListCommand::PutBack { end: End::Back, elements: vec![item()] };
@@ -18,12 +17,11 @@ fn putting_back_has_a_stable_encoding_and_needs_level_3() {
     ];
     for (command, bytes) in commands {
         assert_eq!(command.to_bytes().unwrap(), bytes);
-        assert_eq!(command.since(), Since::Level3);
     }
 }
 
 #[test]
-fn builds_have_a_stable_encoding_and_need_level_3() {
+fn builds_have_a_stable_encoding() {
     use crate::protocol::BuildCommand::*;
 
     let (id, byte) = (7, |byte| Bytes(vec![byte]));
@@ -44,14 +42,13 @@ fn builds_have_a_stable_encoding_and_need_level_3() {
     for (step, bytes) in steps {
         let command = Command::Build(step);
         assert_eq!(command.to_bytes().unwrap(), [&[1, 28], bytes].concat());
-        assert_eq!(command.since(), kvs_core::entity::operation::Since::Level3);
     }
     let record = kvs_core::entity::staging::Staged::garbage(id, vec![0x90]..vec![0x91]);
     assert_eq!(kvs_core::Value::to_bytes(&record).unwrap(), [1, 1, 7, 0, 1, 0x90, 1, 0x91, 1, 0]);
 }
 
 #[test]
-fn corrections_and_leagues_have_a_stable_encoding_and_need_level_3() {
+fn corrections_and_leagues_have_a_stable_encoding() {
     use board::{
         Alteration, Correction, League, LeagueQuery, Mode, Movement, PeriodKind, Placement,
         Restored,
@@ -115,12 +112,11 @@ fn corrections_and_leagues_have_a_stable_encoding_and_need_level_3() {
     for (command, bytes) in commands.into_iter().chain([(erase, vec![1, 3, 12, 1, 9])]) {
         assert_eq!(command.to_bytes().unwrap(), bytes, "{command:?}");
         assert_eq!(Command::from_bytes(&bytes).unwrap(), command);
-        assert_eq!(command.since(), Since::Level3, "{command:?}");
     }
 }
 
 #[test]
-fn the_level_check_has_a_stable_encoding_and_needs_level_3() {
+fn the_level_check_has_a_stable_encoding() {
     let check = Command::Key(KeyCommand::CheckLevel3);
     assert_eq!(check.to_bytes().unwrap(), [1, 21, 9]);
     assert!(check.is_query() && check.since() == kvs_core::entity::operation::Since::Level3);

@@ -1,4 +1,4 @@
-//! Corrections, erasure, and changes to data and limits. All need feature level 3.
+//! Corrections, erasure, and changes to data and limits.
 
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 use kvs_sort::board::{

@@ -130,7 +130,7 @@ where
         })
     }
 
-    /// Like [`restore`](Self::restore), with a revision and seats. Needs feature level 3.
+    /// Like [`restore`](Self::restore), with a revision and seats.
     #[doc(hidden)]
     pub async fn restore_entries(
         &self,

@@ -30,7 +30,6 @@ impl Executor {
 }
 
 /// Calls on many boards with members of type `M` and scores of type `S`. On a cluster, each node gets one request per 1,024 boards.
-/// Needs feature level 3.
 ///
 /// ```
 /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};

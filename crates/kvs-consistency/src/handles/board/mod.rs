@@ -26,7 +26,7 @@ use super::Feed;
 use super::macros::handle;
 use crate::executor::{Entity, Executor};
 use crate::outbox;
-use crate::registry::{Command, DataType, Failure, may_be_unsupported};
+use crate::registry::{Command, DataType, Failure};
 pub use many::{BoardUpdate, Boards};
 pub use memberships::{Membership, Memberships};
 pub use submit::Submit;
@@ -65,7 +65,7 @@ impl Executor {
 /// suit every board with string members.
 ///
 /// A write updates all open periods atomically. A query reads one snapshot of one period, which is the first in the
-/// rules unless the handle [names another](Self::period). On a cluster, boards need feature level 2.
+/// rules unless the handle [names another](Self::period).
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -134,14 +134,8 @@ where
 
     /// Returns the rules and the readable periods, or `None` if the board is not declared.
     pub async fn info(&self) -> Result<Option<BoardInfo>> {
-        let info = match self.query(|is_after_roll| BoardCommand::Describe { is_after_roll }).await
-        {
-            Err(error) if is_unsupported(&error) => self
-                .query(|is_after_roll| BoardCommand::Info { is_after_roll })
-                .await
-                .map(|info: BoardInfo| (vec![0; info.periods.len()], info)),
-            info => info,
-        };
+        let info: Result<(Vec<u64>, BoardInfo)> =
+            self.query(|is_after_roll| BoardCommand::Describe { is_after_roll }).await;
         match info {
             Err(BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => Ok(None),
             // The owner reports the stored name of the feed.
@@ -180,7 +174,7 @@ where
     }
 
     /// Brings the board back from periods that lie in the future, because a wrong clock has opened them. Returns the
-    /// current periods that it reopened, which is none for a board that is on time. Needs feature level 3.
+    /// current periods that it reopened, which is none for a board that is on time.
     ///
     /// A reopened period has the entries that it had when it closed, unless they have been deleted since. It gets another
     /// [closing](Self::closings) when it ends. The entries of future periods are deleted, which `discard` must allow.
@@ -288,9 +282,4 @@ where
             reason,
         }
     }
-}
-
-/// Returns whether a query may have failed because the ring is below feature level 3. No period has a revision there.
-fn is_unsupported(error: &BoardError) -> bool {
-    matches!(error, BoardError::Dba(error) if may_be_unsupported(error))
 }

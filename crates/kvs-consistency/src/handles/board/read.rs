@@ -8,7 +8,7 @@ use kvs_sort::board::{BoardCommand, BoardError, Entry, Page, Query, Score};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Board, Result, is_unsupported};
+use super::{Board, Result};
 use crate::registry::Failure;
 
 impl<M, S> Board<M, S>
@@ -155,7 +155,7 @@ where
         page.ok_or_else(|| self.error(Failure::invalid_command("the query got no reply")))
     }
 
-    /// Runs queries for up to 1,000 entries in total. From feature level 3, that takes one request.
+    /// Runs queries for up to 1,000 entries in total, in one request.
     #[doc(hidden)]
     pub async fn read_all(&self, queries: &[Query]) -> Result<Vec<Page<M, S>>> {
         let (period, ranks) = (self.period, self.ranks);
@@ -165,24 +165,7 @@ where
             queries: queries.to_vec(),
             is_after_roll,
         };
-        let (revision, pages) = match self.query(all).await {
-            Err(error) if is_unsupported(&error) => {
-                let mut pages = Vec::new();
-                for query in queries {
-                    pages.push(
-                        self.query(|is_after_roll| BoardCommand::Read {
-                            period,
-                            ranks,
-                            query: query.clone(),
-                            is_after_roll,
-                        })
-                        .await?,
-                    );
-                }
-                (0, pages)
-            }
-            reply => reply?,
-        };
+        let (revision, pages): (u64, Vec<_>) = self.query(all).await?;
         let decode = |mut page: Page<OrderedBytes>| {
             page.revision = revision;
             Ok(page.decode()?)

@@ -89,7 +89,7 @@ where
         self.send(mode, submissions).await
     }
 
-    /// Like [`submit_all`](Self::submit_all), but cheaper, because the reply has no ranks and scores. Needs feature level 3.
+    /// Like [`submit_all`](Self::submit_all), but cheaper, because the reply has no ranks and scores.
     pub async fn submit_unranked(
         &self,
         mode: Mode,

@@ -17,7 +17,7 @@ use crate::limits::checked_limit;
 use crate::registry::{Command, Failure};
 
 impl<T: Value> Feed<T> {
-    /// Streams the feed's adds, edits, removals and trims in commit order, including future ones. Needs feature level 2.
+    /// Streams the feed's adds, edits, removals and trims in commit order, including future ones.
     ///
     /// Each change carries the position after it. [`FeedStart::After`] resumes from there, on any node, with no gap and
     /// no duplicate. If that is impossible, the first event is a [`Reset`](kvs_feed::FeedEvent::Reset). A stream that

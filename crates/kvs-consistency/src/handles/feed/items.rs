@@ -1,4 +1,4 @@
-//! Keys, edits, time ranges and retention. All of them need feature level 2.
+//! Keys, edits, time ranges and retention.
 
 use kvs_core::codec::Bytes;
 use kvs_core::limits::LimitError;
@@ -13,7 +13,7 @@ use crate::executor::Paging;
 use crate::limits::checked_limit;
 use crate::registry::Command;
 
-/// Keys, edits, time ranges and retention. On a cluster below feature level 2, these methods fail and change nothing.
+/// Keys, edits, time ranges and retention.
 ///
 /// ```
 /// # use std::sync::Arc;

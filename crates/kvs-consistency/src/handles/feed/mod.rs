@@ -68,8 +68,6 @@ impl<T: Value> Feed<T> {
     /// Adds entries atomically, oldest first, and returns their ids. This is much faster than calling
     /// [`add`](Self::add) for each.
     ///
-    /// During a rolling upgrade, an owner that runs the first release refuses it.
-    ///
     /// # Errors
     /// [`Limit`](kvs_core::DbaError::Limit) for more than 5,000 entries, or more than 16 MiB in total.
     pub async fn add_all(&self, values: &[T]) -> Result<Vec<Eid>> {
@@ -128,8 +126,7 @@ impl<T: Value> Feed<T> {
     /// feed is deleted, its ids restart at 1. So does the stream, provided that it reads the new feed before that is as
     /// long as the old one.
     ///
-    /// A commit wakes the stream, on any node and through a client. Only on a ring below feature level 2 does it poll,
-    /// at least twice a second. Its reads are linearizable regardless of the options.
+    /// A commit wakes the stream, on any node and through a client. Its reads are linearizable regardless of the options.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -198,9 +195,6 @@ impl<T: Value> Feed<T> {
 
     /// Changes when the whole feed expires. Returns `false` if it doesn't exist or `condition` isn't met. Writes keep
     /// the TTL. See [`Executor::expire`] for an example.
-    ///
-    /// # Errors
-    /// Fails on a cluster below feature level 2.
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
         self.entity.expire(FeedCommand::TYPE, expiry, condition).await
     }

@@ -42,13 +42,5 @@ pub(super) fn linearizable(entity: Entity) -> Entity {
 }
 
 async fn newer(entity: Entity, eid: Eid) -> Result<Vec<FeedEntry>, Failure> {
-    match entity.run(Command::Feed(FeedCommand::Newer { eid, limit: PAGE })).await {
-        // An owner of the first release can only return one entry at a time.
-        Err(failure) if failure.is_unknown_command() => {
-            let next: Option<FeedEntry> =
-                entity.run(Command::Feed(FeedCommand::Prev { eid })).await?;
-            Ok(next.into_iter().collect())
-        }
-        entries => entries,
-    }
+    entity.run(Command::Feed(FeedCommand::Newer { eid, limit: PAGE })).await
 }

@@ -76,7 +76,7 @@ impl Executor {
     }
 }
 
-/// Serves the changes of feeds to any number of readers, with one subscription per feed. Needs feature level 2.
+/// Serves the changes of feeds to any number of readers, with one subscription per feed.
 ///
 /// Its events take about 256 MiB at most. Beyond that, feeds are read only as fast as readers drop events.
 ///

@@ -166,14 +166,9 @@ impl<V: TryFrom<Vec<u8>, Error: Display>> ConsumerGroup<V> {
         self.run(GroupCommand::Consumers).await
     }
 
-    /// Returns the consumers, each with the time at which it last got a pending entry, in milliseconds since 1970 UTC. Below
-    /// feature level 3, that is the time at which it was last seen.
+    /// Returns the consumers, each with the time at which it last got a pending entry, in milliseconds since 1970 UTC.
     pub async fn activity(&self) -> Result<Vec<(ConsumerInfo, Option<u64>)>, Failure> {
-        match self.run(GroupCommand::Activity).await {
-            Err(failure) if failure.may_be_unsupported() => {}
-            result => return result,
-        }
-        Ok(self.consumers().await?.iter().map(|it| (it.clone(), Some(it.seen_ms))).collect())
+        self.run(GroupCommand::Activity).await
     }
 
     /// Creates a consumer, and returns whether it is new. A consumer's first read or claim also creates it.

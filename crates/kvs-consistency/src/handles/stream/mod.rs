@@ -31,7 +31,7 @@ impl Executor {
 /// all earlier ones. [Consumer groups](ConsumerGroup) share the entries among workers.
 ///
 /// Fields and values are stored as given, so Redis clients see the same bytes. Use `XStream<Vec<u8>>` unless all of them are
-/// UTF-8. A stream exists until it is deleted, even without entries. On a cluster, this type needs feature level 2.
+/// UTF-8. A stream exists until it is deleted, even without entries.
 ///
 /// Methods that return a [`Failure`] report refusals as [`Failure::Refused`], which decodes to a
 /// [`StreamError`](kvs_collections::stream::StreamError).

@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 
 use super::macros::handle;
 use crate::executor::{Entity, Executor};
-use crate::registry::{Command, Failure};
+use crate::registry::Command;
 pub use query::{TableQuery, TableRow};
 
 impl Executor {
@@ -188,12 +188,9 @@ where
         self.run(TableCommand::Info).await
     }
 
-    /// Returns the column types that the table remembers, or `None` on a cluster below feature level 2.
+    /// Returns the column types that the table remembers. The result is always `Some`.
     pub async fn columns(&self) -> Result<Option<Columns>, TableError> {
-        match self.entity.without_command().run(Command::Table(TableCommand::Columns)).await {
-            Err(failure) if failure.may_be_unsupported() => Ok(None),
-            columns => columns.map(Some).map_err(table_error),
-        }
+        Ok(Some(self.entity.without_command().run(Command::Table(TableCommand::Columns)).await?))
     }
 
     /// Stores the types of these columns. Front ends convert the text of imports and queries to these types. This handle
@@ -218,8 +215,7 @@ where
     /// ```
     ///
     /// # Errors
-    /// [`Declaration`](TableError::Declaration) if a type conflicts with the stored one. Fails on a cluster below
-    /// feature level 2.
+    /// [`Declaration`](TableError::Declaration) if a type conflicts with the stored one.
     pub async fn declare_columns(
         &self,
         types: &BTreeMap<String, Column>,
@@ -264,9 +260,6 @@ where
 
     /// Changes when the whole table expires. Returns `false` if it doesn't exist or `condition` isn't met. Writes keep
     /// the TTL. Its declaration expires too, so the table must then be opened again. See [`Executor::expire`] for an example.
-    ///
-    /// # Errors
-    /// Fails on a cluster below feature level 2.
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
         self.entity.expire(TableCommand::TYPE, expiry, condition).await
     }
@@ -280,7 +273,7 @@ where
     ///
     /// Cleanup runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64, TableError> {
-        self.entity.cleanup(Command::Table(TableCommand::Cleanup)).await.map_err(table_error)
+        Ok(self.entity.cleanup(Command::Table(TableCommand::Cleanup)).await?)
     }
 
     /// Scans the table and checks that the indexes match the records. Other clients can use the table during the check.
@@ -297,15 +290,7 @@ where
     }
 
     async fn run<A: Value>(&self, command: TableCommand) -> Result<A, TableError> {
-        self.entity.run(Command::Table(command)).await.map_err(table_error)
-    }
-}
-
-/// Converts a failure to a [`TableError`], naming tables if an older owner doesn't know them.
-fn table_error(failure: Failure) -> TableError {
-    match failure.is_unknown_command() {
-        true => TableError::Dba(failure.for_operation("a table")),
-        false => failure.into(),
+        Ok(self.entity.run(Command::Table(command)).await?)
     }
 }
 

@@ -12,7 +12,7 @@ use kvs_sort::table::{Find, FoundRecords, TableCommand, TableError, TableKey};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{decode, table_error};
+use super::decode;
 use crate::executor::{Entity, Paging};
 use crate::registry::Command;
 
@@ -115,7 +115,7 @@ where
         }
         let find = self.find?.limit(Paging::of(self.limit.unwrap_or(usize::MAX)).items());
         let page = self.entity.run(Command::Table(TableCommand::Find(find))).await;
-        let FoundRecords { records, next } = page.map_err(table_error)?;
+        let FoundRecords { records, next } = page?;
         let records = records.into_iter().map(row).collect::<Result<_, _>>()?;
         Ok((records, next.map(|Bytes(next)| next)))
     }
@@ -139,7 +139,7 @@ where
                     Some(_) => entity.run(query).await,
                     None => paging.read(&entity, query, is_last).await,
                 };
-                let page: FoundRecords = page.map_err(table_error)?;
+                let page: FoundRecords = page?;
                 let more = left.saturating_sub(page.records.len());
                 let next = page.next.filter(|_| more > 0);
                 let next = next.map(|after| (Ok(find.after(after)), paging.longer(), more));
