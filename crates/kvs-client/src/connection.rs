@@ -32,7 +32,7 @@ type Result<T> = std::result::Result<T, ClientError>;
 /// applied.
 #[derive(Clone, SendSync)]
 pub struct Connection {
-    address: Address,
+    pub(crate) address: Address,
     redis: MultiplexedConnection,
     /// Reads and writes a TLS stream. `redis` runs this task itself for a plain one.
     _driver: Option<Arc<Background>>,
@@ -113,7 +113,7 @@ impl Connection {
     /// Sets the record `key`, with `lasting` as its TTL.
     ///
     /// # Errors
-    /// See [`ClientError`]. Older servers refuse a TTL.
+    /// See [`ClientError`].
     pub async fn put_lasting(
         &self,
         key: &Key,
@@ -144,7 +144,7 @@ impl Connection {
     /// Like [`write_batch`](Self::write_batch), with `lasting` as the TTL of the rows that it puts.
     ///
     /// # Errors
-    /// See [`ClientError`]. Older servers refuse a TTL.
+    /// See [`ClientError`].
     pub async fn write_batch_lasting(
         &self,
         partition: &[u8],
@@ -271,17 +271,6 @@ impl Connection {
     /// See [`ClientError`].
     pub async fn ring_status(&self) -> Result<String> {
         self.query(&cmd("RING.STATUS"), false).await
-    }
-
-    /// Returns whether the ring may use the features of `level`, such as 3.
-    ///
-    /// # Errors
-    /// See [`ClientError`].
-    pub async fn has_level(&self, level: u64) -> Result<bool> {
-        let status: serde_json::Value =
-            serde_json::from_str(&self.ring_status().await?).unwrap_or_default();
-        // The releases of level 1 report none.
-        Ok(status.get("level").and_then(serde_json::Value::as_u64).unwrap_or(1) >= level)
     }
 
     /// Returns the status of scheduled backups, as JSON.
@@ -479,8 +468,7 @@ fn add_expiry(command: &mut Cmd, lasting: Option<Duration>) -> &mut Cmd {
     }
 }
 
-/// Appends the arguments that address one row. `ROW` is left out where possible, because the first release doesn't
-/// support it.
+/// Appends the arguments that address one row.
 fn row<'a>(command: &'a mut Cmd, key: &Key, value: Option<&[u8]>) -> &'a Cmd {
     command.arg(key.partition());
     if let Some(value) = value {

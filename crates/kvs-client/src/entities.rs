@@ -1,14 +1,12 @@
 //! Remote entities, over `ENTITY.EXEC`, `ENTITY.READ`, `ENTITY.LOAD`, `ENTITY.WRITE` and `ENTITY.WAIT`.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use kvs_consistency::{
-    Answer, CachedReads, Command, Entities, Executor, ReadThrottle, outcome_unknown,
-};
+use kvs_consistency::{Answer, CachedReads, Command, Entities, ReadThrottle, outcome_unknown};
 use kvs_core::entity::Changes;
-use kvs_core::{CallOptions, CommandId, Database, DbaError, IdempotencyKey, Outcome, Result};
+use kvs_core::{CallOptions, CommandId, DbaError, IdempotencyKey, Outcome, Result};
 use redis::cmd;
 
 use crate::servers::{AttemptError, RetryPolicy};
@@ -28,8 +26,6 @@ pub struct RemoteEntities {
     subscriber: Subscriber,
     waiter_reads: ReadThrottle,
     cached: CachedReads,
-    /// Whether the cluster is known to be at feature level 2.
-    is_upgraded: AtomicBool,
 }
 
 impl RemoteEntities {
@@ -40,22 +36,7 @@ impl RemoteEntities {
             subscriber: Subscriber::default(),
             waiter_reads: ReadThrottle::new(WAITER_READS_MAX),
             cached: CachedReads::default(),
-            is_upgraded: AtomicBool::new(false),
         }
-    }
-
-    /// Fails below feature level 2, because a server of an older release would store the name of a key in databases 1 to 15
-    /// as an ordinary one.
-    async fn check_databases(&self) -> Result<()> {
-        if !self.is_upgraded.load(Ordering::Relaxed) {
-            let entities = Executor::remote(Arc::new(Self::new(self.servers.clone())));
-            if !entities.is_upgraded("databases").await? {
-                let (operation, on) = ("a database other than 0", "before `kvs ring upgrade`");
-                return Err(DbaError::Unsupported { operation, on });
-            }
-            self.is_upgraded.store(true, Ordering::Relaxed);
-        }
-        Ok(())
     }
 }
 
@@ -150,7 +131,7 @@ impl Entities for RemoteEntities {
             {
                 vec![Some(Answer::failed(&error.into())); commands.len()]
             }
-            // A server of an earlier release doesn't know the request.
+            // The server has refused the batch, so each command gets its own reply.
             Err(_) => Vec::new(),
         }
     }
@@ -163,9 +144,6 @@ impl Entities for RemoteEntities {
     ) -> Result<Answer> {
         if options.max_age.is_some() {
             return self.cached.run(self, name, Command::from_bytes(&command)?, options).await;
-        }
-        if Database::is_reserved(name) {
-            self.check_databases().await?;
         }
         let (is_query, holds_locks) = match Command::from_bytes(&command)? {
             Command::Lease(lease) => (lease.is_query(), lease.holds_locks()),

@@ -9,6 +9,9 @@
 //! is applied once. Ids use the servers' time, so the local clock may be wrong. A record write that may have been
 //! applied is not retried, and fails with an unknown outcome.
 //!
+//! A pool refuses to use a ring below feature level 3, with [`ClientError::LevelTooLow`]. A plain [`Connection`] doesn't
+//! check the level, so it can inspect and upgrade such a ring.
+//!
 //! All of a client's waiting readers, such as feed watchers, share one extra connection, on which a server reports
 //! commits.
 //!
@@ -22,6 +25,7 @@ mod connection;
 mod disk;
 mod entities;
 mod error;
+mod level;
 mod link;
 mod records;
 mod restore;

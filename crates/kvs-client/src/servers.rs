@@ -1,7 +1,7 @@
 //! A connection pool with retries and failover.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kvs_core::env::{Backoff, Clock, Env};
@@ -46,6 +46,8 @@ pub struct Servers {
     /// The links that are not in use.
     idle: Mutex<Vec<Link>>,
     links_created: AtomicUsize,
+    /// Whether a server has confirmed the ring's feature level.
+    is_level_checked: AtomicBool,
 }
 
 /// Whether a request may be retried after an unknown outcome.
@@ -53,6 +55,8 @@ pub struct Servers {
 pub(crate) enum RetryPolicy {
     /// The request changes nothing.
     ReadOnly,
+    /// The request reads the ring's status, which works at any feature level.
+    Status,
     /// The request is applied once however often it is sent.
     Idempotent,
     /// A repeat could overwrite newer writes, so the request is not retried once it may have been applied.
@@ -73,6 +77,7 @@ impl Servers {
             lock_holders: Semaphore::new(CONNECTIONS_MAX),
             idle: Mutex::default(),
             links_created: AtomicUsize::new(0),
+            is_level_checked: AtomicBool::new(false),
         }
     }
 
@@ -88,7 +93,7 @@ impl Servers {
         env: Env,
     ) -> Result<Self, ClientError> {
         let this = Self::new(addresses, password, env);
-        this.ready().await?;
+        this.ping_any(RetryPolicy::Status).await?;
         Ok(this)
     }
 
@@ -177,7 +182,7 @@ impl Servers {
     #[boxed]
     pub async fn ring_status(&self) -> Result<String, DbaError> {
         let attempt = |server: Connection| async move { Ok(server.ring_status().await?) };
-        self.retry(&CallOptions::default(), RetryPolicy::ReadOnly, attempt).await
+        self.retry(&CallOptions::default(), RetryPolicy::Status, attempt).await
     }
 
     /// Returns whether the ring may use the features of `level`; see [`Connection::has_level`].
@@ -187,7 +192,7 @@ impl Servers {
     #[boxed]
     pub async fn has_level(&self, level: u64) -> Result<bool, DbaError> {
         let attempt = |server: Connection| async move { Ok(server.has_level(level).await?) };
-        self.retry(&CallOptions::default(), RetryPolicy::ReadOnly, attempt).await
+        self.retry(&CallOptions::default(), RetryPolicy::Status, attempt).await
     }
 
     /// Pauses or resumes the ring's writes; see [`Connection::ring_writes`].
@@ -233,16 +238,20 @@ impl Servers {
         })
     }
 
-    /// Checks that at least one server responds.
+    /// Checks that at least one server responds, and that this client supports the ring's feature level.
     ///
     /// # Errors
     /// Returns the last server's error.
     #[boxed]
     pub async fn ready(&self) -> Result<(), ClientError> {
+        self.ping_any(RetryPolicy::ReadOnly).await
+    }
+
+    async fn ping_any(&self, policy: RetryPolicy) -> Result<(), ClientError> {
         let mut link = self.link();
         let mut failed = ClientError::Nowhere;
         for _ in &self.addresses {
-            let reply = match self.connection(&mut link).await {
+            let reply = match self.connection(&mut link, policy).await {
                 Ok(connection) => connection.ping().await,
                 Err(error) => Err(error),
             };
@@ -338,9 +347,19 @@ impl Servers {
         reply
     }
 
-    /// Returns the link's connection, and synchronizes the clock if that is due.
-    async fn connection(&self, link: &mut Link) -> Result<Connection, ClientError> {
+    /// Returns the link's connection. Checks the ring's feature level and synchronizes the clock, if that is due.
+    async fn connection(
+        &self,
+        link: &mut Link,
+        policy: RetryPolicy,
+    ) -> Result<Connection, ClientError> {
         let connection = link.connection().await?;
+        // A ring's level never falls, so one confirmation covers later connections. Asking again would delay a failover, because
+        // the status waits for the node that has failed.
+        if policy != RetryPolicy::Status && !self.is_level_checked.load(Ordering::Relaxed) {
+            connection.check_level().await?;
+            self.is_level_checked.store(true, Ordering::Relaxed);
+        }
         if !self.clock.is_fresh() {
             let sent_at = self.clock.since_boot();
             self.clock.set(sent_at, connection.time_ms().await?);
@@ -365,7 +384,7 @@ impl Servers {
         let mut outcome = Outcome::NotApplied;
         loop {
             let sent_at = Instant::now();
-            let reply = match self.connection(link).await {
+            let reply = match self.connection(link, policy).await {
                 Ok(connection) => attempt(connection.scale_timeout(timeout_factor)).await,
                 Err(error) => Err(error.into()),
             };
@@ -374,7 +393,9 @@ impl Servers {
                 Err(problem) => problem,
             };
             // The outcome stays unknown even if later attempts are refused.
-            if last_outcome == Outcome::Unknown && policy != RetryPolicy::ReadOnly {
+            if last_outcome == Outcome::Unknown
+                && !matches!(policy, RetryPolicy::ReadOnly | RetryPolicy::Status)
+            {
                 outcome = Outcome::Unknown;
             }
             // The link's next user also starts at another server.

@@ -29,7 +29,7 @@ impl Servers {
     pub async fn take_snapshot(&self) -> Result<Option<u64>> {
         let attempt = |server: Connection| async move {
             match server.query(cmd(COMMAND).arg("TAKE"), false).await {
-                // An older release doesn't know the command, and the read-only password doesn't allow it.
+                // The user may not take snapshots.
                 Err(ClientError::Refused { .. }) => Ok(None),
                 taken => Ok(taken?),
             }

@@ -1,8 +1,8 @@
 //! Wakes a client's waiting readers, over one connection that runs `ENTITY.WAIT` in a loop.
 //!
 //! The subscription belongs to the connection. Readers are woken when the server acknowledges their names and whenever the
-//! connection fails, so they miss no commit during a failover. If the server refuses the command, as an older release or a ring below
-//! feature level 2 does, readers are woken periodically instead.
+//! connection fails, so they miss no commit during a failover. If the server refuses the command, readers
+//! are woken periodically instead.
 
 use std::pin::pin;
 use std::sync::Arc;
