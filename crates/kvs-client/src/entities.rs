@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use kvs_consistency::{Answer, CachedReads, Command, Entities, ReadThrottle, outcome_unknown};
+use kvs_consistency::internal::{CachedReads, outcome_unknown};
+use kvs_consistency::{Answer, Command, Entities, ReadThrottle};
 use kvs_core::entity::Changes;
 use kvs_core::{CallOptions, CommandId, DbaError, IdempotencyKey, Outcome, Result};
 use redis::cmd;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kvs_core::entity::{Begun, Rows, Turn, header};
-use kvs_core::key_events::Topic;
+use kvs_core::internal::key_events::Topic;
 use kvs_core::{Batch, CallOptions, DbaError, EntityStore, Result};
 
 use crate::timers::{self, LogWrites};

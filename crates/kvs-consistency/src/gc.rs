@@ -18,9 +18,10 @@ use std::time::Duration;
 
 use futures_util::stream::{StreamExt, iter};
 use kvs_core::entity::operation::LifecycleStep;
-use kvs_core::entity::{EntityName, Place, RecentBuilds, Scope, Survey};
+use kvs_core::entity::{EntityName, Place, Scope, Survey};
 use kvs_core::env::{Background, Env};
-use kvs_core::key_events::Topic;
+use kvs_core::internal::RecentBuilds;
+use kvs_core::internal::key_events::Topic;
 use kvs_core::{CallOptions, EntityStore};
 use kvs_macros::boxed;
 use tokio::task::yield_now;

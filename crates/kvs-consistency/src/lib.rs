@@ -69,6 +69,8 @@ mod executor;
 mod expiry_timers;
 mod gc;
 mod handles;
+#[doc(hidden)]
+pub mod internal;
 mod keyspace;
 mod limits;
 mod outbox;
@@ -86,35 +88,22 @@ mod transaction;
 mod waves;
 
 pub use bulk::Replacement;
-#[doc(hidden)]
-pub use bulk::{Build, Fence, Sorted, Sorter};
 pub use execute::{apply, execute, start};
 pub use executor::{Executor, LockSet, Transaction, Waiter};
 pub use gc::collect_garbage;
 pub use handles::*;
 pub use keyspace::EntityLoader;
 pub use limits::COMMAND_BYTES_MAX;
-#[doc(hidden)]
-pub use protocol::BuildCommand;
 pub use protocol::{
     EntityRows, Follower, KeyCommand, LeaseCommand, LedgerCommand, Mark, Marks, Several, Together,
     Unchanged, Watched, WholeCommand,
 };
 pub use redis_settings::{MovePhase, RedisSettings};
-#[doc(hidden)]
-pub use registry::check_header;
 pub use registry::typed::Typed;
 pub use registry::{Command, Failure, type_names};
 pub use reply::Answer;
-#[doc(hidden)]
-pub use reply_cache::ReplyCache;
-pub use routing::database::without_database_prefixes;
-#[doc(hidden)]
-pub use routing::{CachedReads, NearbyReplicas, outcome_unknown};
 pub use routing::{Entities, EntityHandler, EntityRegion, NodeEntities, REGION, ReadThrottle};
 pub use transaction::OpenTransaction;
-#[doc(hidden)]
-pub use waves::into_waves;
 
 // Defined in the crates below, and also available from here.
 pub use kvs_collections::hash::{HashCleared, HashCommand, HashPage};

@@ -11,7 +11,7 @@ use kvs_core::entity::Scope;
 use kvs_core::entity::operation::LifecycleStep;
 use kvs_core::entity::outbox::{Outbox, Outgoing, Receipt};
 use kvs_core::env::Env;
-use kvs_core::simulated::Safeguard;
+use kvs_core::internal::simulated::Safeguard;
 use kvs_core::{CallOptions, CommandId, Database, DbaError, EntityStore, Outcome};
 use tokio::task::yield_now;
 
@@ -84,12 +84,12 @@ impl Courier {
             Some(sender) => &**sender,
             None => &local,
         };
-        let may_move = Safeguard::ClosingsWait.is_on();
-        if may_move {
+        let waits = Safeguard::ClosingsWait.is_on();
+        if waits {
             check_not_moving(sender, &feed_of(name, outgoing)).await?;
         }
         // A move that starts now leaves an entry in database 0 behind, so its receipt needs another check.
-        let checks_moves = may_move && Database::of(name).is_zero();
+        let checks_moves = waits && Database::of(name).is_zero();
         let delivered = deliver(sender, name, data_type, &options, checks_moves).await;
         delivered.inspect_err(|error| {
             if error.is_refusal() {

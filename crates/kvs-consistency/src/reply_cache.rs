@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::mem;
 use std::time::Duration;
 
+use kvs_core::internal::Shards;
 use kvs_core::memory::Pool;
-use kvs_core::shards::Shards;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use xxhash_rust::xxh3::xxh3_64;

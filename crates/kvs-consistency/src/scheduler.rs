@@ -15,7 +15,7 @@ use futures_util::stream::{StreamExt, iter};
 use kvs_core::entity::changelog::TIMERS;
 use kvs_core::entity::{Rows, header};
 use kvs_core::env::Env;
-use kvs_core::key_events::{KeyEvents, Topic};
+use kvs_core::internal::key_events::{KeyEvents, Topic};
 use kvs_core::{EntityStore, Result, Scan};
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;

@@ -15,7 +15,6 @@ use crate::registry::Command;
 const REPEATS_MAX: usize = 4;
 
 /// Splits `items` into consecutive waves, in each of which a `key` occurs only a few times.
-#[doc(hidden)]
 pub fn into_waves<T, K: Hash + Eq + ?Sized>(
     mut items: Vec<T>,
     key: impl Fn(&T) -> &K,

@@ -43,14 +43,12 @@ pub mod entity;
 pub mod env;
 pub mod file;
 pub mod format;
+#[doc(hidden)]
+pub mod internal;
 pub mod limits;
 pub mod memory;
 pub mod scan;
 pub mod session;
-#[doc(hidden)]
-pub mod shards;
-#[doc(hidden)]
-pub mod simulated;
 pub mod store;
 pub mod stream;
 #[cfg(any(test, feature = "conformance"))]
@@ -65,8 +63,7 @@ mod error;
 mod heads;
 mod idempotency_key;
 mod key;
-#[doc(hidden)]
-pub mod key_events;
+mod key_events;
 mod lock;
 mod lock_guard;
 mod notify;
@@ -76,6 +73,8 @@ mod page_stream;
 mod pending_commits;
 mod rank;
 mod records;
+mod shards;
+mod simulated;
 
 #[doc(inline)]
 pub use batch::{Batch, Op};
@@ -89,7 +88,7 @@ pub use format::stored_key::RowKind;
 pub use key::Key;
 pub use options::{CallOptions, Consistency};
 pub use page::{Page, Row, RowRef};
-pub use records::{ESSENTIAL_PARTITION, RecordPage, RecordPlace, RecordRow, SnapshotPage};
+pub use records::{RecordPage, RecordPlace, RecordRow, SnapshotPage};
 pub use scan::{Order, Range, ResumeToken, Scan, prefix_end};
 pub use session::Session;
 pub use store::{Copies, Durability, Store};

@@ -5,7 +5,6 @@ use crate::key::Key;
 
 /// The partition that a ring accepts writes to on a full disk too, for records that may be needed to delete data. Its writer
 /// must bound its size.
-#[doc(hidden)]
 pub const ESSENTIAL_PARTITION: &[u8] = b"\xffkvs/scripts";
 
 /// A record, or another row of a record's partition.

@@ -13,7 +13,7 @@ const SHARDS: usize = 64;
 /// One `T` per shard. A name's shard depends only on its bytes, so the order of shards is deterministic.
 ///
 /// ```
-/// let counters = kvs_core::shards::Shards::<u32>::new(4);
+/// let counters = kvs_core::internal::Shards::<u32>::new(4);
 /// *counters.lock_at(6) += 1;
 /// assert!(counters.lock_each().map(|counter| *counter).eq([0, 0, 1, 0]));
 /// ```

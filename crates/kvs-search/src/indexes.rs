@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::env::{Env, blocking};
-use kvs_core::file::{Files, file_key};
+use kvs_core::file::Files;
+use kvs_core::internal::file_key;
 use kvs_core::limits::check_partition;
 use kvs_core::{Copies, Database, DbaError, stream};
 use kvs_macros::boxed;
@@ -131,40 +132,9 @@ impl Indexes {
         directory.strip_prefix(DIRECTORIES)
     }
 
-    /// Makes `files` read-only while the directory stores the index `name`. Used for file handles that are given to
-    /// users.
-    #[doc(hidden)]
-    pub fn protect(name: &str, files: Files) -> Files {
-        files.reserved_by(
-            MANIFEST,
-            format!("the search index {name:?}; drop the index to remove its files"),
-        )
-    }
-
-    /// Returns the clustering key of the row that a directory has if it stores an index.
-    #[doc(hidden)]
-    pub fn manifest_row() -> Vec<u8> {
-        file_key(MANIFEST)
-    }
-
     /// Returns whether `files` stores an index.
     pub async fn exists(files: &Files) -> Result<bool> {
         Ok(newest(files).await?.is_some())
-    }
-
-    /// Reads the source of the index stored in `files` from its manifest. An index that doesn't exist follows nothing.
-    #[doc(hidden)]
-    pub async fn source_of(files: &Files) -> Result<IndexSource> {
-        current(files).await?.map_or(Ok(IndexSource::Documents), |(_, manifest)| source(manifest))
-    }
-
-    /// Like [`source_of`](Self::source_of), but fails with [`SearchError::KeyTaken`] if the index's key holds other data.
-    #[doc(hidden)]
-    pub async fn source_unless_taken(name: &str, files: &Files) -> Result<IndexSource> {
-        match current(files).await? {
-            Some((_, manifest)) => source(manifest),
-            None => check_key(name, files).await.map(|()| IndexSource::Documents),
-        }
     }
 
     /// Opens the index `name` stored in `files`. If it doesn't exist, creates it with `fields`.
@@ -361,13 +331,6 @@ impl Indexes {
         self.existing(name, files).await?.reset().await
     }
 
-    /// Removes the deleted documents of the index `name` from its files.
-    #[doc(hidden)]
-    #[boxed]
-    pub async fn purge(&self, name: &str, files: Files) -> Result<()> {
-        self.existing(name, files).await?.purge().await
-    }
-
     /// Deletes the local copies of indexes that other processes dropped. `names` lists all existing indexes.
     #[boxed]
     pub async fn retain(&self, names: &[String]) -> Result<()> {
@@ -470,6 +433,39 @@ impl Indexes {
         });
         open.insert(name.to_owned(), shared.clone());
         Ok(shared)
+    }
+}
+
+/// What only the other crates of kvs call.
+#[doc(hidden)]
+impl Indexes {
+    /// Makes `files` read-only while the directory stores the index `name`. Used for file handles that are given to
+    /// users.
+    pub fn protect(name: &str, files: Files) -> Files {
+        files.reserved_by(
+            MANIFEST,
+            format!("the search index {name:?}; drop the index to remove its files"),
+        )
+    }
+
+    /// Returns the clustering key of the row that a directory has if it stores an index.
+    pub fn manifest_row() -> Vec<u8> {
+        file_key(MANIFEST)
+    }
+
+    /// Reads the source of the index stored in `files` from its manifest. An index that doesn't exist follows nothing.
+    /// Fails with [`SearchError::KeyTaken`] if the index's key holds other data.
+    pub async fn source_unless_taken(name: &str, files: &Files) -> Result<IndexSource> {
+        match current(files).await? {
+            Some((_, manifest)) => source(manifest),
+            None => check_key(name, files).await.map(|()| IndexSource::Documents),
+        }
+    }
+
+    /// Removes the deleted documents of the index `name` from its files.
+    #[boxed]
+    pub async fn purge(&self, name: &str, files: Files) -> Result<()> {
+        self.existing(name, files).await?.purge().await
     }
 }
 

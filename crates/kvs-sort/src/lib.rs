@@ -162,14 +162,14 @@
 
 pub mod board;
 mod generation;
+#[doc(hidden)]
+pub mod internal;
 mod leaderboard;
 mod skip_list;
 mod sorted_set;
 pub mod table;
 
 pub use generation::{CLEANUP_ROWS_MAX, Cleaned};
-#[doc(hidden)]
-pub use leaderboard::bulk as leaderboard_bulk;
 pub use leaderboard::{
     AROUND_MAX, Leaderboard, LeaderboardCommand, LeaderboardError, MEMBER_BYTES_MAX,
     MEMBERS_AT_ONCE_MAX, Standing,

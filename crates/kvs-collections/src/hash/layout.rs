@@ -12,8 +12,8 @@
 
 use std::ops::Bound;
 
-use kvs_core::entity::staging::Staged;
 use kvs_core::entity::{Collection, CollectionState, Rows, header};
+use kvs_core::internal::staging::Staged;
 use kvs_core::limits::{CLUSTERING_BYTES_MAX, at_most};
 use kvs_core::{Batch, DbaError, Result, Scan, prefix_end};
 use serde::{Deserialize, Serialize};

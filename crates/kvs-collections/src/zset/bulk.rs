@@ -2,7 +2,8 @@
 
 use kvs_core::Result;
 use kvs_core::entity::operation::OperationError;
-use kvs_core::entity::{CollectionState, RankedRows, header};
+use kvs_core::entity::{CollectionState, header};
+use kvs_core::internal::RankedRows;
 
 use super::label::Label;
 use super::rows::MemberRow;

@@ -4,7 +4,7 @@
 //! a write. It costs one read of the old value at the start, and another after each loss.
 
 use futures_util::TryStreamExt;
-use kvs_core::simulated::Safeguard;
+use kvs_core::internal::simulated::Safeguard;
 use kvs_core::{CallOptions, DbaError, Result};
 use xxhash_rust::xxh3::Xxh3;
 

@@ -1,4 +1,4 @@
-//! The caller's side of a [build](kvs_core::entity::staging).
+//! The caller's side of a [build](kvs_core::internal::staging).
 
 use std::mem;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use futures_util::{Stream, TryStreamExt};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Expiry;
-use kvs_core::entity::{RankedRows, SortedRanking};
+use kvs_core::internal::{RankedRows, SortedRanking};
 use kvs_core::{DbaError, Outcome, Result};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;

@@ -1,4 +1,4 @@
-//! Runs the steps of a [build](kvs_core::entity::staging) at the entity's owner.
+//! Runs the steps of a [build](kvs_core::internal::staging) at the entity's owner.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,8 +8,8 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Expiry;
 use kvs_core::entity::lifecycle::{self, KeyRange};
 use kvs_core::entity::operation::Context;
-use kvs_core::entity::staging::Staged;
 use kvs_core::entity::{Rows, Scope, changelog, header};
+use kvs_core::internal::staging::Staged;
 use kvs_core::{Batch, DbaError, Op, Outcome, Result, Value};
 
 use super::key::not_deletable;

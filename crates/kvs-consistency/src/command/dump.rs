@@ -6,8 +6,9 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::header::{self, LOADING};
 use kvs_core::entity::lifecycle::{self, MARKER};
 use kvs_core::entity::operation::Context;
-use kvs_core::entity::staging::Staged;
-use kvs_core::entity::{Rows, changelog, staging};
+use kvs_core::entity::{Rows, changelog};
+use kvs_core::internal::staging;
+use kvs_core::internal::staging::Staged;
 use kvs_core::limits::{PAGE_BYTES_MAX, PAGE_ROWS_MAX};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Result, RowRef, Scan};
 

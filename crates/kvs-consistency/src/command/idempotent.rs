@@ -15,6 +15,7 @@ use crate::protocol::{BuildCommand, KeyCommand};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 
+#[doc(hidden)]
 impl Command {
     /// Makes a write idempotent under `key`. A command that takes no key, such as a query, stays as it is.
     pub(crate) fn with_key(self, key: &IdempotencyKey) -> Result<Self> {
@@ -44,7 +45,6 @@ impl Command {
     }
 
     /// Returns the write as a client batches it: with its own idempotency key, or else with a new one.
-    #[doc(hidden)]
     pub fn for_batch(&self, new_key: impl FnOnce() -> Option<IdempotencyKey>) -> Option<Self> {
         if !self.is_for_many() {
             return self.has_key().then(|| self.clone());
@@ -54,7 +54,6 @@ impl Command {
     }
 
     /// Returns whether the command is a write with an idempotency key.
-    #[doc(hidden)]
     pub fn has_key(&self) -> bool {
         matches!(self.untyped(), Self::Key(KeyCommand::Idempotent { .. }))
     }

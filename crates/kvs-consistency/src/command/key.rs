@@ -101,7 +101,7 @@ async fn delete(rows: &Rows, header: &[u8]) -> Result<()> {
 }
 
 /// Returns the error for deleting a non-empty directory, or replacing an entity of an unregistered type.
-fn not_deletable(name: &[u8], kind: String) -> DbaError {
+pub(super) fn not_deletable(name: &[u8], kind: String) -> DbaError {
     wrong_type(name, kind, "a key that can be deleted as a whole")
 }
 

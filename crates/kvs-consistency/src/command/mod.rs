@@ -32,7 +32,7 @@ use kvs_macros::boxed;
 use postcard::ser_flavors;
 
 use crate::limits::COMMAND_BYTES_MAX;
-use crate::protocol::{BuildCommand, KeyCommand, LeaseCommand, WholeCommand};
+use crate::protocol::{BuildCommand, KeyCommand, WholeCommand};
 use crate::registry::{Command, Failure, typed};
 use crate::reply::Answer;
 
@@ -81,33 +81,9 @@ impl Command {
         matches!(bytes, [VERSION, 18, ..])
     }
 
-    /// Returns whether an encoded command is a [`Directory`](Self::Directory), without validating it.
-    #[doc(hidden)]
-    pub fn is_directory(bytes: &[u8]) -> bool {
-        matches!(bytes, [VERSION, 5, ..])
-    }
-
-    /// Returns whether an encoded command is a [`Flush`](Self::Flush).
-    #[doc(hidden)]
-    pub fn is_flush(bytes: &[u8]) -> bool {
-        matches!(bytes, [VERSION, 20])
-    }
-
-    /// Returns whether an encoded command is a write of [`Whole`](Self::Whole), as a restore sends, without validating it.
-    #[doc(hidden)]
-    pub fn is_whole_write(bytes: &[u8]) -> bool {
-        matches!(bytes, [VERSION, 17, 1..=u8::MAX, ..])
-    }
-
     /// Returns whether the command only reads. A query needs no command id, and may be served from committed rows.
     pub fn is_query(&self) -> bool {
         self.access() != Access::Write
-    }
-
-    /// Returns whether the command writes a whole entity, so that it can be repeated without a command id.
-    #[doc(hidden)]
-    pub fn is_load(&self) -> bool {
-        matches!(self, Self::Whole(WholeCommand::Replace { .. }))
     }
 
     /// Returns the isolation that the command needs.
@@ -241,6 +217,30 @@ impl Command {
             Self::Whole(command) => Box::pin(command.apply(context(rows))).await?,
             command => Answer::from_output(command.apply_operation(context(rows)).await?),
         })
+    }
+}
+
+/// What only the other crates of kvs call.
+#[doc(hidden)]
+impl Command {
+    /// Returns whether an encoded command is a [`Directory`](Self::Directory), without validating it.
+    pub fn is_directory(bytes: &[u8]) -> bool {
+        matches!(bytes, [VERSION, 5, ..])
+    }
+
+    /// Returns whether an encoded command is a [`Flush`](Self::Flush).
+    pub fn is_flush(bytes: &[u8]) -> bool {
+        matches!(bytes, [VERSION, 20])
+    }
+
+    /// Returns whether an encoded command is a write of [`Whole`](Self::Whole), as a restore sends, without validating it.
+    pub fn is_whole_write(bytes: &[u8]) -> bool {
+        matches!(bytes, [VERSION, 17, 1..=u8::MAX, ..])
+    }
+
+    /// Returns whether the command writes a whole entity, so that it can be repeated without a command id.
+    pub fn is_load(&self) -> bool {
+        matches!(self, Self::Whole(WholeCommand::Replace { .. }))
     }
 }
 

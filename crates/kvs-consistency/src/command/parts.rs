@@ -10,6 +10,7 @@ use crate::registry::Command;
 /// The deepest nesting that a handle produces is a write with an idempotency key, inside a transaction.
 const DEPTH_MAX: usize = 4;
 
+#[doc(hidden)]
 impl Command {
     /// Calls `visit` with each entity that this command uses when it is sent to `name`, and with the command on that entity.
     /// An entity that is only locked, watched or copied gets a [`Watch`](Self::Watch). The name that a transaction or batch
@@ -17,7 +18,6 @@ impl Command {
     ///
     /// # Errors
     /// Returns the first error of `visit`, or fails if a nested command is invalid.
-    #[doc(hidden)]
     pub fn try_for_each_part<E: From<DbaError>>(
         &self,
         name: &[u8],
@@ -66,7 +66,6 @@ impl Command {
     ///
     /// # Errors
     /// Fails if a nested command is invalid.
-    #[doc(hidden)]
     pub fn map_idempotency_keys(self, map: impl Fn(&[u8]) -> Vec<u8>) -> Result<Self, DbaError> {
         self.map_keys(DEPTH_MAX, &map)
     }
@@ -103,7 +102,6 @@ impl Command {
     ///
     /// # Errors
     /// Fails if such a header is invalid, or if a complete entity has none: its rows would join the existing header.
-    #[doc(hidden)]
     pub fn raw_header_types(&self) -> Result<Vec<String>, DbaError> {
         match self.untyped() {
             Self::Key(KeyCommand::Overwrite { header, .. }) => Ok(vec![header::kind(&header.0)?]),

@@ -1,6 +1,5 @@
 //! Removes the names of feeds from the replies of timelines, for a reader that may not see them.
 
-use kvs_core::DbaError;
 use kvs_core::codec::Bytes;
 
 use crate::protocol::lease::Granted;

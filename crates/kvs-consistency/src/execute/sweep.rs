@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use kvs_core::entity::{self, Begun, Rows, Scope, idempotency, lifecycle, staging};
+use kvs_core::entity::{self, Begun, Rows, Scope, idempotency, lifecycle};
 use kvs_core::env::Env;
+use kvs_core::internal::staging;
 use kvs_core::{CallOptions, EntityStore, Result, Value};
 use tokio::task::yield_now;
 

@@ -3,12 +3,14 @@
 use async_trait::async_trait;
 use kvs_collections::zset::{self, ZSetCommand};
 use kvs_core::codec::ordered::{self, OrderedBytes};
-use kvs_core::entity::RankedRows;
 use kvs_core::entity::lifecycle::prefix_range;
 use kvs_core::entity::operation::Operation;
+use kvs_core::internal::RankedRows;
 use kvs_core::{DbaError, Result};
-use kvs_sort::board::{self, BoardCommand, BoardError, NewEntries, Score, Submission};
-use kvs_sort::{LeaderboardCommand, LeaderboardError, leaderboard_bulk};
+use kvs_sort::board::{self, BoardCommand, BoardError, Score, Submission};
+use kvs_sort::internal::NewEntries;
+use kvs_sort::internal::leaderboard_bulk;
+use kvs_sort::{LeaderboardCommand, LeaderboardError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -3,7 +3,7 @@
 use futures_util::TryStreamExt;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::header;
-use kvs_core::entity::staging::Staged;
+use kvs_core::internal::staging::Staged;
 use kvs_core::{BoxStream, DbaError, Outcome, Result, stream};
 use kvs_macros::boxed;
 

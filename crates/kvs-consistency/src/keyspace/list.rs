@@ -11,7 +11,7 @@ use kvs_core::{BoxStream, Database, Result, stream};
 use kvs_macros::boxed;
 
 use crate::executor::Executor;
-use crate::registry::{Command, Failure};
+use crate::registry::Command;
 
 /// The name that listing commands are addressed to. The entity need not exist.
 const ANY: &[u8] = b"names";

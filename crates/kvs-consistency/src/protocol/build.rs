@@ -1,4 +1,4 @@
-//! The steps of [building](kvs_core::entity::staging) a large value beside the old one.
+//! The steps of [building](kvs_core::internal::staging) a large value beside the old one.
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Expiry;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// A step of a build. One that names an `id` fails if that build is no longer running.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
-#[doc(hidden)]
+#[expect(missing_docs, reason = "each variant explains its fields")]
 pub enum BuildCommand {
     /// Starts a build, ends any other, and returns its random id (`u64`).
     Begin,

@@ -13,7 +13,7 @@ pub enum WholeCommand {
         after: Option<Bytes>,
     },
     /// Starts a load without an id, and deletes a page of existing rows. Returns whether more remain. Used to remove an
-    /// entity whose load was interrupted.
+    /// entity whose load was interrupted, and to load one in a transaction.
     Clear,
     /// Adds rows if the name is free or has a load without an id. Returns whether it did. Writing the header ends the
     /// load.

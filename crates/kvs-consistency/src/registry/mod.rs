@@ -105,7 +105,7 @@ registry! {
     Key(KeyCommand),
     /// A command on a declared board.
     Board: kvs_sort::board::BoardCommand {
-        due_ms: Some(kvs_sort::board::due_ms),
+        due_ms: Some(kvs_sort::internal::due_ms),
         has_replaceable_parts: true,
     },
     /// A command on a Redis sorted set.
@@ -132,7 +132,6 @@ pub fn type_names() -> impl Iterator<Item = &'static str> {
 }
 
 /// Fails unless `header` names a type, and says where the entity's rows are. Listings, backups and garbage collection need both.
-#[doc(hidden)]
 pub fn check_header(header: &[u8]) -> kvs_core::Result<()> {
     let layout = DataType::layout_of(&kvs_core::entity::header::kind(header)?);
     layout.map_or(Ok(()), |layout| (layout.live_rows)(header).map(drop))

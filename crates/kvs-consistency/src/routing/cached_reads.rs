@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::shards::Shards;
+use kvs_core::internal::Shards;
 use kvs_core::{CallOptions, Consistency, DbaError, Result};
 use tokio::time::timeout;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};

@@ -185,7 +185,6 @@ fn remove_prefix(database: Database, error: &mut DbaError) {
 }
 
 /// Removes the prefixes of all databases from the stored names in `message`.
-#[doc(hidden)]
 pub fn without_database_prefixes(mut message: String) -> String {
     Database::all().for_each(|database| remove_from(database, &mut message));
     message

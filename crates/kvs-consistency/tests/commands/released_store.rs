@@ -1,5 +1,7 @@
 //! Programs that implement or call `EntityStore` as it was released, before it had capabilities.
 
+#![expect(deprecated, reason = "these methods must keep working")]
+
 use std::sync::Arc;
 
 use async_trait::async_trait;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use kvs_consistency::{Executor, collect_garbage};
-use kvs_core::{CallOptions, DbaError, Order, Result, Scan};
+use kvs_core::{CallOptions, Order, Result, Scan};
 use kvs_sort::board::{Column, Cycle, Period, Rules, Submission};
 use tokio::time::{sleep, timeout};
 

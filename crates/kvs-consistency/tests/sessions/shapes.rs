@@ -4,9 +4,9 @@ use std::fmt::{Debug, Display};
 use std::sync::Arc;
 
 use futures_util::TryStreamExt;
-use kvs_consistency::{Command, Condition, Executor, Expiry, ExpiryCondition, FeedCommand};
+use kvs_consistency::{Condition, Executor, Expiry, ExpiryCondition};
 use kvs_core::codec::ordered::OrderedBytes;
-use kvs_core::codec::{Bytes, Encoded, Initial, Raw};
+use kvs_core::codec::{Encoded, Initial, Raw};
 use kvs_core::entity::LocalEntities;
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, RowKind, Schema, Store, Value, Versioned};

@@ -142,8 +142,14 @@ mod tests {
         assert!(matches!(lock(&wrapper, &name, &options).await, Err(DbaError::Deadline { .. })));
         drop(guard);
 
-        let entities = LocalEntities::new(Arc::new(wrapper));
-        assert!(entities.names(b"", &Place::default(), 1, &CallOptions::default()).await.is_ok());
+        let entities: &dyn EntityStore = &LocalEntities::new(Arc::new(wrapper));
+        assert!(
+            entities
+                .catalog()
+                .names(b"", &Place::default(), 1, &CallOptions::default())
+                .await
+                .is_ok()
+        );
     }
 
     #[tokio::test]

@@ -55,16 +55,15 @@ mod hooks;
 pub mod idempotency;
 pub mod lifecycle;
 mod local;
-mod names;
+pub(crate) mod names;
 pub mod operation;
 pub mod outbox;
-mod ranks;
-mod recent_builds;
+pub(crate) mod ranks;
+pub(crate) mod recent_builds;
 mod released;
 mod rows;
 mod scope;
-#[doc(hidden)]
-pub mod staging;
+pub(crate) mod staging;
 mod store;
 mod turn;
 pub mod typed;
@@ -94,12 +93,9 @@ pub use collection::{Collection, CollectionState};
 pub use history::RESULTS_KEPT;
 pub use hooks::{changes, lock, ranks};
 pub use local::{Loading, LocalEntities};
-pub use names::{EntityName, Gone, IMPORT_PREFIX, KeyCount, Names, Place, Survey};
+pub use names::{EntityName, Gone, KeyCount, Names, Place, Survey};
 pub use ranks::{CountedRows, Counts, CountsUpdate, RankCache, Ranking, Scanned, with_counts};
-#[doc(hidden)]
-pub use ranks::{RankedRows, SortedRanking};
-#[doc(hidden)]
-pub use recent_builds::RecentBuilds;
+use recent_builds::RecentBuilds;
 pub use released::CapabilityRef;
 pub use rows::{Rows, within};
 pub use scope::{Scope, lay_over};

@@ -13,7 +13,6 @@ use crate::heads::Heads;
 const GONE_AFTER_MS: u64 = 5 * 60_000;
 
 /// The prefix of the registers in which `kvs import --follow` keeps its position. They are neither listed nor counted.
-#[doc(hidden)]
 pub const IMPORT_PREFIX: &[u8] = b"\xFF\xFFkvs/import/";
 
 /// An entity's name and type.

@@ -2,8 +2,8 @@
 //!
 //! | | a store with the capability | any other store |
 //! |---|---|---|
-//! | `store.catalog().names(…)` | calls `Catalog::names` | calls the hidden `EntityStore::names` |
-//! | the hidden `store.names(…)` | calls `Catalog::names` | runs the store's override, or else the fallback |
+//! | `store.catalog().names(…)` | calls `Catalog::names` | calls the deprecated `EntityStore::names` |
+//! | the deprecated `store.names(…)` | calls `Catalog::names` | runs the store's override, or else the fallback |
 
 use super::store::EntityStore;
 
@@ -33,11 +33,13 @@ macro_rules! with_released_methods {
         })*
     ) => {
         $(#[$($attribute)*])*
+        #[allow(deprecated, reason = "overrides of the released methods must take effect")]
         #[async_trait]
         pub trait EntityStore: Send + Sync + 'static {
             $($item)*
             $(
                 $(#[doc(hidden)]
+                #[deprecated(since = "0.2.0", note = "use the capability traits in `entity::capability`")]
                 async fn $async_old(&$async_self $(, $async_arg: $async_type)*) -> $async_output {
                     if let Some(implemented) = $async_self.$provide() {
                         return implemented.$async_new($($async_arg),*).await;
@@ -45,6 +47,7 @@ macro_rules! with_released_methods {
                     $($async_fallback)*
                 })*
                 $(#[doc(hidden)]
+                #[deprecated(since = "0.2.0", note = "use the capability traits in `entity::capability`")]
                 fn $old(&$this $(, $arg: $ty)*) -> $output {
                     if let Some(implemented) = $this.$provide() {
                         return implemented.$new($($arg),*);
@@ -75,6 +78,7 @@ macro_rules! with_released_methods {
                 }
             }
 
+            #[allow(deprecated, reason = "overrides of the released methods must take effect")]
             #[async_trait]
             impl $capability for Released<'_> {
                 $(async fn $async_new(&$async_self $(, $async_arg: $async_type)*) -> $async_output {

@@ -153,13 +153,14 @@ pub trait EntityStore: Send + Sync + 'static {
 
     /// A released method that [`Catalog::survey`] replaces.
     #[doc(hidden)]
+    #[deprecated(since = "0.2.0", note = "use `Catalog::survey`")]
     async fn gone(&self, cursor: &Place, limit: usize) -> Result<Gone> {
         let Some(catalog) = self.as_catalog() else { return Ok(Gone::default()) };
         catalog.survey(cursor, limit).await.map(|survey| (survey.gone, survey.next))
     }
 }
 
-// What a store without a capability does. Each row is also a hidden method of the trait: see `released.rs`.
+// What a store without a capability does. Each row is also a deprecated method of the trait: see `released.rs`.
 
 impl Transactions: transactions, as_transactions {
     async fn begin_all as begin_all(&self, names: BTreeSet<Arc<[u8]>>, options: &CallOptions) -> Result<Begun> {

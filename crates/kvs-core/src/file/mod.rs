@@ -82,7 +82,7 @@
 //! steps for most of the grace period, then writes that chunk and crashes.
 
 mod access;
-mod chunks;
+pub(crate) mod chunks;
 mod cleanup;
 mod command;
 mod conditional;
@@ -92,8 +92,8 @@ mod error;
 mod open;
 mod orphans;
 mod reserved;
-mod rows;
-mod runs;
+pub(crate) mod rows;
+pub(crate) mod runs;
 pub mod source;
 #[cfg(test)]
 mod tests;
@@ -115,8 +115,6 @@ use source::Source;
 
 pub use access::Directories;
 pub use chunks::chunk_keys;
-#[doc(hidden)]
-pub use chunks::run_of_partition;
 pub use cleanup::Cleaned;
 pub use command::{DirectoryAnswer, DirectoryCommand};
 pub use directory::NAME_BYTES_MAX;
@@ -125,10 +123,6 @@ pub use error::FileError;
 pub use open::{FileInfo, OpenFile};
 pub use orphans::Orphans;
 pub use rows::FileId;
-#[doc(hidden)]
-pub use rows::file_key;
-#[doc(hidden)]
-pub use runs::{RunRef, RunState};
 
 /// The result of a file operation.
 pub type Result<T, E = FileError> = std::result::Result<T, E>;

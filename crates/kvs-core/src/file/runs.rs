@@ -39,9 +39,9 @@ pub enum RunState {
     Garbage,
 }
 
+#[doc(hidden)]
 impl Files {
     /// Returns the state of a run, or `None` if this directory doesn't have that reference to it.
-    #[doc(hidden)]
     pub async fn run_state(&self, RunRef { run, extent }: RunRef) -> Result<Option<RunState>> {
         let Some((file, start)) = extent else {
             return Ok(match self.directory.marker(run).await? {
@@ -59,15 +59,14 @@ impl Files {
     }
 
     /// Returns whether `run` has chunks, whichever directory it belongs to.
-    #[doc(hidden)]
     pub async fn has_chunks(&self, run: FileId) -> Result<bool> {
         Ok(self.chunks.exist(run).await?)
     }
 }
 
+#[doc(hidden)]
 impl DirectoryCommand {
     /// Returns the id of the upload that the command begins, renews, commits or abandons.
-    #[doc(hidden)]
     pub fn upload_mut(&mut self) -> Option<&mut FileId> {
         match &mut self.0 {
             Step::Begin { run, .. } | Step::Renew { run, .. } | Step::Abandon { run } => Some(run),
@@ -80,13 +79,11 @@ impl DirectoryCommand {
     }
 
     /// Returns whether the command adds its upload to the directory. The others need it to be pending.
-    #[doc(hidden)]
     pub fn adds_upload(&self) -> bool {
         matches!(self.0, Step::Begin { .. } | Step::Abandon { .. })
     }
 
     /// Returns the runs that `answer`, the reply to this command, reveals.
-    #[doc(hidden)]
     pub fn runs_in(&self, DirectoryAnswer(answer): &DirectoryAnswer) -> Vec<RunRef> {
         let (file, extents) = match (&self.0, answer) {
             (Step::Extent { file, .. }, Found::Extent(extent)) => (*file, extent.as_slice()),

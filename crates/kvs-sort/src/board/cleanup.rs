@@ -1,7 +1,7 @@
 //! Garbage collection of cleared entries, and of periods that are no longer retained.
 
 use kvs_core::entity::lifecycle::{self, KeyRange, prefix_range};
-use kvs_core::entity::staging::{self, Staged};
+use kvs_core::internal::staging::{self, Staged};
 use kvs_core::{Batch, Result, Value};
 
 use super::state::{Board, Series, Summary};

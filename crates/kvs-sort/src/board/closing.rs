@@ -36,7 +36,6 @@ pub fn closings_feed(board: &[u8]) -> Vec<u8> {
 }
 
 /// Returns when the board with this header has its next closing to deliver, which is 0 if it has one already.
-#[doc(hidden)]
 pub fn due_ms(header: &[u8]) -> Option<u64> {
     if !header::is_kind(header, super::TYPE) {
         return None;

@@ -238,13 +238,13 @@ pub enum BoardCommand {
     /// Removes a page of the entries beyond the size limit. Returns a plain [`Cleaned`].
     #[doc(hidden)]
     Trim,
-    /// Replaces a member's data, in all periods unless one is named. Returns a plain [`Found`](super::Found).
+    /// Replaces a member's data, in all periods unless one is named. Returns a plain [`Found`](super::member::Found).
     #[doc(hidden)]
     SetData { period: Option<Period>, member: OrderedBytes, data: Vec<u8> },
-    /// Removes a member from all periods. Returns a plain [`Found`](super::Found).
+    /// Removes a member from all periods. Returns a plain [`Found`](super::member::Found).
     #[doc(hidden)]
     Erase { member: OrderedBytes },
-    /// Returns a plain [`Found`](super::Found).
+    /// Returns a plain [`Found`](super::member::Found).
     #[doc(hidden)]
     Find { member: OrderedBytes },
     /// Like `Info`, but returns the revisions first.

@@ -13,9 +13,9 @@ use super::{MEMBER_BYTES_MAX, Period};
 const STEP_PERIODS: usize = 100;
 
 /// Where a command has found a member.
-#[doc(hidden)]
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Found {
+    /// The periods in which the member has an entry.
     pub periods: Vec<Period>,
     /// Whether a league knows the member's tier, which outlasts its entries.
     pub has_tier: bool,

@@ -1,11 +1,11 @@
-//! Replaces all entries of an open period with rows that were [staged](kvs_core::entity::staging) under another prefix.
+//! Replaces all entries of an open period with rows that were [staged](kvs_core::internal::staging) under another prefix.
 
 use kvs_core::codec::Bytes;
 use kvs_core::codec::ordered::OrderedBytes;
-use kvs_core::entity::RankedRows;
 use kvs_core::entity::lifecycle::prefix_range;
 use kvs_core::entity::operation::OperationError;
-use kvs_core::entity::staging::Staged;
+use kvs_core::internal::RankedRows;
+use kvs_core::internal::staging::Staged;
 use kvs_core::limits::{MEMBER_LENGTH, at_most};
 use kvs_core::{Batch, DbaError};
 use serde::{Deserialize, Serialize};

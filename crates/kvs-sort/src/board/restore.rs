@@ -15,12 +15,13 @@ use super::{BoardRefusal, Mode, PeriodInfo, PeriodKind, Submission, Ties};
 const POSITION_MAX: u64 = 1 << 40;
 
 /// An entry of a copy.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Restored {
     /// Its position in the original; 1 is the best.
     pub position: u64,
+    /// Its member, score and data.
     pub submission: Submission<OrderedBytes>,
+    /// Its place, if the board is a league.
     pub placement: Option<Placement>,
 }
 

@@ -1,6 +1,6 @@
 //! The rows of a leaderboard that is written all at once. This module is for the other `kvs` crates.
 
-use kvs_core::entity::RankedRows;
+use kvs_core::internal::RankedRows;
 use kvs_core::{Result, Value};
 
 use super::standing::{checked, key};

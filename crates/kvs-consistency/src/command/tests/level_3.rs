@@ -43,16 +43,14 @@ fn builds_have_a_stable_encoding() {
         let command = Command::Build(step);
         assert_eq!(command.to_bytes().unwrap(), [&[1, 28], bytes].concat());
     }
-    let record = kvs_core::entity::staging::Staged::garbage(id, vec![0x90]..vec![0x91]);
+    let record = kvs_core::internal::staging::Staged::garbage(id, vec![0x90]..vec![0x91]);
     assert_eq!(kvs_core::Value::to_bytes(&record).unwrap(), [1, 1, 7, 0, 1, 0x90, 1, 0x91, 1, 0]);
 }
 
 #[test]
 fn corrections_and_leagues_have_a_stable_encoding() {
-    use board::{
-        Alteration, Correction, League, LeagueQuery, Mode, Movement, PeriodKind, Placement,
-        Restored,
-    };
+    use board::{Alteration, Correction, League, Mode, Movement, PeriodKind};
+    use kvs_sort::internal::{LeagueQuery, Placement, Restored};
 
     let (member, period, is_after_roll) = (|| OrderedBytes(vec![9]), None, true);
     let submission = || board::Submission::new(member(), vec![board::Number::Int(-2)]);

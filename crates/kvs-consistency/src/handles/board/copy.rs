@@ -3,9 +3,10 @@
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::{BoxStream, stream};
 use kvs_sort::board::{
-    BoardCommand, BoardError, Cohort, ENTRIES_MAX, Entry, LeagueQuery, Page, PeriodInfo, Query,
-    Restored, Results, Score, Submission,
+    BoardCommand, BoardError, Cohort, ENTRIES_MAX, Entry, Page, PeriodInfo, Query, Results, Score,
+    Submission,
 };
+use kvs_sort::internal::{LeagueQuery, Restored};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -91,9 +92,16 @@ where
         let submissions = encode(entries)?;
         self.run(BoardCommand::Restore { period, position, submissions }).await
     }
+}
 
+/// What only the other crates of kvs call.
+#[doc(hidden)]
+impl<M, S> Board<M, S>
+where
+    M: Serialize + DeserializeOwned + Send + Sync + 'static,
+    S: Score,
+{
     /// Streams the cohorts of the handle's period, like [`entries`](Self::entries).
-    #[doc(hidden)]
     pub fn cohorts(&self) -> BoxStream<'static, Cohort<OrderedBytes>, BoardError> {
         let board = self.clone();
         stream::lazy_pages((0, Paging::FIRST), move |(cursor, mut paging)| {
@@ -115,7 +123,6 @@ where
     }
 
     /// Streams the members of a league that are above tier 1 and have no readable seat, with their tiers.
-    #[doc(hidden)]
     pub fn tiers(&self) -> BoxStream<'static, (OrderedBytes, u32), BoardError> {
         let board = self.clone();
         stream::lazy_pages(None, move |after| {
@@ -131,7 +138,6 @@ where
     }
 
     /// Like [`restore`](Self::restore), with a revision and seats.
-    #[doc(hidden)]
     pub async fn restore_entries(
         &self,
         period: PeriodInfo,
@@ -142,7 +148,6 @@ where
     }
 
     /// Restores what [`tiers`](Self::tiers) has returned, after all entries.
-    #[doc(hidden)]
     pub async fn restore_tiers(&self, tiers: Vec<(OrderedBytes, u32)>) -> Result<()> {
         self.run(BoardCommand::RestoreTiers { tiers }).await
     }

@@ -1,7 +1,8 @@
 //! Queries on a board with a league.
 
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
-use kvs_sort::board::{BoardCommand, CohortView, LeagueQuery, Results, Score};
+use kvs_sort::board::{BoardCommand, CohortView, Results, Score};
+use kvs_sort::internal::LeagueQuery;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -11,8 +11,11 @@ use crate::options::CallOptions;
 /// except for flushes and for transactions that span several calls.
 #[async_trait]
 pub trait Cluster: Send + Sync {
-    /// Returns whether the cluster is at feature level 2 or higher, so that all nodes know the commands of that level.
-    fn is_upgraded(&self) -> bool;
+    /// Returns whether the cluster is at feature level 2 or higher, as every serving ring is.
+    #[deprecated(since = "0.2.0", note = "every serving ring has feature level 3")]
+    fn is_upgraded(&self) -> bool {
+        true
+    }
 
     /// Returns whether the owner of the entity `name` can run commands that were added in `since`.
     fn supports(&self, name: &[u8], since: Since) -> bool;
@@ -25,7 +28,7 @@ pub trait Cluster: Send + Sync {
     async fn part(&self, from: u32) -> Result<Option<(u32, Vec<u8>)>>;
 
     /// Removes all rows of the part of the store that contains `name`, atomically and in constant time. That includes
-    /// its change log and command results. Only [upgraded](Self::is_upgraded) clusters support it.
+    /// its change log and command results.
     async fn flush(&self, name: &[u8], options: &CallOptions) -> Result<()>;
 
     /// Transfers the locks that an earlier call took to the call with these `options`, without releasing them. The

@@ -17,11 +17,11 @@
 //!
 //! let survey = store.catalog().survey(&Place::default(), 100).await?;
 //! assert_eq!(survey.live[0].kind, "counter");
-//! assert!(!store.cluster().is_upgraded());
+//! assert_eq!(store.cluster().part_of(b"visits"), Some(0));
 //! # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 //! ```
 
-// `entity` must not re-export these traits. `EntityStore` has hidden methods of the same names, so a glob import would
+// `entity` must not re-export these traits. `EntityStore` has deprecated methods of the same names, so a glob import would
 // make calls on a concrete store ambiguous.
 
 mod catalog;

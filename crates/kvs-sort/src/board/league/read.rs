@@ -17,9 +17,9 @@ use crate::board::{BoardRefusal, Period, RankStyle};
 const TIERS_PAGE: usize = 250;
 
 /// A query on a league.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
+#[expect(missing_docs, reason = "each variant explains its fields")]
 pub enum LeagueQuery {
     /// Returns a [`CohortView`], by default of the open period.
     Cohort { member: OrderedBytes },

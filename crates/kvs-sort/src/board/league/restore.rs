@@ -12,11 +12,13 @@ use crate::board::standings::Standings;
 use crate::board::{BoardRefusal, Movement};
 
 /// An entry's place in a league, as [`Results`](super::Results) give it.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
+    /// The cohort's tier.
     pub tier: u32,
+    /// The cohort's number.
     pub cohort: u64,
+    /// The rank within the cohort.
     pub rank: u32,
     /// `None` if the period was open.
     pub movement: Option<Movement>,

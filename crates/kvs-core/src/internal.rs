@@ -1,0 +1,25 @@
+//! What only the other crates of kvs use. It may change in any release.
+
+pub use crate::entity::names::IMPORT_PREFIX;
+pub use crate::entity::ranks::{RankedRows, SortedRanking};
+pub use crate::entity::recent_builds::RecentBuilds;
+pub use crate::file::chunks::run_of_partition;
+pub use crate::file::rows::file_key;
+pub use crate::file::runs::{RunRef, RunState};
+pub use crate::records::ESSENTIAL_PARTITION;
+pub use crate::shards::Shards;
+
+/// The events of all keys, for notifications and client-side caches.
+pub mod key_events {
+    pub use crate::key_events::*;
+}
+
+/// The limits and switches that the simulation sets.
+pub mod simulated {
+    pub use crate::simulated::*;
+}
+
+/// Rows that are built beside an entity's value, and then swapped in.
+pub mod staging {
+    pub use crate::entity::staging::*;
+}
