@@ -1,14 +1,15 @@
-//! The error type of the front ends, and its formatting.
+//! The error type of the front ends.
 
-use std::any::type_name;
 use std::error::Error as StdError;
 use std::fmt;
-use std::io::{self, Write};
+use std::io;
 
 use kvs::board::{BoardError, BoardRefusal};
 #[cfg(feature = "client")]
 use kvs::client::ClientError;
-use kvs::{DbaError, FileError, Outcome};
+use kvs::{FileError, Outcome};
+
+use crate::message::not_strings;
 
 /// The result of a command.
 pub type Result<T = (), E = Failure> = std::result::Result<T, E>;
@@ -175,54 +176,10 @@ impl<E: Into<kvs::Error>> From<E> for Failure {
     }
 }
 
-/// Returns a message that names the entity, if `error` says that a value in it could not be decoded as a string.
-#[doc(hidden)]
-pub fn not_strings(kind: &str, name: &str, error: &kvs::Error) -> Option<String> {
-    match error {
-        kvs::Error::Dba(DbaError::Decode { what, detail })
-        | kvs::Error::Board(BoardError::Dba(DbaError::Decode { what, detail }))
-            if *what == type_name::<String>() =>
-        {
-            Some(format!("{kind} {name:?} holds a value of another type, not a string ({detail})"))
-        }
-        _ => None,
-    }
-}
-
-/// Prints a note on stderr, for example about how ambiguous input was interpreted.
-#[doc(hidden)]
-pub fn note(note: &str, json: bool) {
-    // A failure to write to stderr cannot be reported anywhere.
-    let _ = match json {
-        true => writeln!(io::stderr(), "{}", serde_json::json!({ "note": note })),
-        false => writeln!(io::stderr(), "kvs: {note}"),
-    };
-}
-
-/// Formats an error and its causes as one line, skipping causes that the text already contains.
-#[doc(hidden)]
-pub fn one_line(error: &dyn StdError) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let more = error.to_string();
-        if !text.contains(&more) {
-            text = format!("{text}: {more}");
-        }
-        cause = error.source();
-    }
-    join_lines(&text)
-}
-
-/// Joins the lines of `text` with spaces.
-#[doc(hidden)]
-pub fn join_lines(text: &str) -> String {
-    text.lines().map(str::trim).collect::<Vec<_>>().join(" ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::message::one_line;
 
     #[cfg(feature = "client")]
     #[test]

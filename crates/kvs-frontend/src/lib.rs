@@ -4,6 +4,7 @@
 //! modules serve those crates, and may change in any release.
 //!
 //! - `parse`: the parsers of user input.
+//! - `message`: the text of errors and notes.
 //! - `types`: the arguments and replies of commands. A reply is one struct, which each front end writes in its own
 //!   format.
 //! - `access`: users and TLS.
@@ -25,6 +26,8 @@ pub mod error;
 #[cfg(feature = "server")]
 #[doc(hidden)]
 pub mod log_throttle;
+#[doc(hidden)]
+pub mod message;
 #[doc(hidden)]
 pub mod parse;
 #[cfg(feature = "server")]

@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use headers::{Age, CacheControl, ETag, HeaderMapExt, IfNoneMatch};
-use kvs::entities::ReplyCache;
+use kvs::internal::ReplyCache;
 use kvs_frontend::access::token::Grant;
 use kvs_frontend::parse::period::Period;
 use xxhash_rust::xxh3::xxh3_128;

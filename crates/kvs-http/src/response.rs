@@ -14,7 +14,8 @@ use kvs::file::FileError;
 use kvs::{
     BoxStream, CallOptions, DbaError, Kvs, LeaderboardError, Outcome, RegisterError, TableError,
 };
-use kvs_frontend::error::{Failure, not_strings, one_line};
+use kvs_frontend::error::Failure;
+use kvs_frontend::message::{not_strings, one_line};
 use kvs_frontend::types::typed_values;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

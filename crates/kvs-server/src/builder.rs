@@ -95,8 +95,7 @@ impl<Store> Builder<Store> {
     }
 
     /// Opens only the HTTP port, which needs no store.
-    #[doc(hidden)]
-    pub async fn open(self) -> Result<Starting, ServeError> {
+    pub(crate) async fn open(self) -> Result<Starting, ServeError> {
         let options = self.options;
         options.backups.as_ref().map_or(Ok(()), BackupSchedule::check_destination)?;
         if options.sentinel_address.is_some() && options.redis_address.is_none() {
@@ -132,20 +131,19 @@ impl Builder {
 }
 
 /// A server whose HTTP port is open, and reports that the node is starting.
-#[doc(hidden)]
-pub struct Starting {
+pub(crate) struct Starting {
     options: Options,
-    pub shared: Shared,
+    pub(crate) shared: Shared,
     http: Option<kvs_http::Listening>,
 }
 
 impl Starting {
-    pub fn http_address(&self) -> Option<SocketAddr> {
+    pub(crate) fn http_address(&self) -> Option<SocketAddr> {
         self.http.as_ref().map(kvs_http::Listening::address)
     }
 
     /// Starts the parts that need the store. The status of backups calls this node `node_name`.
-    pub async fn serve(mut self, kvs: Kvs, node_name: String) -> Result<Server, ServeError> {
+    pub(crate) async fn serve(mut self, kvs: Kvs, node_name: String) -> Result<Server, ServeError> {
         let http = self.http.take();
         match self.start_parts(kvs, node_name).await {
             Ok(server) => Ok(Server { http, ..server }),

@@ -53,7 +53,7 @@ pub use kvs_transfer::location::S3Options;
 #[cfg(feature = "server")]
 pub use {
     backups::{BackupSchedule, ScheduleError},
-    builder::{Builder, Server, Starting},
+    builder::{Builder, Server},
     kvs_http::{Options as HttpOptions, install_metrics},
     kvs_redis::{Options as RedisOptions, RedisStrings, Security, ServeError},
 };

@@ -4,7 +4,8 @@ use std::io::{self, ErrorKind, Write};
 use std::process::ExitCode;
 
 use kvs::Outcome;
-use kvs_frontend::error::{Failure, one_line};
+use kvs_frontend::error::Failure;
+use kvs_frontend::message::one_line;
 use serde::Serialize;
 
 use crate::usage::problem;

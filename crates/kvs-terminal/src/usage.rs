@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 
 use clap::Command;
-use kvs_frontend::error::join_lines;
+use kvs_frontend::message::join_lines;
 
 /// Makes `command` ignore environment variables that are set but empty.
 pub fn ignore_empty_env(command: Command) -> Command {

@@ -30,5 +30,3 @@ pub use kvs_sort::board::{
     PeriodKind, RankStyle, Results, Rules, Score, Start, Submission, Submitted, TYPE, Ties,
     UPDATES_MAX, Updated, closings_feed,
 };
-#[doc(hidden)]
-pub use kvs_sort::board::{Placement, Query, Restored};

@@ -7,7 +7,7 @@ use futures_util::TryStreamExt;
 use futures_util::future::ready;
 use kvs_core::{Batch, BoxStream, CallOptions, Dba, Key, Page, Result, Scan};
 
-pub(crate) use crate::CHUNKS_PREFIX as PREFIX;
+pub(crate) use crate::internal::CHUNKS_PREFIX as PREFIX;
 
 /// A [`Dba`] that adds [`PREFIX`] to every partition.
 pub(crate) struct Chunks(pub(crate) Arc<dyn Dba>);

@@ -47,13 +47,15 @@ impl Kvs {
     /// Connects to a running cluster, given the Redis addresses of some of its nodes, such as `127.0.0.1:6380`.
     ///
     /// # Errors
-    /// Fails if no server is reachable, or if the password is wrong.
+    /// Fails if no server is reachable, if the password is wrong, or if the ring is below feature level 3.
     pub async fn connect(
         servers: impl IntoIterator<Item = impl AsRef<str>>,
         password: Option<&str>,
     ) -> Result<Self> {
         let (addresses, password) = (parse(servers)?, password.map(str::to_owned));
-        Ok(Self::of_servers(Servers::connect(addresses, password, Env::system()).await?))
+        let servers = Servers::new(addresses, password, Env::system());
+        servers.ready().await?;
+        Ok(Self::of_servers(servers))
     }
 
     /// Like [`connect`](Self::connect), but logs in as `user`. The result is in that user's home [database](Self::database).
@@ -74,7 +76,8 @@ impl Kvs {
     ) -> Result<Self> {
         let addresses =
             parse(servers)?.into_iter().map(|address| address.with_user(user)).collect();
-        let servers = Servers::connect(addresses, Some(password.to_owned()), Env::system()).await?;
+        let servers = Servers::new(addresses, Some(password.to_owned()), Env::system());
+        servers.ready().await?;
         let home = servers.open_one(LOGIN_TIMEOUT).await?.home_database().await?;
         Ok(Self::of_servers(servers).database(home))
     }

@@ -189,7 +189,7 @@ impl Kvs {
         let sharding = Sharding::new(owners.clone(), env.clone(), limits);
         let entities = start_entities(entities, &owners, &sharding, &env);
         let kvs = Self::from_node(node, sharding, entities, copies, env);
-        crate::key_events::publisher::serve_peers(kvs.key_events(), &*owners);
+        crate::internal::key_events::publisher::serve_peers(kvs.key_events(), &*owners);
         kvs
     }
 

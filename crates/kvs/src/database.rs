@@ -5,11 +5,6 @@ use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, Key, Page, Result, S
 
 use crate::kvs::Kvs;
 
-/// The stored name of the register in which a cluster keeps its users: the empty key of database 15, which no client can name
-/// and no listing of a database includes.
-#[doc(hidden)]
-pub const USERS: &[u8] = b"\xFF\xFFkvsdb\x0F";
-
 impl Kvs {
     /// Returns a handle to one of the store's 16 databases, like Redis' `SELECT`. A new `Kvs` is in database 0.
     ///

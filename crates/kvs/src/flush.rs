@@ -11,12 +11,13 @@ use kvs_macros::boxed;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::Node;
-use crate::database::USERS;
 use crate::error::{Error, Result};
+use crate::internal::USERS;
 use crate::kvs::Kvs;
 
 /// The servers' own entities, which a flush leaves alone.
-const SPARED: [&[u8]; 3] = [USERS, crate::BACKUP_STATE, crate::RedisSettings::NAME];
+const SPARED: [&[u8]; 3] =
+    [USERS, crate::internal::BACKUP_STATE, crate::internal::RedisSettings::NAME];
 /// The number of concurrent bucket flushes, and of concurrent chunk deletions.
 const AT_ONCE: usize = 64;
 /// The number of chunks per deletion.
@@ -34,13 +35,13 @@ enum Extent {
     DatabaseZero,
 }
 
+#[doc(hidden)]
 impl Kvs {
     /// Removes all entities, full-text indexes and files, with one log entry per bucket. Records and users stay.
     /// Returns `false`, having changed nothing, unless this is a cluster node.
     ///
     /// # Errors
     /// [`DbaError::Halfway`] if some entities may be removed. Repeating the call removes the rest.
-    #[doc(hidden)]
     #[boxed]
     pub async fn flush_buckets(&self, options: &CallOptions) -> Result<bool> {
         self.flush(Extent::All, options).await
@@ -51,7 +52,6 @@ impl Kvs {
     ///
     /// # Errors
     /// See [`flush_buckets`](Self::flush_buckets).
-    #[doc(hidden)]
     #[boxed]
     pub async fn flush_unshared_buckets(&self, options: &CallOptions) -> Result<()> {
         self.flush(Extent::DatabaseZero, options).await.map(drop)

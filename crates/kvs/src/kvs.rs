@@ -321,7 +321,7 @@ impl Kvs {
             Mode::Client(servers) => crate::chunks::without(servers.keys(prefix.as_ref())),
         };
         // An embedded store gets scripts from the backup of a cluster.
-        Box::pin(keys.try_filter(|key| ready(!crate::is_script(key))))
+        Box::pin(keys.try_filter(|key| ready(!crate::internal::is_script(key))))
     }
 
     /// Deletes all records whose partition starts with `prefix`, and returns how many it deleted.

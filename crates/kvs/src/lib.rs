@@ -100,18 +100,14 @@ pub mod entities {
 
     pub use kvs_consistency::{
         Answer, Command, Entities, Executor, Failure, LockSet, PAGE_ITEMS_MAX, Unchanged, Waiter,
-        Watched, without_database_prefixes,
+        Watched,
     };
-    #[doc(hidden)]
-    pub use kvs_consistency::{Build, Fence, KeyCommand, ReplyCache, Sorted, Sorter, into_waves};
     pub use kvs_core::codec::Bytes;
-    #[doc(hidden)]
-    pub use kvs_core::entity::IMPORT_PREFIX;
     pub use kvs_core::entity::idempotency::IdempotentRequest;
     pub use kvs_core::entity::operation;
-    #[doc(hidden)]
-    pub use kvs_core::entity::staging::{FENCED, FenceWait};
-    pub use kvs_core::entity::{Changed, Changes, Held, Locks, Names, PendingCommits, Place};
+    pub use kvs_core::entity::{
+        Changed, Changes, Held, KeyCount, Locks, Names, PendingCommits, Place,
+    };
 }
 
 mod database;
@@ -120,9 +116,6 @@ mod error;
 mod flush;
 #[doc(hidden)]
 pub mod internal;
-#[cfg(feature = "cluster")]
-#[doc(hidden)]
-pub mod key_events;
 mod kvs;
 pub mod live;
 mod maintenance;
@@ -133,8 +126,6 @@ mod redis_settings;
 mod remove;
 #[cfg(feature = "search")]
 pub mod search;
-#[doc(hidden)]
-pub mod suspended_ttl;
 pub mod timeline;
 mod transact;
 mod versions;
@@ -142,13 +133,10 @@ mod versions;
 pub use crate::board::{Board, BoardError};
 #[cfg(feature = "cluster")]
 pub use crate::cluster::ClusterConfig;
-pub use crate::database::USERS;
 pub use crate::error::{Error, Result};
 pub use crate::kvs::Kvs;
 pub use crate::options::{Backend, Options};
 pub use crate::timeline::Timeline;
-#[doc(hidden)]
-pub use kvs_consistency::{MovePhase, RedisSettings};
 
 /// The commands of the Redis data types, on plain bytes. [`Register`], [`Hash`](struct@Hash), [`List`], [`Set`] and
 /// [`ZSet`] are their typed handles.
@@ -172,8 +160,6 @@ pub use kvs_core::{
     IdempotencyKey, Key, Order, Outcome, RecordPage, RecordPlace, RecordRow, Scan, Schema, Session,
     Value, Versioned,
 };
-#[doc(hidden)]
-pub use kvs_core::{RowRef, simulated::Safeguard};
 pub use kvs_feed::{
     AddOptions, Added, ChangePage, ENTRY_KEY_BYTES_MAX, Eid, Entry, EntryRef, EntryStamp,
     FeedChange, FeedEvent, FeedInfo, FeedItem, FeedPosition, FeedRange, FeedStart, ItemPage,
@@ -184,25 +170,6 @@ pub use kvs_sort::table::{
     TableInfo,
 };
 pub use kvs_sort::{LeaderboardError, Standing};
-
-/// The partition prefix of file chunks. A ring has no row kinds, so only this prefix separates them from records.
-#[doc(hidden)]
-pub const CHUNKS_PREFIX: &[u8] = b"\xffkvs/chunk/";
-
-/// The partition in which Redis servers store their scripts. [`Kvs::keys`] doesn't list them.
-#[doc(hidden)]
-pub const SCRIPTS_PARTITION: &[u8] = kvs_core::ESSENTIAL_PARTITION;
-
-/// Returns whether a row holds a script. A script always has a clustering key, so a record may have any name.
-#[doc(hidden)]
-pub fn is_script(key: &Key) -> bool {
-    key.partition() == SCRIPTS_PARTITION && !key.clustering().is_empty()
-}
-
-/// The stored name of the register in which servers coordinate scheduled backups: the empty key of database 14, which no
-/// client can name and no listing of a database includes. Archives leave it out.
-#[doc(hidden)]
-pub const BACKUP_STATE: &[u8] = b"\xFF\xFFkvsdb\x0E";
 
 #[cfg(doctest)]
 #[doc = include_str!("../../../README.md")]

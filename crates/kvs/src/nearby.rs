@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use kvs_consistency::{NearbyReplicas, NodeEntities};
+use kvs_consistency::NodeEntities;
+use kvs_consistency::internal::NearbyReplicas;
 
 use crate::cluster::Owners;
 use crate::internal::Service;

@@ -6,9 +6,9 @@ use kvs_core::codec::Raw;
 
 use crate::kvs::Kvs;
 
+#[doc(hidden)]
 impl Kvs {
     /// Reads the settings of the store's Redis ports.
-    #[doc(hidden)]
     pub async fn redis_settings(&self) -> Result<RedisSettings> {
         let register = self.entities().all_databases().register::<Raw>(RedisSettings::NAME);
         RedisSettings::decode(register.get().await?.as_ref())
@@ -23,7 +23,6 @@ impl Kvs {
 
     /// Makes the ring's Redis ports apply the stored settings. A port that misses the request applies them at its next poll.
     #[cfg(feature = "cluster")]
-    #[doc(hidden)]
     pub async fn refresh_redis_ports(&self) {
         crate::internal::REDIS_SETTINGS.refresh_members(self).await;
     }

@@ -26,8 +26,6 @@
 pub use kvs_consistency::{Merge, Timeline, TimelineEntry, TimelinePage, UNREAD_MAX};
 use kvs_core::Value;
 pub use kvs_feed::timeline::{FEED_NAME_BYTES_MAX, FOLLOWS_MAX, TYPE, TimelineCursor};
-#[doc(hidden)]
-pub use kvs_feed::timeline::{TimelineCommand, redact_marker};
 
 use crate::kvs::Kvs;
 

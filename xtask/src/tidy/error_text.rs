@@ -11,12 +11,11 @@ use super::workspace::{File, Workspace};
 const DECODERS: &[(&str, &str, &str)] = &[
     ("kvs-client/src/error.rs", "refusal", "a Redis reply has no code for these refusals"),
     ("kvs-consistency/src/registry/wire_error.rs", "into_failure", "decodes a node's failure"),
-    ("kvs-consistency/src/routing/node.rs", "forward", "an owner below feature level 3"),
     ("kvs-core/src/data_dir/space.rs", "is_disk_full", "engines keep only the system's message"),
     ("kvs-core/src/engine/rocksdb/database.rs", "lacks_logs", "RocksDB has no code for this"),
     ("kvs-core/src/error.rs", "consequence", "wording only: a message states its outcome once"),
     ("kvs-core/src/error.rs", "remove_from", "wording only: a message states its outcome once"),
-    ("kvs-frontend/src/error.rs", "one_line", "wording only: a message names each cause once"),
+    ("kvs-frontend/src/message.rs", "one_line", "wording only: a message names each cause once"),
     ("kvs-frontend/src/parse/json.rs", "problem", "serde_json always appends the position"),
     ("kvs-redis/src/wire/error.rs", "of", "the first word of a Redis error is its code"),
     ("kvs-redis/src/wire/response.rs", "*", "decodes the Redis replies of other nodes"),

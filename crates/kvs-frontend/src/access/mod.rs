@@ -108,7 +108,12 @@ mod tests {
         let user = User::with_rules("app", "on ~* db=0 +@all");
         let other = Database::new(1).unwrap().qualify(b"key");
         assert!(may_read(&user, Database::ZERO, b"key"));
-        for name in [other.as_slice(), kvs::SCRIPTS_PARTITION, kvs::CHUNKS_PREFIX, b"\0ledger/7"] {
+        for name in [
+            other.as_slice(),
+            kvs::internal::SCRIPTS_PARTITION,
+            kvs::internal::CHUNKS_PREFIX,
+            b"\0ledger/7",
+        ] {
             assert!(!may_read(&user, Database::ZERO, name), "{}", name.escape_ascii());
             assert!(may_read(&User::full(), Database::ZERO, name), "{}", name.escape_ascii());
         }

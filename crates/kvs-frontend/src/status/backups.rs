@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvs::{BACKUP_STATE, DbaError, Kvs, Raw, Register};
+use kvs::internal::BACKUP_STATE;
+use kvs::{DbaError, Kvs, Raw, Register};
 use kvs_macros::boxed;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};

@@ -2,7 +2,8 @@
 
 use std::iter;
 
-use kvs::timeline::{Merge, TimelineCursor, UNREAD_MAX, redact_marker};
+use kvs::internal::redact_marker;
+use kvs::timeline::{Merge, TimelineCursor, UNREAD_MAX};
 use kvs::{Kvs, Raw};
 use kvs_frontend::types::board::parse::JsonData;
 use kvs_frontend::types::reply::Content;

@@ -5,8 +5,9 @@ use std::str::FromStr;
 
 use axum::body::Bytes;
 use futures_util::future::try_join_all;
-use kvs::board::{BoardError, ENTRIES_MAX, Page, Period, Query};
+use kvs::board::{BoardError, ENTRIES_MAX, Page, Period};
 use kvs::collections::zset::ZRange;
+use kvs::internal::Query;
 use kvs::{Kvs, Order};
 use kvs_frontend::access::token::BoardView;
 use kvs_frontend::types::board::{league, query, reply};

@@ -10,7 +10,8 @@ use kvs::archive::ArchiveError;
 use kvs::cluster::ClusterId;
 use kvs::env::{Env, blocking};
 use kvs::{DbaError, Kvs};
-use kvs_frontend::error::{Result, one_line};
+use kvs_frontend::error::Result;
+use kvs_frontend::message::one_line;
 use kvs_frontend::port::shutdown::stopped;
 use kvs_frontend::status::backups::{
     BackupState, Backups, Claim, FailedBackup, GoodBackup, RunningBackup,

@@ -141,14 +141,12 @@ impl BackupSchedule {
     }
 
     /// Names `flag` in the error of a backup that has timed out.
-    #[doc(hidden)]
-    pub fn timeout_flag(self, flag: &'static str) -> Self {
+    pub(crate) fn timeout_flag(self, flag: &'static str) -> Self {
         Self { timeout_name: flag, ..self }
     }
 
     /// Describes the schedule. A command is left out, because it might contain a secret.
-    #[doc(hidden)]
-    pub fn summary(&self) -> backups::BackupSchedule {
+    pub(crate) fn summary(&self) -> backups::BackupSchedule {
         let (to, keep) = match &self.to {
             Destination::Directory { location, keep } => (location.to_string(), Some(*keep)),
             Destination::Command(_) => ("pipe".to_owned(), None),

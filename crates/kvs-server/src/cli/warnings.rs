@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use kvs_frontend::error;
+use kvs_frontend::message;
 use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
@@ -30,6 +30,6 @@ impl<S: Subscriber> Layer<S> for Notes {
                 parts.push(format!("{value:?}"));
             }
         });
-        error::note(&parts.join(": "), self.is_json);
+        message::note(&parts.join(": "), self.is_json);
     }
 }

@@ -123,7 +123,7 @@ fn a_big_database_survives_a_rolling_restart_and_a_join() {
     assert!(keys >= 2 * MISSED, "a snapshot of so small a bucket is cheaper than its log");
     let program = env::var_os("KVS_BIG_BUCKET_BINARY");
     let program = program.map_or_else(|| env!("CARGO_BIN_EXE_kvs").into(), PathBuf::from);
-    let mut cluster = Cluster::start_program(&program, 3);
+    let mut cluster = Cluster::start_program(&program, 3, &[]);
     let addresses = cluster.resp_addrs();
     let (written, is_stopped) = (AtomicU64::new(0), AtomicBool::new(false));
 

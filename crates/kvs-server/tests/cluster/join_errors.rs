@@ -64,7 +64,7 @@ fn nodes_with_the_wrong_key_or_cluster_name_do_not_join() {
 
 #[test]
 fn settings_that_differ_from_the_cluster_are_refused() {
-    let mut cluster = Cluster::start_program(env!("CARGO_BIN_EXE_kvs").as_ref(), 2);
+    let mut cluster = Cluster::start_program(env!("CARGO_BIN_EXE_kvs").as_ref(), 2, &[]);
     for (flags, expected) in [
         (["--quorum", "3,3,1"], ["quorum", "3,2,2", "3,3,1"]),
         (["--buckets", "512"], ["buckets", "1024", "512"]),

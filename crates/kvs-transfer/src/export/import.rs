@@ -6,7 +6,8 @@ use async_trait::async_trait;
 use kvs::board::{Mode, Period};
 use kvs::env::blocking;
 use kvs::{Kvs, Outcome};
-use kvs_frontend::error::{Failure, Result, one_line};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message::one_line;
 use kvs_macros::boxed;
 use serde::de::DeserializeOwned;
 

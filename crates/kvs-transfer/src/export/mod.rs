@@ -46,12 +46,10 @@ mod values;
 mod writer;
 
 pub use import::{ImportOptions, Imported, import, is_export};
-#[doc(hidden)]
-pub use key_rights::KeyRights;
 pub use types::Selection;
-#[doc(hidden)]
-pub use types::type_choices;
 pub use writer::{Chunk, Format, export};
+#[doc(hidden)]
+pub use {key_rights::KeyRights, types::type_choices};
 
 #[doc(inline)]
 pub use crate::columns::ReadOptions;

@@ -47,10 +47,10 @@ pub async fn import(kvs: &Kvs, path: impl AsRef<Path>, options: Options) -> Resu
 }
 
 /// A file that has been read once, for a caller that runs the steps of an [`import`] itself.
-#[doc(hidden)]
 pub struct Checked<'a> {
     source: &'a Source,
     plan: Plan,
+    /// What the import will do.
     pub report: Report,
 }
 
@@ -163,7 +163,6 @@ impl<'a> Checked<'a> {
 }
 
 /// Formats a number of keys, as in `1,200 keys`.
-#[doc(hidden)]
 pub fn count(keys: u64) -> String {
     format!("{} {}", grouped(keys), if keys == 1 { "key" } else { "keys" })
 }

@@ -44,19 +44,18 @@ mod source;
 mod stream;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 mod value;
 mod write;
 
+pub use import::{Imported, import};
+pub use plan::{Existing, Options};
 #[doc(hidden)]
-pub use check::{Examples, Report};
-pub use import::{Checked, Imported, count, import};
-#[doc(hidden)]
-pub use payload::{Payload, PayloadError};
-pub use plan::{Existing, OptionNames, Options};
-#[doc(hidden)]
-pub use redis_type::RedisType;
-#[doc(hidden)]
-pub use source::{Source, is_rdb_file};
-
-pub use kvs::suspended_ttl as ttl;
+pub use {
+    check::{Examples, Report},
+    import::{Checked, count},
+    kvs::internal::suspended_ttl as ttl,
+    payload::{Payload, PayloadError},
+    plan::OptionNames,
+    redis_type::RedisType,
+    source::{Source, is_rdb_file},
+};

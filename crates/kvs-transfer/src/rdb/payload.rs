@@ -36,11 +36,10 @@ pub enum PayloadError {
 
 /// A validated value.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Payload(pub(super) Vec<Part>);
 
-#[doc(hidden)]
 impl Payload {
+    /// Verifies and decodes a reply of `DUMP`.
     pub fn decode(payload: &[u8], now_ms: u64) -> std::result::Result<Self, PayloadError> {
         Self::decode_up_to(payload, now_ms, (transaction_ops_max(1), BATCH_BYTES_MAX))
     }

@@ -3,8 +3,9 @@
 use futures_util::TryStreamExt;
 use kvs::entities::{Command, Executor};
 use kvs::env::Env;
+use kvs::internal::{MovePhase, RedisSettings};
 use kvs::limits::PARTITION_BYTES_MAX;
-use kvs::{Database, DbaError, Kvs, MovePhase, RedisSettings};
+use kvs::{Database, DbaError, Kvs};
 use kvs_frontend::error::{Failure, Result};
 
 use super::loss::Loss;

@@ -31,7 +31,7 @@ impl Kvs {
             return self.delete_selected(prefix, selection).await;
         }
         let _loading = entities.loading().await;
-        let (rows, users_key) = (store.rows(RowKind::Entity), Key::new(crate::USERS, []));
+        let (rows, users_key) = (store.rows(RowKind::Entity), Key::new(crate::internal::USERS, []));
         let users = rows.get(&users_key).await?;
         rows.delete_prefix(b"").await?;
         if let Some(users) = users {
@@ -69,7 +69,7 @@ impl Kvs {
                 Ok((keys, page.next))
             })
         });
-        self.delete_records(records, |key| !crate::is_script(key)).await?;
+        self.delete_records(records, |key| !crate::internal::is_script(key)).await?;
         Ok(lock.flush().await?)
     }
 
@@ -147,10 +147,10 @@ mod tests {
         let path = directory.path().join("zip");
         Kvs::memory().save(&path, |_| {}).await.unwrap();
         let full = Store::new(Memory::default().limited_to(0), Durability::Os, Env::system());
-        Kvs::new(full.admitted()).register::<u8>(crate::USERS).set(&1).await.unwrap();
+        Kvs::new(full.admitted()).register::<u8>(crate::internal::USERS).set(&1).await.unwrap();
 
         let kvs = Kvs::new(full);
         kvs.restore(&path, &RestoreOptions::default().replace(true), |_| {}).await.unwrap();
-        assert_eq!(kvs.register::<u8>(crate::USERS).get().await.unwrap(), Some(1));
+        assert_eq!(kvs.register::<u8>(crate::internal::USERS).get().await.unwrap(), Some(1));
     }
 }

@@ -235,7 +235,7 @@ async fn finish(entity: Option<(Vec<u8>, EntityLoader)>, in_flight: &mut InFligh
 
 /// Returns a page's bucket, and its rows without the state of scheduled backups, which a restore must not bring back.
 pub(super) fn to_save((bucket, mut rows): BucketRows) -> (Option<u32>, Vec<StoredRow>) {
-    let state = stored_key::encode(RowKind::Entity, crate::BACKUP_STATE, b"");
+    let state = stored_key::encode(RowKind::Entity, crate::internal::BACKUP_STATE, b"");
     rows.retain(|row| !row.key.starts_with(&state));
     (Some(bucket), rows)
 }

@@ -17,7 +17,7 @@ use super::read::Visitor;
 use super::selection::Selection;
 use super::unreadable::Unreadable;
 use super::users;
-use crate::suspended_ttl;
+use crate::internal::suspended_ttl;
 
 /// The clustering key and value of an entity's row.
 pub(super) type Row = (Vec<u8>, Vec<u8>);
@@ -121,7 +121,7 @@ impl Visitor for Plan {
                 self.index_keys.add(name, clustering);
                 if clustering.is_empty() {
                     self.databases.insert(Database::of(name));
-                    self.has_redis_settings |= name == crate::RedisSettings::NAME;
+                    self.has_redis_settings |= name == crate::internal::RedisSettings::NAME;
                     self.end_directory()?;
                     let needs_chunks = self.selection.is_partial() && is_directory(value);
                     self.directory = needs_chunks.then(Vec::new);
@@ -130,7 +130,7 @@ impl Visitor for Plan {
                 }
             }
             // The users are a register, which is just a header.
-            RowKind::Entity if name == crate::USERS && clustering.is_empty() => {
+            RowKind::Entity if name == crate::internal::USERS && clustering.is_empty() => {
                 self.users = users::in_header(name, value).map(<[u8]>::to_vec);
             }
             _ => {}

@@ -83,16 +83,15 @@ mod node {
     use crate::error::Error;
     use crate::kvs::Kvs;
 
+    #[doc(hidden)]
     impl Kvs {
         /// Executes an encoded request of a client's replacing restore on this node, and returns the encoded reply.
-        #[doc(hidden)]
         #[kvs_macros::boxed]
         pub async fn answer_restore(&self, request: &[u8]) -> Result<Vec<u8>> {
             Box::pin(self.serve(Request::from_bytes(request)?)).await
         }
 
         /// Names an encoded request of a restore for the audit log, or returns `None` for one of its many writes and heartbeats.
-        #[doc(hidden)]
         pub fn restore_step(request: &[u8]) -> Option<&'static str> {
             match Request::from_bytes(request).ok()? {
                 Request::Begin { is_partial: false, .. } => Some("begin"),

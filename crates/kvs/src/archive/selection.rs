@@ -77,13 +77,14 @@ impl Selection {
     /// and the state of its backups, never are. A full restore includes the Redis settings, which say where the keys of database 0 are.
     pub(super) fn has_entity(&self, stored: &[u8]) -> bool {
         let (database, name) = Database::split(stored);
-        (!name.is_empty() || stored == crate::RedisSettings::NAME && !self.is_partial())
+        (!name.is_empty() || stored == crate::internal::RedisSettings::NAME && !self.is_partial())
             && self.has(database, name)
     }
 
     /// Returns whether this row of a record's partition is selected.
     pub(super) fn has_record(&self, key: &Key) -> bool {
-        self.has(Database::ZERO, key.partition()) && !(crate::is_script(key) && self.is_partial())
+        self.has(Database::ZERO, key.partition())
+            && !(crate::internal::is_script(key) && self.is_partial())
     }
 
     fn has(&self, database: Database, name: &[u8]) -> bool {

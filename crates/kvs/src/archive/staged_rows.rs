@@ -1,9 +1,9 @@
-//! Keeps unfinished [builds](kvs_core::entity::staging) out of archives.
+//! Keeps unfinished [builds](kvs_core::internal::staging) out of archives.
 
 use kvs_core::entity::lifecycle::KeyRange;
-use kvs_core::entity::staging::Staged;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
+use kvs_core::internal::staging::Staged;
 use kvs_core::{Result, RowKind, StoredRow};
 
 /// The stored key ranges of the current entity's builds.

@@ -60,7 +60,7 @@ impl Visitor for Summary {
         let value = Envelope::decode(&row.value)?.payload;
         self.rows += 1;
         match kind {
-            RowKind::Plain if !crate::is_script(&key) => self.records += 1,
+            RowKind::Plain if !crate::internal::is_script(&key) => self.records += 1,
             RowKind::Chunk => self.file_bytes += value.len() as u64,
             RowKind::Entity if key.clustering().is_empty() => {
                 let (database, name) = Database::split(key.partition());

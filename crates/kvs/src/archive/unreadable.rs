@@ -1,6 +1,6 @@
 //! Leaves out the entities with malformed headers, so that one key can't stop a backup or a restore.
 
-use kvs_consistency::check_header;
+use kvs_consistency::internal::check_header;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{Database, RowKind, StoredRow};

@@ -9,7 +9,7 @@ use kvs_macros::boxed;
 use serde::Serialize;
 
 use super::selection::{Keys, RestoreOptions};
-use crate::USERS;
+use crate::internal::USERS;
 use crate::kvs::Kvs;
 
 /// What a restore did with the users in an archive. [`Kvs::restore_with_report`] has an example.

@@ -1,10 +1,27 @@
 //! What only the other crates of kvs use. It may change in any release.
 
 #[cfg(feature = "cluster")]
+pub mod key_events;
+mod reserved;
+#[cfg(feature = "cluster")]
 mod service;
 #[cfg(feature = "cluster")]
 mod shared_register;
+pub mod suspended_ttl;
 
+pub use kvs_consistency::internal::{
+    Build, Fence, ReplyCache, Sorted, Sorter, into_waves, without_database_prefixes,
+};
+pub use kvs_consistency::{KeyCommand, MovePhase, RedisSettings, WholeCommand};
+pub use kvs_core::RowRef;
+pub use kvs_core::internal::simulated::Safeguard;
+pub use kvs_core::internal::staging::{FENCED, FenceWait};
+pub use kvs_core::internal::{IMPORT_PREFIX, RunRef, RunState, run_of_partition};
+pub use kvs_feed::timeline::{TimelineCommand, redact_marker};
+pub use kvs_sort::board::Query;
+pub use kvs_sort::internal::{Placement, Restored};
+
+pub use reserved::{BACKUP_STATE, CHUNKS_PREFIX, SCRIPTS_PARTITION, USERS, is_script};
 #[cfg(feature = "cluster")]
 pub use {
     service::{Service, peers},

@@ -15,7 +15,7 @@ const REFRESH: u8 = 0;
 /// The request for a node's copy. The reply is empty if the node has none.
 const FETCH: u8 = 1;
 
-/// The register of the [`RedisSettings`](crate::RedisSettings).
+/// The register of the [`RedisSettings`](crate::internal::RedisSettings).
 pub const REDIS_SETTINGS: SharedRegister = SharedRegister {
     service: Service { region: "redis/settings", timeout: Duration::from_secs(5) },
     fetch_timeout: Duration::from_millis(500),

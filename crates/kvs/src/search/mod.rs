@@ -266,7 +266,7 @@ impl Kvs {
     }
 
     /// Updates the indexes after an archive was loaded. Empties those that follow a table or hashes, if the index's directory or its
-    /// table `is_restored`, and returns their names. Also rebuilds restored indexes that some nodes can't read.
+    /// table `is_restored`, and returns their names.
     ///
     /// Other indexes of hashes find the loaded hashes through the change log.
     pub(crate) async fn reset_indexes(
@@ -282,9 +282,7 @@ impl Kvs {
                         return Ok(false);
                     }
                 }
-                let is_emptied = self.open_indexes().reset(&name, self.index_files(&name)).await?;
-                self.open_indexes().downgrade(&name, self.index_files(&name)).await?;
-                Ok::<_, SearchError>(is_emptied)
+                self.open_indexes().reset(&name, self.index_files(&name)).await
             };
             match reset.await {
                 Ok(is_emptied) => emptied.extend(is_emptied.then_some(name)),

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use kvs_consistency::{Command, Entities, Executor, Failure, TableCommand};
 use kvs_core::codec::JsonRecord;
 use kvs_core::{CallOptions, DbaError, Outcome, Value};
-use kvs_search::{HashSchema, Indexes, Moment, News, SearchError, Source};
+use kvs_search::{HashSchema, Moment, News, SearchError, Source};
 use kvs_sort::table::{Built, Changes, TableError, TableKey};
 use serde_json::Value as Json;
 

@@ -344,7 +344,7 @@ async fn erased_text_is_in_no_backup_after_a_compaction() {
 
 /// A row where the record of a build belongs, a header that is cut off, and one without a type.
 fn malformed_rows() -> [(Vec<u8>, Vec<u8>); 3] {
-    let record = kvs_core::entity::staging::Staged::key(0);
+    let record = kvs_core::internal::staging::Staged::key(0);
     [(record, b"junk".to_vec()), (Vec::new(), b"\x01\x04zset\x01".to_vec()), (Vec::new(), vec![9])]
 }
 

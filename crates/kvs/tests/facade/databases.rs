@@ -93,7 +93,7 @@ async fn a_backup_keeps_all_databases() {
 #[tokio::test]
 async fn stored_scripts_are_not_listed_as_records() {
     let kvs = Kvs::memory();
-    kvs.put(kvs::Key::new(kvs::SCRIPTS_PARTITION, "digest"), &1_u8).await.unwrap();
+    kvs.put(kvs::Key::new(kvs::internal::SCRIPTS_PARTITION, "digest"), &1_u8).await.unwrap();
     assert!(kvs.keys("").try_next().await.unwrap().is_none());
 }
 

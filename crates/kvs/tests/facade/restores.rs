@@ -99,7 +99,7 @@ async fn users_are_kept_unless_there_are_none_or_the_options_replace_them() {
 
     let directory = tempfile::tempdir().unwrap();
     let (kvs, path) = (Kvs::memory(), directory.path().join("zip"));
-    let (users, merge) = (kvs.register::<kvs::Raw>(kvs::USERS), RestoreOptions::default);
+    let (users, merge) = (kvs.register::<kvs::Raw>(kvs::internal::USERS), RestoreOptions::default);
     // The version, whether `default` is disabled, and the number of users.
     let [old, new, none] = [1, 2, 0].map(|count| kvs::Raw(vec![1, 0, count]));
     kvs.increment("a", 1).await.unwrap();
@@ -187,7 +187,7 @@ mod cluster {
         let kvs = start_node(directory.path()).await;
         let [without, with] = ["without", "with"].map(|name| directory.path().join(name));
         let (users, replace) =
-            (kvs.register::<u8>(kvs::USERS), RestoreOptions::default().replace(true));
+            (kvs.register::<u8>(kvs::internal::USERS), RestoreOptions::default().replace(true));
         let last = kvs.database(Database::new(15).unwrap());
         last.increment("a", 1).await.unwrap();
         kvs.save(&without, |_| {}).await.unwrap();

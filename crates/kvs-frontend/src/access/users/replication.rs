@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use kvs::env::{Background, blocking};
-use kvs::internal::{Service, SharedRegister};
-use kvs::{DbaError, Kvs, Raw, Register, USERS};
+use kvs::internal::{Service, SharedRegister, USERS};
+use kvs::{DbaError, Kvs, Raw, Register};
 use kvs_macros::boxed;
 use tokio::time::{sleep, timeout};
 

@@ -130,7 +130,7 @@ mod tests {
     #[tokio::test]
     async fn only_an_admin_sees_hot_chunks() {
         let (kvs, diagnostics) = (Kvs::memory(), Diagnostics::default());
-        let chunk = [kvs::CHUNKS_PREFIX, b"id"].concat();
+        let chunk = [kvs::internal::CHUNKS_PREFIX, b"id"].concat();
         diagnostics.key_sampler.count(Database::ZERO, || [chunk.as_slice(), b"key".as_slice()]);
         for (user, count) in [(User::full(), 2), (User::with_rules("app", "on ~* db=0 +@all"), 1)] {
             assert_eq!(diagnostics.hot_keys(&kvs, &user, 10).await.keys.len(), count);

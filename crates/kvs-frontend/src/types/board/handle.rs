@@ -1,10 +1,11 @@
 //! A board with members as text.
 
 use kvs::board::{
-    BoardError, CohortView, Correction, Mode, Page, Period, Query, RankStyle, Results, Submission,
+    BoardError, CohortView, Correction, Mode, Page, Period, RankStyle, Results, Submission,
     Submitted, Updated,
 };
 use kvs::entities::Executor;
+use kvs::internal::Query;
 use kvs::{CallOptions, DbaError, OrderedBytes};
 use kvs_macros::boxed;
 use serde_json::Value;

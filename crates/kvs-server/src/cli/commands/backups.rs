@@ -7,7 +7,8 @@ use std::pin::pin;
 use indicatif::{HumanBytes, HumanCount};
 use kvs::ReserveGuard;
 use kvs::archive::{ArchiveError, Progress};
-use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message;
 use kvs_terminal::Alignment::{Left, Right};
 use kvs_terminal::progress::{self, Unit};
 use kvs_terminal::{Output, or_dash};
@@ -68,7 +69,7 @@ pub(super) async fn save(args: SaveArgs, target: &Target, out: &mut Output) -> R
     let rows = rows?;
     let summary = format!("saved {} rows", HumanCount(rows));
     if is_stdout {
-        error::note(&summary, out.is_json());
+        message::note(&summary, out.is_json());
         return Ok(());
     }
     out.line(summary, &json!({ "rows": rows }))
@@ -122,14 +123,17 @@ pub(super) async fn list(args: ListBackupsArgs, out: &mut Output) -> Result {
     }
     out.flush()?;
     if archives.is_empty() {
-        error::note(&format!("there are no archives directly in {}", args.location), out.is_json());
+        message::note(
+            &format!("there are no archives directly in {}", args.location),
+            out.is_json(),
+        );
     } else if clusters.len() > 1 {
         let note = format!(
             "these backups are from {} clusters. A cluster that lost its data has a new id, and its backups may be \
              empty: restore the newest archive with the old id",
             clusters.len()
         );
-        error::note(&note, out.is_json());
+        message::note(&note, out.is_json());
     }
     Ok(())
 }

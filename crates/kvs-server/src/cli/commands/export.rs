@@ -8,7 +8,8 @@ use std::path::Path;
 use futures_util::TryStreamExt;
 use kvs::BoxStream;
 use kvs::env::private;
-use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message;
 use kvs_terminal::Output;
 use kvs_terminal::paths;
 use kvs_terminal::progress::{self, Unit};
@@ -147,6 +148,6 @@ pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) 
         export::import(&kvs, &name, source, options, import_progress::callback(bar)).await;
     kvs.shutdown().await;
     let imported = imported?;
-    imported.notes.iter().for_each(|note| error::note(note, out.is_json()));
+    imported.notes.iter().for_each(|note| message::note(note, out.is_json()));
     out.line(imported.counts.records, &Summary { counts: imported.counts, kind: imported.kind })
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use indicatif::{HumanBytes, HumanCount, ProgressBar};
 use kvs::client::Authority;
-use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message;
 use kvs_frontend::parse::secret;
 use kvs_terminal::Output;
 use kvs_terminal::progress;
@@ -35,7 +36,7 @@ pub(crate) async fn run(args: &ImportArgs, target: &Target, out: &mut Output) ->
     let source = url.map(|url| endpoint(url, live, &mut options)).transpose()?;
     let bar = progress::spinner(is_json, "connecting");
     let shared = bar.clone();
-    let monitor = Monitor::new(move |note| shared.suspend(|| error::note(note, is_json)));
+    let monitor = Monitor::new(move |note| shared.suspend(|| message::note(note, is_json)));
     let kvs = connect.open().await?;
     let target =
         &follow::Target::new(&kvs, connect.addresses()?, connect.password()?, monitor.clone());

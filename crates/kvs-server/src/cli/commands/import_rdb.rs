@@ -5,7 +5,8 @@ use std::path::Path;
 
 use indicatif::HumanCount;
 use kvs::{Kvs, Options};
-use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message;
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
 use kvs_transfer::rdb::{self, Checked, Examples, Existing, OptionNames, Report, Source, count};
@@ -63,7 +64,7 @@ async fn import(
         import_progress::callback(progress::bar(is_json, label, Unit::Bytes, Some(source.bytes)))
     };
     let checked = Checked::new(source, kvs.as_ref(), options, &FLAGS, &bar("checking")).await?;
-    checked.notes().for_each(|note| error::note(&note, is_json));
+    checked.notes().for_each(|note| message::note(&note, is_json));
     checked.verdict()?;
 
     let report = &checked.report;

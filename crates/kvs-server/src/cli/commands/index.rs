@@ -2,7 +2,8 @@
 
 use kvs::search::{Hit, Index, SearchError, Verified};
 use kvs::{JsonRecord, Kvs, Table};
-use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message;
 use kvs_frontend::parse::index_fields::{Kind, fields};
 use kvs_frontend::types::search_request::SearchRequest;
 use kvs_terminal::Output;
@@ -66,7 +67,7 @@ pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output
             let analysis = index.analysis().await.map_err(kvs::Error::from)?;
             if analysis == Some(1) && !out.is_json() {
                 let note = "the index uses the text analysis of an earlier release; `kvs index rebuild` updates it";
-                error::note(note, false);
+                message::note(note, false);
             }
             let records = match &table {
                 Some(table) => {

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use kvs::search::{Fields, Index};
 use kvs::{Column, ColumnType, DbaError, Outcome};
-use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message;
 use kvs_frontend::types::codec::to_text;
 use kvs_frontend::types::search_request::fresh_len;
 use kvs_terminal::Output;
@@ -50,7 +51,7 @@ pub(super) async fn run(
     let mut documents = Documents::read(source, known(&fields, key), options)?.with_untyped_keys();
     bar.set_message("checking");
     check(&mut documents, name, &fields)?;
-    bar.suspend(|| documents.notes.iter().for_each(|note| error::note(note, out.is_json())));
+    bar.suspend(|| documents.notes.iter().for_each(|note| message::note(note, out.is_json())));
 
     bar.set_message("indexing");
     let before = if replace { Some(0) } else { fresh_len(&index).await.ok() };

@@ -6,7 +6,8 @@ use kvs::client::Connection;
 use kvs_frontend::access::users::{
     DEFAULT, Digest, PASSWORD_BITS, PasswordHash, generate_password,
 };
-use kvs_frontend::error::{Failure, Result, note};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message::note;
 use kvs_frontend::parse::secret;
 use kvs_terminal::Alignment::{Left, Right};
 use kvs_terminal::Output;

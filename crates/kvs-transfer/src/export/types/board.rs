@@ -5,10 +5,8 @@
 
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs::board::{
-    self, Column, ColumnType, Mode, Number, Period, PeriodInfo, Placement, Restored, Rules,
-    Submission,
-};
+use kvs::board::{self, Column, ColumnType, Mode, Number, Period, PeriodInfo, Rules, Submission};
+use kvs::internal::{Placement, Restored};
 use kvs::{Board, BoardError, BoxStream, Kvs, OrderedBytes};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::board::{Score, parse};

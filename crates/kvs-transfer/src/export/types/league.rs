@@ -2,7 +2,7 @@
 //!
 //! A period with cohorts is exported cohort by cohort. Then each member above tier 1 that has no exported seat has a row with its tier.
 
-use kvs::board::Placement;
+use kvs::internal::Placement;
 
 use crate::export::row::{self, Row};
 

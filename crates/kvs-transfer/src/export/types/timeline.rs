@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::stream;
-use kvs::timeline::{self, Timeline, TimelineCursor, redact_marker};
+use kvs::internal::redact_marker;
+use kvs::timeline::{self, Timeline, TimelineCursor};
 use kvs::{DbaError, Kvs, Raw};
 use kvs_frontend::error::Result;
 use serde::{Deserialize, Serialize};

@@ -10,7 +10,8 @@ use std::time::Duration;
 use std::{io, mem};
 
 use kvs::env::{Background, Backoff, Env, blocking};
-use kvs_frontend::error::{Failure, Result, one_line};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message::one_line;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -4,7 +4,8 @@ use std::future::pending;
 use std::time::Duration;
 
 use kvs::Outcome;
-use kvs_frontend::error::{Failure, Result, one_line};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message::one_line;
 use kvs_macros::boxed;
 use tokio::sync::watch;
 use tokio::time::timeout;

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt};
-use kvs::entities::{Bytes, IMPORT_PREFIX};
+use kvs::entities::Bytes;
 use kvs::env::Env;
+use kvs::internal::IMPORT_PREFIX;
 use kvs::{Database, DbaError, Kvs, Raw, Register, Value};
 use kvs_frontend::error::{Failure, Result};
 use parking_lot::Mutex;

@@ -7,7 +7,8 @@ use futures_util::TryStreamExt;
 use kvs::client::{Address, ClientError, Connection};
 use kvs::env::Backoff;
 use kvs::{BoxStream, Database, Kvs, Value};
-use kvs_frontend::error::{Result, one_line};
+use kvs_frontend::error::Result;
+use kvs_frontend::message::one_line;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 

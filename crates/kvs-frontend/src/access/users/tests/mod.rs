@@ -113,7 +113,7 @@ fn keys_and_databases_are_checked() {
 
     let count = |rules| Database::all().filter(|it| user(rules).may_use(*it)).count();
     assert_eq!(["", "home=0", "home=3", "home=3 alldbs", "resetdbs"].map(count), [16, 1, 1, 15, 0]);
-    let (database, key) = Database::split(kvs::USERS);
+    let (database, key) = Database::split(kvs::internal::USERS);
     assert!(!user("~* +@all -@admin").may(Right::Read, database, key));
 }
 
@@ -171,7 +171,7 @@ fn the_format_is_stable() {
     assert_eq!(list.encode().unwrap(), bytes);
     assert_eq!(UserList::default().encode().unwrap(), BLANK);
     assert!((0..bytes.len()).all(|length| UserList::decode(&bytes[..length]).is_err()));
-    assert_eq!(Database::split(kvs::USERS), (db(15), &b""[..]));
+    assert_eq!(Database::split(kvs::internal::USERS), (db(15), &b""[..]));
 }
 
 #[test]

@@ -10,7 +10,8 @@ use kvs::{
     CallOptions, Columns, DbaError, Indexes, JsonRecord, Kvs, Table, TableError, TableInfo,
     TableQuery, TableRow,
 };
-use kvs_frontend::error::{self, Failure, Result};
+use kvs_frontend::error::{Failure, Result};
+use kvs_frontend::message;
 use kvs_terminal::Alignment::{Left, Right};
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
@@ -89,7 +90,7 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
                 Ok::<_, Failure>(limit.into_iter().fold(query, TableQuery::limit))
             };
             if let Some(warning) = words.range_warning(&table, &columns, fields).await {
-                error::note(&warning, out.is_json());
+                message::note(&warning, out.is_json());
             }
             // A column without a type may hold `7` as a string.
             let untyped = conditions.iter().find(|condition| {
@@ -102,7 +103,7 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
                 let note = format!(
                     "nothing matches as a number or boolean, so {field} was compared as a string, in alphabetical order"
                 );
-                error::note(&note, out.is_json());
+                message::note(&note, out.is_json());
             }
             Ok(())
         }
@@ -183,7 +184,7 @@ pub(super) async fn report_gaps(table: &Records, index: Indexed, out: &Output) -
         }
     }
     drop(spinner);
-    coverage.notes().iter().for_each(|note| error::note(note, out.is_json()));
+    coverage.notes().iter().for_each(|note| message::note(note, out.is_json()));
     Ok(())
 }
 
@@ -203,13 +204,13 @@ async fn put(
         let bar = progress::bar(is_json, "importing", Unit::Records, None);
         let imported =
             export::import(kvs, name, source, options, import_progress::callback(bar)).await?;
-        imported.notes.iter().for_each(|note| error::note(note, is_json));
+        imported.notes.iter().for_each(|note| message::note(note, is_json));
         return Ok(imported.counts);
     }
     let bar = progress::bar(is_json, "reading", Unit::Bytes, Some(0));
     let load = Load::check(kvs, name, source, key, options, import_progress::callback(bar.clone()))
         .await?;
-    bar.suspend(|| load.notes.iter().for_each(|note| error::note(note, is_json)));
+    bar.suspend(|| load.notes.iter().for_each(|note| message::note(note, is_json)));
     load.write().await
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kvs_core::Value;
 use kvs_core::env::spawn;
-use kvs_core::key_events::{KeyEvents, Page, Subscription, Topic};
+use kvs_core::internal::key_events::{KeyEvents, Page, Subscription, Topic};
 use kvs_rng::log::Owners;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Collects the [key events](kvs_core::key_events) of all nodes.
+//! Collects the [key events](kvs_core::internal::key_events) of all nodes.
 //!
 //! A subscriber opens a session at each other member, and long-polls it. A failed call is never repeated: the subscriber is told of
 //! the gap, and a new session starts.
@@ -12,7 +12,7 @@ use std::time::Duration;
 use kvs_consistency::Entities as _;
 use kvs_core::Value;
 use kvs_core::env::Background;
-pub use kvs_core::key_events::{Gap, KeyEvents, Page, Subscription, Topic};
+pub use kvs_core::internal::key_events::{Gap, KeyEvents, Page, Subscription, Topic};
 use kvs_macros::boxed;
 use kvs_rng::identity::NodeId;
 use kvs_rng::node::Node;
@@ -26,9 +26,9 @@ use publisher::{Request, SERVICE};
 /// The pause after a failed call, and between two checks for new members.
 const PAUSE: Duration = Duration::from_millis(250);
 
+#[doc(hidden)]
 impl Kvs {
     /// Returns the events of this node or embedded store.
-    #[doc(hidden)]
     pub fn key_events(&self) -> Arc<KeyEvents> {
         let events = match self.node() {
             Some(node) => node.entities().change_logs().key_events().cloned(),
@@ -38,7 +38,6 @@ impl Kvs {
     }
 
     /// Subscribes to the events of the whole ring until the results are dropped. Returns once the reachable members send theirs.
-    #[doc(hidden)]
     #[boxed]
     pub async fn follow_keys(&self, topics: &[Topic]) -> (Arc<Subscription>, Background) {
         let subscription = Arc::new(self.key_events().subscribe(topics));
