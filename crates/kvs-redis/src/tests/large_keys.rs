@@ -1,6 +1,6 @@
 //! Commands on keys that don't fit into one transaction.
 
-use kvs::cluster::Quorum;
+use kvs::cluster::{Owner, Quorum};
 use kvs_core::testing::LoweredLimit;
 
 use super::nodes::{start_configured, start_two_nodes, wait_for_owners};
@@ -86,15 +86,52 @@ async fn a_large_value_is_restored() {
     assert!(query::<i64>(&mut redis, "TTL copy").await > 0);
 }
 
+/// Keeps a slow node from counting as down.
+fn be_patient(_: usize, config: &mut ClusterConfig) {
+    let node = &mut config.node;
+    [node.timing.suspicion, node.keep_alive, node.gather_timeout] = [Duration::from_secs(60); 3];
+}
+
+/// Starts two nodes, of which the second owns the hash tag `{0}`.
+async fn node_and_owner(directory: &Path) -> [Kvs; 2] {
+    let mut nodes: [Kvs; 2] =
+        start_configured(directory, Quorum { n: 1, w: 1, r: 1 }, be_patient).await;
+    eventually(async || nodes[0].entities().type_of("{0}set").await.is_ok()).await;
+    nodes.sort_by_key(|it| it.node().unwrap().owners().owner(b"{0}set") == Owner::Here);
+    nodes
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_feed_replaces_a_longer_one_on_another_node() {
+    let directory = tempfile::tempdir().unwrap();
+    let [node, owner] = node_and_owner(directory.path()).await;
+    let feed = owner.feed::<u32>("{0}feed");
+    for n in 0..300 {
+        feed.add(&n).await.unwrap();
+    }
+    let (_listening, mut raw) = start_connected(entity_server(node)).await;
+    raw.prepare("SELECT 1; FEED.ADD short a").await;
+    assert_eq!(raw.run("COPY short {0}feed DB 0 REPLACE").await, ":1\r\n");
+    assert_replies(&mut raw, &[("SELECT 0;FEED.LEN {0}feed", "+OK :1 ")]).await;
+}
+
+/// The owner has no Redis port, so each command first runs in a remote transaction, whose steps are messages.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_result_above_the_message_limit_is_built_on_an_embedded_node() {
+    let directory = tempfile::tempdir().unwrap();
+    let [node, owner] = node_and_owner(directory.path()).await;
+    for n in 0..70 {
+        owner.set::<Vec<u8>>("{0}set").add_all([vec![n; 256 << 10]]).await.unwrap();
+    }
+    let (_listening, mut raw) = start_connected(entity_server(node)).await;
+    let cases =
+        [("SUNIONSTORE {0}union {0}set", ":70"), ("COPY {0}union {0}copy;SCARD {0}copy", ":1 :70")];
+    assert_replies(&mut raw, &cases).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn large_keys_are_renamed_copied_and_moved_on_a_ring() {
     let directory = tempfile::tempdir().unwrap();
-    // No node fails here, so one that is slow must not count as down.
-    let be_patient = |_, config: &mut ClusterConfig| {
-        let node = &mut config.node;
-        [node.timing.suspicion, node.keep_alive, node.gather_timeout] =
-            [Duration::from_secs(60); 3];
-    };
     let [one, other] =
         start_configured(directory.path(), Quorum { n: 1, w: 1, r: 1 }, be_patient).await;
     let _other = start(entity_server(other)).await;

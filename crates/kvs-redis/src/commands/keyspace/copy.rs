@@ -3,11 +3,14 @@
 //! They are atomic if one transaction can hold both keys. On a ring of several nodes two databases are usually in different
 //! buckets. Then each key gets its own transaction: both keys are locked, the copy is committed, and only then is the source
 //! deleted. A failure in between leaves the key in both databases, and never in neither.
+//!
+//! A key that is too [large] for these transactions is built in steps, and then swapped in.
 
 use futures_util::TryStreamExt;
-use kvs::entities::{Executor, Unchanged};
-use kvs::limits::{at_most, check_partition};
-use kvs::{Database, DbaError, Files, Outcome};
+use kvs::entities::{self, Bytes, Entities as _, Executor, Unchanged};
+use kvs::internal::WholeCommand;
+use kvs::limits::{BATCH_BYTES_MAX, BATCH_OPS_MAX, TRANSACTION_OPS_MAX, at_most, check_partition};
+use kvs::{CallOptions, Database, DbaError, Files, Outcome};
 use kvs_frontend::access::check_key;
 use kvs_frontend::access::users::Right;
 use kvs_transfer::rdb::RedisType;
@@ -19,10 +22,12 @@ use crate::commands::util::args::{args, args_and_options};
 use crate::commands::util::large::{self, Swap};
 use crate::wire::{CommandResult, Detail, ErrorReply, Request};
 
-/// A key that exceeds either limit goes to another bucket in a build. Its load would take several steps, and a remote transaction
-/// repeats all earlier steps with each.
+/// A key that exceeds either limit goes to another bucket in a build. A remote transaction would hold its locks for too long,
+/// because it repeats all earlier commands with each step.
 const ROWS_MAX: usize = 5_000;
 const BYTES_MAX: usize = 4 << 20;
+/// The number of rows that one [`WholeCommand::Clear`] deletes.
+const CLEARED_ROWS: usize = 1_000;
 
 /// `COPY source destination [DB index] [REPLACE]`, in a transaction
 async fn copy_in_transaction(call: &mut Call, request: Request) -> CommandResult {
@@ -224,32 +229,19 @@ impl Transfer {
                 "WRONGTYPE a directory of files can't be moved, copied or replaced",
             ));
         }
-        target.remove(to, &options).await?;
-        let (mut pages, mut copy, mut exists) = (source.rows_of(from), target.load(to), false);
-        let (mut rows, mut bytes) = (0, 0);
-        // A build can't put a feed in the place of every other type.
-        let can_build = replaced.is_none_or(|it| RedisType::of(&it).is_some());
-        while let Some(page) = pages.try_next().await? {
-            exists = true;
-            rows += page.len();
-            bytes += page
-                .iter()
-                .map(|(clustering, value)| clustering.len() + value.len())
-                .sum::<usize>();
-            if can_build && rows > 1 {
-                at_most("rows in a transaction across buckets", rows, ROWS_MAX)
-                    .and(at_most("bytes in a transaction across buckets", bytes, BYTES_MAX))
-                    .map_err(DbaError::from)?;
-            }
-            for (clustering, value) in page {
-                copy.add(clustering, value).await?;
-            }
-        }
-        if !exists {
-            // The key has just expired.
+        // A build can't put a feed in the place of every other type, so such a copy may fill the whole transaction.
+        let can_build = replaced.as_deref().is_none_or(|it| RedisType::of(it).is_some());
+        let limits =
+            if can_build { (ROWS_MAX, BYTES_MAX) } else { (TRANSACTION_OPS_MAX, BATCH_BYTES_MAX) };
+        let rows = read_rows(&source, from, limits).await?;
+        if !rows.first().is_some_and(|(Bytes(key), _)| key.is_empty()) {
+            // There is no header, so the key has just expired.
             return Ok(false);
         }
-        copy.finish().await?;
+        if replaced.is_some() {
+            target.remove(to, &options).await?;
+        }
+        write_rows(&target, to, rows, limits.0).await?;
         if !self.is_moved {
             source.commit().await?;
             target.commit().await?;
@@ -260,6 +252,49 @@ impl Transfer {
         source.commit().await.map_err(only_copied)?;
         Ok(true)
     }
+}
+
+/// Reads all rows of a key, and fails if they exceed either limit. A single row always fits into one command.
+async fn read_rows(
+    source: &Executor,
+    name: &[u8],
+    (rows_max, bytes_max): (usize, usize),
+) -> Result<Vec<(Bytes, Bytes)>, DbaError> {
+    let (mut pages, mut rows, mut bytes) = (source.rows_of(name), Vec::new(), 0);
+    while let Some(page) = pages.try_next().await? {
+        bytes += page.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+        rows.extend(page.into_iter().map(|(key, value)| (Bytes(key), Bytes(value))));
+        if rows.len() > 1 {
+            at_most("rows in a transaction across buckets", rows.len(), rows_max)?;
+            at_most("bytes in a transaction across buckets", bytes, bytes_max)?;
+        }
+    }
+    Ok(rows)
+}
+
+/// Writes a key's `rows` under a free `name`. Fails if earlier keys have left more than about `garbage_max` rows there.
+///
+/// A remote transaction repeats its commands, so none of them may depend on a random id, as those of a loader do.
+async fn write_rows(
+    target: &Executor,
+    name: &[u8],
+    mut rows: Vec<(Bytes, Bytes)>,
+    garbage_max: usize,
+) -> Result<(), DbaError> {
+    let (name, options, mut garbage) = (name.into(), CallOptions::default(), 0);
+    let run = |command| target.run(&name, entities::Command::Whole(command), &options);
+    while run(WholeCommand::Clear).await?.take::<bool>()? {
+        garbage += CLEARED_ROWS;
+        at_most("rows to delete in a transaction across buckets", garbage, garbage_max)?;
+    }
+    // The header completes the key, so it goes last.
+    rows.rotate_left(1);
+    for part in rows.chunks(BATCH_OPS_MAX) {
+        if !run(WholeCommand::Write { rows: part.to_vec() }).await?.take::<bool>()? {
+            return Err(DbaError::Changed { name: name.escape_ascii().to_string() });
+        }
+    }
+    Ok(())
 }
 
 /// Converts the error of a move that could not delete its source.
