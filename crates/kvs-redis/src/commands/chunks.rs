@@ -15,8 +15,9 @@
 use std::sync::Arc;
 
 use futures_util::{StreamExt, TryStreamExt};
-use kvs::file::{DirectoryCommand, FileError, FileId, RunRef, RunState, run_of_partition};
+use kvs::file::{DirectoryCommand, FileError, FileId};
 use kvs::internal::RowRef;
+use kvs::internal::{RunRef, RunState, run_of_partition};
 use kvs::{Database, Files, Key};
 use kvs_frontend::access::users::{Denied, Right};
 use kvs_frontend::access::{self, sees_everything};

@@ -222,7 +222,7 @@ const CHECKED_BY_HANDLER: Needs = Needs::Custom(|_, _, _| Ok(()));
 
 /// Finds the encoded command of a request on the users. A restore writes them with their password hashes.
 fn find_users(request: &[Vec<u8>]) -> Option<usize> {
-    (request.get(1)? == kvs::USERS).then_some(2)
+    (request.get(1)? == kvs::internal::USERS).then_some(2)
 }
 
 #[rustfmt::skip]

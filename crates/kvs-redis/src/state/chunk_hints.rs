@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use futures_util::stream::{BoxStream, StreamExt};
 use kvs::entities::Bytes;
-use kvs::file::{FileId, RunRef};
+use kvs::file::FileId;
+use kvs::internal::RunRef;
 use kvs::internal::Service;
 use kvs::{DbaError, Kvs, Value as _};
 use parking_lot::Mutex;

@@ -6,7 +6,8 @@ use kvs::cluster::Quorum;
 use kvs::entities::{Bytes, Command};
 use kvs::internal::IMPORT_PREFIX;
 use kvs::limits::VALUE_BYTES_MAX;
-use kvs_consistency::{BuildCommand, WholeCommand};
+use kvs_consistency::WholeCommand;
+use kvs_consistency::internal::BuildCommand;
 use kvs_transfer::rdb::follow::protocol::{Action, Checkpoints, Reply, Request, SnapshotWrite};
 
 use super::nodes::{start_two_nodes, wait_for_owners};

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use kvs::collections::string::FloatError;
-use kvs::entities::without_database_prefixes;
+use kvs::internal::without_database_prefixes;
 use kvs::{Database, DbaError, LeaderboardError, Outcome, RegisterError, TableError};
 use kvs_frontend::access::users::Denied;
 use kvs_frontend::access::users::refusals::Reason;

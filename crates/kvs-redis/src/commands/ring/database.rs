@@ -233,7 +233,7 @@ async fn step(server: &Arc<Server>) -> CommandResult {
     let RedisSettings { database, phase, .. } = server.known_settings()?;
     let next = match phase {
         MovePhase::Idle => (database, phase),
-        MovePhase::Draining if is_importing(server, database).await? => {
+        MovePhase::Draining if uses_database_0_or(&server.kvs, database).await? => {
             tracing::warn!("an import has started, so the keys of database 0 are not moved");
             (Database::ZERO, MovePhase::Idle)
         }
