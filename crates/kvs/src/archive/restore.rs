@@ -122,7 +122,7 @@ impl Kvs {
     /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
     /// # let temp = tempfile::tempdir().unwrap();
     /// # let (kvs, path) = (Kvs::memory(), temp.path().join("backup.zip"));
-    /// # kvs.register::<u8>(kvs::USERS).set(&1).await?;
+    /// # kvs.register::<u8>(kvs::internal::USERS).set(&1).await?;
     /// kvs.save(&path, |_| {}).await?;
     /// let data_only = RestoreOptions::default().replace(true).replace_users(false);
     /// let report = kvs.restore_with_report(&path, &data_only, |_| {}).await?;
