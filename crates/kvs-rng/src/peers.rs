@@ -24,15 +24,14 @@ pub trait Peers: Send + Sync + 'static {
     /// Returns whether `node` appears to be up. This is only a routing hint.
     fn is_up(&self, node: NodeId) -> bool;
 
-    /// Returns the protocol version negotiated on the latest connection to `node`, or `None` if there was none.
+    /// Returns the protocol version of `node`, if it is known.
+    #[deprecated(since = "0.2.0", note = "the ring never calls it")]
     fn protocol(&self, _node: NodeId) -> Option<u16> {
         None
     }
 
-    /// Checks that `node` can decode log entries that write to several entities. Called only at the base feature level.
-    ///
-    /// # Errors
-    /// The node may run the first release, which can't.
+    /// Checks that `node` can decode log entries that write to several entities.
+    #[deprecated(since = "0.2.0", note = "the ring never calls it")]
     async fn check_supports_transactions(&self, _node: NodeId) -> Result<(), PeerError> {
         Ok(())
     }

@@ -190,7 +190,7 @@ impl Consensus {
         self.update(wire::Update::Change(change), deadline).await
     }
 
-    /// Raises the feature level to `level`, which all members of version `of` of the layout support.
+    /// Raises the feature level to `level`, provided that the layout still has version `of`.
     pub(crate) async fn upgrade(
         &self,
         of: u64,

@@ -29,7 +29,7 @@ pub(crate) enum Body {
     Propose(ProposeMessage),
     /// Requests the newest layout.
     Layout,
-    /// A higher feature level to propose. Only sent when every member has confirmed that it supports the level.
+    /// A higher feature level to propose.
     Upgrade(ProposeMessage<Upgrade>),
 }
 

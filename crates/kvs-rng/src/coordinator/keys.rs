@@ -93,6 +93,7 @@ impl Merge {
             outcome: Outcome::NotApplied,
             is_retryable: true,
         })?;
+        layout.check_served("listing keys")?;
         let buckets = layout.hashing().buckets();
         let rows = (KEYS_HELD / buckets as usize).clamp(KEYS_MIN, KEYS_MAX);
         let first =

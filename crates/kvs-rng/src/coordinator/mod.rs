@@ -195,9 +195,11 @@ impl Coordinator {
         self.inner.in_flight.no_writes().await;
     }
 
-    /// Returns the layout, or an error that names `operation`.
+    /// Returns the layout if the ring serves, or an error that names `operation`.
     fn layout_for(&self, operation: &'static str) -> Result<Arc<Layout>, RingError> {
-        self.layout().ok_or(RingError::NoLayout { operation })
+        let layout = self.layout().ok_or(RingError::NoLayout { operation })?;
+        layout.check_served(operation).map_err(RingError::Request)?;
+        Ok(layout)
     }
 
     /// Fetches the layout of `from`, with a short timeout. Does nothing if `from` is this node.

@@ -108,15 +108,7 @@ impl Coordinator {
         // Bulk-load new rows if the engine benefits from it.
         let bulk_bytes = self.replica().bulk_bytes().filter(|_| is_copied && known.is_some());
         let mut reading = Reading { from, bucket, since, part, known };
-        let page = match self.next_page(&mut reading).await {
-            // An older release rejects this method, so fetch all rows instead. That also fails if the node is
-            // unreachable.
-            Err(ReadError::Peer(error @ Failure::NotSent(_))) => {
-                tracing::debug!(%from, %bucket, %error, "falling back to reading the whole bucket");
-                return self.pull_whole_bucket(bucket, layout, from, pulled).await;
-            }
-            page => page?,
-        };
+        let page = self.next_page(&mut reading).await?;
         let (pages, mut arrived) = mpsc::channel(PAGES_AHEAD);
         // Prefetch pages while earlier ones are stored or wait for a permit.
         let reading = async move {
@@ -172,32 +164,6 @@ impl Coordinator {
         let is_last = next.is_none();
         reading.part.after = next;
         Ok(Page { rows: held.found, is_whole, is_last })
-    }
-
-    async fn pull_whole_bucket(
-        &self,
-        bucket: Bucket,
-        layout: &Layout,
-        from: NodeId,
-        mut pulled: Pulled,
-    ) -> Result<Pulled, ReadError> {
-        let mut after = None;
-        loop {
-            let since = layout.records_since(bucket);
-            let page =
-                self.flagged_page_at(from, bucket, since, after.as_ref(), PAGE_ROWS, PAGE_BYTES);
-            let Flagged { held: (items, more), is_whole } = page.await?;
-            pulled.is_whole &= is_whole;
-            let last = items.last().map(|item| item.key.clone());
-            if more && (last.is_none() || last == after) {
-                return Err(ReadError::UnexpectedRows);
-            }
-            pulled.rows += self.store_pulled(bucket, layout, items).await?;
-            if !more {
-                return Ok(pulled);
-            }
-            after = last;
-        }
     }
 
     async fn store_pulled(

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::plan::plan;
-use super::{Collection, Layout, LayoutError, Level, MEMBERS_MAX, Member, Quorum, Saver, Stage};
+use super::{Collection, Layout, LayoutError, MEMBERS_MAX, Member, Quorum, Saver, Stage};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
@@ -22,7 +22,7 @@ pub enum Change {
     /// Sets the quorum. Weak quorums are accepted here, so the proposer must call [`Quorum::check`] to reject them.
     SetQuorum(Quorum),
     /// Replaces a member that has lost its disk. The new node has the same buckets, zone and weight, and the same
-    /// address or, from [`Level::V2`], the same name. No other replicas move.
+    /// address or the same name. No other replicas move.
     Replace {
         /// The lost member.
         old: NodeId,
@@ -127,7 +127,7 @@ impl Layout {
             Change::Replace { old, member } => {
                 let replaced =
                     next.members.remove(old).ok_or(LayoutError::UnknownNode { id: *old })?;
-                check_replacement(&replaced, member, self.level)?;
+                check_replacement(&replaced, member)?;
                 if let Some(known) = next.members.get(&member.id) {
                     let (id, address) = (known.id, known.address);
                     return Err(LayoutError::AlreadyMember { id, address });
@@ -187,7 +187,7 @@ pub(super) fn check_member(
 }
 
 /// Checks that `member` can [replace](Change::Replace) `old`.
-fn check_replacement(old: &Member, member: &Member, level: Level) -> Result<(), LayoutError> {
+fn check_replacement(old: &Member, member: &Member) -> Result<(), LayoutError> {
     let differs = |what, expected: &dyn ToString, given: &dyn ToString| {
         let (expected, given) = (expected.to_string(), given.to_string());
         if expected == given {
@@ -195,7 +195,7 @@ fn check_replacement(old: &Member, member: &Member, level: Level) -> Result<(), 
         }
         Err(LayoutError::OtherPlace { id: member.id, old: old.id, what, expected, given })
     };
-    if level < Level::V2 || old.name != member.name {
+    if old.name != member.name {
         differs("address", &old.address, &member.address)?;
     }
     differs("zone", &format!("{:?}", old.zone), &format!("{:?}", member.zone))?;

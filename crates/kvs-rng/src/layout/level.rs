@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use kvs_core::{DbaError, Outcome};
 use serde::{Deserialize, Serialize};
 
 use super::{Layout, LayoutError};
@@ -9,13 +10,16 @@ use super::{Layout, LayoutError};
 /// The feature level of a ring. It only rises.
 ///
 /// A node sends a message or stores a format only if the ring's level includes it. Until the level is raised with
-/// [`Node::upgrade`](crate::node::Node::upgrade), any node can therefore be rolled back to an older release. Afterwards the
+/// [`Node::upgrade`](crate::node::Node::upgrade), any node can therefore be rolled back to the previous release. Afterwards the
 /// handshake refuses releases that don't support the level.
+///
+/// A ring serves only at [`OLDEST_SERVED`](Self::OLDEST_SERVED) or above. Lower levels occur only in the layouts that older
+/// releases have stored, and the nodes raise them automatically.
 ///
 /// ```
 /// use kvs_rng::layout::Level;
 ///
-/// assert!(Level::BASE < Level::V2 && Level::V3 <= Level::LATEST);
+/// assert!(Level::V2 < Level::OLDEST_SERVED && Level::OLDEST_SERVED <= Level::LATEST);
 /// assert_eq!(Level::BASE.to_string(), "1");
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -28,6 +32,8 @@ impl Level {
     pub const V2: Self = Self(2);
     /// The level after [`V2`](Self::V2). `docs/internals/format.md` lists what it adds.
     pub const V3: Self = Self(3);
+    /// The lowest level at which a ring serves: the highest one of the previous release.
+    pub const OLDEST_SERVED: Self = Self::V3;
     /// The highest level that this release supports. New rings start here.
     pub const LATEST: Self = Self::V3;
 
@@ -36,6 +42,10 @@ impl Level {
         self.0
     }
 }
+
+/// Why a node serves nothing below [`Level::OLDEST_SERVED`].
+pub(crate) const UPGRADING: &str = "the ring was stored by an older release, and upgrades itself once most of its nodes \
+    run this release; start the other nodes with it";
 
 impl fmt::Display for Level {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -49,14 +59,27 @@ impl Layout {
         self.level
     }
 
+    /// Returns whether this release serves records and entities at the ring's level.
+    pub(crate) fn is_served(&self) -> bool {
+        self.level >= Level::OLDEST_SERVED
+    }
+
+    /// Refuses `operation` unless the ring [is served](Self::is_served).
+    pub(crate) fn check_served(&self, operation: &'static str) -> Result<(), DbaError> {
+        if self.is_served() {
+            return Ok(());
+        }
+        let (reason, outcome) = (UPGRADING.to_owned(), Outcome::NotApplied);
+        Err(DbaError::Ring { operation, reason, outcome, is_retryable: true })
+    }
+
     /// Returns the same layout at another level, for bootstrapping a ring.
     #[must_use]
     pub fn with_level(self, level: Level) -> Self {
         Self { level: level.clamp(Level::BASE, Level::LATEST), ..self }
     }
 
-    /// Returns the next layout version, at a higher level. The members of version `of` have confirmed that they support
-    /// that level.
+    /// Returns the next layout version, at a higher level. The proposer has checked the members of version `of`.
     pub(crate) fn upgraded(&self, of: u64, level: Level) -> Result<Self, LayoutError> {
         if level <= self.level {
             return Err(LayoutError::Unchanged);

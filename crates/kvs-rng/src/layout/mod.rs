@@ -59,6 +59,7 @@ pub use error::LayoutError;
 pub use forecast::{Forecast, Prospect};
 pub use gc::Collection;
 pub use level::Level;
+pub(crate) use level::UPGRADING;
 pub use member::{Member, NAME_LEN_MAX, WEIGHT_DEFAULT, WEIGHT_MAX};
 pub use placement::Table;
 pub use quorum::{Quorum, QuorumError, REPLICAS_MAX};

@@ -32,11 +32,11 @@ pub const FAILS: u16 = 0x0306;
 pub const READS_GROUPS: u16 = 0x0307;
 /// Like [`HOLDS`], but only for buckets that are not in doubt.
 pub const USED: u16 = 0x0308;
-/// Opens, updates or renews the sender's subscription to commits. Needs feature level 2.
+/// Opens, updates or renews the sender's subscription to commits.
 pub const SUBSCRIBE: u16 = 0x0309;
-/// Reports commits to a subscriber. Needs feature level 2.
+/// Reports commits to a subscriber.
 pub const NOTIFY: u16 = 0x030A;
-/// Reports how full the sender's disk is. Needs feature level 3.
+/// Reports how full the sender's disk is.
 pub const SPACE: u16 = 0x030B;
 
 /// The buckets are divided among lanes, each with its own writer and its own requests. A node has one lane for this many

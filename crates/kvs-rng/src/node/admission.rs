@@ -1,7 +1,7 @@
 //! The leader's checks before a membership or quorum change.
 //!
 //! A ring with data must [rebalance](Layout::apply_in_stages) when a node joins or leaves. A ring that has never held
-//! data changes its layout in one step instead, which the first release can decode too. The leader asks every member
+//! data changes its layout in one step instead. The leader asks every member
 //! whether it is empty. An empty member [blocks writes](super::freeze) until the layout changes, so that no write slips
 //! in.
 //!
@@ -16,11 +16,10 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
-use super::compat::allows_first_release;
 use super::dispatcher::Dispatcher;
 use super::freeze::{EMPTY, freeze};
 use super::link::PeerClient;
-use super::methods::{self, ASK_TIMEOUT, faults};
+use super::methods::{self, ASK_TIMEOUT};
 use crate::consensus::{Admission, Denial};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Member};
@@ -53,9 +52,9 @@ impl Admission for AdmissionControl {
             | Change::Collect { .. }
             | Change::Removed { .. }
             | Change::Keep { .. }
+            | Change::Stop(_)
             | Change::Resume { .. }
             | Change::Renew { .. } => Ok(false),
-            Change::Stop(_) => self.check_releases(layout, change).await.map(|()| false),
             Change::Join(member) => {
                 self.check_reachable(member).await?;
                 self.needs_rebalance(layout, change).await
@@ -103,53 +102,14 @@ impl AdmissionControl {
         let request = version.to_be_bytes().to_vec();
         if member.id == self.node {
             let dispatcher = self.dispatcher.upgrade().ok_or("the node is shutting down")?;
-            return freeze(&dispatcher, false, &request).await.map_err(|fault| fault.to_string());
+            return freeze(&dispatcher, &request).await.map_err(|fault| fault.to_string());
         }
         let how = (Channel::Control, methods::FREEZE);
         let call = self.client.call(member.id, member.address, how, request, ASK_TIMEOUT);
         call.await.map_err(|error| error.to_string())
     }
 
-    /// Rejects a rebalance or a write-blocking backup if a member or the joining node may run the first release.
-    async fn check_releases(&self, layout: &Layout, change: &Change) -> Result<(), Denial> {
-        if !allows_first_release(layout) {
-            return Ok(());
-        }
-        // A joining node keeps retrying, whereas a backup should fail at once.
-        let (feature, deny): (_, fn(String) -> Denial) = match change {
-            Change::Stop(_) => ("write-blocking backup", Denial::Refused),
-            _ => ("rebalance", Denial::NotNow),
-        };
-        let joining = match change {
-            Change::Join(member) => Some(member),
-            _ => None,
-        };
-        let others = layout.members().values().filter(|member| member.id != self.node);
-        let nodes: Vec<&Member> = others.chain(joining).collect();
-        let replies = self.probe(nodes.iter().copied()).await;
-        for (Member { id, name, .. }, reply) in nodes.iter().zip(replies) {
-            match reply {
-                Ok(_) => {}
-                Err(CallError::Fault { fault, .. }) if fault.code == faults::NO_METHOD => {
-                    return Err(Denial::Refused(format!(
-                        "{name} runs an older release that doesn't support a {feature}: upgrade that node first"
-                    )));
-                }
-                // The leaving member may be permanently down.
-                Err(_) if *change == Change::Leave(*id) => {}
-                Err(error) => {
-                    return Err(deny(format!(
-                        "{name} must be up for the ring's first {feature}, to confirm that its release supports it \
-                         ({error}). Start it, or remove it if it is permanently lost (`kvs ring remove`)"
-                    )));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Sends a request without side effects to each member, and returns the replies in order. The first release replies
-    /// with `NO_METHOD`.
+    /// Sends a request without side effects to each member, and returns the replies in order.
     pub(super) async fn probe<'a>(
         &self,
         members: impl Iterator<Item = &'a Member>,
@@ -229,14 +189,12 @@ impl AdmissionControl {
         )))
     }
 
-    /// Returns whether `change` needs a rebalance. If so, checks that the members support it and that the quorum can
-    /// still be met.
+    /// Returns whether `change` needs a rebalance. If so, checks that the quorum can still be met.
     async fn needs_rebalance(&self, layout: &Layout, change: &Change) -> Result<bool, Denial> {
         if !layout.has_moved() && self.is_empty(layout).await {
             return Ok(false);
         }
         check_quorum_possible(layout, change)?;
-        self.check_releases(layout, change).await?;
         Ok(true)
     }
 
@@ -244,14 +202,7 @@ impl AdmissionControl {
     /// reachable.
     async fn is_empty(&self, layout: &Layout) -> bool {
         let others = layout.members().values().filter(|member| member.id != self.node);
-        let probes = self.probe(others).await;
-        let may_answer = |reply: &Result<_, CallError>| match reply {
-            Ok(_) => true,
-            // The first release.
-            Err(CallError::Fault { fault, .. }) => fault.code == faults::NO_METHOD,
-            Err(_) => false,
-        };
-        if !probes.iter().all(may_answer) {
+        if self.probe(others).await.iter().any(Result::is_err) {
             return false;
         }
         let asked =

@@ -12,21 +12,18 @@ use metrics::gauge;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::gc_messages::{GcReply, GcRequest, GcResponse};
 use super::layouts::LayoutManager;
 use super::link::PeerClient;
 use super::ring_clock::{CLOCKS_MAX, Reading, RingClock, Round, SKEW_MAX_MS, median_offset};
 use super::{Node, methods};
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level, Member};
+use crate::layout::{Layout, Member};
 use crate::peers::Layouts;
 use crate::transport::{Channel, Fault};
 use crate::version::HybridClock;
 
 /// The pause between two rounds of readings.
 const PERIOD: Duration = Duration::from_secs(1);
-/// The pause at the base level, where a reading is more expensive for the other node.
-const BASE_PERIOD: Duration = Duration::from_secs(5);
 /// The pause while commands wait for the clock to be checked.
 const UNCHECKED_PERIOD: Duration = Duration::from_millis(50);
 /// Readings with a longer round trip are discarded. A reading's error is half its round trip.
@@ -35,7 +32,7 @@ const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 const SLOW_ROUND_TRIP_MAX: Duration = Duration::from_secs(3);
 
 /// The reply to [`methods::TIME`].
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct Time {
     system_ms: u64,
     resets: u64,
@@ -84,12 +81,7 @@ impl ClockMonitor {
     /// Runs all later rounds.
     pub(super) async fn run(mut self) {
         loop {
-            let is_base = self.layouts.current().is_some_and(|layout| layout.level() < Level::V2);
-            let period = match (self.is_checked(), is_base) {
-                (false, _) => UNCHECKED_PERIOD,
-                (true, false) => PERIOD,
-                (true, true) => BASE_PERIOD,
-            };
+            let period = if self.is_checked() { PERIOD } else { UNCHECKED_PERIOD };
             timeout(period, self.clock.was_reset.notified()).await.ok();
             if let Some(layout) = self.layouts.current() {
                 self.round(&layout, false).await;
@@ -109,7 +101,7 @@ impl ClockMonitor {
         let asked = others.filter(|it| is_first || self.client.address(it.id).is_some());
         let limit =
             if is_first || self.is_checked() { ROUND_TRIP_MAX } else { SLOW_ROUND_TRIP_MAX };
-        let replies = asked.take(CLOCKS_MAX - 1).map(|it| self.read(it, layout.level(), limit));
+        let replies = asked.take(CLOCKS_MAX - 1).map(|it| self.read(it, limit));
         let replies: Vec<Reply> = join_all(replies).await.into_iter().flatten().collect();
 
         replies.iter().for_each(|reply| self.clock.raise(reply.floor));
@@ -119,9 +111,7 @@ impl ClockMonitor {
         let readings = replies.iter().map(|reply| (reply.node, reply.system));
         let (nodes, readings): (Vec<_>, Vec<_>) =
             readings.chain([(self.id, self.clock.own_reading())]).unzip();
-        // Nodes of the first release don't tell their time.
-        let replicas = if layout.level() < Level::V2 { 1 } else { layout.quorum().n };
-        let quorum = usize::from(replicas).min(members.len()).min(CLOCKS_MAX) / 2 + 1;
+        let quorum = usize::from(layout.quorum().n).min(members.len()).min(CLOCKS_MAX) / 2 + 1;
         self.clock.update(&Round {
             readings: &readings,
             members: members.len(),
@@ -140,26 +130,12 @@ impl ClockMonitor {
         }
     }
 
-    async fn read(&self, member: &Member, level: Level, limit: Duration) -> Option<Reply> {
-        let call = |method, body| {
-            self.client.call(member.id, member.address, (Channel::Control, method), body, limit)
-        };
-        let clock = &self.clock.steady;
+    async fn read(&self, member: &Member, limit: Duration) -> Option<Reply> {
+        let (clock, how) = (&self.clock.steady, (Channel::Control, methods::TIME));
         let asked = clock.since_boot();
-        let time: Time = if level >= Level::V3 {
-            let request = methods::encode(&clock.floor().resets).ok()?;
-            methods::decode(&call(methods::TIME, request).await.ok()?).ok()?
-        } else if level >= Level::V2 {
-            let system_ms = methods::decode(&call(methods::CLOCK, Vec::new()).await.ok()?).ok()?;
-            Time { system_ms, ..Time::default() }
-        } else {
-            // Older releases report their time only in this GC reply, which has no side effects.
-            let answer = call(methods::COLLECTION, methods::encode(&GcRequest::Mark).ok()?).await;
-            match methods::decode::<GcResponse>(&answer.ok()?).ok()?.reply {
-                GcReply::Marked { now_ms, .. } => Time { system_ms: now_ms, ..Time::default() },
-                _ => return None,
-            }
-        };
+        let request = methods::encode(&clock.floor().resets).ok()?;
+        let reply = self.client.call(member.id, member.address, how, request, limit).await;
+        let time: Time = methods::decode(&reply.ok()?).ok()?;
         let round_trip = clock.since_boot().saturating_sub(asked);
         (round_trip <= limit).then(|| Reply {
             node: member.id,
@@ -195,7 +171,7 @@ impl Node {
     /// Keys that expired in between may return.
     ///
     /// Returns the number of members that were reached, including this one. The others follow once they hear from one of
-    /// them. Below feature level 3 only this node is reset.
+    /// them.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
@@ -209,9 +185,9 @@ impl Node {
     pub async fn reset_clock(&self) -> usize {
         let monitor = &self.clocks;
         monitor.clock.raise(monitor.clock.steady.floor().reset());
-        let Some(layout) = self.layout().filter(|it| it.level() >= Level::V3) else { return 1 };
+        let Some(layout) = self.layout() else { return 1 };
         let others = layout.members().values().filter(|member| member.id != self.id);
-        let replies = others.map(|member| monitor.read(member, Level::V3, SLOW_ROUND_TRIP_MAX));
+        let replies = others.map(|member| monitor.read(member, SLOW_ROUND_TRIP_MAX));
         1 + join_all(replies).await.iter().flatten().count()
     }
 

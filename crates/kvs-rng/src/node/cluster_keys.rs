@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::link::PeerClient;
-use super::methods::{ASK_TIMEOUT, faults};
+use super::methods::ASK_TIMEOUT;
 use super::{Node, methods};
 use crate::layout::Member;
 use crate::membership::GossipKey;
+use crate::transport::Channel;
 use crate::transport::secure::noise::{ClusterKeys, KeyError};
-use crate::transport::{CallError, Channel};
 
 /// Identifies a cluster key without revealing it. It is displayed as 16 hex digits, the same on every node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,7 +150,7 @@ impl Node {
         let keys = self.keys.get().zip(KeyFingerprints::of(&gossip));
         let (current, wanted) = keys.ok_or(ClusterKeyError::Unprotected)?;
         if current != wanted {
-            self.check_keys(&current, &wanted).await?;
+            self.check_keys(&wanted).await?;
             self.transport.set_cluster_keys(connections);
             self.membership.set_keys(&gossip);
             self.keys.set(&gossip);
@@ -158,16 +158,11 @@ impl Node {
         Ok(())
     }
 
-    async fn check_keys(
-        &self,
-        current: &KeyFingerprints,
-        wanted: &KeyFingerprints,
-    ) -> Result<(), ClusterKeyError> {
+    async fn check_keys(&self, wanted: &KeyFingerprints) -> Result<(), ClusterKeyError> {
         let Some(layout) = self.layout() else { return Ok(()) };
         let client = &PeerClient::new(&self.transport, &self.membership);
         let others = layout.members().values().filter(|member| member.id != self.id);
-        let asked =
-            others.map(|member| async move { (member, ask(client, member, current).await) });
+        let asked = others.map(|member| async move { (member, ask(client, member).await) });
         for (member, theirs) in join_all(asked).await {
             let member = member.name.clone();
             match theirs {
@@ -186,25 +181,13 @@ impl Node {
     }
 }
 
-/// Returns the keys of `member`, which is asked by a node with the keys `ours`.
-async fn ask(
-    client: &PeerClient,
-    member: &Member,
-    ours: &KeyFingerprints,
-) -> Result<KeyFingerprints, String> {
+/// Returns the keys of `member`.
+async fn ask(client: &PeerClient, member: &Member) -> Result<KeyFingerprints, String> {
     let how = (Channel::Control, methods::KEYS);
-    match client.call(member.id, member.address, how, Vec::new(), 3 * ASK_TIMEOUT).await {
-        Ok(answer) => {
-            let keys: Option<KeyFingerprints> =
-                methods::decode(&answer).map_err(|error| error.to_string())?;
-            keys.ok_or_else(|| "it has no cluster key".to_owned())
-        }
-        // A server of an earlier release has one key, and has just accepted ours.
-        Err(CallError::Fault { fault, .. }) if fault.code == faults::NO_METHOD => {
-            Ok(KeyFingerprints { sending: ours.sending, alternates: Vec::new() })
-        }
-        Err(error) => Err(error.to_string()),
-    }
+    let reply = client.call(member.id, member.address, how, Vec::new(), 3 * ASK_TIMEOUT).await;
+    let keys: Option<KeyFingerprints> = methods::decode(&reply.map_err(|error| error.to_string())?)
+        .map_err(|error| error.to_string())?;
+    keys.ok_or_else(|| "it has no cluster key".to_owned())
 }
 
 #[cfg(test)]

@@ -59,7 +59,7 @@ pub struct NodeConfig {
     /// none. All nodes can then have the same configuration. Default false.
     pub bootstrap: bool,
     /// Whether a new node replaces the member with its name instead of the member at its address, for networks in
-    /// which addresses change. Two running nodes must never share a name. Needs [`Level::V2`]. Default false.
+    /// which addresses change. Two running nodes must never share a name. Default false.
     pub replace_by_name: bool,
     /// The replication factor and the write and read quorums. *Bootstrap*, default 1,1,1.
     pub quorum: Option<Quorum>,
@@ -69,8 +69,8 @@ pub struct NodeConfig {
     pub hashing: Option<Hashing>,
     /// The number of virtual nodes per member. *Bootstrap*, default 128.
     pub virtual_nodes: Option<u32>,
-    /// The feature level of a ring that this node bootstraps; ignored otherwise. Default [`Level::LATEST`]. Older
-    /// releases can join only at [`Level::BASE`].
+    /// The feature level of a ring that this node bootstraps; ignored otherwise. Default [`Level::LATEST`]. A level
+    /// below [`Level::OLDEST_SERVED`] is raised to that one, with a warning.
     pub level: Level,
     /// The node's zone. Replicas are spread across zones. Default none.
     pub zone: String,

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 
 use super::backup::Snapshots;
 use super::cluster_keys::KeysInUse;
@@ -35,6 +35,8 @@ pub(super) struct Dispatcher {
     pub(super) snapshots: OnceLock<Arc<Snapshots>>,
     /// The active write freeze, if any.
     pub(super) frozen: Mutex<Option<Freeze>>,
+    /// Wakes the task that ends the freeze.
+    pub(super) was_frozen: Notify,
 }
 
 pub(super) fn started<T>(started: &OnceLock<T>) -> Result<&T, Fault> {

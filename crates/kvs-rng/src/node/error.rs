@@ -29,6 +29,17 @@ pub enum NodeError {
          cluster"
     )]
     Embedded,
+    /// A member is running a release before the previous one. No stored data changed, so the node can be started with its
+    /// old release again. Not retryable while that member runs.
+    #[error(
+        "{member} runs a release before 0.1.1, which can't form a ring with this one; no data was changed. Either stop \
+         all nodes, and then start them with this release; or first upgrade one node at a time to 0.1.1, and run `kvs \
+         ring upgrade`"
+    )]
+    SkipsRelease {
+        /// The member's name.
+        member: String,
+    },
     /// The store has never belonged to a cluster member. Nothing changed; not retryable.
     #[error("the data directory doesn't belong to a cluster member")]
     NoNode,

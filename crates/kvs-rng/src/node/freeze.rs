@@ -4,13 +4,11 @@
 //! reports being empty rejects writes and commands until it applies a newer layout version, after which no change based
 //! on the old version can commit. If no new version arrives, for example because the leader failed, the member proposes
 //! a no-op version itself.
-//!
-//! A leader of the first release doesn't support that no-op, and relies on the [`FREEZE`] timeout instead.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::dispatcher::{Dispatcher, started};
 use super::layouts::LayoutManager;
@@ -22,8 +20,6 @@ use crate::transport::Fault;
 
 /// How long to wait for a new layout version. A join usually takes less.
 const FREEZE: Duration = Duration::from_secs(10);
-/// How often to check whether writes are blocked.
-const PERIOD: Duration = Duration::from_millis(200);
 /// Blocks writes until [`release`] is called.
 const NO_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -36,24 +32,19 @@ pub(super) struct Freeze {
     /// The layout version that the pending change is based on.
     version: u64,
     since: Instant,
-    /// Whether the freeze ends on a timeout, as a leader of the first release expects.
-    is_timed: bool,
 }
 
 /// Replies whether this node is empty. If so, blocks writes and commands until the layout is newer than the requested
 /// version.
-pub(super) async fn freeze(
-    dispatcher: &Dispatcher,
-    is_timed: bool,
-    request: &[u8],
-) -> Result<Vec<u8>, Fault> {
+pub(super) async fn freeze(dispatcher: &Dispatcher, request: &[u8]) -> Result<Vec<u8>, Fault> {
     let version = request.try_into().map(u64::from_be_bytes);
     let version = version.map_err(|error| Fault::new(faults::REFUSED, error.to_string()))?;
     let bucket_stores = started(&dispatcher.bucket_stores)?;
     let mut frozen = dispatcher.frozen.lock().await;
     // A delayed request may name an older version.
     let version = frozen.map_or(version, |frozen| frozen.version.max(version));
-    *frozen = Some(Freeze { version, since: Instant::now(), is_timed });
+    *frozen = Some(Freeze { version, since: Instant::now() });
+    dispatcher.was_frozen.notify_one();
     let is_empty = freeze_all(bucket_stores).await;
     if !matches!(is_empty, Ok(true)) {
         release(bucket_stores, &mut frozen);
@@ -83,10 +74,13 @@ pub(super) async fn watch(
     bucket_stores: BucketStores,
 ) {
     loop {
-        sleep(PERIOD).await;
-        let Some(frozen) = *dispatcher.frozen.lock().await else { continue };
+        let frozen = *dispatcher.frozen.lock().await;
+        let Some(frozen) = frozen else {
+            dispatcher.was_frozen.notified().await;
+            continue;
+        };
         let newer = timeout(FREEZE, layouts.reach(frozen.version.saturating_add(1))).await;
-        if newer.is_ok() || frozen.is_timed {
+        if newer.is_ok() {
             let mut now = dispatcher.frozen.lock().await;
             // Another request may have renewed the freeze.
             if *now == Some(frozen) {
@@ -107,31 +101,50 @@ pub(super) async fn watch(
 mod tests {
     use kvs_core::env::Background;
     use kvs_core::{Dba, Key, Store};
+    use tokio::time::sleep;
 
     use super::*;
     use crate::node::{Node, NodeConfig};
 
     #[tokio::test(start_paused = true)]
+    async fn writes_resume_as_soon_as_the_layout_changes() {
+        let (node, dispatcher) = start().await;
+        let _watch = start_watch(&node, &dispatcher);
+        assert_eq!(freeze(&dispatcher, &1_u64.to_be_bytes()).await, Ok(vec![EMPTY]));
+        node.change(|| Ok(Change::Renew { of: 1 })).await.unwrap();
+        // The paused clock advances once all tasks are idle.
+        sleep(Duration::from_millis(1)).await;
+        assert!(accepts_writes(&node).await);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn an_empty_node_blocks_writes_until_the_layout_changes() {
-        for (is_timed, version) in [(false, 2), (true, 1)] {
-            let config = NodeConfig::new("ada", "127.0.0.1:0".parse().unwrap());
-            let node = Node::start(&Store::memory(), config).await.unwrap();
-            let is_accepted =
-                async || node.ring().put(&Key::from("greeting"), b"hello".to_vec()).await.is_ok();
-            let dispatcher = Arc::new(Dispatcher::default());
-            assert!(dispatcher.bucket_stores.set(node.bucket_stores.clone()).is_ok());
+        let (node, dispatcher) = start().await;
+        assert_eq!(freeze(&dispatcher, &1_u64.to_be_bytes()).await, Ok(vec![EMPTY]));
+        // Without the watcher, no new layout version is proposed.
+        sleep(2 * FREEZE).await;
+        assert!(!accepts_writes(&node).await);
 
-            assert_eq!(freeze(&dispatcher, is_timed, &1_u64.to_be_bytes()).await, Ok(vec![EMPTY]));
-            // Without the watcher, no new layout version is proposed.
-            sleep(2 * FREEZE).await;
-            assert!(!is_accepted().await);
+        let _watch = start_watch(&node, &dispatcher);
+        sleep(2 * FREEZE).await;
+        assert!(accepts_writes(&node).await);
+        assert_eq!(node.layout().unwrap().version(), 2);
+    }
 
-            let (consensus, layouts) = (node.consensus.clone(), node.layouts.clone());
-            let _watch =
-                Background::run(watch(dispatcher, consensus, layouts, node.bucket_stores.clone()));
-            sleep(2 * FREEZE).await;
-            assert!(is_accepted().await);
-            assert_eq!(node.layout().unwrap().version(), version);
-        }
+    async fn start() -> (Node, Arc<Dispatcher>) {
+        let config = NodeConfig::new("ada", "127.0.0.1:0".parse().unwrap());
+        let node = Node::start(&Store::memory(), config).await.unwrap();
+        let dispatcher = Arc::new(Dispatcher::default());
+        assert!(dispatcher.bucket_stores.set(node.bucket_stores.clone()).is_ok());
+        (node, dispatcher)
+    }
+
+    fn start_watch(node: &Node, dispatcher: &Arc<Dispatcher>) -> Background {
+        let (consensus, layouts) = (node.consensus.clone(), node.layouts.clone());
+        Background::run(watch(dispatcher.clone(), consensus, layouts, node.bucket_stores.clone()))
+    }
+
+    async fn accepts_writes(node: &Node) -> bool {
+        node.ring().put(&Key::from("greeting"), b"hello".to_vec()).await.is_ok()
     }
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::compat;
 use super::dispatcher::Dispatcher;
 use super::gc_messages::{GcReply, GcRequest, GcResponse};
 use super::layouts::LayoutManager;
@@ -113,10 +112,6 @@ impl GarbageCollector {
     /// Returns the change that starts a GC, if there is enough garbage.
     async fn start_change(&mut self, layout: &Layout) -> Option<Change> {
         let estimates = self.ask_all(layout, GcRequest::Estimate).await;
-        // A member that doesn't answer may run the first release, which can't decode a layout with a GC.
-        if compat::allows_first_release(layout) && estimates.len() < layout.members().len() {
-            return None;
-        }
         let mut marks = VersionVector::default();
         let mut is_worth_it = false;
         for answer in estimates.values() {

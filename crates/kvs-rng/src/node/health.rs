@@ -19,7 +19,7 @@ use crate::consensus::Consensus;
 use crate::coordinator::Ring;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::Layout;
+use crate::layout::{Layout, UPGRADING};
 use crate::log::Logs;
 use crate::membership::{Membership, Seen};
 use crate::replica::Condition;
@@ -123,6 +123,9 @@ pub enum Unready {
         /// The number of all buckets.
         buckets: usize,
     },
+    /// The ring's feature level is below [`Level::OLDEST_SERVED`](crate::layout::Level::OLDEST_SERVED).
+    #[error("{UPGRADING}")]
+    Upgrading,
 }
 
 fn remedy(error: &DbaError) -> &'static str {
@@ -140,6 +143,7 @@ impl From<Unready> for DbaError {
             Unready::Recovering { .. }
                 | Unready::CatchingUp { .. }
                 | Unready::Changing
+                | Unready::Upgrading
                 | Unready::Ring(_)
                 | Unready::Entities { .. }
                 | Unready::CutOff { .. }
@@ -186,6 +190,7 @@ impl Health {
             // A stale directory or a former member never recovers, so report only the cause.
             self.check_member()
                 .and_then(|()| self.check_directory())
+                .and_then(|()| self.check_level())
                 .and_then(|()| self.check_data()),
             store.map_err(Unready::Store),
             self.check_consensus(),
@@ -205,6 +210,7 @@ impl Health {
         self.check_member()?;
         self.check_majority(true).await?;
         self.check_directory()?;
+        self.check_level()?;
         self.check_split_cluster()?;
         if let Some(reason) = self.consensus.status().stopped {
             return Err(Unready::Consensus(reason));
@@ -252,6 +258,11 @@ impl Health {
         let coordinator = self.ring.coordinator();
         let has_left = |layout: Arc<Layout>| layout.member(coordinator.id()).is_none();
         if coordinator.layout().is_some_and(has_left) { Err(Unready::Left) } else { Ok(()) }
+    }
+
+    fn check_level(&self) -> Result<(), Unready> {
+        let is_served = self.ring.coordinator().layout().is_none_or(|layout| layout.is_served());
+        if is_served { Ok(()) } else { Err(Unready::Upgrading) }
     }
 
     /// Detects a node that was once started without `--join`, and so bootstrapped its own cluster.

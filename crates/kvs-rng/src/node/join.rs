@@ -13,7 +13,7 @@ use super::seeds::Seeds;
 use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, ProposeError};
 use crate::identity::NodeId;
-use crate::layout::{Change, Layout, Level, Member};
+use crate::layout::{Change, Layout, Member};
 use crate::membership::Membership;
 use crate::transport::handshake::{Cause, HandshakeError};
 use crate::transport::secure::SecureError;
@@ -157,8 +157,7 @@ impl Joiner<'_> {
     /// Returns the change that makes this node a member.
     fn change(&self, layout: &Layout) -> Change {
         let me = self.me;
-        let is_by_name = self.config.replace_by_name && layout.level() >= Level::V2;
-        let previous = layout.members().values().find(|member| match is_by_name {
+        let previous = layout.members().values().find(|member| match self.config.replace_by_name {
             true => member.name == me.name,
             false => member.address == me.address,
         });

@@ -7,12 +7,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::sync::watch;
 
-use super::{compat, methods, relay};
+use super::{methods, relay};
 use crate::consensus::{self, LinkError};
 use crate::coordinator::message;
 use crate::identity::NodeId;
 use crate::membership::{Members, Membership};
-use crate::peers::{Layouts, PeerError, Peers};
+use crate::peers::{PeerError, Peers};
 use crate::transport::{CallError, Channel, Fault, Target, Transport};
 
 /// Calls other nodes by id. It prefers the address from gossip, which learns of a new address before the layout does.
@@ -118,17 +118,6 @@ impl Peers for Replicas {
 
     fn is_up(&self, node: NodeId) -> bool {
         self.client.address(node).is_some()
-    }
-
-    fn protocol(&self, node: NodeId) -> Option<u16> {
-        self.client.transport.protocol(node)
-    }
-
-    async fn check_supports_transactions(&self, node: NodeId) -> Result<(), PeerError> {
-        match self.layouts.current() {
-            Some(layout) => compat::check_supports_transactions(self, &layout, node).await,
-            None => Ok(()),
-        }
     }
 }
 

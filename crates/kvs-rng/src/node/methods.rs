@@ -42,16 +42,16 @@ pub const RELAY: u16 = 10;
 /// A request that the caller forwards for another member.
 pub(super) const RELAYED: u16 = 11;
 
-/// Asks for the node's backlog, to decide whether another node may be stopped. Needs feature level 2.
+/// Asks for the node's backlog, to decide whether another node may be stopped.
 pub(super) const BACKLOG: u16 = 12;
 
 /// Asks for the fingerprints of the node's cluster keys.
 pub(super) const KEYS: u16 = 13;
 
-/// Reads the node's system clock and the ring's time, and tells it of resets. Needs feature level 3.
+/// Reads the node's system clock and the ring's time, and tells it of resets.
 pub(super) const TIME: u16 = 14;
 
-/// A request about a snapshot for a backup. It needs feature level 2.
+/// A request about a snapshot for a backup.
 pub(super) const SNAPSHOT: u16 = 16;
 
 /// The fault codes that the node's [`Service`](crate::transport::Service) returns.

@@ -37,7 +37,6 @@ mod bootstrap;
 mod bucket_cleanup;
 mod clock_monitor;
 mod cluster_keys;
-mod compat;
 mod config;
 mod dispatcher;
 mod error;
@@ -61,6 +60,7 @@ mod read_only;
 mod rebalance_progress;
 mod rebalancer;
 mod relay;
+mod release_check;
 mod removal;
 mod restore;
 mod ring_clock;
@@ -143,7 +143,8 @@ impl Node {
     /// Starts a node that keeps all its state in `store`. Nothing else may write to that store.
     ///
     /// Returns once the node is a cluster member. That is immediate for an existing member or a new cluster. A joining
-    /// node waits without a timeout until it is admitted.
+    /// node waits without a timeout until it is admitted. A ring below [`Level::OLDEST_SERVED`] reports
+    /// [`Unready::Upgrading`] until most of its nodes have started.
     ///
     /// # Errors
     /// [`NodeError`]: settings that contradict the cluster or the store, addresses in use, a cluster

@@ -43,7 +43,7 @@ impl Node {
     /// in the errors that writers get. The caller chooses `id`, sends [heartbeats](Self::keep_stopped), and finally
     /// [resumes writes](Self::resume_writes).
     ///
-    /// Members may be down, unless they could still be running the first release, which can't block writes.
+    /// Members may be down.
     ///
     /// ```
     /// use kvs_core::{Dba, Key, Store};
@@ -62,7 +62,7 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if another backup has blocked writes, or a member doesn't support it;
+    /// [`ProposeError::Refused`] if another backup has blocked writes;
     /// [`ProposeError::NotNow`] if a member doesn't block writes in time, in which case writes resume.
     #[boxed]
     pub async fn stop_writes(&self, id: u64, saver: &str) -> Result<(), ProposeError> {

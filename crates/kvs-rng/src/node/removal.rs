@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::admission::AdmissionControl;
 use super::dispatcher::{Dispatcher, started};
-use super::methods::{self, ASK_TIMEOUT, faults};
+use super::methods::{self, ASK_TIMEOUT};
 use crate::consensus::Denial;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Member};
@@ -52,11 +52,6 @@ impl AdmissionControl {
             match answer {
                 Ok(true) => {
                     intact.insert(*id);
-                }
-                Err(CallError::Fault { fault, .. }) if fault.code == faults::NO_METHOD => {
-                    return Err(Denial::Refused(format!(
-                        "{name} runs an older release, which doesn't support forced removal: upgrade that node first"
-                    )));
                 }
                 _ => lacking.push(name.as_str()),
             }

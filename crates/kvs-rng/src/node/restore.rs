@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Node, refused};
 use crate::consensus::ProposeError;
-use crate::layout::{Change, Level, Saver};
+use crate::layout::{Change, Saver};
 
 /// A restore that sends no heartbeat for this long is interrupted.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(15);
@@ -26,7 +26,7 @@ impl Node {
     /// errors. Safe to repeat.
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] below feature level 2, or if a backup or another restore blocks writes.
+    /// [`ProposeError::Refused`] if a backup or another restore blocks writes.
     #[doc(hidden)]
     #[boxed]
     pub async fn begin_restore(
@@ -35,9 +35,6 @@ impl Node {
         client: &str,
         is_partial: bool,
     ) -> Result<(), ProposeError> {
-        if self.layout().is_none_or(|layout| layout.level() < Level::V2) {
-            return Err(refused("a replacing restore needs `kvs ring upgrade`"));
-        }
         if let Some(other) = self.restore().filter(|it| it.id != id && !it.is_interrupted()) {
             // Its process may have died a moment ago.
             let until = Instant::now() + WAIT_MAX;

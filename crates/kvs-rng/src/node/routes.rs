@@ -15,7 +15,7 @@ use super::layouts::LayoutManager;
 use super::link::PeerClient;
 use super::{methods, relay};
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level};
+use crate::layout::Layout;
 use crate::peers::Layouts;
 use crate::transport::{CallError, Channel, Target};
 
@@ -52,10 +52,7 @@ impl RouteFinder {
         for round in 0_usize.. {
             sleep(PERIOD).await;
             let Some(layout) = self.layouts.current() else { continue };
-            let relays = match layout.level() >= Level::V2 {
-                true => self.relays(&layout, round).await,
-                false => BTreeMap::new(),
-            };
+            let relays = self.relays(&layout, round).await;
             self.report(&layout, &relays, &mut detours);
             self.client.transport.set_relays(relays);
             if let Some(logs) = self.dispatcher.logs.get() {

@@ -16,7 +16,7 @@ use super::link::PeerClient;
 use super::methods;
 use crate::bucket_store::BucketStores;
 use crate::coordinator::Coordinator;
-use crate::layout::{Layout, Level, Member};
+use crate::layout::{Layout, Member};
 use crate::log::Logs;
 use crate::transport::{Channel, Fault};
 
@@ -61,8 +61,8 @@ pub enum StopBlocker {
     /// Reads or writes need every replica. Waiting doesn't help.
     #[error("the quorum needs every replica, so stopping any node makes keys unavailable")]
     NoRedundancy,
-    /// The ring's feature level is too old to ask the other members. Waiting doesn't help.
-    #[error("the other members can't be asked before `kvs ring upgrade`")]
+    /// The ring was stored by an older release, and doesn't serve yet.
+    #[error("the ring has not upgraded itself yet")]
     Level,
 }
 
@@ -122,14 +122,12 @@ impl Node {
     #[boxed]
     pub async fn stop_blockers(&self) -> Vec<StopBlocker> {
         let Some(layout) = self.layout() else { return vec![StopBlocker::NoRedundancy] };
-        let can_ask = layout.level() >= Level::V2;
         let of_ring = [
             (!survives_one_stop(&layout)).then_some(StopBlocker::NoRedundancy),
-            (!can_ask).then_some(StopBlocker::Level),
+            (!layout.is_served()).then_some(StopBlocker::Level),
             layout.progress().map(|_| StopBlocker::Rebalancing),
         ];
-        let asked = layout.members().values().filter(|member| can_ask || member.id == self.id);
-        let of_members = asked.map(|member| async move {
+        let of_members = layout.members().values().map(|member| async move {
             match self.backlog_of(member).await {
                 Some(backlog) => backlog.blockers(&member.name),
                 None => vec![StopBlocker::Unreachable { member: member.name.clone() }],

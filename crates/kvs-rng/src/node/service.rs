@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use super::dispatcher::{Dispatcher, started};
 use super::methods::{self, faults};
 use super::upgrade::Release;
-use super::{compat, freeze, gc_messages, read_only, relay, removal};
+use super::{freeze, gc_messages, read_only, relay, removal};
 use crate::layout::Arrivals;
 use crate::transport::{Fault, Peer, Service};
 
@@ -14,10 +14,7 @@ impl Service for Dispatcher {
     async fn call(&self, from: &Peer, method: u16, body: Vec<u8>) -> Result<Vec<u8>, Fault> {
         match method {
             methods::CONSENSUS => Ok(started(&self.consensus)?.handle(from.node, &body).await),
-            methods::FREEZE => {
-                let is_timed = from.protocol == compat::FIRST_RELEASE;
-                freeze::freeze(self, is_timed, &body).await
-            }
+            methods::FREEZE => freeze::freeze(self, &body).await,
             methods::ARRIVALS => methods::encode(&Arrivals::of(self).await?),
             methods::COLLECTION => gc_messages::serve(self, &body).await,
             methods::STOPPED => read_only::serve(self).await,

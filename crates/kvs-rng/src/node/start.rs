@@ -1,5 +1,7 @@
 //! Node startup.
 //!
+//! A node whose ring was stored by an older release first checks that no member still runs it (`release_check.rs`).
+//!
 //! 1. **Identity.** The node reads its id, or generates one in an empty directory. It increments and syncs its
 //!    *incarnation*, which counts its starts (`identity.rs`).
 //! 2. **Data.** The replica determines how the previous run ended, and whether it needs recovery (`replica/start.rs`).
@@ -10,7 +12,8 @@
 //! 5. **Membership.** A node with a stored layout continues, whichever peers are up. A node without one joins through
 //!    its seeds (`join.rs`), or bootstraps a cluster (`bootstrap.rs`).
 //! 6. **Announcement.** If the node's name or address has changed, it proposes that change to the layout.
-//! 7. **Clock.** The node compares its clock with those of other members (`clock_monitor.rs`).
+//! 7. **Upgrade.** The node raises the ring's feature level if that needs no operator (`upgrade.rs`).
+//! 8. **Clock.** The node compares its clock with those of other members (`clock_monitor.rs`).
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -40,20 +43,20 @@ use super::routes::RouteFinder;
 use super::seeds::Seeds;
 use super::stale_directory::StaleDirectoryCheck;
 use super::{
-    Node, admission, bucket_cleanup, compat, event_loop, freeze, idle_sync, join, open_ports,
-    read_only, upgrade,
+    Node, admission, bucket_cleanup, event_loop, freeze, idle_sync, join, open_ports, read_only,
+    release_check, upgrade,
 };
 use crate::bucket_store::BucketStores;
 use crate::consensus::{self, Consensus, FoundError};
 use crate::coordinator::{Coordinator, Ring};
 use crate::hints::Hints;
 use crate::identity::ClusterId;
-use crate::layout::{Layout, Member};
+use crate::layout::{Layout, Level, Member};
 use crate::log::{self, Logs};
 use crate::membership::{self, Membership};
 use crate::peers::Layouts;
 use crate::replica::{Condition, Replica};
-use crate::transport::{self, Transport};
+use crate::transport::{self, PROTOCOL, PROTOCOL_MIN, Transport};
 use crate::version::{AHEAD_MAX, HybridClock, VersionVector};
 
 /// Closes the transport and the logs on drop. The request handlers hold the transport, so reference counting alone
@@ -76,10 +79,13 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     if !config.read_lease.is_zero() && !READ_LEASE.contains(&config.read_lease) {
         return Err(NodeError::ReadLease { found: config.read_lease });
     }
+    let stored_layout = consensus::held_layout(store).await?;
+    if let Some(layout) = &stored_layout {
+        release_check::check(&config, layout).await?;
+    }
     let mut identity = Identity::next(store, &config.env, &config.cluster_name).await?;
     let id = identity.node;
     let store = &idle_sync::store(store, identity.incarnation).await?;
-    let stored_layout = consensus::held_layout(store).await?;
     if stored_layout.is_none() && !config.join.is_empty() {
         // No majority has confirmed the time of an embedded store, so it must not reach the ring.
         store.forget_time()?;
@@ -232,7 +238,6 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     };
     let events = event_loop::run(
         id,
-        transport.clone(),
         membership.clone(),
         layouts.clone(),
         bucket_stores.clone(),
@@ -291,15 +296,14 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     layouts.enter().await;
     check_cluster(&config, &identity, &layout)?;
     transport.set_cluster(layout.cluster());
-    transport.set_protocol_min(compat::protocol_min(&layout));
     if identity.cluster.is_none() {
         identity.cluster = Some(layout.cluster());
         identity.save(store).await?;
     }
     let announcement = Announcement { consensus: consensus.clone(), layouts: layouts.clone(), me };
     background.extend(announcement.announce().await?);
-    if stored_layout.is_some() {
-        upgrade::upgrade_if_only_member(id, &consensus, &layouts).await;
+    if stored_layout.is_some() || !layout.is_served() {
+        upgrade::raise_level(id, &consensus, &layouts).await;
         background.push(Background::run(upgrade::watch(id, consensus.clone(), layouts.clone())));
     }
 
@@ -378,6 +382,7 @@ fn transport_config(config: &NodeConfig, identity: &Identity) -> transport::Conf
         config.cluster_name.as_str(),
         config.listen,
     );
+    transport.protocols = PROTOCOL_MIN..=PROTOCOL;
     transport.advertise = config.advertise;
     transport.cluster = identity.cluster;
     transport.keep_alive = config.keep_alive;
@@ -413,6 +418,10 @@ async fn bootstrap(
     consensus: &Consensus,
     me: Member,
 ) -> Result<Arc<Layout>, NodeError> {
+    let level = config.level.max(Level::OLDEST_SERVED);
+    if level != config.level {
+        tracing::warn!(configured = %config.level, %level, "the configured feature level is too old, so the ring starts at a higher one");
+    }
     let layout = Layout::found(
         ClusterId::new(&config.env),
         &config.cluster_name,
@@ -421,7 +430,7 @@ async fn bootstrap(
         config.quorum.unwrap_or_default(),
         me,
     )?
-    .with_level(config.level);
+    .with_level(level);
     let founded = consensus.found(layout).await;
     // An earlier start may have bootstrapped the cluster before it crashed.
     let existing = consensus.layout().borrow().clone();

@@ -1,4 +1,11 @@
 //! Raises the ring's [feature level](Level), and finds out which release each member runs.
+//!
+//! The operator raises the level with [`Node::upgrade`], which every member must confirm. In two cases the nodes do it:
+//!
+//! - **The ring is below [`Level::OLDEST_SERVED`].** Until then, a node coordinates no records and owns no entities, so no
+//!   other code has to check for those levels. The members aren't asked, so a lost one doesn't block the upgrade. That is
+//!   safe because the handshake admits only releases that support the level.
+//! - **The ring has one member**, so there is no other node to wait for.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,18 +19,18 @@ use tokio::time::{sleep, timeout};
 
 use super::layouts::LayoutManager;
 use super::link::PeerClient;
-use super::methods::{self, ASK_TIMEOUT, faults};
+use super::methods::{self, ASK_TIMEOUT};
 use super::{CHANGE_TIMEOUT, ENTER_MAX, Node, refused};
 use crate::consensus::{Consensus, ProposeError};
 use crate::identity::{Incarnation, NodeId};
 use crate::layout::{Layout, Level, Member};
 use crate::peers::Layouts;
-use crate::transport::{CallError, Channel};
+use crate::transport::Channel;
 
 /// The maximum number of attempts if the layout keeps changing while the members are asked.
 const ATTEMPTS_MAX: usize = 20;
-/// How often a ring below the latest level checks whether it has shrunk to one node.
-const CHECK_PERIOD: Duration = Duration::from_secs(5);
+/// How often a ring below the latest level checks whether it can upgrade itself.
+const CHECK_PERIOD: Duration = Duration::from_secs(1);
 
 /// The release that a node runs. See [`Node::releases`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,11 +45,6 @@ pub struct Release {
 impl Release {
     pub(super) fn current(version: &str) -> Self {
         Self { version: version.to_owned(), level: Level::LATEST }
-    }
-
-    /// Describes the releases without the `RELEASE` method. They all have the same version.
-    fn without_levels() -> Self {
-        Self { version: "0.1.0".to_owned(), level: Level::BASE }
     }
 }
 
@@ -77,7 +79,9 @@ impl Node {
             if layout.level() < Level::LATEST {
                 let others = layout.members().values().filter(|member| member.id != self.id);
                 try_join_all(others.map(|member| check_supports_latest(&client, member))).await?;
-                layout = match self.propose_level(&layout, Level::LATEST).await {
+                let upgraded =
+                    self.consensus.upgrade(layout.version(), Level::LATEST, CHANGE_TIMEOUT);
+                layout = match upgraded.await {
                     Err(ProposeError::Refused { layout: Some(newer), .. }) if newer != layout => {
                         newer
                     }
@@ -91,19 +95,6 @@ impl Node {
         }
         let reason = "the layout keeps changing: try again when the rebalance has finished";
         Err(ProposeError::NotNow(reason.to_owned()))
-    }
-
-    /// Raises the feature level to `level` without asking the members. The simulation uses it for the upgrade that an
-    /// earlier release would have made.
-    #[cfg(feature = "model")]
-    #[boxed]
-    pub async fn upgrade_to(&self, level: Level) -> Result<Arc<Layout>, ProposeError> {
-        let layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
-        self.propose_level(&layout, level).await
-    }
-
-    async fn propose_level(&self, of: &Layout, level: Level) -> Result<Arc<Layout>, ProposeError> {
-        self.consensus.upgrade(of.version(), level, CHANGE_TIMEOUT).await
     }
 
     /// Returns the release of each member that is up and answers within a second. See [`upgrade`](Self::upgrade) for an
@@ -147,35 +138,31 @@ async fn check_supports_latest(client: &PeerClient, member: &Member) -> Result<(
 
 async fn ask(client: &PeerClient, member: &Member) -> Result<Release, String> {
     let how = (Channel::Control, methods::RELEASE);
-    match client.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT).await {
-        Ok(answer) => methods::decode(&answer).map_err(|error| error.to_string()),
-        Err(CallError::Fault { fault, .. }) if fault.code == faults::NO_METHOD => {
-            Ok(Release::without_levels())
-        }
-        Err(error) => Err(error.to_string()),
-    }
+    let reply = client.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT).await;
+    methods::decode(&reply.map_err(|error| error.to_string())?).map_err(|error| error.to_string())
 }
 
-/// Upgrades the ring if `node` is its only member, since there is no other node to wait for.
-pub(super) async fn upgrade_if_only_member(
-    node: NodeId,
-    consensus: &Consensus,
-    layouts: &LayoutManager,
-) {
-    let Some(layout) = layouts.current() else { return };
-    if layout.level() == Level::LATEST || !layout.members().keys().eq([&node]) {
+/// Tries once to raise the level as far as that needs no operator.
+pub(super) async fn raise_level(node: NodeId, consensus: &Consensus, layouts: &LayoutManager) {
+    let Some(layout) = layouts.newest() else { return };
+    let is_only_member = layout.members().keys().eq([&node]);
+    let level = if is_only_member { Level::LATEST } else { Level::OLDEST_SERVED };
+    if layout.level() >= level {
         return;
     }
-    match consensus.upgrade(layout.version(), Level::LATEST, ENTER_MAX).await {
-        Ok(upgraded) => drop(timeout(ENTER_MAX, layouts.reach(upgraded.version())).await),
+    match consensus.upgrade(layout.version(), level, ENTER_MAX).await {
+        // Another node may have been first.
+        Ok(newer) | Err(ProposeError::Refused { layout: Some(newer), .. }) => {
+            let _ = timeout(ENTER_MAX, layouts.reach(newer.version())).await;
+        }
         Err(error) => tracing::warn!(%node, %error, "the feature level was not raised yet"),
     }
 }
 
-/// Repeats [`upgrade_if_only_member`] until the ring is at the latest level.
+/// Repeats [`raise_level`] until the ring is at the latest level.
 pub(super) async fn watch(node: NodeId, consensus: Arc<Consensus>, layouts: Arc<LayoutManager>) {
-    while layouts.current().is_none_or(|layout| layout.level() < Level::LATEST) {
+    while !layouts.has_level(Level::LATEST) {
         sleep(CHECK_PERIOD).await;
-        upgrade_if_only_member(node, &consensus, &layouts).await;
+        raise_level(node, &consensus, &layouts).await;
     }
 }

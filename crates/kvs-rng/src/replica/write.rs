@@ -7,8 +7,9 @@ use std::sync::atomic::Ordering;
 
 use kvs_core::engine::WriteSet;
 use kvs_core::env::uncancelled;
+use kvs_core::internal::ESSENTIAL_PARTITION;
 use kvs_core::limits::{self, BATCH_OPS_MAX, LimitError};
-use kvs_core::{DbaError, ESSENTIAL_PARTITION, Key, Order, Outcome, RowKind};
+use kvs_core::{DbaError, Key, Order, Outcome, RowKind};
 use tokio::time::Instant;
 
 use super::buckets::Locked;

@@ -15,8 +15,6 @@ pub(crate) struct FakePeer {
     /// Replaces the echo.
     pub(crate) reply: Option<Result<Vec<u8>, PeerError>>,
     pub(crate) is_down: bool,
-    /// The protocol version of its last handshake.
-    pub(crate) protocol: Option<u16>,
 }
 
 #[async_trait]
@@ -33,10 +31,6 @@ impl Peers for FakePeer {
 
     fn is_up(&self, _: NodeId) -> bool {
         !self.is_down
-    }
-
-    fn protocol(&self, _: NodeId) -> Option<u16> {
-        self.protocol
     }
 }
 

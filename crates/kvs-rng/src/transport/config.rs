@@ -14,6 +14,8 @@ use crate::identity::{ClusterId, Incarnation, NodeId};
 
 /// The protocol version of this release.
 pub const PROTOCOL: u16 = 7;
+/// The protocol version of the previous release. A node refuses older peers.
+pub(crate) const PROTOCOL_MIN: u16 = 7;
 
 /// The configuration of a [`Transport`](super::Transport).
 #[derive(Clone, Debug)]

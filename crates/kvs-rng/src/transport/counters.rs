@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
@@ -34,8 +34,6 @@ pub(super) struct Traffic {
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
     errors: AtomicU64,
-    /// The protocol version of the latest outbound connection; 0 before the first.
-    pub(super) protocol: AtomicU16,
 }
 
 impl Traffic {

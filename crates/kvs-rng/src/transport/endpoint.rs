@@ -4,7 +4,6 @@ use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -203,10 +202,19 @@ impl Dial for Node {
         };
         tracing::info!(%address, peer = %peer.node, ?channel, protocol = peer.protocol, "connected");
         let traffic = self.counters.of(peer.node);
-        traffic.protocol.store(peer.protocol, Ordering::Relaxed);
         connection.reader.established(traffic.clone());
         Ok(Client::start(peer, connection, self.config.keep_alive, traffic))
     }
+}
+
+/// Returns the node at `address` after one handshake, without starting a transport.
+pub(crate) async fn identify(
+    config: Config,
+    network: Arc<dyn Network>,
+    address: SocketAddr,
+) -> Result<Peer, ConnectError> {
+    let own = config.listen;
+    Ok(Node::new(config, network, own).open(address, Channel::Control).await?.0)
 }
 
 /// Accepts connections until the transport drains. New connections beyond the limit are closed immediately, so

@@ -47,8 +47,10 @@ mod tests;
 
 pub use admission::Door;
 pub use client::{CALLS_IN_FLIGHT_MAX, UNSENT_BYTES_MAX};
+pub(crate) use config::PROTOCOL_MIN;
 pub use config::{Config, ConfigError, PROTOCOL};
 pub use counters::PeerCounters;
+pub(crate) use endpoint::identify;
 pub use error::{CallError, ConnectError, Reason, StartError};
 pub use handshake::{Channel, Peer};
 pub use node::{Target, Transport};

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_core::env::net::Network;
@@ -175,12 +174,6 @@ impl Transport {
     /// Returns the traffic with each peer since startup, ordered by id.
     pub fn counters(&self) -> Vec<(NodeId, PeerCounters)> {
         self.node.counters.snapshot()
-    }
-
-    /// Returns the protocol version negotiated on the latest connection to `node`, or `None` if there was none.
-    pub(crate) fn protocol(&self, node: NodeId) -> Option<u16> {
-        Some(self.node.counters.of(node).protocol.load(Ordering::Relaxed))
-            .filter(|version| *version > 0)
     }
 
     /// Closes the transport immediately, as if the process had been killed. Running requests are aborted.

@@ -6,7 +6,6 @@ use std::time::Duration;
 use kvs_core::env::{Clock, SystemClock};
 use kvs_core::testing::SkewedClock;
 use kvs_core::{Dba, Key};
-use kvs_rng::layout::Level;
 use kvs_rng::version::AHEAD_MAX;
 
 use crate::entities::add;
@@ -73,14 +72,6 @@ async fn expired_rows_are_dropped_only_up_to_a_time_that_a_majority_has_reached(
     machines[1].restart().await;
     let restarted = now();
     until("the horizon advances", async || horizon(&machines[0]) > restarted).await;
-}
-
-/// Older releases don't support the new clock request.
-#[tokio::test(flavor = "multi_thread")]
-async fn clocks_are_compared_at_the_base_level_too() {
-    let machines = cluster_with(2, (2, 2, 1), |_, config| config.level = Level::BASE).await;
-    let clock = &machines[1].node().env().clock;
-    until("a time is confirmed", async || clock.confirmed_ms() > 0).await;
 }
 
 /// Checks for each pair of writers that every node reads the later write.

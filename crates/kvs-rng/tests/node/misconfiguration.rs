@@ -108,11 +108,10 @@ async fn speaks(protocols: RangeInclusive<u16>) -> Transport {
     Transport::start(config, Arc::new(Sockets), env, Arc::new(Silent)).await.unwrap()
 }
 
-/// The first release can't decode a layout with hash tags.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_release_without_hash_tags() {
+async fn a_release_before_the_previous_one() {
     let founder = founder(None).await;
-    let older = speaks(1..=1).await;
+    let older = speaks(1..=6).await;
     let refused = older.peer(founder.config.listen, Channel::Control, Duration::from_secs(60));
     let said = refused.await.unwrap_err().to_string();
     assert!(said.contains("needs a newer release"), "{said}");

@@ -8,7 +8,7 @@ use kvs_rng::log::Owner;
 use kvs_rng::node::Node;
 
 use crate::entities::{add, add_at};
-use crate::support::{Machine, all_up, as_first_release, cluster, cluster_with, until};
+use crate::support::{Machine, all_up, cluster, cluster_with, until};
 
 async fn write(node: &Node) -> Result<(), DbaError> {
     node.ring().put(&Key::from("key"), b"later".to_vec()).await
@@ -77,28 +77,6 @@ async fn writes_resume_when_the_heartbeats_stop() {
     machines[leads].restart().await;
     all_up(&machines).await;
     all_write(&machines).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_first_backup_needs_all_members_if_one_may_run_the_first_release() {
-    let mut machines = cluster_with(3, (3, 2, 2), |_, config| as_first_release(config)).await;
-    all_write(&machines).await;
-    machines[2].kill().await;
-    until("it is missed", async || {
-        let error = machines[0].node().stop_writes(7, "a backup").await.unwrap_err();
-        error.to_string().contains("node 2 must be up for the ring's first")
-    })
-    .await;
-    machines[2].restart().await;
-    all_up(&machines).await;
-    until("writing stops", async || machines[0].node().stop_writes(7, "a backup").await.is_ok())
-        .await;
-    machines[0].node().resume_writes(7).await.unwrap();
-    machines[2].kill().await;
-    until("the second backup starts without it", async || {
-        machines[0].node().stop_writes(8, "a backup").await.is_ok()
-    })
-    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

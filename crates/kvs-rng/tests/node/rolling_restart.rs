@@ -1,7 +1,6 @@
 //! Rolling restarts: when a node is ready, and when the next one may be stopped.
 
 use kvs_core::Key;
-use kvs_rng::layout::Level;
 use kvs_rng::node::{StopBlocker, Unready};
 
 use crate::entities::add;
@@ -69,7 +68,7 @@ async fn a_node_that_blocks_writes_is_not_ready() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_signal_says_when_waiting_does_not_help() {
-    let machines = cluster_with(2, (3, 2, 2), |_, config| config.level = Level::BASE).await;
+    let machines = cluster(2, (3, 2, 2)).await;
     let blockers = machines[0].node().stop_blockers().await;
-    assert!(blockers.starts_with(&[StopBlocker::NoRedundancy, StopBlocker::Level]), "{blockers:?}");
+    assert!(blockers.starts_with(&[StopBlocker::NoRedundancy]), "{blockers:?}");
 }

@@ -8,9 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use async_trait::async_trait;
 use kvs_core::env::net::{BoxByteStream, Datagrams, Listener, Network, Sockets};
 
-use crate::support::{
-    Machine, all_up, as_first_release, cluster_with, config, kept_waiting, until,
-};
+use crate::support::{Machine, all_up, config, kept_waiting, until};
 
 /// Real sockets, with name resolution under the test's control.
 #[derive(Default)]
@@ -92,20 +90,6 @@ async fn a_seed_may_start_later() {
     }
     let (joiner, ()) = tokio::join!(joining, founder.restart());
     all_up(&[founder, joiner]).await;
-}
-
-/// In a ring of the first release, every member is asked for its release. While one is down, the newcomer waits and the ring keeps serving.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_deferred_join_blocks_no_writes() {
-    let mut machines = cluster_with(3, (3, 2, 2), |_, config| as_first_release(config)).await;
-    machines[2].kill().await;
-    let newcomer = config("newcomer", &[machines[0].config.listen]);
-    let _newcomer = kept_waiting(newcomer).await;
-    until("a put is taken, and what it wrote stays", async || {
-        machines[0].put("greeting", "hello").await;
-        machines[1].get("greeting").await.is_ok_and(|found| found == Some(b"hello".to_vec()))
-    })
-    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,7 +9,7 @@ use kvs_core::engine::WriteSet;
 use kvs_core::env::Background;
 use kvs_core::{Dba, DbaError, Key, Order, RowKind, Store, prefix_end};
 use kvs_rng::hash::Hashing;
-use kvs_rng::layout::{Level, Quorum};
+use kvs_rng::layout::Quorum;
 use kvs_rng::node::{Node, NodeConfig, NodeError};
 use kvs_rng::replica::{Condition, ReplicaError};
 use kvs_rng::version::{LastWriteWins, Resolver};
@@ -41,12 +41,6 @@ pub(crate) fn config(name: &str, seeds: &[SocketAddr]) -> NodeConfig {
 /// Returns the name of a test record.
 pub(crate) fn key(n: usize) -> String {
     format!("key {n}")
-}
-
-/// Bootstraps the ring as the first release did: at the base level, and without hash tags.
-pub(crate) fn as_first_release(config: &mut NodeConfig) {
-    config.level = Level::BASE;
-    config.hashing = Some(postcard::from_bytes(&[32, BUCKETS]).unwrap());
 }
 
 impl Machine {

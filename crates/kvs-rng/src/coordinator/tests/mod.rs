@@ -43,10 +43,6 @@ enum Link {
     LosesAnswers,
     /// Requests are delayed.
     Slow(Duration),
-    /// The peer runs an old release without the newer methods.
-    Old,
-    /// Requests for this method are dropped.
-    Misses(u16),
 }
 
 /// The state shared by all nodes.
@@ -93,16 +89,7 @@ impl Peers for Router {
                     return Err(lost());
                 }
             }
-            Some(Link::Misses(missed)) if method == missed => {
-                sleep(deadline).await;
-                return Err(lost());
-            }
-            Some(Link::Old) if method > message::PROBE => {
-                return Err(PeerError { sent: false, reason: "no such method".to_owned() });
-            }
-            Some(Link::LosesAnswers | Link::Old | Link::Misses(_)) | None => {
-                tokio::task::yield_now().await
-            }
+            Some(Link::LosesAnswers) | None => tokio::task::yield_now().await,
         }
         let node = self.world.nodes.lock().get(&to).cloned();
         let node = node.expect("there is such a node");

@@ -76,12 +76,11 @@ fn invalid_changes_are_rejected() {
 }
 
 #[test]
-fn a_namesake_replaces_a_member_from_level_2() {
+fn a_namesake_replaces_a_member() {
     let layout = ring(64, 2, &[node(1), node(2), node(3)]);
     let member = Member { name: node(2).name, ..node(4) };
     let change = Change::Replace { old: node(2).id, member };
-    refused(&layout.clone().with_level(Level::BASE), &change, "its address is");
-    let next = layout.clone().with_level(Level::V2).apply(&change).unwrap();
+    let next = layout.apply(&change).unwrap();
     assert_eq!(next.table(), &layout.table().replaced(node(2).id, node(4).id));
 }
 

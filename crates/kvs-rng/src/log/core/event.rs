@@ -108,8 +108,7 @@ pub enum Action<P> {
         position: Position,
         /// The page number, starting at 0.
         page: u64,
-        /// Whether all pages reflect the same position. Otherwise each page includes the changes since the previous
-        /// one.
+        /// Always false: each page includes the changes since the previous one.
         is_fixed: bool,
     },
     /// The node owns the bucket, and commands may be submitted against the state at the end of the log.

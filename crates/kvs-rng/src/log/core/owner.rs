@@ -286,16 +286,10 @@ impl<P: Payload> Core<P> {
         match next {
             // A duplicate or delayed reply.
             Some(next) if next <= page && next != 0 => return,
-            Some(0) => {
-                peer.snapshot = None;
-                peer.is_fixed = !peer.is_fixed;
-            }
-            Some(next) => {
-                let position = if peer.is_fixed { position } else { committed };
-                peer.snapshot = Some((position, next));
-            }
+            Some(0) => peer.snapshot = None,
+            Some(next) => peer.snapshot = Some((committed, next)),
             None => {
-                (peer.snapshot, peer.is_fixed) = (None, false);
+                peer.snapshot = None;
                 peer.holds(position.seq);
             }
         }
@@ -424,7 +418,7 @@ impl<P: Payload> Core<P> {
         let (epoch, layout, round) = (owner.epoch, self.voters.layout, owner.round);
         let (commit, floor) = (self.log.commit, self.log.floor.seq);
         let prev = self.log.position(peer.next.saturating_sub(1));
-        let (committed, is_fixed) = (self.log.committed(), peer.is_fixed);
+        let committed = self.log.committed();
         let (message, snapshot) = match (peer.snapshot, prev) {
             (None, Some(prev)) => {
                 let entries = self.page(peer.next);
@@ -437,7 +431,7 @@ impl<P: Payload> Core<P> {
         actions.push(match (message, snapshot) {
             (Some(message), _) => Action::Send { to, message },
             (None, Some((position, page))) => {
-                Action::Page { to, epoch, layout, position, page, is_fixed }
+                Action::Page { to, epoch, layout, position, page, is_fixed: false }
             }
             (None, None) => return,
         });
@@ -473,7 +467,7 @@ impl<P: Payload> Core<P> {
         self.on_unanswered(to);
         let Role::Owner(owner) = &mut self.role else { return };
         if let Some(peer) = owner.peers.get_mut(&to) {
-            (peer.snapshot, peer.is_fixed) = (None, false);
+            peer.snapshot = None;
         }
     }
 }

@@ -19,10 +19,6 @@ pub(super) struct Peer {
     pub(super) sent_commit: u64,
     /// The position and next page of the snapshot that is being sent.
     pub(super) snapshot: Option<(Position, u64)>,
-    /// Whether all pages of the snapshot reflect one position, as the first release requires. Such a replica asks for
-    /// page 0 again if the position changes, but so does any replica that has restarted. The owner therefore alternates
-    /// between the two modes.
-    pub(super) is_fixed: bool,
 }
 
 impl Peer {
@@ -37,7 +33,6 @@ impl Peer {
             round: 0,
             sent_commit: 0,
             snapshot: None,
-            is_fixed: false,
         }
     }
 

@@ -15,13 +15,21 @@ use tokio::time::Instant;
 
 use super::changes::Changes;
 use super::rows;
-use super::snapshot::{IDLE_AFTER, IDLE_MAX, OVERHEAD, PAGE_BYTES, PAGE_ROWS, Page, REPLICAS_MAX};
+use super::snapshot::{IDLE_MAX, OVERHEAD};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::bucket::BucketLog;
 use crate::log::entry::Position;
 use crate::rare_cell::RareCell;
 
+/// A page ends once it has this many bytes.
+const PAGE_BYTES: usize = 1 << 20;
+/// The maximum number of rows in a page.
+const PAGE_ROWS: usize = 10_000;
+/// The maximum number of concurrent snapshots for replicas. A further one starts when another finishes or becomes idle.
+const REPLICAS_MAX: usize = 16;
+/// A replica's snapshot is idle after this long without a read.
+const IDLE_AFTER: Duration = Duration::from_secs(2);
 /// The limit on buffered changes for all snapshots together. Beyond it, the largest snapshot is aborted and restarted,
 /// since its replica can't keep up with the writes.
 const WRITTEN_BYTES_MAX: usize = 64 << 20;
@@ -29,6 +37,9 @@ const WRITTEN_BYTES_MAX: usize = 64 << 20;
 const WRITTEN_PAGE_BYTES: usize = 4 << 20;
 /// Each page that has been sent lets a snapshot stall this much longer before it counts as idle.
 const PATIENCE_PER_PAGE: Duration = Duration::from_millis(10);
+
+/// Rows by inner key, and whether this is the last page.
+pub(crate) type Page = (Vec<StoredRow>, bool);
 
 /// The snapshots that are being sent.
 pub(crate) struct FuzzySnapshots {

@@ -15,5 +15,4 @@ pub(crate) mod writes;
 
 pub(crate) use changes::Changes;
 pub(crate) use queue::Work;
-pub(crate) use snapshot::Consumer;
 pub(crate) use writer::{Writer, WrittenBucket};

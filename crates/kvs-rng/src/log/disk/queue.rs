@@ -11,13 +11,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use kvs_core::shards::Shards;
+use kvs_core::internal::Shards;
 
 use super::changes::Changes;
-use super::snapshot::Consumer;
 use crate::hash::Bucket;
 use crate::log::bucket::BucketLog;
-use crate::log::entry::Position;
 
 /// A write takes queued changes until it has its lane's share of this many bytes.
 const WRITE_BYTES: usize = 8 << 20;
@@ -26,14 +24,8 @@ const WRITE_BYTES: usize = 8 << 20;
 pub(crate) enum Work {
     /// Changes that are written atomically.
     Changes(Vec<Changes>),
-    /// Starts a copy-on-write snapshot for `to` at `position`, of the rows whose inner keys start with `prefix`.
-    Snapshot {
-        bucket: Arc<BucketLog>,
-        to: Consumer,
-        position: Position,
-        prefix: Vec<u8>,
-        then: Callback,
-    },
+    /// Starts a copy-on-write snapshot for `reader`, of the rows whose inner keys start with `prefix`.
+    Snapshot { bucket: Arc<BucketLog>, reader: u64, prefix: Vec<u8>, then: Callback },
     /// A barrier: runs after all earlier work of the bucket is written.
     Then(Bucket, Callback),
 }

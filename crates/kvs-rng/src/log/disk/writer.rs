@@ -122,10 +122,10 @@ impl Writer {
                     Work::Snapshot { bucket, .. } if bucket.is_dead() => {}
                     Work::Then(_, then) => then(),
                     Work::Changes(group) => changes.push(group),
-                    Work::Snapshot { bucket, to, position, prefix, then } => {
+                    Work::Snapshot { bucket, reader, prefix, then } => {
                         // The lock excludes single-replica writes, which bypass the writer.
                         let state = bucket.lock();
-                        self.snapshots.begin(&bucket, to, position, prefix);
+                        self.snapshots.begin(&bucket, reader, prefix);
                         drop(state);
                         then();
                     }

@@ -18,7 +18,7 @@ const VERSION: u8 = 1;
 const GROUP: u8 = 2;
 /// The tag of a flush, which deletes all rows of the bucket.
 const FLUSH: u8 = 3;
-/// The bit in the tags [`VERSION`] and [`GROUP`] that marks writes which reclaim space. Needs feature level 3.
+/// The bit in the tags [`VERSION`] and [`GROUP`] that marks writes which reclaim space.
 const MAKES_ROOM: u8 = 0x80;
 /// The approximate size of an entry, excluding its writes.
 const OVERHEAD: usize = 128;
@@ -36,12 +36,11 @@ pub const WRITES_BYTES_MAX: usize = 24 << 20;
 /// ├────┼─────────────────────────────────────────────────────────────┤
 /// │ 02 │ for each of several entities: length, and the same postcard │
 /// ├────┼─────────────────────────────────────────────────────────────┘
-/// │ 03 │ a flush: removes all rows of the bucket (feature level 2)
+/// │ 03 │ a flush: removes all rows of the bucket
 /// └────┘
 /// ```
 ///
-/// The first release rejects form `02`, along with the whole message that contains it. So it is used only if all
-/// replicas support it. From feature level 3 on, writes that reclaim space have the tags `81` and `82`.
+/// Writes that reclaim space have the tags `81` and `82`.
 ///
 /// Command ids and results are ordinary rows of the entity, so they need no field here. A replica that applies the
 /// writes also learns which commands were applied.

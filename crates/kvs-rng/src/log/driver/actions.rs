@@ -44,8 +44,8 @@ impl Driver {
                 self.persist(bucket, state, number, changes, sync, rows);
             }
             Action::Commit { upto } => self.commit(bucket, state, upto),
-            Action::Page { to, epoch, layout, position, page, is_fixed } => {
-                let asked = PageRequest { to, epoch, layout, position, page, is_fixed };
+            Action::Page { to, epoch, layout, position, page, .. } => {
+                let asked = PageRequest { to, epoch, layout, position, page };
                 self.send_page(bucket, state, asked);
             }
             Action::Serving { epoch } => {
@@ -154,7 +154,7 @@ impl Driver {
             }
         }
         let trim = changes.trim.and_then(|floor| {
-            let deleted = state.trim(floor, self.retention_limit());
+            let deleted = state.trim(floor, self.retention.limit());
             state.usage.trim(&self.buckets.usage, floor.seq);
             self.watch_retention(state);
             deleted

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use kvs_core::env::spawn;
-use kvs_core::store::Priority;
 use kvs_core::{Result, StoredRow};
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
@@ -193,10 +192,6 @@ impl Driver {
     /// Records that another node can't write its logs.
     pub(crate) fn handle_fails(&self, from: NodeId) -> Vec<u8> {
         self.peers.failed(from);
-        if !self.announces_space() {
-            // A full disk is the usual cause, and this is the only sign of it.
-            self.space.note_peer(from, Priority::Consuming);
-        }
         Vec::new()
     }
 }

@@ -16,8 +16,9 @@ mod trim;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use kvs_core::entity::{RecentBuilds, RowCache, Watches};
+use kvs_core::entity::{RowCache, Watches};
 use kvs_core::env::{Env, spawn};
+use kvs_core::internal::RecentBuilds;
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, Store, StoredRow};

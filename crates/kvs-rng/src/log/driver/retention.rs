@@ -17,7 +17,6 @@ use kvs_core::{Order, Result, Store};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Driver;
-use crate::layout::Level;
 use crate::log::Logs;
 use crate::log::bucket::{BucketLog, Segments, State};
 use crate::log::disk::{Changes, Work, format, rows};
@@ -50,7 +49,7 @@ impl Retention {
         Self { store: store.clone(), limit, is_running }
     }
 
-    fn limit(&self) -> u64 {
+    pub(super) fn limit(&self) -> u64 {
         self.limit.load(Ordering::Relaxed)
     }
 
@@ -62,13 +61,6 @@ impl Retention {
 }
 
 impl Driver {
-    /// Returns how much one log may retain. That is nothing below feature level 2, because a replica of an earlier
-    /// release would keep the same entries in memory.
-    pub(super) fn retention_limit(&self) -> u64 {
-        let is_upgraded = self.layouts.current().is_some_and(|it| it.level() >= Level::V2);
-        if is_upgraded { self.retention.limit() } else { 0 }
-    }
-
     /// Starts the background task if this log retains entries. The task runs until no log does.
     pub(super) fn watch_retention(self: &Arc<Self>, state: &State) {
         if !state.retained.is_empty() && !self.retention.is_running.swap(true, Ordering::SeqCst) {

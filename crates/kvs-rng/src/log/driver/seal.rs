@@ -215,9 +215,7 @@ impl Driver {
             // The reads must be committed, and must have been the latest state.
             Event::Confirm { ticket: number, upto: state.last }
         } else if let Ok(mut writes) = Writes::of_rows(&rows, priority) {
-            if writes.makes_room() && self.announces_space() {
-                writes.tag();
-            }
+            writes.tag();
             ticket.entry.get_or_init(|| Position { epoch, seq: state.last + 1 });
             // The commit of the entry also confirms the batch's reads, because it is appended after them.
             Event::Submit { ticket: number, payloads: vec![writes] }

@@ -11,7 +11,7 @@ use crate::identity::NodeId;
 use crate::layout::Stage;
 use crate::log::bucket::{BucketLog, State};
 use crate::log::core::{Event, Message};
-use crate::log::disk::{Consumer, Work};
+use crate::log::disk::Work;
 use crate::log::entry::{Epoch, Position};
 
 /// The fields of [`Action::Page`](crate::log::core::Action::Page).
@@ -21,7 +21,6 @@ pub(super) struct PageRequest {
     pub(super) layout: u64,
     pub(super) position: Position,
     pub(super) page: u64,
-    pub(super) is_fixed: bool,
 }
 
 impl Driver {
@@ -31,17 +30,14 @@ impl Driver {
         state: &mut State,
         asked: PageRequest,
     ) {
-        let PageRequest { to, position, page, is_fixed, .. } = asked;
+        let PageRequest { to, position, page, .. } = asked;
         state.asked.insert(to, Instant::now());
         if page == 0 && self.start_replay(bucket, state, to) {
             return;
         }
-        let has_begun = match is_fixed {
-            true => page > 0 || self.writer.snapshots.has(bucket.id, to, position),
-            false => self.writer.fuzzy.has(bucket.id, to, position, page),
-        };
+        let has_begun = self.writer.fuzzy.has(bucket.id, to, position, page);
         let has_moved = position != state.core.log().committed();
-        if !is_fixed && !has_begun && has_moved && self.writer.fuzzy.is_next(bucket.id, to, page) {
+        if !has_begun && has_moved && self.writer.fuzzy.is_next(bucket.id, to, page) {
             // A duplicate request: the writer is about to start this page.
             return;
         }
@@ -54,32 +50,23 @@ impl Driver {
         // The page reflects the commit index, so apply all committed entries first.
         self.checkpoint(bucket, state);
         let (driver, bucket) = (self.clone(), bucket.clone());
-        self.write(if is_fixed {
-            let then = Box::new(move || drop(spawn(send)));
-            Work::Snapshot { bucket, to: Consumer::Replica(to), position, prefix: Vec::new(), then }
-        } else {
-            Work::Then(
-                bucket.id,
-                Box::new(move || {
-                    let backlog = |node| driver.outbox.backlog(node);
-                    driver.writer.fuzzy.begin(&bucket, to, position, page, backlog);
-                    spawn(send);
-                }),
-            )
-        });
+        self.write(Work::Then(
+            bucket.id,
+            Box::new(move || {
+                let backlog = |node| driver.outbox.backlog(node);
+                driver.writer.fuzzy.begin(&bucket, to, position, page, backlog);
+                spawn(send);
+            }),
+        ));
     }
 
     async fn send_begun_page(self: &Arc<Self>, bucket: &Arc<BucketLog>, asked: PageRequest) {
-        let PageRequest { to, epoch, layout, position, page, is_fixed } = asked;
-        let is_throttled = !is_fixed && self.is_learner(bucket.id, to);
+        let PageRequest { to, epoch, layout, position, page } = asked;
+        let is_throttled = self.is_learner(bucket.id, to);
         if is_throttled {
             self.wait_for_throttle(bucket, to).await;
         }
-        let found = match is_fixed {
-            true => self.writer.snapshots.page(bucket, to, position, page).await,
-            false => self.writer.fuzzy.page(bucket, to, position, page).await,
-        };
-        match found {
+        match self.writer.fuzzy.page(bucket, to, position, page).await {
             // The rows may have changed during the read.
             _ if bucket.is_dead() => {}
             Ok(Some((rows, last))) => {

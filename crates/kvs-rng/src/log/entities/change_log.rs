@@ -9,7 +9,7 @@ use kvs_core::Result;
 use kvs_core::entity::capability::ChangeLogs;
 use kvs_core::entity::changelog::SubscriberCache;
 use kvs_core::entity::ledger;
-use kvs_core::key_events::KeyEvents;
+use kvs_core::internal::key_events::KeyEvents;
 
 use super::Entities;
 use crate::hash::{Bucket, Hashing};

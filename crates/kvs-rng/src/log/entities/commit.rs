@@ -12,7 +12,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::counts::{counts_for, prepare_counts};
 use super::{CommandGuard, CommandSlot, UNCOMMITTED_BYTES_MAX, deposed, view};
-use crate::layout::Level;
 use crate::log::bucket::{BucketLog, Completion, State, Ticket};
 use crate::log::disk::writes::Writes;
 use crate::log::driver::{Driver, MAJORITY_TIMEOUT};
@@ -115,8 +114,7 @@ fn join(
     let is_pipelined = guard.pending.is_some();
     let (bucket, is_write) = (&guard.bucket, !writes.is_empty());
     let mut state = bucket.lock();
-    // Below feature level 2, a replica may reject an entry for several entities.
-    let is_full = |bytes| bytes + size > BATCH_BYTES_MAX || !driver.layouts.has_level(Level::V2);
+    let is_full = |bytes| bytes + size > BATCH_BYTES_MAX;
     if is_write && state.batch.as_ref().is_some_and(|it| it.bytes > 0 && is_full(it.bytes)) {
         driver.seal(bucket, &mut state);
     }

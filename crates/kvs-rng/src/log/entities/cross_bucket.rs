@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
-use kvs_core::entity::IMPORT_PREFIX;
+use kvs_core::internal::IMPORT_PREFIX;
 use kvs_core::{Batch, Database, DbaError, Outcome, Result};
 use tokio::time::Instant;
 
@@ -143,9 +143,7 @@ impl Entities {
         }
         for (part, payload) in parts.values().zip(payloads.values_mut()) {
             self.driver.admit(&part.bucket, payload.size(), payload.priority()).await?;
-            if self.driver.announces_space() {
-                payload.tag();
-            }
+            payload.tag();
         }
         self.driver.participation.fences.check(writes)?;
         let counts = prepare_counts(&self.driver, None, writes).await;

@@ -9,8 +9,7 @@
 use std::sync::Arc;
 
 use kvs_core::entity::Place;
-use kvs_core::entity::capability::Cluster;
-use kvs_core::{CallOptions, DbaError, Order, Outcome, Result};
+use kvs_core::{CallOptions, Order, Outcome, Result};
 use tokio::time::{Instant, timeout_at};
 
 use super::commit::{await_outcome, check_capacity};
@@ -36,12 +35,8 @@ impl BucketLog {
 }
 
 impl Entities {
-    /// See [`Cluster::flush`].
+    /// See [`Cluster::flush`](kvs_core::entity::capability::Cluster::flush).
     pub(super) async fn flush_bucket(&self, name: &[u8], options: &CallOptions) -> Result<()> {
-        if !self.is_upgraded() {
-            let on = "before `kvs ring upgrade`";
-            return Err(DbaError::Unsupported { operation: "flushing a bucket", on });
-        }
         let until = until(options)?;
         let mut bucket = self.driver.bucket_of(name).await?;
         let is_empty = self.is_empty(&bucket, until).await?;

@@ -26,9 +26,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use kvs_core::entity::RecentBuilds;
 use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Begun, Changes, Held, PendingCommits, Turn, View, capability, history};
+use kvs_core::internal::RecentBuilds;
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
     Batch, CallOptions, CommandId, Dba, DbaError, EntityStore, Outcome, Result, Session,
@@ -175,12 +175,6 @@ impl Entities {
         if !guard.participants.is_empty() {
             return Box::pin(self.append_cross_bucket(*guard, &writes)).await;
         }
-        if writes.len() > 1 && !self.driver.layouts.has_level(Level::V2) {
-            let replicas = guard.bucket.lock().voters.replicas();
-            for node in replicas.into_iter().filter(|node| *node != self.driver.id) {
-                self.driver.peers.check_supports_transactions(node).await?;
-            }
-        }
         if Instant::now() >= guard.until {
             return Err(timed_out());
         }
@@ -317,7 +311,7 @@ impl EntityStore for Entities {
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {
-        self.driver.notifier.changes()
+        Some(self.driver.notifier.changes())
     }
 
     fn as_transactions(&self) -> Option<&dyn capability::Transactions> {
@@ -455,25 +449,9 @@ impl capability::Snapshots for Entities {
 
 #[async_trait]
 impl capability::Cluster for Entities {
-    fn is_upgraded(&self) -> bool {
-        self.driver.layouts.has_level(Level::V2)
-    }
-
-    fn supports(&self, name: &[u8], since: Since) -> bool {
-        /// The protocol version of the second release.
-        const SECOND_RELEASE: u16 = 5;
-        let owner_protocol = || {
-            let bucket = self.driver.layouts.current()?.bucket_of(name);
-            self.driver.peers.protocol(self.driver.likely_owner(bucket)?)
-        };
-        match since {
-            Since::FirstRelease => true,
-            Since::SecondRelease => {
-                owner_protocol().is_none_or(|version| version >= SECOND_RELEASE)
-            }
-            Since::Level2 => self.driver.layouts.has_level(Level::V2),
-            _ => self.driver.layouts.has_level(Level::V3),
-        }
+    fn supports(&self, _name: &[u8], since: Since) -> bool {
+        // No command runs below level 3.
+        since <= Since::Level3 || self.driver.layouts.has_level(Level::LATEST)
     }
 
     fn part_of(&self, name: &[u8]) -> Option<u32> {

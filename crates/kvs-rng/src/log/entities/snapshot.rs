@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::COMMAND_TIMEOUT;
 use super::tail::{CommittedRows, refused};
 use crate::log::bucket::BucketLog;
-use crate::log::disk::{Consumer, Work, rows};
+use crate::log::disk::{Work, rows};
 use crate::log::driver::Driver;
 use crate::log::error;
 
@@ -37,8 +37,7 @@ pub(crate) async fn begin(driver: &Arc<Driver>, name: &[u8]) -> Result<u64> {
         driver.checkpoint(&bucket, &mut state);
         let work = Work::Snapshot {
             bucket: bucket.clone(),
-            to: Consumer::Reader(reader),
-            position: state.core.log().committed(),
+            reader,
             prefix: stored_key::partition_prefix(RowKind::Entity, name),
             // The caller may have stopped waiting.
             then: Box::new(move || begun.send(()).unwrap_or_default()),

@@ -10,7 +10,6 @@ use kvs_core::entity::{CountedRows, Counts, Held, Ranks, RowKey, header, lay_ove
 use kvs_core::limits::{check_clustering, check_partition};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Page, Result, Scan, stream};
 
-use crate::layout::Level;
 use crate::log::bucket::{BucketLog, Progress};
 use crate::log::disk::rows;
 use crate::log::driver::Driver;
@@ -232,12 +231,11 @@ impl Dba for TailRows {
     }
 
     fn has_level_3(&self) -> bool {
-        self.driver.layouts.has_level(Level::V3)
+        true
     }
 
-    /// Below feature level 2 there are no counts, so leaderboards keep the skip lists that older nodes read.
     fn ranks(&self) -> Option<&dyn Ranks> {
-        if self.driver.layouts.has_level(Level::V2) { Some(self) } else { None }
+        Some(self)
     }
 }
 

@@ -66,17 +66,6 @@ impl PeerHealth {
         self.peers.is_up(node)
     }
 
-    /// See [`Peers::protocol`].
-    pub(crate) fn protocol(&self, node: NodeId) -> Option<u16> {
-        self.peers.protocol(node)
-    }
-
-    /// See [`Peers::check_supports_transactions`].
-    pub(crate) async fn check_supports_transactions(&self, node: NodeId) -> kvs_core::Result<()> {
-        let checked = self.peers.check_supports_transactions(node).await;
-        checked.map_err(|error| error::unavailable(&error.reason))
-    }
-
     /// Returns whether gossip reports the node as up, and its last call succeeded, however long ago that was.
     pub(crate) fn is_responsive(&self, node: NodeId) -> bool {
         self.peers.is_up(node) && self.failed_at(node).is_none()

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use kvs_core::internal::Shards;
 use kvs_core::memory::Pool;
-use kvs_core::shards::Shards;
 use parking_lot::MutexGuard;
 
 use super::health::PeerHealth;

@@ -13,8 +13,6 @@
 //! - when a peer acknowledges a name, because a commit may have come before the subscription;
 //! - when a subscription breaks, because the peer may have committed and then crashed;
 //! - once per second while it can't subscribe at a peer that is up, or while most replicas of a name are down.
-//!
-//! The messages need feature level 2. Below it, readers poll.
 
 mod message;
 mod publisher;
@@ -25,7 +23,7 @@ use std::sync::Arc;
 use kvs_core::Result;
 use kvs_core::entity::Changes;
 use kvs_core::env::{Background, Random};
-use kvs_core::key_events::{KeyEvents, Topic};
+use kvs_core::internal::key_events::{KeyEvents, Topic};
 use parking_lot::Mutex;
 
 use super::disk::format;
@@ -33,7 +31,6 @@ use super::disk::writes::Writes;
 use super::network::PeerHealth;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::Level;
 use crate::peers::Layouts;
 use message::{Notification, WHAT};
 use publisher::Publisher;
@@ -63,9 +60,9 @@ impl Notifier {
         Self { readers, publisher, layouts, subscriber }
     }
 
-    /// Returns the table that readers subscribe to, or `None` below feature level 2.
-    pub(crate) fn changes(&self) -> Option<Arc<Changes>> {
-        (self.layouts.current()?.level() >= Level::V2).then(|| self.readers.clone())
+    /// Returns the table that readers subscribe to.
+    pub(crate) fn changes(&self) -> Arc<Changes> {
+        self.readers.clone()
     }
 
     pub(crate) fn key_events(&self) -> &Arc<KeyEvents> {

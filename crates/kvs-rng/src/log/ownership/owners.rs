@@ -14,7 +14,6 @@ use tokio::sync::broadcast;
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::Level;
 use crate::log::disk::format;
 use crate::log::{CALL, Logs};
 use crate::peers::PeerError;
@@ -187,7 +186,7 @@ impl Owners for Logs {
         let (layout, peers) = (self.driver.layouts.current()?, &self.driver.peers);
         let (replicas, zone) =
             (layout.replicas(layout.bucket_of(name)), layout.zone_of(self.driver.id));
-        if zone.is_empty() || replicas.contains(&self.driver.id) || layout.level() < Level::V3 {
+        if zone.is_empty() || replicas.contains(&self.driver.id) {
             return None;
         }
         let mut nearby = replicas.iter().copied().filter(|node| layout.zone_of(*node) == zone);

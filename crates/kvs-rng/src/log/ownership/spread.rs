@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use super::take_over::COOLDOWN;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level};
+use crate::layout::Layout;
 use crate::log::Logs;
 use crate::log::bucket::{BucketLog, Role};
 use crate::log::core::Event;
@@ -141,7 +141,7 @@ impl Driver {
         loop {
             sleep(PERIOD).await;
             let Some(layout) = self.layouts.current() else { continue };
-            let is_settled = layout.level() >= Level::V2 && layout.progress().is_none();
+            let is_settled = layout.progress().is_none();
             let databases: Vec<_> = preferred_owners(&layout).collect();
             let mut due = Vec::new();
             for id in self.ownership.misplaced.take(&layout, databases.iter().map(|(_, id, _)| *id))

@@ -51,7 +51,7 @@ impl Driver {
     /// Returns the log and epoch for `name` if [`bucket_of`](Self::bucket_of) and [`own`](Self::own) would succeed
     /// without waiting.
     pub(crate) fn owned(&self, name: &[u8]) -> Option<(Arc<BucketLog>, Epoch)> {
-        let layout = self.layouts.current()?;
+        let layout = self.layouts.current().filter(|layout| layout.is_served())?;
         let id = layout.bucket_of(name);
         let is_replica = layout.replicas(id).contains(&self.id);
         let bucket = self.buckets.get(id).filter(|_| is_replica)?;

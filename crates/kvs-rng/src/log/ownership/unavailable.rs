@@ -10,10 +10,12 @@ use kvs_core::{DbaError, Result};
 use tokio::time::Instant;
 
 use crate::hash::Bucket;
+use crate::layout::{Level, UPGRADING};
 use crate::log::Logs;
 use crate::log::bucket::BucketLog;
 use crate::log::driver::Driver;
 use crate::log::entry::Epoch;
+use crate::log::error;
 use crate::rare_cell::RareCell;
 
 /// The maximum number of buckets per retry.
@@ -27,13 +29,16 @@ impl Driver {
     /// Like [`try_own`](Self::try_own), and records the bucket if it ends up without an owner.
     ///
     /// # Errors
-    /// The same errors as `try_own`.
+    /// The same errors as `try_own`, and a retryable one until the ring of an older release has been upgraded.
     pub(crate) async fn own(
         self: &Arc<Self>,
         bucket: &mut Arc<BucketLog>,
         name: &[u8],
         until: Instant,
     ) -> Result<Epoch> {
+        if !self.layouts.has_level(Level::OLDEST_SERVED) {
+            return Err(error::unavailable(UPGRADING));
+        }
         let id = bucket.id;
         let owned = match bucket.now().accepting().filter(|_| self.participation.check().is_ok()) {
             Some(epoch) => Ok(epoch),

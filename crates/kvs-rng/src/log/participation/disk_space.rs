@@ -26,7 +26,6 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use crate::identity::NodeId;
-use crate::layout::Level;
 use crate::log::bucket::BucketLog;
 use crate::log::core::{Event, Message, Voters};
 use crate::log::disk::format;
@@ -129,11 +128,6 @@ impl DiskSpace {
 }
 
 impl Driver {
-    /// Returns whether the nodes exchange notices, and mark the entries that reclaim space.
-    pub(crate) fn announces_space(&self) -> bool {
-        self.layouts.has_level(Level::V3)
-    }
-
     /// Returns whether a majority of `voters` is up and accepts `priority`. `accepts` says whether this node does.
     fn majority_accepts(&self, voters: &Voters, priority: Priority, accepts: bool) -> bool {
         voters.majority(|node| match node == self.id {
@@ -202,14 +196,12 @@ impl Driver {
         if self.space.check(item.size(), Priority::Data).await.is_ok() {
             return true;
         }
-        let (voters, has_notices) = (bucket.lock().voters.clone(), self.announces_space());
-        // Without notices, this node can't tell whether the others can do without it.
-        if has_notices && (!voters.votes(self.id) || self.others_have_space(&voters)) {
+        let voters = bucket.lock().voters.clone();
+        if !voters.votes(self.id) || self.others_have_space(&voters) {
             return false;
         }
         // Entries in flight are few, but a backlog could use up the space for take-overs.
-        has_notices && is_uncommitted
-            || self.space.check(item.size(), Priority::Freeing).await.is_ok()
+        is_uncommitted || self.space.check(item.size(), Priority::Freeing).await.is_ok()
     }
 
     /// Starts the task that tells the other members while this node is full, and when it has space again.
@@ -218,7 +210,7 @@ impl Driver {
     }
 
     async fn send_notices(&self, lowest: Priority) {
-        let layout = self.layouts.current().filter(|_| self.announces_space());
+        let layout = self.layouts.current();
         let Some((layout, body)) = layout.zip(format::encode(WHAT, &lowest).ok()) else { return };
         let others = layout.members().keys().filter(|to| **to != self.id && self.peers.is_up(**to));
         let notify =

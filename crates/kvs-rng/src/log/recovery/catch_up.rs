@@ -40,8 +40,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// The longest pause while the node's readiness depends on the next round.
 const PAUSE_RETURNING: Duration = Duration::from_millis(400);
-/// After this many rounds without a message from a live owner, that owner has nothing to send. Older releases send
-/// nothing to a current replica while they hold a lease.
+/// After this many rounds without a message from a live owner, that owner has nothing to send.
 const SILENT_ROUNDS: usize = 10;
 
 /// The other replicas' replies for one bucket.

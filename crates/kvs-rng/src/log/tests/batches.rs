@@ -10,7 +10,6 @@ use super::*;
 /// Returns a cluster whose bucket of `{a}` has an owner, and that owner.
 async fn owned() -> (Arc<Cluster>, usize) {
     let cluster = Cluster::new(3, "3,2,2").await;
-    cluster.set_level(Level::V2);
     cluster.add(0, "{a}").await;
     let owner = cluster.replicas("{a}")[0];
     (cluster, owner)
@@ -114,7 +113,8 @@ async fn a_listing_includes_the_open_batch() {
     let writes = Batch::new().put(header::CLUSTERING, header::encode("counter", &1).unwrap());
     write_batch(&*entities, b"{a}new", writes, &options).await.unwrap();
     let cursor = Place::part(cluster.layout.bucket_of(b"{a}").0);
-    let page = entities.names(b"{a}new", &cursor, 3, &CallOptions::default()).await.unwrap();
+    let page =
+        entities.catalog().names(b"{a}new", &cursor, 3, &CallOptions::default()).await.unwrap();
     assert_eq!(page.names.len(), 1);
     pending.wait().await.unwrap();
 }

@@ -22,7 +22,7 @@ async fn get(entities: &dyn EntityStore) -> Option<u64> {
     }
     loop {
         // The header is unavailable while unapplied entries are being trimmed.
-        match entities.header(b"a", &CallOptions::default()).await.unwrap() {
+        match entities.snapshots().header(b"a", &CallOptions::default()).await.unwrap() {
             Some(header) => return header.map(|header| number(Some(header))),
             None => tokio::task::yield_now().await,
         }
@@ -64,7 +64,7 @@ async fn only_a_single_voter_serves_headers_locally() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let owner = cluster.logs(cluster.replicas("a")[0]).unwrap().entities();
     set(&*owner, Some(1)).await;
-    assert_eq!(owner.header(b"a", &CallOptions::default()).await.unwrap(), None);
+    assert_eq!(owner.snapshots().header(b"a", &CallOptions::default()).await.unwrap(), None);
     // The checkpoint applies the header and caches it.
     sleep(Duration::from_secs(2)).await;
     assert_eq!(owner.try_header(b"a", &CallOptions::default()), None);
@@ -111,7 +111,7 @@ async fn a_cached_row_follows_writes_and_flushes() {
                 .await;
             if before == 2 {
                 let entities = cluster.logs(owner).unwrap().entities();
-                entities.flush(b"a", &CallOptions::default()).await.unwrap();
+                entities.cluster().flush(b"a", &CallOptions::default()).await.unwrap();
             }
         }
     }
@@ -146,5 +146,8 @@ async fn an_expired_header_is_found_at_an_earlier_time() {
     sleep(Duration::from_secs(6)).await;
     logs.driver.buckets.cache.forget_all();
     assert_eq!(logs.entities().rows().get(&key).await.unwrap(), None);
-    assert_eq!(logs.entities().rows_at(now_ms).get(&key).await.unwrap(), Some(header));
+    assert_eq!(
+        logs.entities().transactions().rows_at(now_ms).get(&key).await.unwrap(),
+        Some(header)
+    );
 }

@@ -9,7 +9,8 @@ pub(super) async fn add_to_all(
 ) -> Result<(), DbaError> {
     let options = CallOptions::default();
     let names: BTreeSet<Arc<[u8]>> = counters.iter().map(|name| name.as_bytes().into()).collect();
-    let Begun::Turn(turn) = entities.begin_all(names.clone(), &options).await? else {
+    let Begun::Turn(turn) = entities.transactions().begin_all(names.clone(), &options).await?
+    else {
         panic!("it has no id")
     };
     let rows = entities.rows_of(&turn);
@@ -18,7 +19,7 @@ pub(super) async fn add_to_all(
         let before = number(rows.get(&Key::new(&*name, [0x10])).await?);
         writes.push((name, Batch::new().put([0x10], (before + 1).to_be_bytes().to_vec())));
     }
-    entities.submit_all(turn, writes, Vec::new()).await
+    entities.transactions().submit_all(turn, writes, Vec::new()).await
 }
 
 #[tokio::test(start_paused = true)]

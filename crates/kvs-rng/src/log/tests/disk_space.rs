@@ -10,9 +10,8 @@ use super::*;
 const NOTICED: Duration = Duration::from_secs(2);
 
 /// Starts three nodes, and returns their disks and the replicas of the counter `a`. The first replica owns it, and it is 1.
-async fn start(level: Level) -> (Arc<Cluster>, [Disk; 3], [usize; 3]) {
+async fn start() -> (Arc<Cluster>, [Disk; 3], [usize; 3]) {
     let mut cluster = Cluster::new(3, "3,2,2").await;
-    cluster.set_level(level);
     let disks = [cluster.use_disk(0).await, cluster.use_disk(1).await, cluster.use_disk(2).await];
     let replicas: [usize; 3] = cluster.replicas("a").try_into().unwrap();
     cluster.add(replicas[0], "a").await;
@@ -40,22 +39,20 @@ async fn read(cluster: &Cluster, n: usize) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn a_take_over_copies_entries_to_full_disks() {
-    for level in [Level::V2, Level::V3] {
-        let (cluster, disks, [owner, second, third]) = start(level).await;
-        cluster.kill(third, true);
-        write_at(&cluster, owner, false).await.unwrap();
-        disks.iter().for_each(|disk| set_full(disk, true));
-        cluster.kill(owner, true);
-        cluster.start(third, false).await;
+    let (cluster, disks, [owner, second, third]) = start().await;
+    cluster.kill(third, true);
+    write_at(&cluster, owner, false).await.unwrap();
+    disks.iter().for_each(|disk| set_full(disk, true));
+    cluster.kill(owner, true);
+    cluster.start(third, false).await;
 
-        assert_eq!(read(&cluster, second).await, 1);
-        write_at(&cluster, second, true).await.unwrap();
-    }
+    assert_eq!(read(&cluster, second).await, 1);
+    write_at(&cluster, second, true).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn refused_writes_do_not_disturb_reads_and_deletes() {
-    let (cluster, disks, [owner, ..]) = start(Level::V3).await;
+    let (cluster, disks, [owner, ..]) = start().await;
     disks.iter().for_each(|disk| set_full(disk, true));
     sleep(NOTICED).await;
     for _ in 0..3 {
@@ -69,7 +66,7 @@ async fn refused_writes_do_not_disturb_reads_and_deletes() {
 
 #[tokio::test(start_paused = true)]
 async fn writes_continue_exactly_while_a_majority_has_space() {
-    let (cluster, disks, [first, second, third]) = start(Level::V3).await;
+    let (cluster, disks, [first, second, third]) = start().await;
     set_full(&disks[first], true);
     sleep(NOTICED).await;
     for expected in 1..10 {
@@ -99,7 +96,7 @@ async fn pops_leave_space_for_deletes_and_deletes_for_take_overs() {
     const FOR_DELETES: u64 = 2 * BATCH_BYTES_MAX as u64;
 
     for is_owner_full in [false, true] {
-        let (cluster, disks, [owner, second, third]) = start(Level::V3).await;
+        let (cluster, disks, [owner, second, third]) = start().await;
         let delete = || submit_at(&cluster, owner, Batch::new().delete([0x11]));
         for (used, accepted) in
             [(0, [true, true]), (FOR_DELETES - 1, [false, true]), (FOR_DELETES, [false, false])]
@@ -119,7 +116,7 @@ async fn pops_leave_space_for_deletes_and_deletes_for_take_overs() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_restarts_on_a_full_disk_after_a_power_loss() {
-    let (cluster, disks, [owner, second, _]) = start(Level::V3).await;
+    let (cluster, disks, [owner, second, _]) = start().await;
     disks.iter().for_each(|disk| set_full(disk, true));
     cluster.kill(second, true);
     *cluster.read_lease.lock() = Duration::from_secs(1);

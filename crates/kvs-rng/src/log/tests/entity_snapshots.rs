@@ -19,7 +19,9 @@ async fn write(logs: &Logs, row: u8, value: Option<Vec<u8>>) {
 
 async fn hold(logs: &Logs) -> Arc<dyn Dba> {
     let entities = logs.entities();
-    entities.held(entities.hold(Arc::from(*b"a"), &CallOptions::default()).await.unwrap())
+    entities
+        .snapshots()
+        .pinned(entities.snapshots().pin(Arc::from(*b"a"), &CallOptions::default()).await.unwrap())
 }
 
 /// Reads all rows in small pages.
@@ -53,7 +55,7 @@ async fn a_snapshot_ignores_later_commands() {
 
     // Other nodes don't have the snapshot, and it expires when it is idle.
     let other = cluster.logs(cluster.replicas("a")[1]).unwrap();
-    assert!(rows(&*other.entities().held(7)).await.is_err());
+    assert!(rows(&*other.entities().snapshots().pinned(7)).await.is_err());
     sleep(Duration::from_secs(61)).await;
     write(&logs, 0, None).await;
     sleep(Duration::from_secs(2)).await;

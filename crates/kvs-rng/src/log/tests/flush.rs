@@ -14,7 +14,13 @@ async fn flush(cluster: &Cluster) -> usize {
     loop {
         for n in cluster.replicas(NAME) {
             let Some(logs) = cluster.logs(n) else { continue };
-            if logs.entities().flush(NAME.as_bytes(), &CallOptions::default()).await.is_ok() {
+            if logs
+                .entities()
+                .cluster()
+                .flush(NAME.as_bytes(), &CallOptions::default())
+                .await
+                .is_ok()
+            {
                 return n;
             }
         }
@@ -113,6 +119,6 @@ async fn the_gc_scan_finds_entities_after_their_owner_is_lost() {
     // The other replicas don't know yet that the entry is committed.
     cluster.kill(owner, true);
     let entities = cluster.logs(next).unwrap().entities();
-    let gone = async || entities.survey(&Place::default(), 10).await.unwrap().gone;
+    let gone = async || entities.catalog().survey(&Place::default(), 10).await.unwrap().gone;
     until("the scan finds the rows", async || gone().await == [NAME.as_bytes()]).await;
 }

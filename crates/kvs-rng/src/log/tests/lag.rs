@@ -1,9 +1,6 @@
 use std::sync::atomic::Ordering;
 
 use super::*;
-use crate::log::core::Message;
-use crate::log::disk::format;
-use crate::log::network::{Item, MESSAGES};
 
 const ROW_BYTES: usize = 1 << 20;
 
@@ -83,47 +80,6 @@ async fn an_aborted_snapshot_is_restarted() {
         given_up += u32::from(owner.driver.writer.fuzzy.give_up(bucket, late, 10));
     }
     cluster.assert_converges("a", 1).await;
-}
-
-/// The first release requires all pages to have the same position.
-#[tokio::test(start_paused = true)]
-async fn a_replica_of_the_first_release_gets_a_fixed_snapshot() {
-    let (cluster, replicas, owner) = left_behind().await;
-    cluster.start(replicas[2], false).await;
-    let late = cluster.ids[replicas[2]];
-    cluster.world.first_release.lock().insert(late, None);
-    owner.seen_up(late);
-    for row in 0..20 {
-        write(&owner, "a", row, Some(100)).await;
-    }
-    add_at(&owner, "a", &CallOptions::default()).await.unwrap();
-    cluster.assert_converges("a", 2).await;
-    let view = cluster.view(replicas[2], "a", &Session::new()).await;
-    for row in 0..80 {
-        let found = view.rows().get(&Key::new("a", [0x20, row])).await.unwrap();
-        assert_eq!(found.map(|bytes| bytes[0]), Some(if row < 20 { 100 } else { row }), "{row}");
-    }
-}
-
-/// Splits `body` into the messages that a replica of the first release accepts, and its replies to the others.
-pub(super) fn of_first_release(staged: &mut Option<Position>, body: &[u8]) -> (Vec<u8>, Vec<Item>) {
-    let items: Vec<Item> = format::decode(MESSAGES, body).unwrap();
-    let (mut taken, mut refused) = (Vec::new(), Vec::new());
-    for mut item in items {
-        match item.message {
-            Message::Install { epoch, position, page: 1.., .. } if *staged != Some(position) => {
-                item.message = Message::Installed { epoch, position, next: Some(0) };
-                item.rows.clear();
-                refused.push(item);
-            }
-            Message::Install { position, .. } => {
-                *staged = Some(position);
-                taken.push(item);
-            }
-            _ => taken.push(item),
-        }
-    }
-    (format::encode(MESSAGES, &taken).unwrap(), refused)
 }
 
 /// The writes during the transfer far exceed the buffer for changes.

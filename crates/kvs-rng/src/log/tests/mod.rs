@@ -46,7 +46,6 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::disk::format;
-use super::network::{Item, MESSAGES};
 use super::*;
 use crate::hash::Bucket;
 use crate::identity::{Incarnation, NodeId};
@@ -81,8 +80,6 @@ struct World {
     /// The nodes with a stale data directory.
     unsound: Mutex<BTreeSet<NodeId>>,
     calls: Mutex<u64>,
-    /// The nodes of the first release, with the position of the last snapshot page that each accepted.
-    first_release: Mutex<BTreeMap<NodeId, Option<Position>>>,
     /// One in this many messages is lost, delayed or duplicated; 0 means none.
     faults: Mutex<u64>,
 }
@@ -134,20 +131,8 @@ impl Peers for Router {
                 let _ = node.handle(from, method, &body).await;
             });
         }
-        let (mut body, mut refused) = (body, Vec::new());
-        if let Some(staged) = self.world.first_release.lock().get_mut(&to)
-            && method == REQUEST
-        {
-            (body, refused) = lag::of_first_release(staged, &body);
-        }
         let handled = tokio::time::timeout(deadline, node.handle(self.me, method, &body)).await;
-        let mut answer = handled.map_err(|_elapsed| lost())?;
-        if !refused.is_empty()
-            && let Ok(body) = &mut answer
-        {
-            refused.extend(format::decode::<Vec<Item>>(MESSAGES, body).unwrap());
-            *body = format::encode(MESSAGES, &refused).unwrap();
-        }
+        let answer = handled.map_err(|_elapsed| lost())?;
         if is_cut() || hit() {
             return Err(lost());
         }
@@ -394,7 +379,8 @@ impl Cluster {
         let until = Instant::now() + PATIENCE;
         loop {
             let entities = self.logs(n).unwrap().entities();
-            if let Some(view) = entities.view(name.as_bytes(), &options).await.unwrap() {
+            if let Some(view) = entities.snapshots().view(name.as_bytes(), &options).await.unwrap()
+            {
                 return view;
             }
             assert!(Instant::now() < until, "node {n} lags behind");

@@ -12,7 +12,7 @@ async fn listed(cluster: &Cluster, n: usize, prefix: &str) -> Vec<String> {
     let until = Instant::now() + PATIENCE;
     loop {
         let asked = cluster.logs(n).unwrap();
-        let Some((part, via)) = asked.entities().part(cursor.part).await.unwrap() else {
+        let Some((part, via)) = asked.entities().cluster().part(cursor.part).await.unwrap() else {
             return found;
         };
         if part != cursor.part {
@@ -26,7 +26,9 @@ async fn listed(cluster: &Cluster, n: usize, prefix: &str) -> Vec<String> {
         };
         let options = CallOptions::default();
         let page = match owner {
-            Some(owner) => owner.entities().names(prefix.as_bytes(), &cursor, 3, &options).await,
+            Some(owner) => {
+                owner.entities().catalog().names(prefix.as_bytes(), &cursor, 3, &options).await
+            }
             None => Err(DbaError::Deadline { operation: "names" }),
         };
         match page {

@@ -155,7 +155,7 @@ async fn transactions_update_the_counts() {
         let entities = cluster.logs(owner).unwrap().entities();
         let all = names(&cluster, others).into_iter().chain([NAME.to_owned()]);
         let all = all.map(|name| name.as_bytes().into()).collect();
-        let begun = entities.begin_all(all, &CallOptions::default()).await.unwrap();
+        let begun = entities.transactions().begin_all(all, &CallOptions::default()).await.unwrap();
         let Begun::Turn(turn) = begun else { panic!("it has no id") };
         let scope = Arc::new(Scope::new(NAME.as_bytes(), entities.rows()));
         let rows = Rows::new(scope.clone(), NAME.as_bytes());
@@ -164,7 +164,7 @@ async fn transactions_update_the_counts() {
             assert_eq!(compare_with_scan(&rows, 7).await.unwrap(), len);
         }
         let writes = vec![(NAME.as_bytes().into(), scope.take())];
-        entities.submit_all(turn, writes, Vec::new()).await.unwrap();
+        entities.transactions().submit_all(turn, writes, Vec::new()).await.unwrap();
         assert!(rank_bytes(&cluster, owner) > 0);
         assert_eq!(run(&cluster, owner, 0..0).await, 2_090);
     }
@@ -192,17 +192,8 @@ async fn a_flush_drops_the_counts() {
     run(&cluster, 0, 0..2_000).await;
     run(&cluster, 0, 0..0).await;
     let entities = cluster.logs(0).unwrap().entities();
-    entities.flush(NAME.as_bytes(), &CallOptions::default()).await.unwrap();
+    entities.cluster().flush(NAME.as_bytes(), &CallOptions::default()).await.unwrap();
     assert_eq!(rank_bytes(&cluster, 0), 0);
     assert_eq!(run(&cluster, 0, 1_000..1_500).await, 0);
     assert_eq!(run(&cluster, 0, 0..0).await, 500);
-}
-
-#[tokio::test(start_paused = true)]
-async fn there_are_no_counts_below_feature_level_2() {
-    let cluster = Cluster::new(1, "1,1,1").await;
-    let rows = cluster.logs(0).unwrap().entities().rows();
-    assert!(entity::ranks(&*rows).is_some());
-    cluster.set_level(Level::BASE);
-    assert!(entity::ranks(&*rows).is_none());
 }

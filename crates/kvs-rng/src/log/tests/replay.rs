@@ -54,19 +54,6 @@ async fn the_owner_replays_what_a_replica_has_missed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_retained_below_feature_level_2() {
-    let cluster = Cluster::retaining(1 << 20, u64::MAX).await;
-    cluster.set_level(Level::BASE);
-    let replicas = cluster.replicas("a");
-    cluster.kill(replicas[2], true);
-    let owner = cluster.logs(replicas[0]).unwrap();
-    for row in 0..4 {
-        fill(&owner, "a", row).await;
-        assert_eq!(owner.retained_bytes(), 0);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_restarted_successor_replays_it_too() {
     let (cluster, replicas) = left_behind(u64::MAX, 5).await;
     for n in [replicas[0], replicas[1]] {

@@ -8,7 +8,7 @@ fn of(session: &Session) -> CallOptions {
 }
 
 async fn view(logs: &Logs, name: &str, options: &CallOptions) -> Option<View> {
-    logs.entities().view(name.as_bytes(), options).await.unwrap()
+    logs.entities().snapshots().view(name.as_bytes(), options).await.unwrap()
 }
 
 async fn count(view: View, name: &str) -> u64 {

@@ -87,9 +87,9 @@ async fn a_bucket_with_a_snapshot_uses_its_log() {
     let add = || join_all(names.iter().map(|name| cluster.add(0, name)));
     assert_eq!(add().await, [0; 10]);
     let (name, all) = (names[4].as_bytes(), Scan::all());
-    let moment = entities.hold(name.into(), &CallOptions::default()).await.unwrap();
+    let moment = entities.snapshots().pin(name.into(), &CallOptions::default()).await.unwrap();
     let read = async || {
-        let page = entities.held(moment).scan(name, &all).await.unwrap();
+        let page = entities.snapshots().pinned(moment).scan(name, &all).await.unwrap();
         page.rows().map(|row| row.value.to_vec()).collect::<Vec<_>>()
     };
     let before = read().await;
@@ -159,7 +159,7 @@ async fn a_view_is_consistent() {
     });
     loop {
         let is_last = writer.is_finished();
-        if let Some(view) = entities.view(b"a", &options).await.unwrap() {
+        if let Some(view) = entities.snapshots().view(b"a", &options).await.unwrap() {
             let first = view.rows().get(&Key::new("a", [0x10])).await.unwrap();
             tokio::task::yield_now().await;
             let second = view.rows().get(&Key::new("a", [0x11])).await.unwrap();

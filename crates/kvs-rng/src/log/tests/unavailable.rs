@@ -71,3 +71,16 @@ async fn an_isolated_owner_gives_way() {
     assert_eq!(owners.owner(b"a"), crate::log::Owner::Here);
     assert_eq!(add_at(&logs, "a", &CallOptions::default()).await.unwrap(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn no_command_runs_below_the_oldest_served_level() {
+    let cluster = Cluster::new(3, "3,2,2").await;
+    let (logs, options) = (cluster.logs(0).unwrap(), CallOptions::default());
+    cluster.set_level(Level::V2);
+    let error = add_at(&logs, "a", &options).await.unwrap_err();
+    assert!(error.is_retryable() && error.to_string().contains("upgrades itself"), "{error}");
+
+    cluster.set_level(Level::OLDEST_SERVED);
+    add_at(&logs, "a", &options).await.unwrap();
+    cluster.assert_converges("a", 1).await;
+}

@@ -1,4 +1,4 @@
-//! The snapshot messages between nodes. They need feature level 2.
+//! The snapshot messages between nodes.
 
 use serde::{Deserialize, Serialize};
 

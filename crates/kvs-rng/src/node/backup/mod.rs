@@ -42,7 +42,7 @@ use super::layouts::LayoutManager;
 use super::link::PeerClient;
 use super::methods;
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level};
+use crate::layout::Layout;
 use crate::log::Logs;
 use crate::peers::Layouts;
 use crate::replica::Replica;
@@ -72,7 +72,7 @@ pub(super) struct Snapshots {
 
 impl Node {
     /// Takes a point-in-time snapshot of the whole ring, and returns its id. Writes wait for a few milliseconds, and for
-    /// 1.5 s at worst. Returns `None` if the ring can't take snapshots: its feature level is too low, or a backend has
+    /// 1.5 s at worst. Returns `None` if the ring can't take snapshots, because a backend has
     /// none.
     ///
     /// The caller has to [keep](Self::keep_snapshot) the snapshot alive and [release](Self::release_snapshot) it.
@@ -142,11 +142,6 @@ impl Node {
 }
 
 impl Snapshots {
-    /// Returns the layout if its feature level supports snapshots.
-    fn layout(&self) -> Option<Arc<Layout>> {
-        self.layouts.current().filter(|layout| layout.level() >= Level::V2)
-    }
-
     /// Sends a request to a member, which may be this node. The error message names the member.
     async fn ask<T: DeserializeOwned>(
         &self,
@@ -195,7 +190,7 @@ impl Snapshots {
 
     /// Sends a request to all members, and ignores those that don't answer.
     async fn broadcast(&self, request: &Request) {
-        if let Some(layout) = self.layout() {
+        if let Some(layout) = self.layouts.current() {
             self.ask_all::<()>(&layout, &members(&layout), request, &mut Vec::new()).await;
         }
     }

@@ -21,6 +21,7 @@ use crate::identity::NodeId;
 use crate::layout::{Layout, ReplicaSet};
 use crate::log::Position;
 use crate::node::methods;
+use crate::peers::Layouts;
 use crate::replica::{Item, Replica};
 use crate::version::Versions;
 
@@ -87,7 +88,7 @@ impl Snapshots {
             return Ok(part.layout.clone());
         }
         let mut problems = Vec::new();
-        if let Some(layout) = self.layout() {
+        if let Some(layout) = self.layouts.current() {
             for node in members(&layout).into_iter().filter(|node| self.seems_up(*node)) {
                 match self.ask(&layout, node, &Request::Layout { id }, TIMEOUT).await {
                     Ok(Bytes(bytes)) => {

@@ -15,6 +15,7 @@ use crate::hash::Bucket;
 use crate::layout::Layout;
 use crate::log::Logs;
 use crate::node::methods::{self, encode, faults};
+use crate::peers::Layouts;
 use crate::replica::Replica;
 use crate::transport::Fault;
 
@@ -67,7 +68,7 @@ impl Snapshots {
         if !self.logs.take_part() {
             return Err("its data directory is stale".into());
         }
-        let layout = self.layout().filter(|layout| layout.version() == version);
+        let layout = self.layouts.current().filter(|layout| layout.version() == version);
         Ok(layout.ok_or("it uses another version of the layout")?)
     }
 

@@ -8,11 +8,13 @@ use super::read::is_majority;
 use super::{Snapshots, members, unavailable};
 use crate::identity::NodeId;
 use crate::layout::Layout;
+use crate::peers::Layouts;
 
 impl Snapshots {
     /// See [`Node::take_snapshot`](crate::node::Node::take_snapshot).
     pub(super) async fn take(&self) -> Result<Option<u64>> {
-        let Some(layout) = self.layout() else { return Ok(None) };
+        let Some(layout) = self.layouts.current() else { return Ok(None) };
+        layout.check_served("backup")?;
         let (id, version) = (self.env.random.next_u64(), layout.version());
         let (all, problems) = (members(&layout), &mut Vec::new());
 

@@ -84,13 +84,6 @@ proptest! {
     }
 
     #[test]
-    fn replicas_of_the_first_release(choices in choices()) {
-        let mut setting = setting(3, true);
-        setting.first_release = vec![node(2), node(3)];
-        run(setting, &choices);
-    }
-
-    #[test]
     fn leases(choices in choices(), nodes in prop::sample::select(vec![3, 5])) {
         let mut setting = setting(nodes, true);
         setting.limits.lease = LEASE;

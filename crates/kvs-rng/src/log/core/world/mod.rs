@@ -76,7 +76,7 @@ pub struct Setting {
     pub refusals: bool,
     /// The number of pages in a snapshot.
     pub pages: u64,
-    /// The replicas that run the first release, which requires all snapshot pages to have the same position.
+    /// Has no effect, because a ring can't contain the first release.
     pub first_release: Vec<NodeId>,
 }
 

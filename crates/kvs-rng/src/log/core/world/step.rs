@@ -256,12 +256,6 @@ impl World {
         message: &Message<Value>,
     ) -> Option<Message<Value>> {
         let node = self.nodes.get(&to)?;
-        if let Message::Install { epoch, position, page: 1.., .. } = *message
-            && setting.first_release.contains(&to)
-            && node.staged != Some(position)
-        {
-            return Some(Message::Installed { epoch, position, next: Some(0) });
-        }
         let since = node.core.voters().layout;
         let refused = message.refused_since(since, node.core.log().promised);
         refused.filter(|_| setting.rules.own_layout)
