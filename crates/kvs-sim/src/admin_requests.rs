@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_rng::consensus::ProposeError;
-use kvs_rng::layout::{Level, Quorum};
+use kvs_rng::layout::Quorum;
 use kvs_rng::node::Node;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
@@ -25,8 +25,6 @@ pub enum Order {
     Remove(usize),
     /// Change the ring's quorum.
     SetQuorum(Quorum),
-    /// Raise the ring's feature level.
-    Upgrade(Level),
     /// Cancel the change in progress.
     Cancel,
 }
@@ -94,8 +92,6 @@ async fn is_done(node: &Node, order: Order) -> bool {
             }
             Err(_) => false,
         },
-        Order::Upgrade(Level::LATEST) => node.upgrade().await.is_ok(),
-        Order::Upgrade(level) => node.has_level(level) || node.upgrade_to(level).await.is_ok(),
         // A refusal means that nothing is in progress, or that it is too late to cancel.
         Order::Cancel => {
             matches!(node.cancel().await, Ok(_) | Err(ProposeError::Refused { .. }))

@@ -129,10 +129,10 @@ fn print_summary(run: &Run, wall_ms: u128) {
         run.world.time.ms() / 1000,
         run.hash,
     );
-    let Scenario { zones, level, drill, .. } = run.scenario;
+    let Scenario { zones, drill, .. } = run.scenario;
     let drill = drill.map_or("no drill".to_owned(), |drill| format!("drill {drill:?}"));
     let snapshots = run.world.backups.snapshots().len();
-    println!("  {zones} zones, started at level {level}, {snapshots} snapshots, {drill}");
+    println!("  {zones} zones, {snapshots} snapshots, {drill}");
     for (operation, ms) in run.world.operations.spans() {
         println!("  {operation:?} from {} to {} ms", ms.start, ms.end);
     }

@@ -73,6 +73,8 @@ pub struct Machine {
     pub saves: Arc<AtomicBool>,
     /// Whether a snapshot through this node is requested.
     pub takes_snapshot: Arc<AtomicBool>,
+    /// Whether the node should be restarted.
+    pub restarts: Arc<AtomicBool>,
     /// Whether the node's clients should hang up.
     pub hangs_up: Arc<AtomicBool>,
     /// The highest confirmed time that the node has shown, which a real node keeps in its file `CLOCK`.
@@ -186,6 +188,7 @@ impl World {
             has_left: Arc::default(),
             saves: Arc::default(),
             takes_snapshot: Arc::default(),
+            restarts: Arc::default(),
             hangs_up: Arc::default(),
             reached_ms: Arc::default(),
             starts: Arc::default(),

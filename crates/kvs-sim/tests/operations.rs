@@ -18,10 +18,8 @@ macro_rules! pinned {
     };
 }
 
-// A move and an import wait for an upgrade, so one seed runs them during a rebalance alone.
 pinned! {
     move_import_rebalance_upgrade: 107 during [Move, Import, Rebalance, Upgrade],
-    move_import_rebalance: 107 during [Move, Import, Rebalance],
     a_node_joins_as_the_move_begins: 1154 during [Move, Rebalance, MassExpiry, Builds],
     nodes_restart_after_the_move: 3003 during [MassExpiry, Move],
     move_import_backup_restore: 107 during [Move, Import, Backup, Restore],

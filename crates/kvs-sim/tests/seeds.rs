@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::ValueEnum;
-use kvs_rng::layout::{Level, Quorum};
+use kvs_rng::layout::Quorum;
 use kvs_rng::replica::Condition;
 use kvs_sim::rules::Rule;
 use kvs_sim::scenario::{Drill, Fault};
@@ -51,20 +51,10 @@ fn run_correctly(seed: u64) -> Run {
     let run = run(Scenario::new(seed, None));
     assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
     assert!(run.counts.done >= 100, "seed {seed}: nothing was done: {:?}", run.counts);
-    let reports = run.world.reports();
-    assert!(reports.values().all(|it| it.layout.level() == Level::LATEST), "seed {seed}");
     for (workload, writes) in run.world.workloads.acknowledged() {
-        // Some workloads need an upgrade, which may come after the faults.
-        assert!(
-            writes > 0 || run.scenario.level < needed_level(workload),
-            "seed {seed}: {workload} has no acknowledged write during the faults"
-        );
+        assert!(writes > 0, "seed {seed}: {workload} has no acknowledged write during the faults");
     }
     run
-}
-
-fn needed_level(workload: &str) -> Level {
-    if matches!(workload, "rescoring" | "leagues" | "copies") { Level::V3 } else { Level::V2 }
 }
 
 #[test]
@@ -112,7 +102,6 @@ fn expired_keys_are_reported_while_a_node_restarts() {
     let run = run(Scenario {
         nodes: 3,
         late: 0,
-        level: Level::LATEST,
         clients: 0,
         lasts_ms: 10_000,
         short_logs: false,
@@ -143,20 +132,11 @@ fn a_script_with_an_unknown_outcome_is_not_repeated() {
     assert!(run.violations.is_empty(), "{}", report(&run));
 }
 
-/// The reply to a write is lost, and its retry reaches a node that hasn't learned of the upgrade.
-#[test]
-fn a_rejected_retry_leaves_the_outcome_unknown() {
-    let workloads = vec!["zset", "stream", "redis-transfers", "redis-queues"];
-    let run = run(Scenario { workloads, ..Scenario::new(40_200, None) });
-    assert!(run.violations.is_empty(), "{}", report(&run));
-}
-
 #[test]
 fn a_ring_is_saved_under_load_and_restored() {
     let workloads = vec!["transfers", "hash", "redis-pipelines", "list"];
-    let drills = (134..)
-        .map(|seed| Scenario::new(seed, None))
-        .filter(|it| it.drill == Some(Drill::Restore) && it.level == Level::LATEST);
+    let drills =
+        (134..).map(|seed| Scenario::new(seed, None)).filter(|it| it.drill == Some(Drill::Restore));
     let has_snapshot = drills.take(5).any(|scenario| {
         let run = run(Scenario { workloads: workloads.clone(), ..scenario });
         assert!(run.violations.is_empty(), "{}", report(&run));
@@ -173,7 +153,6 @@ fn leagues_survive_a_crash_of_each_node() {
         nodes: 3,
         late: 0,
         quorum: Quorum { n: 3, w: 2, r: 2 },
-        level: Level::LATEST,
         clients: 0,
         lasts_ms: 12_000,
         short_logs: false,
@@ -210,7 +189,6 @@ fn the_redis_workloads_replay_exactly() {
     let scenario = Scenario {
         nodes: 3,
         late: 0,
-        level: Level::LATEST,
         clients: 0,
         lasts_ms: 5_000,
         short_logs: false,
@@ -249,7 +227,6 @@ fn nine_nodes_lose_a_zone_and_return_to_their_shape() {
         late: 0,
         zones: 3,
         quorum: Quorum { n: 3, w: 2, r: 2 },
-        level: Level::LATEST,
         clients: 0,
         lasts_ms: 8_000,
         short_logs: false,

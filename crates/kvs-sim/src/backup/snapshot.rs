@@ -40,7 +40,7 @@ pub struct Snapshot {
     start_ms: u64,
     /// The events from the request to the first page, or to the last one if writes were blocked.
     taken: Range<Event>,
-    /// Whether writes were blocked at the first page: by another backup, or because the feature level has no snapshots.
+    /// Whether another backup had blocked writes at the first page.
     pub blocked_writes: bool,
     archive: Archive,
 }

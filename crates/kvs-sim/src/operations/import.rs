@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
 use async_trait::async_trait;
-use kvs::entities::{Bytes, IMPORT_PREFIX};
-use kvs::{Kvs, Raw, Value, suspended_ttl};
+use kvs::entities::Bytes;
+use kvs::internal::{IMPORT_PREFIX, suspended_ttl};
+use kvs::{Kvs, Raw, Value};
 use kvs_core::{CallOptions, Database};
 use kvs_transfer::rdb::follow::protocol::{self, Action, Checkpoints, RESTORE_TTL, Request, Write};
 

@@ -43,7 +43,7 @@ pub enum Operation {
     Import,
     /// A node joins the ring.
     Rebalance,
-    /// The ring's feature level is raised to the latest one.
+    /// The nodes restart one by one, and the feature level of the previous release is raised to the latest one.
     Upgrade,
     /// The ring is saved to an archive.
     Backup,
@@ -69,7 +69,7 @@ impl Operation {
             Self::Move => Box::new(database_move::Move),
             Self::Import => Box::<import::Import>::default(),
             Self::Rebalance => Box::new(ring::Rebalance),
-            Self::Upgrade => Box::new(ring::Upgrade),
+            Self::Upgrade => Box::<ring::Upgrade>::default(),
             Self::Backup => Box::new(ring::Backup),
             Self::Restore => Box::<restore::Restore>::default(),
             Self::Builds => Box::new(builds::Builds),

@@ -1,5 +1,6 @@
 //! The operations on the whole ring. The checks of records, entities and snapshots cover their results.
 
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
 
 use async_trait::async_trait;
@@ -30,12 +31,27 @@ impl Steps for Rebalance {
     }
 }
 
-#[derive(Debug)]
-pub(super) struct Upgrade;
+#[derive(Debug, Default)]
+pub(super) struct Upgrade {
+    /// The number of machines that were told to restart.
+    restarted: AtomicUsize,
+}
 
 #[async_trait(?Send)]
 impl Steps for Upgrade {
     async fn run(&self, context: &Context) -> Probed {
+        for (index, machine) in context.world.machines.iter().enumerate() {
+            // This node's own restart drops the step, and another node resumes it.
+            if self.restarted.fetch_max(index + 1, SeqCst) <= index {
+                machine.restarts.store(true, SeqCst);
+            }
+            let is_member = || machine.is_there.load(SeqCst) && !machine.has_left.load(SeqCst);
+            let is_back =
+                || !machine.restarts.load(SeqCst) && context.world.reports().contains_key(&index);
+            while is_member() && !is_back() {
+                context.pause(POLL_MS_MAX).await;
+            }
+        }
         context.kvs.node().ok_or("the store has no node")?.upgrade().await?;
         while context.world.reports().values().any(|it| it.layout.level() < Level::LATEST) {
             context.pause(POLL_MS_MAX).await;

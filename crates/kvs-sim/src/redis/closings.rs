@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use kvs_rng::layout::Level;
 use parking_lot::Mutex;
 
 use super::client::{Client, Patience};
@@ -71,18 +70,15 @@ impl Workload for Closings {
     async fn read(&self, context: &Context) {
         let Some(mut client) = Client::new(context, &self.log, "reader", 0) else { return };
         'boards: for board in 0..BOARDS {
-            // A closing from before an upgrade may wait for garbage collection. Closing one more season delivers it.
-            let next = self.next_season(board);
-            let season = next + i64::from(context.world.scenario.level < Level::LATEST);
-            // An earlier request may have closed the next season already.
-            for requests in (next..=season).map(|it| vec![declare(board), close(board, it)]) {
-                while !client
-                    .send(requests.clone(), Patience::Unlimited)
-                    .await
-                    .is_some_and(|it| it.last().is_some_and(is_closed))
-                {
-                    context.pause(500).await;
-                }
+            let season = self.next_season(board);
+            // An earlier request may have closed it already.
+            let requests = vec![declare(board), close(board, season)];
+            while !client
+                .send(requests.clone(), Patience::Unlimited)
+                .await
+                .is_some_and(|it| it.last().is_some_and(is_closed))
+            {
+                context.pause(500).await;
             }
             let mut found = None;
             for _ in 0..LAST_TRIES {

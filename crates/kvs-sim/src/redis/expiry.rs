@@ -79,7 +79,7 @@ async fn work(mut client: Client) {
         let key = format!("{PREFIX}{}", context.world.next_id());
         let set = format!("SET {key} v PX {}", context.draw.between(100, 3_000));
         let cancel = format!("{} {key}", if context.draw.chance(50) { "PERSIST" } else { "DEL" });
-        // The setting fails below feature level 3, so it is repeated.
+        // A fault can fail the setting, so it is repeated.
         let lines = [set.as_str(), "CONFIG SET notify-keyspace-events Ex"];
         for line in lines.into_iter().chain(cancels.then_some(cancel.as_str())) {
             client.send(vec![request(line)], Patience::draw(&context.draw, 0)).await;

@@ -12,7 +12,7 @@ use crate::history::Event;
 /// The codes of the errors that a valid request can get.
 const EXPECTED_ERRORS: [&str; 7] =
     ["BUSYGROUP", "ERR", "EXECABORT", "NOGROUP", "PARTIAL", "UNAVAILABLE", "UNKNOWN"];
-/// Parts of the `ERR` replies that neither a fault nor a low feature level can explain.
+/// Parts of the `ERR` replies that no fault can explain.
 const UNEXPECTED_MESSAGES: [&str; 7] = [
     "syntax error",
     "unknown command",
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn errors_that_no_fault_explains_are_rejected() {
         let error = |text: &str| Reply::Error(text.to_owned());
-        assert!(!is_unexpected(&error("ERR this command is not available before the upgrade")));
+        assert!(!is_unexpected(&error("ERR the deadline has passed")));
         assert!(is_unexpected(&error("ERR syntax error")));
         assert!(is_unexpected(&Reply::Array(vec![Reply::Integer(1), error("WRONGTYPE")])));
     }

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use kvs_check::history::Outcome;
-use kvs_rng::layout::Level;
 
 use super::client::{Client, Patience};
 use super::log::{Call, Log};
@@ -73,16 +72,6 @@ impl Workload for Transfers {
 
 async fn work(mut client: Client) {
     let (context, accounts) = (client.context.clone(), ACCOUNTS.join(" "));
-    // Below feature level 2, a transaction would change the accounts and fail to push to the journal, which is a list.
-    let is_upgraded = || {
-        context
-            .world
-            .all_reports()
-            .is_some_and(|all| all.values().all(|it| it.layout.level() >= Level::V2))
-    };
-    while context.is_working() && context.world.scenario.level < Level::V2 && !is_upgraded() {
-        context.pause(200).await;
-    }
     while context.is_working() {
         let (transfer, patience) = (Transfer::draw(&context), Patience::draw(&context.draw, 0));
         let requests = match context.draw.below(10) {

@@ -32,7 +32,7 @@ impl EntityStore for WithoutCommandIds {
     }
 
     async fn view(&self, name: &[u8], options: &CallOptions) -> Result<Option<View>> {
-        self.0.view(name, options).await
+        self.0.snapshots().view(name, options).await
     }
 
     fn rows(&self) -> Arc<dyn Dba> {

@@ -10,7 +10,7 @@ mod scenarios;
 
 use clap::ValueEnum;
 use kvs_core::RowKind;
-use kvs_core::simulated::Safeguard;
+use kvs_core::internal::simulated::Safeguard;
 
 use crate::disk::SimDisk;
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use kvs_rng::layout::{Level, Quorum};
+use kvs_rng::layout::Quorum;
 
 use super::Rule;
 use crate::big_bucket;
@@ -27,7 +27,6 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         nodes: 3,
         late: 0,
         zones: 0,
-        level: Level::LATEST,
         expires: false,
         quorum: Quorum { n: 3, w: 2, r: 2 },
         durable: false,
@@ -90,8 +89,7 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         Rule::AbandonedPops => {
             let mut ordinary = (0..).map(|later| Scenario::new(seed.wrapping_add(later), Some(4)));
             let drawn = ordinary.find(|it| {
-                it.level == Level::LATEST
-                    && !big_bucket::is_drawn(it)
+                !big_bucket::is_drawn(it)
                     && it.has(|fault| matches!(fault, Fault::FreezeOwner(_)))
                     && !it.has(|fault| matches!(fault, Fault::Start(_) | Fault::Lose(_)))
             });

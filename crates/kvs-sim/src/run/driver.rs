@@ -132,6 +132,7 @@ impl Driver<'_> {
             self.synced_ms = self.world.time.ms();
             self.world.machines.iter().for_each(|machine| machine.disk.sync_all());
         }
+        self.restart_requested();
         let step = self.sim.step();
         step.map(drop).map_err(|error| Violation::new("start", None, error.to_string()))
     }

@@ -45,7 +45,6 @@ impl Driver<'_> {
             Fault::Rename(node) => self.on(node, |it| _ = it.renamed.fetch_add(1, SeqCst)),
             Fault::Remove(node) => world.orders.add(Order::Remove(node)),
             Fault::SetQuorum(quorum) => world.orders.add(Order::SetQuorum(quorum)),
-            Fault::Upgrade(level) => world.orders.add(Order::Upgrade(level)),
             Fault::Cancel => world.orders.add(Order::Cancel),
             Fault::Pause(node) | Fault::Compact(node) if self.down.get(node) != Some(&false) => {}
             Fault::Pause(node) => self.on(node, |it| it.pause.begin()),
@@ -85,6 +84,19 @@ impl Driver<'_> {
                 if let ([Some(a), Some(b)], Some(Rule::OwnKind)) = (machines, without) {
                     b.disk.take_over(&[RowKind::Entity as u8], &a.disk);
                 }
+            }
+        }
+    }
+
+    /// Restarts the running nodes for which an operation has requested that.
+    pub(super) fn restart_requested(&mut self) {
+        for node in 0..self.down.len() {
+            let machine = self.world.machines.get(node);
+            if machine.is_some_and(|it| it.restarts.swap(false, SeqCst))
+                && self.down.get(node) == Some(&false)
+            {
+                self.apply(Fault::Kill(node));
+                self.apply(Fault::Start(node));
             }
         }
     }

@@ -6,7 +6,7 @@ mod expiry;
 mod faults;
 mod stages;
 
-use kvs_core::simulated;
+use kvs_core::internal::simulated;
 
 use crate::check::{self, Violation};
 use crate::isolation::isolate;

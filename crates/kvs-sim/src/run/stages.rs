@@ -1,11 +1,8 @@
 //! The stages of a run: forming, faults under load, healing, the final reads, and a drill.
 
-use kvs_rng::layout::Level;
-
 use super::{Driver, expiry};
 use crate::check::{Observed, Violation};
 use crate::probes::Probe;
-use crate::scenario::Fault;
 use crate::world::{Phase, ROUNDS, World};
 
 /// The timeout for the cluster to form.
@@ -84,9 +81,6 @@ impl Driver<'_> {
         self.world.workloads.count_acknowledged();
         self.world.enter(Phase::Serving);
         self.heal();
-        if self.world.scenario.level < Level::LATEST {
-            self.apply(Fault::Upgrade(Level::LATEST));
-        }
         self.until("an operation did not finish", OPERATIONS_MS, |it| {
             it.operations.have_finished()
         })?;

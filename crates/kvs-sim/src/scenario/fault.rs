@@ -1,6 +1,6 @@
 //! The faults and operator actions that a scenario can schedule.
 
-use kvs_rng::layout::{Level, Quorum};
+use kvs_rng::layout::Quorum;
 
 use crate::disk::Room;
 
@@ -31,10 +31,8 @@ pub enum Fault {
     Cancel,
     /// The ring is backed up through a node, and restored under other names.
     Save(usize),
-    /// The ring is saved to an archive through a node, while writes continue if the feature level allows it.
+    /// The ring is saved to an archive through a node, while writes continue.
     Snapshot(usize),
-    /// The ring's feature level is raised.
-    Upgrade(Level),
     /// A stopped node restarts.
     Start(usize),
     /// A node gets a new name at its next start, which changes the layout.

@@ -13,8 +13,8 @@ mod zones;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use kvs_core::simulated::Limits;
-use kvs_rng::layout::{Level, Quorum};
+use kvs_core::internal::simulated::Limits;
+use kvs_rng::layout::Quorum;
 
 use crate::operations::Operation;
 use crate::random::Draw;
@@ -49,8 +49,6 @@ pub struct Scenario {
     pub late: usize,
     /// The number of zones, to which nodes are assigned round-robin. With 0, the nodes have no zone.
     pub zones: usize,
-    /// The feature level at which the ring starts. It is at the latest one before the final reads.
-    pub level: Level,
     /// Whether some records have a TTL.
     pub expires: bool,
     /// The number of replicas, and the write and read quorums.
@@ -121,12 +119,10 @@ impl Scenario {
         // layout.
         plan.may_wipe &= changes.leaves.is_none() || nodes > 3;
         // Nothing is guaranteed for a node on an old directory until its peers detect that.
-        let (zones, mut level) = (zones::count(seed, nodes), Level::LATEST);
+        let zones = zones::count(seed, nodes);
         if pattern != Some(OperatorPattern::RestoresOldCopy) {
             plan.draw();
-            level = operator::first_level(seed);
             changes.faults.extend(operator::backups(seed, nodes));
-            changes.faults.extend(operator::upgrades(seed, level));
             changes.faults.extend(zones::outage(seed, nodes + changes.late, zones, durable));
             changes.faults.extend(clocks::set_back(seed));
             changes.faults.extend(clocks::restart_ahead(seed, nodes));
@@ -148,7 +144,6 @@ impl Scenario {
             nodes: nodes + changes.late,
             late: changes.late,
             zones,
-            level,
             expires: expires || goes_back,
             quorum,
             durable,

@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use kvs_core::Database;
-use kvs_rng::layout::Level;
 
 use super::{Fault, Scenario};
 use crate::operations::Operation;
@@ -17,7 +16,7 @@ impl Scenario {
     #[must_use]
     pub fn during(mut self, operations: &[Operation]) -> Self {
         // The layout must not change while a node runs on an old directory.
-        self.faults.retain(|(_, it)| !matches!(it, Fault::PutBack(_) | Fault::Upgrade(_)));
+        self.faults.retain(|(_, it)| !matches!(it, Fault::PutBack(_)));
         self.faults.iter_mut().for_each(|(at_ms, _)| *at_ms += QUIET_MS);
         // A cancelled join stops its nodes while they may still vote. With a lost node, that takes `recover-voters`.
         if operations.contains(&Operation::Rebalance) && self.has(|it| matches!(it, Fault::Lose(_)))
@@ -28,7 +27,6 @@ impl Scenario {
         Self {
             nodes: self.nodes + joining,
             late: self.late + joining,
-            level: if operations.contains(&Operation::Upgrade) { Level::V2 } else { Level::LATEST },
             lasts_ms: self.lasts_ms + QUIET_MS,
             workloads: workloads::names().collect(),
             operations: operations.to_vec(),

@@ -1,7 +1,5 @@
 //! Operator actions on a cluster, deliberate or mistaken.
 
-use kvs_rng::layout::Level;
-
 use super::{DURATION_MS, Fault};
 use crate::disk::Room;
 use crate::random::Draw;
@@ -56,25 +54,6 @@ pub(super) fn backups(seed: u64, nodes: usize) -> Vec<(u64, Fault)> {
         faults.extend((0..draw.between(1, 3)).map(snapshot));
     }
     faults
-}
-
-/// Returns the feature level at which the ring starts.
-pub(super) fn first_level(seed: u64) -> Level {
-    match Draw::new(seed, "level").below(20) {
-        0..4 => Level::BASE,
-        4 => Level::V2,
-        _ => Level::LATEST,
-    }
-}
-
-/// Raises a ring from `level` to the latest one under load. Some rings skip level 2.
-pub(super) fn upgrades(seed: u64, level: Level) -> Vec<(u64, Fault)> {
-    let draw = Draw::new(seed, "upgrades");
-    let second = draw.between(1000, DURATION_MS / 3);
-    let latest = second + draw.between(1000, DURATION_MS / 3);
-    let steps = [(second, Level::V2), (latest, Level::LATEST)].into_iter();
-    let steps = steps.skip(usize::from(draw.chance(25))).filter(|(_, next)| *next > level);
-    steps.map(|(at, next)| (at, Fault::Upgrade(next))).collect()
 }
 
 fn restarts(draw: &Draw, nodes: usize) -> Vec<(u64, Fault)> {

@@ -94,10 +94,6 @@ impl Waiters {
                 waiter.changed().await;
             }
         }
-        // Below feature level 2, a watch in another database would fail for good.
-        while feed(context, number).len().await.is_err() {
-            context.pause(PAUSE_MS_MAX).await;
-        }
         let mut entries = feed(context, number).watch(None);
         while let Some(entry) = entries.next().await {
             match entry {

@@ -8,7 +8,6 @@ use kvs_consistency::{Expiry, ExpiryCondition, Failure};
 use kvs_core::env::Clock;
 use kvs_core::file::FileError;
 use kvs_core::{CommandId, Database, DbaError};
-use kvs_rng::layout::Level;
 use parking_lot::Mutex;
 
 use super::history::{self, Call, Command};
@@ -79,13 +78,11 @@ impl<T: DataType> TypeWorkload<T> {
             }
         }
         let (unique, may_lack_id) = (context.world.next_id(), open < OPEN_WITHOUT_ID_MAX);
-        // At the first feature level, a deletion takes several commands.
-        let may_delete = T::IS_DELETED && context.world.scenario.level > Level::BASE;
         let command = match draw.below(50) {
             _ if open >= OPEN_MAX => Command::Read(T::read(draw)),
             // `Executor::remove` ignores a command id.
-            0 if may_delete && may_lack_id => Command::Delete,
-            1 if may_delete => Command::Expire,
+            0 if T::IS_DELETED && may_lack_id => Command::Delete,
+            1 if T::IS_DELETED => Command::Expire,
             0..20 => Command::Write(T::insert(draw, unique)),
             20..36 => Command::Write(T::change(draw, unique)),
             _ => Command::Read(T::read(draw)),
