@@ -245,11 +245,6 @@ impl User {
         self.may_use(database) && self.patterns(right).any(covers)
     }
 
-    /// Returns whether the user has no pattern that is only for reading.
-    pub fn may_write_all_it_reads(&self) -> bool {
-        self.keys.iter().all(|pattern| pattern.write)
-    }
-
     /// Returns sorted, disjoint prefixes, one of which each readable key starts with.
     pub(crate) fn read_prefixes(&self) -> Vec<Vec<u8>> {
         let mut prefixes: Vec<_> =
