@@ -47,7 +47,7 @@ groups:
         annotations:
           summary: "The last {{ $value }} backups have failed; `kvs dump status` says why"
           manual: docs/operating/troubleshooting.md#backups-fail
-      # The counter also covers rings below feature level 3, and a directory that is local to one node.
+      # The counter also covers a directory that is local to one node.
       - alert: KvsBackupRetentionFails
         expr: max by (job) (kvs_backup_retention_failing) == 1 or max by (job) (increase(kvs_backup_retention_failures_total[1h])) > 0
         labels: { severity: warning }
