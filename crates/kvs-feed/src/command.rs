@@ -186,7 +186,7 @@ impl FeedCommand {
     }
 
     /// Returns whether the feed with this header can only be stored at feature level 2.
-    #[deprecated(since = "0.2.0", note = "every serving ring has feature level 3")]
+    #[deprecated(since = "0.1.2", note = "every serving ring has feature level 3")]
     pub fn needs_level_2(header: &[u8]) -> bool {
         State::read(b"", Some(header)).is_ok_and(|state| state.is_upgraded())
     }

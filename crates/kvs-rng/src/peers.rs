@@ -25,13 +25,13 @@ pub trait Peers: Send + Sync + 'static {
     fn is_up(&self, node: NodeId) -> bool;
 
     /// Returns the protocol version of `node`, if it is known.
-    #[deprecated(since = "0.2.0", note = "the ring never calls it")]
+    #[deprecated(since = "0.1.2", note = "the ring never calls it")]
     fn protocol(&self, _node: NodeId) -> Option<u16> {
         None
     }
 
     /// Checks that `node` can decode log entries that write to several entities.
-    #[deprecated(since = "0.2.0", note = "the ring never calls it")]
+    #[deprecated(since = "0.1.2", note = "the ring never calls it")]
     async fn check_supports_transactions(&self, _node: NodeId) -> Result<(), PeerError> {
         Ok(())
     }

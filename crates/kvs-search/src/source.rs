@@ -67,7 +67,7 @@ pub trait Source: Send + Sync + 'static {
     }
 
     /// Returns whether the store that holds `index` is at feature level 2. Indexes never call it.
-    #[deprecated(since = "0.2.0", note = "every serving ring has feature level 3")]
+    #[deprecated(since = "0.1.2", note = "every serving ring has feature level 3")]
     async fn is_upgraded(&self, _index: &str) -> Result<bool> {
         Ok(true)
     }

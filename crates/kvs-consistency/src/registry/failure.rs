@@ -71,7 +71,7 @@ impl Failure {
     }
 
     /// Returns `false`. Every owner knows all commands of its ring's feature level.
-    #[deprecated(since = "0.2.0", note = "it is always false")]
+    #[deprecated(since = "0.1.2", note = "it is always false")]
     pub fn is_unknown_command(&self) -> bool {
         false
     }

@@ -117,7 +117,7 @@ pub trait Operation: Serialize + DeserializeOwned + Clone + Send + Sync + 'stati
     }
 
     /// Returns the equivalent command for a ring below feature level 2. The store never calls it.
-    #[deprecated(since = "0.2.0", note = "every serving ring has feature level 3")]
+    #[deprecated(since = "0.1.2", note = "every serving ring has feature level 3")]
     fn before_upgrade(&self, _is_upgraded: impl FnOnce() -> bool) -> Option<Self> {
         None
     }

@@ -39,7 +39,7 @@ macro_rules! with_released_methods {
             $($item)*
             $(
                 $(#[doc(hidden)]
-                #[deprecated(since = "0.2.0", note = "use the capability traits in `entity::capability`")]
+                #[deprecated(since = "0.1.2", note = "use the capability traits in `entity::capability`")]
                 async fn $async_old(&$async_self $(, $async_arg: $async_type)*) -> $async_output {
                     if let Some(implemented) = $async_self.$provide() {
                         return implemented.$async_new($($async_arg),*).await;
@@ -47,7 +47,7 @@ macro_rules! with_released_methods {
                     $($async_fallback)*
                 })*
                 $(#[doc(hidden)]
-                #[deprecated(since = "0.2.0", note = "use the capability traits in `entity::capability`")]
+                #[deprecated(since = "0.1.2", note = "use the capability traits in `entity::capability`")]
                 fn $old(&$this $(, $arg: $ty)*) -> $output {
                     if let Some(implemented) = $this.$provide() {
                         return implemented.$new($($arg),*);

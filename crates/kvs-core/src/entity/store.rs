@@ -153,7 +153,7 @@ pub trait EntityStore: Send + Sync + 'static {
 
     /// A released method that [`Catalog::survey`] replaces.
     #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `Catalog::survey`")]
+    #[deprecated(since = "0.1.2", note = "use `Catalog::survey`")]
     async fn gone(&self, cursor: &Place, limit: usize) -> Result<Gone> {
         let Some(catalog) = self.as_catalog() else { return Ok(Gone::default()) };
         catalog.survey(cursor, limit).await.map(|survey| (survey.gone, survey.next))

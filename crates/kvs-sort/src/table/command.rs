@@ -133,7 +133,7 @@ impl TableCommand {
     }
 
     /// Returns whether the table with this header can only be stored at feature level 2.
-    #[deprecated(since = "0.2.0", note = "every serving ring has feature level 3")]
+    #[deprecated(since = "0.1.2", note = "every serving ring has feature level 3")]
     pub fn needs_level_2(header: &[u8]) -> bool {
         header::state::<Versioned<State>>(header).is_ok_and(|state| state.0.has_columns())
     }

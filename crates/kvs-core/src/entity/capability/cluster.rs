@@ -12,7 +12,7 @@ use crate::options::CallOptions;
 #[async_trait]
 pub trait Cluster: Send + Sync {
     /// Returns whether the cluster is at feature level 2 or higher, as every serving ring is.
-    #[deprecated(since = "0.2.0", note = "every serving ring has feature level 3")]
+    #[deprecated(since = "0.1.2", note = "every serving ring has feature level 3")]
     fn is_upgraded(&self) -> bool {
         true
     }
