@@ -1,4 +1,4 @@
-//! Connects gossip, the layout and the bucket stores.
+//! Connects gossip, the layout, the transport and the bucket stores.
 //!
 //! The loop advertises the layout version through gossip, fetches newer layouts that gossip reports, tells the
 //! bucket stores when a node is back up, and tells the clock when the ring has grown.
@@ -10,11 +10,13 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::layouts::LayoutManager;
 use super::peer_incarnations::PeerIncarnations;
+use super::release_check;
 use super::ring_clock::RingClock;
 use crate::bucket_store::BucketStores;
 use crate::identity::NodeId;
 use crate::membership::{Advert, Membership};
 use crate::peers::Layouts;
+use crate::transport::Transport;
 
 /// The polling interval.
 const PERIOD: Duration = Duration::from_millis(200);
@@ -22,6 +24,7 @@ const PERIOD: Duration = Duration::from_millis(200);
 /// Runs until the node stops.
 pub(super) async fn run(
     node: NodeId,
+    transport: Transport,
     membership: Arc<Membership>,
     layouts: Arc<LayoutManager>,
     bucket_stores: BucketStores,
@@ -42,6 +45,7 @@ pub(super) async fn run(
         clock.note_members(layout.members().len());
         if advertised != Some(layout.version()) {
             advertised = Some(layout.version());
+            transport.set_protocol_min(release_check::protocol_min(&layout));
             let advert =
                 Advert { layout_version: layout.version(), layout_digest: layout.digest() };
             membership.advertise(advert);

@@ -1,4 +1,4 @@
-//! Refuses a rolling upgrade that skips a release.
+//! Decides which releases may form a ring with this one.
 //!
 //! A ring mixes a release only with the one before it. A node that starts among older members could never serve, so it
 //! exits before it has written a row. The operator can then start the old binary again.
@@ -13,13 +13,18 @@ use super::config::NodeConfig;
 use super::error::NodeError;
 use super::seeds::Seeds;
 use crate::identity::{Incarnation, NodeId};
-use crate::layout::Layout;
-use crate::transport::{self, PROTOCOL_MIN};
+use crate::layout::{Layout, Level};
+use crate::transport::{self, PROTOCOL, PROTOCOL_MIN};
 
 /// How long a member has to answer. A member that takes longer counts as stopped.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Fails if a member of the stored `layout` is running a release that this one can't form a ring with.
+/// Returns the lowest protocol version that the handshake accepts under `layout`.
+pub(super) fn protocol_min(layout: &Layout) -> u16 {
+    if layout.level() > Level::OLDEST_SERVED { PROTOCOL } else { PROTOCOL_MIN }
+}
+
+/// Fails if a reachable member of the stored `layout` is running a release that this one can't form a ring with.
 pub(super) async fn check(config: &NodeConfig, layout: &Layout) -> Result<(), NodeError> {
     if layout.is_served() {
         // The handshake has kept older releases out since the level was raised.

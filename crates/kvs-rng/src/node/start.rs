@@ -238,6 +238,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     };
     let events = event_loop::run(
         id,
+        transport.clone(),
         membership.clone(),
         layouts.clone(),
         bucket_stores.clone(),

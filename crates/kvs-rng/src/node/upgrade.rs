@@ -97,6 +97,14 @@ impl Node {
         Err(ProposeError::NotNow(reason.to_owned()))
     }
 
+    /// Raises the feature level to `level` without asking the members.
+    #[cfg(feature = "model")]
+    #[deprecated(since = "0.1.2", note = "use `upgrade`")]
+    pub async fn upgrade_to(&self, level: Level) -> Result<Arc<Layout>, ProposeError> {
+        let layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
+        self.consensus.upgrade(layout.version(), level, CHANGE_TIMEOUT).await
+    }
+
     /// Returns the release of each member that is up and answers within a second. See [`upgrade`](Self::upgrade) for an
     /// example.
     #[boxed]
