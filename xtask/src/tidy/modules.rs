@@ -221,8 +221,13 @@ pub(super) const COMMANDS: &[Layer] = &[
     ),
     module(
         "handles",
-        "the typed handles, one per data type; deletion and expiry, with their fallbacks for feature level 1",
+        "the typed handles, one per data type; deletion and expiry",
         &["limits", "protocol", "registry", "command", "outbox", "routing", "executor", "bulk"],
+    ),
+    module(
+        "internal",
+        "what only the other crates of kvs use",
+        &["protocol", "registry", "waves", "reply_cache", "routing", "bulk"],
     ),
 ];
 
@@ -406,6 +411,11 @@ pub(super) const CORE: &[Layer] = &[
         "conformance",
         "the contract as a test suite",
         &["batch", "limits", "error", "key", "scan", "page", "env", "options", "dba", "stream"],
+    ),
+    module(
+        "internal",
+        "what only the other crates of kvs use",
+        &["simulated", "shards", "key_events", "records", "entity", "file"],
     ),
 ];
 

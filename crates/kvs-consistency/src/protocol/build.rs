@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// A step of a build. One that names an `id` fails if that build is no longer running.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "each variant explains its fields")]
+#[doc(hidden)]
 pub enum BuildCommand {
     /// Starts a build, ends any other, and returns its random id (`u64`).
     Begin,

@@ -221,7 +221,7 @@ impl Since {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LifecycleStep {
-    /// Removes all items in constant time and keeps the header. Replies with their number (`u64`).
+    /// Removes all items in constant time and keeps the header. Replies with their number (`u64`). kvs itself no longer runs it.
     Clear,
     /// Deletes a bounded number of rows of removed items. Replies with their number and whether more remain.
     /// The garbage collector runs it.

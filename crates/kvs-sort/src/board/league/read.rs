@@ -19,7 +19,7 @@ const TIERS_PAGE: usize = 250;
 /// A query on a league.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "each variant explains its fields")]
+#[doc(hidden)]
 pub enum LeagueQuery {
     /// Returns a [`CohortView`], by default of the open period.
     Cohort { member: OrderedBytes },
