@@ -309,7 +309,8 @@ mod node {
         address, cancel, compact, entities, env, forecast, id, keep_snapshot, keep_stopped, layout,
         leave, logs, member, owners, place, placing, problems, read_snapshot, ready,
         release_snapshot, releases, remove, resume_writes, ring, set_quorum, shutdown,
-        snapshots_held, start, status, stop_blockers, stop_writes, store, take_snapshot, traffic,
+        snapshots_held, start, status, stop_blockers, stop_writes, store, stored_level, take_snapshot,
+        traffic,
         upgrade,
     } }
     fields! { NodeConfig {

@@ -134,6 +134,7 @@ pub struct Node {
     clocks: clock_monitor::ClockMonitor,
     keys: Arc<cluster_keys::KeysInUse>,
     version: String,
+    stored_level: Option<Level>,
     releases: upgrade::KnownReleases,
     _closing: start::CloseOnDrop,
     _background: Vec<Background>,

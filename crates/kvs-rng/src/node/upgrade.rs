@@ -105,6 +105,20 @@ impl Node {
         self.consensus.upgrade(layout.version(), level, CHANGE_TIMEOUT).await
     }
 
+    /// Returns the feature level that the node found in its store when it started, or `None` if it was not a member yet.
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// # use kvs_rng::node::{Node, NodeConfig};
+    /// # let config = NodeConfig::new("ada", "127.0.0.1:0".parse()?);
+    /// let node = Node::start(&kvs_core::Store::memory(), config).await?;
+    /// assert_eq!(node.stored_level(), None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn stored_level(&self) -> Option<Level> {
+        self.stored_level
+    }
+
     /// Returns the release of each member that is up and answers within a second. See [`upgrade`](Self::upgrade) for an
     /// example.
     #[boxed]

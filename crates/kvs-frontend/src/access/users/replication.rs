@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use kvs::cluster::Level;
 use kvs::env::{Background, blocking};
 use kvs::internal::{Service, SharedRegister, USERS};
 use kvs::{DbaError, Kvs, Raw, Register};
@@ -116,7 +117,7 @@ impl Users {
         // Peers come first: a read would elect an owner, and the next node to join an empty ring would need a rebalance.
         if !has_copy && !follower.fetch().await {
             let refreshed = timeout(CALL_TIMEOUT, self.refresh(kvs)).await;
-            if !matches!(refreshed, Ok(Ok(()))) {
+            if !matches!(refreshed, Ok(Ok(()))) && !follower.assume_no_users().await {
                 tracing::warn!(
                     target: TARGET, "the users are unknown until the ring responds; only the password files work"
                 );
@@ -254,6 +255,15 @@ impl Follower {
             }
         }
         false
+    }
+
+    /// Serves an empty list if the data directory is from feature level 1, which has no users and so saves no copy. Returns
+    /// whether it did. Otherwise nobody could log in to repair such a ring while it has no quorum.
+    async fn assume_no_users(&self) -> bool {
+        let mut copy = self.users.0.copy.lock().await;
+        self.kvs.node().is_some_and(|node| node.stored_level() == Some(Level::BASE))
+            && copy.bytes.is_none()
+            && self.users.install(&mut copy, BLANK.to_vec()).await.is_ok()
     }
 
     async fn on_refresh(self: Arc<Self>) -> Option<Vec<u8>> {
