@@ -63,12 +63,18 @@ impl Cluster {
         Self::bootstrap(directory, nodes)
     }
 
-    /// Starts a cluster with the given binary, such as another release, and its default number of buckets.
-    pub(crate) fn start_program(program: &Path, count: usize) -> Self {
+    /// Creates `count` nodes without starting them.
+    pub(crate) fn stopped(count: usize) -> Self {
         let directory = TempDir::new().unwrap();
-        let mut nodes = nodes(directory.path(), count);
+        Self { nodes: nodes(directory.path(), count), directory }
+    }
+
+    /// Starts a cluster with the given binary, such as another release, and its default number of buckets.
+    pub(crate) fn start_program(program: &Path, count: usize, flags: &[&str]) -> Self {
+        let Self { mut nodes, directory } = Self::stopped(count);
         for node in &mut nodes {
             node.program = program.to_owned();
+            node.flags.extend(flags.iter().map(ToString::to_string));
             node.buckets = None;
         }
         Self::bootstrap(directory, nodes)
@@ -103,6 +109,11 @@ impl Cluster {
         let cluster = Self { nodes, directory };
         cluster.wait_for_all();
         cluster.wait_for_rebalance();
+        // An empty node rejects writes during a join.
+        let has_no_problem = |ring: &Value| ring["problems"][0].is_null();
+        for node in &cluster.nodes {
+            node.wait_for_ring(&format!("{} is not ready", node.name), has_no_problem);
+        }
         cluster
     }
 

@@ -1,0 +1,71 @@
+//! Rolling upgrades, with the binaries of earlier releases.
+
+use std::path::Path;
+
+use super::Release::*;
+use super::fixtures::{assert_has_data, assert_upgraded, start_ring};
+use crate::cluster::{Cluster, start_together};
+use crate::membership::assert_nothing_lost;
+use crate::support::assert_contains;
+
+const THIS_RELEASE: &str = env!("CARGO_BIN_EXE_kvs");
+
+#[test]
+#[ignore = "`cargo xtask test --thorough` builds the release for it"]
+fn a_ring_of_the_previous_release_is_upgraded_under_load() {
+    let (old, new) = (&*Fourth.binary(), Path::new(THIS_RELEASE));
+    assert_nothing_lost(Cluster::start_program(old, 3, &[]), |cluster, load, history| {
+        // The feature level is the same, so a node can be rolled back at any time.
+        for (n, binary) in [(0, new), (1, new), (2, new), (1, old), (1, new)] {
+            stop_and_install(cluster, n, binary);
+            history.wait_for_progress();
+            cluster.start_node(n);
+            load.wait_for_progress(100);
+            history.wait_for_progress();
+        }
+        cluster.join("n3");
+        cluster.wait_for_rebalance();
+    });
+}
+
+#[test]
+#[ignore = "`cargo xtask test --thorough` builds the releases for it"]
+fn skipping_a_release_is_refused_and_a_full_stop_works() {
+    for release in [First, Second, Third] {
+        let mut cluster = start_ring(release);
+        stop_and_install(&mut cluster, 0, THIS_RELEASE.as_ref());
+        cluster[0].spawn();
+        assert!(!cluster[0].wait_for_exit().success());
+        assert_contains(&cluster[0].log(), &["stop all nodes", "one node at a time to 0.1.1"]);
+
+        cluster[0].program = release.binary();
+        cluster.start_node(0);
+        assert_has_data(&cluster[0], release);
+
+        (0..3).for_each(|n| stop_and_install(&mut cluster, n, THIS_RELEASE.as_ref()));
+        start_together(cluster.nodes_mut());
+        assert_upgraded(cluster.nodes(), release);
+
+        let mut late = cluster.new_member("late", &[]);
+        late.program = release.binary();
+        late.spawn();
+        assert!(!late.wait_for_exit().success());
+        assert_contains(&late.log(), &["needs a newer release"]);
+    }
+}
+
+#[test]
+#[ignore = "`cargo xtask test --thorough` builds the releases for it"]
+fn the_first_node_raises_the_level_if_the_operator_has_not() {
+    let (mut cluster, previous) = (start_ring(Third), &*Fourth.binary());
+    for (n, binary) in [(0, previous), (1, previous), (2, previous), (0, THIS_RELEASE.as_ref())] {
+        stop_and_install(&mut cluster, n, binary);
+        cluster.start_node(n);
+    }
+    assert_upgraded(cluster.nodes(), Third);
+}
+
+fn stop_and_install(cluster: &mut Cluster, n: usize, binary: &Path) {
+    cluster[n].terminate();
+    cluster[n].program = binary.to_owned();
+}
