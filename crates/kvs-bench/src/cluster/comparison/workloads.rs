@@ -48,8 +48,9 @@ impl Workload {
                 new("SET {key} {value}", strings, vec![("", "SET {key} {value};", strings)])
             }
             Row::Incr => new("INCR counter", 1, vec![]),
+            // The value must change, because Kvrocks writes nothing for an equal one.
             Row::Hset => new(
-                "HSET hash {key} {value}",
+                "HSET hash {key} {random}",
                 strings,
                 vec![("HSET hash", "{key} {value}", strings)],
             ),
