@@ -12,7 +12,7 @@ use crate::releases;
 use crate::setup::{self, conda, libraries, redis};
 use crate::sh::{self, Error, Result};
 
-/// The release that `peers` compares with, unless `--baseline` names a binary.
+/// The release in the baseline columns of `peers`, unless `--baseline` names a binary.
 const BASELINE: &str = "058947e";
 /// The benchmarks start servers from the `kvs` binary in their own directory, so both are built together.
 const TARGETS: [&str; 8] =
@@ -21,7 +21,7 @@ const TARGETS: [&str; 8] =
 /// A benchmark suite.
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Suite {
-    /// Commands on one node and on three, compared with Valkey, Kvrocks and an earlier release.
+    /// Commands and HTTP calls on one node and on three, compared with Valkey, Kvrocks and an earlier release.
     Peers,
     /// The embedded store on each backend, compared with the raw engine.
     Embedded,
@@ -51,9 +51,8 @@ pub(crate) enum Suite {
 pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     let metadata = Metadata::load()?;
     let bench = metadata.program(Profile::Dist, "kvs-bench");
-    // A binary that is too old for the suite refuses these arguments.
-    let probe: &[&str] =
-        if suite == Suite::Boards { &["boards", "--parts", "ranks"] } else { &["peers"] };
+    // A binary that is too old refuses these arguments.
+    let probe = ["peers", "--runs", "1"];
     // The benchmark links the store, so every change to the store would otherwise rebuild it.
     let is_reused = !values(args, "--kvs").is_empty()
         && sh::ask(Command::new(&bench).args(probe).arg("--help")).is_some();
@@ -74,11 +73,10 @@ pub(crate) fn run(suite: Suite, args: &[OsString]) -> Result {
     if matches!(suite, Suite::Peers | Suite::Server) && selects(args, "--rows", "bullmq") {
         command.env(libraries::DIR_VARIABLE, libraries::ready(&metadata)?);
     }
-    let lacks_baseline = suite == Suite::Peers && values(args, "--baseline").is_empty();
-    if lacks_baseline && selects(args, "--columns", "baseline") {
+    if suite == Suite::Peers && needs_baseline(args) {
         setup::ready(&metadata, setup::Build::Own)?;
         let baseline = releases::build(&metadata, BASELINE, Profile::Dist, &TARGETS)?;
-        command.arg("--baseline").arg(baseline);
+        command.arg("--baseline").arg(baseline).args(["--baseline-profile", Profile::Dist.name()]);
     }
     sh::hand_over_to(&mut command)
 }
@@ -104,6 +102,12 @@ fn path_with_peers(metadata: &Metadata, args: &[OsString]) -> Result<OsString> {
     env::join_paths(path).map_err(|e| Error::Message(format!("PATH can't be extended: {e}")))
 }
 
+/// Returns whether `--columns` names a baseline column whose binary `--baseline` doesn't give.
+fn needs_baseline(args: &[OsString]) -> bool {
+    let is_named = !values(args, "--columns").is_empty() && selects(args, "--columns", "baseline");
+    is_named && values(args, "--baseline").is_empty()
+}
+
 /// Returns whether the list `flag` has an item that starts with `prefix`. An absent flag selects everything.
 fn selects(args: &[OsString], flag: &str, prefix: &str) -> bool {
     let lists = values(args, flag);
@@ -125,13 +129,14 @@ mod tests {
     #[test]
     fn the_baseline_is_needed_only_for_its_columns() {
         for (line, expected) in [
-            ("--rows get", true),
+            ("--rows get", false),
+            ("--columns baseline-one --baseline kvs", false),
             ("--columns one,baseline-one", true),
             ("--columns one --columns=baseline-three", true),
             ("--columns=one,three --kvs baseline/kvs", false),
         ] {
             let args: Vec<_> = line.split(' ').map(OsString::from).collect();
-            assert_eq!(selects(&args, "--columns", "baseline"), expected, "{line}");
+            assert_eq!(needs_baseline(&args), expected, "{line}");
         }
     }
 }

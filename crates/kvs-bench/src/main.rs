@@ -4,7 +4,7 @@
 //!
 //! | suite | measures | baseline |
 //! |---|---|---|
-//! | `peers` | CPU time, rate and latency of commands, on one node and on three | Valkey, Kvrocks and an earlier build |
+//! | `peers` | CPU time, rate and latency of commands and HTTP calls, on one node and on three | Valkey and Kvrocks with as many copies, and an earlier build |
 //! | `embedded` | the embedded store | each raw engine |
 //! | `cluster` | records on three nodes | etcd and Redis, if installed |
 //! | `entities` | feeds on three nodes | etcd puts and Redis streams |
@@ -42,7 +42,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Commands on one node and on three, compared with Valkey, Kvrocks and an earlier build.
+    /// Commands and HTTP calls on one node and on three, compared with Valkey, Kvrocks and an earlier build.
     Peers(comparison::Options),
     /// The embedded store, compared with the raw engines.
     Embedded(embedded::Settings),

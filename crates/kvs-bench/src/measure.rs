@@ -72,6 +72,14 @@ pub(crate) fn percentile(times: &mut [Duration], percent: usize) -> f64 {
     times.get(times.len() * percent / 100).map_or(f64::NAN, |time| 1e6 * time.as_secs_f64())
 }
 
+/// Returns the middle value, or the mean of the two middle values.
+pub(crate) fn median(values: &[f64]) -> Option<f64> {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    let last = sorted.len().checked_sub(1)?;
+    Some(f64::midpoint(*sorted.get(last / 2)?, *sorted.get(last.div_ceil(2))?))
+}
+
 /// Repeats `attempt` until it succeeds. Returns its error once `limit` has passed.
 pub(crate) async fn retry<T>(
     limit: Duration,

@@ -22,18 +22,27 @@ pub(crate) struct Line {
     ratio: Option<f64>,
     /// The target ratio.
     target: Option<f64>,
+    /// The build profile of the measured binary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    profile: Option<String>,
 }
 
 /// Collects measurements of one engine and prints them.
 pub(crate) struct Report {
     engine: String,
     json: bool,
+    profile: Option<String>,
     lines: Vec<Line>,
 }
 
 impl Report {
     pub(crate) fn new(engine: &str, json: bool) -> Self {
-        Self { engine: engine.to_owned(), json, lines: Vec::new() }
+        Self { engine: engine.to_owned(), json, profile: None, lines: Vec::new() }
+    }
+
+    /// Adds a build profile to each JSON line.
+    pub(crate) fn with_profile(self, profile: Option<String>) -> Self {
+        Self { profile, ..self }
     }
 
     /// Records a throughput, its baseline and the target ratio.
@@ -70,7 +79,8 @@ impl Report {
     ) {
         let ratio = reference.as_ref().map(|(_, theirs)| ours / theirs);
         let (engine, what) = (self.engine.clone(), what.to_owned());
-        let line = Line { engine, what, unit, reference, ours, ratio, target };
+        let profile = self.profile.clone();
+        let line = Line { engine, what, unit, reference, ours, ratio, target, profile };
         if self.json {
             match serde_json::to_string(&line) {
                 Ok(json) => println!("{json}"),

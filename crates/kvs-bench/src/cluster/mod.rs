@@ -11,6 +11,7 @@ mod counters;
 pub(crate) mod entities;
 mod etcd;
 mod growth;
+mod http;
 mod idle;
 mod import_lag;
 pub(crate) mod indexes;

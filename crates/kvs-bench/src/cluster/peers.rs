@@ -2,12 +2,15 @@
 
 use std::net::SocketAddr;
 use std::process::Command;
+use std::time::Duration;
 
 use tempfile::TempDir;
 
 use super::etcd::Etcd;
 use super::process::{self, Server, free_address};
+use super::resp::connect_to;
 use crate::Result;
+use crate::measure::retry;
 
 /// Installs etcd and Redis from Debian's packages.
 pub(super) fn install() -> Result {
@@ -22,6 +25,9 @@ pub(super) const REDIS: &str = "redis-server";
 pub(super) const VALKEY: &str = "valkey-server";
 pub(super) const KVROCKS: &str = "kvrocks";
 
+/// Maximum time for replicas to connect or to catch up.
+const CATCH_UP_MAX: Duration = Duration::from_secs(60);
+
 pub(super) fn is_installed(program: &str) -> bool {
     Command::new(program).arg("--version").output().is_ok_and(|output| output.status.success())
 }
@@ -29,7 +35,7 @@ pub(super) fn is_installed(program: &str) -> bool {
 /// A single server other than kvs. Dropping it kills the process and deletes its directory.
 pub(super) struct Peer {
     pub(super) address: SocketAddr,
-    server: Server,
+    pub(super) server: Server,
     _directory: TempDir,
 }
 
@@ -48,6 +54,7 @@ impl Peer {
             command.args(["--appendonly", "yes", "--appendfsync", "everysec", "--save", ""]);
             // A rewrite runs in a child process, whose CPU time would not be counted.
             command.args(["--auto-aof-rewrite-percentage", "0"]);
+            command.args(["--repl-diskless-sync-delay", "0"]);
         }
         let server = Server::start(command.arg("--dir").arg(directory.path()), address).await?;
         Ok(Self { address, server, _directory: directory })
@@ -55,6 +62,48 @@ impl Peer {
 
     pub(super) fn cpu_seconds(&self) -> Result<f64> {
         self.server.cpu_seconds()
+    }
+}
+
+/// A primary and its replicas, if it has any.
+pub(super) struct ReplicaSet {
+    pub(super) primary: Peer,
+    pub(super) replicas: Vec<Peer>,
+}
+
+impl ReplicaSet {
+    /// Starts `copies` servers as [`Peer::start`] does, and waits until the replicas follow the primary.
+    pub(super) async fn start(program: &str, copies: usize) -> Result<Self> {
+        let mut set = Self { primary: Peer::start(program).await?, replicas: Vec::new() };
+        let mut follow = redis::cmd("SLAVEOF");
+        follow.arg(set.primary.address.ip().to_string()).arg(set.primary.address.port());
+        for _ in 1..copies {
+            let replica = Peer::start(program).await?;
+            follow.exec_async(&mut connect_to(replica.address, 0).await?).await?;
+            set.replicas.push(replica);
+        }
+        set.catch_up().await?;
+        Ok(set)
+    }
+
+    /// Waits until every replica has every write.
+    pub(super) async fn catch_up(&self) -> Result {
+        let replicas = self.replicas.len();
+        if replicas == 0 {
+            return Ok(());
+        }
+        let mut connection = connect_to(self.primary.address, 0).await?;
+        // `WAIT` covers only the writes up to the connection's own last one.
+        let mut wait = redis::pipe();
+        wait.cmd("INCR").arg("catch-ups").ignore().cmd("WAIT").arg(replicas).arg(1_000);
+        let attempt = async || {
+            let (current,): (usize,) = wait.query_async(&mut connection).await?;
+            if current < replicas {
+                return Err(format!("only {current} of {replicas} replicas have caught up").into());
+            }
+            Ok(())
+        };
+        retry(CATCH_UP_MAX, Duration::from_millis(50), attempt).await
     }
 }
 

@@ -1,5 +1,5 @@
-//! A lightweight pipelining client. It shares the cores with the server, so it pre-encodes its requests and only skips
-//! over the replies.
+//! A lightweight client for the Redis protocol and HTTP. It shares the cores with the server, so it pre-encodes its
+//! pipelines and only skips over the replies.
 
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -8,7 +8,9 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
+use super::http;
 use crate::Result;
 use crate::measure::{Speed, now};
 
@@ -24,12 +26,27 @@ const DIGITS: usize = 12;
 pub(super) const KEY_SPACE: u64 = 1_000_000_000_000;
 /// The distance between consecutive [`scattered`] keys. It is coprime to [`KEY_SPACE`], so no key repeats.
 const KEY_STEP: u128 = 618_033_988_749;
+/// Waits up to 50 ms until one replica has the connection's writes. With three copies, that is a majority.
+const WAIT: &str = "WAIT 1 50";
+/// Maximum time until a replica has a pipeline's writes.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// How a [`Load`] sends its requests.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Protocol {
+    Redis,
+    /// Like `Redis`, and each pipeline ends with [`WAIT`], which doesn't count as a request.
+    RedisWithWait,
+    /// The request is one call for [`http::encode`], without `{random}`. The depth must be 1.
+    Http,
+}
 
 /// Clients that send the same request over and over, in pipelines.
 #[derive(Clone, Copy)]
 pub(super) struct Load<'a> {
     /// The servers, over which the clients are spread.
     pub(super) addresses: &'a [SocketAddr],
+    pub(super) protocol: Protocol,
     pub(super) database: u8,
     /// An inline command that each client sends first.
     pub(super) setup: Option<&'a str>,
@@ -63,6 +80,7 @@ impl<'a> Load<'a> {
     pub(super) fn new(addresses: &'a [SocketAddr], request: &'a str) -> Self {
         Self {
             addresses,
+            protocol: Protocol::Redis,
             database: 0,
             setup: None,
             request,
@@ -79,7 +97,8 @@ impl<'a> Load<'a> {
     /// `key` maps the position of a `{key}`, counted from request 0, to the key's numeric part. An error reply fails the run.
     pub(super) async fn send(self, numbers: Range<u64>, key: impl Fn(u64) -> u64) -> Result<Sent> {
         let addresses = self.addresses.iter().cycle().take(self.clients);
-        let opening = addresses.map(|address| Connection::open(*address, self.database));
+        let opening =
+            addresses.map(|address| Connection::open(*address, self.protocol, self.database));
         let mut connections = try_join_all(opening).await?;
         if let Some(setup) = self.setup.map(|setup| format!("{setup}\r\n")) {
             try_join_all(connections.iter_mut().map(|it| it.exchange(setup.as_bytes(), 1))).await?;
@@ -91,9 +110,9 @@ impl<'a> Load<'a> {
             async move {
                 let (mut reply_bytes, mut latencies) = (0, Vec::new());
                 for first in firsts {
-                    pipeline.fill_in(self, first, key);
+                    pipeline.fill_in(self, connection.address, first, key);
                     let start = now();
-                    reply_bytes += connection.exchange(&pipeline.bytes, pipeline.commands).await?;
+                    reply_bytes += connection.run(&pipeline).await?;
                     latencies.push(start.elapsed());
                 }
                 Result::Ok((reply_bytes, latencies))
@@ -104,6 +123,23 @@ impl<'a> Load<'a> {
         let (took, latencies) = (start.elapsed(), latencies.concat());
         let speed = Speed::new((latencies.len() * self.depth) as u64, took);
         Ok(Sent { speed, reply_bytes: reply_bytes.into_iter().sum(), latencies })
+    }
+
+    /// Returns the `n`-th `{number}`. Callers derive keys from `mix(n)`, and a key must not determine its number.
+    fn number(self, n: u64) -> u64 {
+        mix(!n) % self.scores
+    }
+
+    /// Encodes the `n`-th request as an HTTP call, with an idempotency key that no other request has.
+    fn http_request(self, host: SocketAddr, n: u64, key: u64) -> Vec<u8> {
+        let digits = self.key_bytes - PREFIX.len();
+        let call = self
+            .request
+            .replace("{key}", &format!("{PREFIX}{key:0digits$}"))
+            .replace("{number}", &self.number(n).to_string())
+            .replace("{value}", &".".repeat(self.value_bytes));
+        let id = (u128::from(mix(n)) << 64) | u128::from(mix(!n));
+        http::encode(&call, host, self.database, id)
     }
 }
 
@@ -119,9 +155,14 @@ struct Pipeline {
 
 impl Pipeline {
     fn encode(load: Load<'_>) -> Self {
+        if load.protocol == Protocol::Http {
+            // Numbers in JSON vary in length, so `fill_in` encodes each request from scratch.
+            return Self { commands: 1, ..Self::default() };
+        }
         let (mut pipeline, key_bytes) = (Self::default(), load.key_bytes);
         let commands = (0..load.depth).flat_map(|_| load.request.split_terminator(';'));
-        for words in commands.map(str::split_whitespace) {
+        let wait = (load.protocol == Protocol::RedisWithWait).then_some(WAIT);
+        for words in commands.chain(wait).map(str::split_whitespace) {
             pipeline.commands += 1;
             pipeline.bytes.extend(format!("*{}\r\n", words.clone().count()).into_bytes());
             for word in words {
@@ -143,14 +184,17 @@ impl Pipeline {
     }
 
     /// Overwrites the placeholders for the requests from number `first` on.
-    fn fill_in(&mut self, load: Load<'_>, first: u64, key: impl Fn(u64) -> u64) {
+    fn fill_in(&mut self, load: Load<'_>, host: SocketAddr, first: u64, key: impl Fn(u64) -> u64) {
+        if load.protocol == Protocol::Http {
+            self.bytes = load.http_request(host, first, key(first));
+            return;
+        }
         let positions = |ends: &[usize]| first * (ends.len() / load.depth) as u64..;
         for (end, n) in self.keys.iter().zip(positions(&self.keys)) {
             write_digits(&mut self.bytes, *end, key(n));
         }
         for (end, n) in self.numbers.iter().zip(positions(&self.numbers)) {
-            // Callers derive keys from `mix(n)`, and a key must not determine its number.
-            write_digits(&mut self.bytes, *end, mix(!n) % load.scores);
+            write_digits(&mut self.bytes, *end, load.number(n));
         }
         for (end, n) in self.random_values.iter().zip(positions(&self.random_values)) {
             let value = self.bytes.get_mut(end - load.value_bytes..*end).unwrap_or_default();
@@ -162,19 +206,41 @@ impl Pipeline {
 }
 
 struct Connection {
+    address: SocketAddr,
+    protocol: Protocol,
     stream: TcpStream,
     replies: Vec<u8>,
+    /// Whether the last reply was 0, which [`WAIT`] returns when it times out.
+    is_last_reply_zero: bool,
 }
 
 impl Connection {
-    async fn open(address: SocketAddr, database: u8) -> Result<Self> {
+    async fn open(address: SocketAddr, protocol: Protocol, database: u8) -> Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        let mut connection = Self { stream, replies: Vec::with_capacity(16 << 10) };
-        if database > 0 {
+        let replies = Vec::with_capacity(16 << 10);
+        let mut connection = Self { address, protocol, stream, replies, is_last_reply_zero: false };
+        if database > 0 && protocol != Protocol::Http {
             connection.exchange(format!("SELECT {database}\r\n").as_bytes(), 1).await?;
         }
         Ok(connection)
+    }
+
+    /// Sends `pipeline`, and returns the total size of its replies. Repeats its [`WAIT`] until that succeeds.
+    async fn run(&mut self, pipeline: &Pipeline) -> Result<u64> {
+        if self.protocol != Protocol::RedisWithWait {
+            return self.exchange(&pipeline.bytes, pipeline.commands).await;
+        }
+        let replicated = async {
+            let reply_bytes = self.exchange(&pipeline.bytes, pipeline.commands).await?;
+            while self.is_last_reply_zero {
+                // Kvrocks sometimes fails to ask its replicas for an acknowledgement until the next write.
+                self.exchange(format!("INCR waits\r\n{WAIT}\r\n").as_bytes(), 2).await?;
+            }
+            Ok(reply_bytes)
+        };
+        let late = |_| Err(format!("no replica confirmed a write within {WAIT_MAX:?}").into());
+        timeout(WAIT_MAX, replicated).await.unwrap_or_else(late)
     }
 
     /// Sends `requests`, waits for `missing` replies, and returns their total size.
@@ -185,7 +251,11 @@ impl Connection {
             if self.stream.read_buf(&mut self.replies).await? == 0 {
                 return Err("the server closed the connection".into());
             }
-            let taken = take(&self.replies, &mut missing)?;
+            let taken = match self.protocol {
+                Protocol::Redis | Protocol::RedisWithWait => take(&self.replies, &mut missing)?,
+                Protocol::Http => http::take(&self.replies, &mut missing)?,
+            };
+            self.is_last_reply_zero = self.replies.ends_with(b":0\r\n");
             self.replies.drain(..taken);
             reply_bytes += taken as u64;
         }
@@ -245,19 +315,75 @@ fn take(replies: &[u8], missing: &mut u64) -> Result<usize> {
 
 #[cfg(test)]
 mod tests {
+    use std::net::{IpAddr, Ipv4Addr};
+
+    use futures_util::future::join;
+    use tokio::net::TcpListener;
+    use tokio::runtime::Builder;
+
     use super::*;
+
+    const HOST: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 80);
+
+    /// Returns the pipeline from request `first` on, with spaces for line breaks, and its number of replies.
+    fn encoded(load: Load<'_>, first: u64) -> (String, u64) {
+        let mut pipeline = Pipeline::encode(load);
+        pipeline.fill_in(load, HOST, first, |n| n);
+        (String::from_utf8_lossy(&pipeline.bytes).replace("\r\n", " "), pipeline.commands)
+    }
 
     #[test]
     fn placeholders_are_numbered_across_requests() {
         let request = "GET {key}; ZADD {key} {number} {value};";
         let sizes = Load { key_bytes: 17, value_bytes: 2, ..Load::new(&[], request) };
         let load = Load { depth: 1, scores: 1, ..sizes };
-        let mut pipeline = Pipeline::encode(load);
-        pipeline.fill_in(load, 3, |n| n);
         let expected = "*2 $3 GET $17 key:0000000000006 \
                         *4 $4 ZADD $17 key:0000000000007 $12 000000000000 $2 .. ";
-        assert_eq!(str::from_utf8(&pipeline.bytes).unwrap().replace("\r\n", " "), expected);
-        assert_eq!(pipeline.commands, 2);
+        assert_eq!(encoded(load, 3), (expected.to_owned(), 2));
+    }
+
+    #[test]
+    fn a_pipeline_waits_for_a_replica_once() {
+        let load = Load { protocol: Protocol::RedisWithWait, depth: 2, ..Load::new(&[], "INCR n") };
+        let expected = "*2 $4 INCR $1 n *2 $4 INCR $1 n *3 $4 WAIT $1 1 $2 50 ";
+        assert_eq!(encoded(load, 0), (expected.to_owned(), 3));
+    }
+
+    #[test]
+    fn a_wait_that_times_out_is_repeated_after_a_write() {
+        let primary = async |listener: TcpListener| {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut received = Vec::new();
+            for (waits, replies) in [(1, "+OK\r\n:0\r\n"), (2, ":1\r\n:1\r\n")] {
+                while String::from_utf8_lossy(&received).matches("50\r\n").count() < waits {
+                    assert_ne!(stream.read_buf(&mut received).await.unwrap(), 0, "no WAIT");
+                }
+                stream.write_all(replies.as_bytes()).await.unwrap();
+            }
+            received
+        };
+        Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let addresses = [listener.local_addr().unwrap()];
+            let load = Load { clients: 1, depth: 1, ..Load::new(&addresses, "SET a b") };
+            let load = Load { protocol: Protocol::RedisWithWait, ..load };
+            let (received, sent) = join(primary(listener), load.send(0..1, |n| n)).await;
+            assert!(received.ends_with(b"INCR waits\r\nWAIT 1 50\r\n"));
+            assert_eq!(sent.unwrap().speed.operations(), 1);
+        });
+    }
+
+    #[test]
+    fn http_requests_have_the_same_keys_and_distinct_idempotency_keys() {
+        let load = |request| {
+            let sizes = Load { key_bytes: 17, value_bytes: 2, ..Load::new(&[], request) };
+            Load { protocol: Protocol::Http, depth: 1, scores: 1, ..sizes }
+        };
+        let (request, replies) = encoded(load("POST /{key} [{number},{value}]"), 6);
+        assert!(request.starts_with("POST /key%3A0000000000006 HTTP/1.1 "), "{request}");
+        assert!(request.ends_with(" [0,..]"), "{request}");
+        assert_eq!(replies, 1);
+        assert_ne!(encoded(load("POST /a b"), 6), encoded(load("POST /a b"), 7));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Server child processes.
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -52,8 +54,7 @@ impl Server {
 
     fn status_kib(&self, field: &str) -> Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.id()))?;
-        let line = status.lines().find_map(|line| line.strip_prefix(field));
-        Ok(line.and_then(|line| line.split_whitespace().next()).ok_or("no such field")?.parse()?)
+        number_in(&status, field)
     }
 
     /// Returns the CPU time that the process has used.
@@ -70,6 +71,40 @@ impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
+    }
+}
+
+/// Returns the number in a field of a `status` file in `/proc`.
+fn number_in(status: &str, field: &str) -> Result<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(field));
+    Ok(line.and_then(|line| line.split_whitespace().next()).ok_or("no such field")?.parse()?)
+}
+
+/// The voluntary and involuntary context switches of some servers, by thread id.
+///
+/// Linux counts them per thread, so a plain sum would shrink whenever an idle thread exits.
+pub(super) struct ContextSwitches(BTreeMap<OsString, u64>);
+
+impl ContextSwitches {
+    pub(super) fn of(servers: &[&Server]) -> Result<Self> {
+        let mut counts = BTreeMap::new();
+        for server in servers {
+            for thread in fs::read_dir(format!("/proc/{}/task", server.id()))? {
+                let thread = thread?;
+                // The thread may have exited since it was listed.
+                let Ok(status) = fs::read_to_string(thread.path().join("status")) else { continue };
+                let voluntary = number_in(&status, "voluntary_ctxt_switches:")?;
+                let involuntary = number_in(&status, "nonvoluntary_ctxt_switches:")?;
+                counts.insert(thread.file_name(), voluntary + involuntary);
+            }
+        }
+        Ok(Self(counts))
+    }
+
+    /// Returns the switches since `earlier`, without those of threads that have exited.
+    pub(super) fn since(&self, earlier: &Self) -> u64 {
+        let before = |thread: &OsString| earlier.0.get(thread).copied().unwrap_or(0);
+        self.0.iter().map(|(thread, count)| count.saturating_sub(before(thread))).sum()
     }
 }
 
@@ -109,4 +144,18 @@ pub(super) fn kvs() -> Result<PathBuf> {
         return Err(format!("{path} does not exist: `cargo xtask bench` builds it").into());
     }
     Ok(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thread_that_exits_does_not_reduce_the_context_switches() {
+        let counts = |threads: [(&str, u64); 2]| {
+            ContextSwitches(threads.map(|(id, count)| (id.into(), count)).into())
+        };
+        let (before, after) = (counts([("1", 10), ("2", 500)]), counts([("1", 14), ("3", 2)]));
+        assert_eq!(after.since(&before), 6);
+    }
 }

@@ -1,4 +1,5 @@
-//! The embedded store of a build. Each build links its own, so this runs the `kvs-bench` next to the build's `kvs`.
+//! The embedded store of a build, and raw RocksDB. Each build links its own store, so this runs the `kvs-bench` next to
+//! the build's `kvs`.
 
 use std::process::Command;
 
@@ -12,24 +13,29 @@ use crate::cluster::process;
 
 /// The measurements to keep, by their names in the `embedded` suite.
 const WANTED: [&str; 3] = ["put", "get", "feed add"];
-const KEYS: &str = "300000";
+/// The fewest keys that the suite accepts.
+const KEYS_MIN: u64 = 2_000;
 
 /// A line of that suite's JSON output.
 #[derive(Deserialize)]
 struct Line {
     what: String,
+    /// The name and rate of the raw engine's equivalent.
+    reference: (String, f64),
     ours: f64,
 }
 
 pub(super) fn measure(column: Column, options: &Options) -> Result<Vec<Figure>> {
     let bench = column.kvs(options)?.with_file_name("kvs-bench");
+    let keys = options.commands.max(KEYS_MIN).to_string();
     let mut figures = Vec::new();
     for part in ["records", "features"] {
-        let flags = ["embedded", "--json", "--backend", "rocksdb", "--keys", KEYS, "--only", part];
+        let flags = ["embedded", "--json", "--backend", "rocksdb", "--keys", &keys, "--only", part];
         for line in process::output(Command::new(&bench).args(flags))?.lines() {
-            let Line { what, ours } = serde_json::from_str(line)?;
+            let Line { what, reference: (_, raw), ours } = serde_json::from_str(line)?;
             if WANTED.contains(&what.as_str()) {
-                figures.push(Figure::new(&format!("embedded {what}"), RATE, ours));
+                let rate = if column == Column::Rocksdb { raw } else { ours };
+                figures.push(Figure::new(&format!("embedded {what}"), RATE, rate));
             }
         }
     }

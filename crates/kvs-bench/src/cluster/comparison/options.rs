@@ -23,7 +23,8 @@ pub(crate) struct Options {
     /// The workloads. Default for `peers`: those from `get` to `embedded`.
     #[arg(long, value_delimiter = ',')]
     rows: Vec<Row>,
-    /// The servers. Default for `peers`: all that are available, with Redis only in place of Valkey.
+    /// The servers. Default for `peers`: all that are available, with Redis only in place of Valkey. Without `--rows`,
+    /// some of them then get only GET and SET.
     #[arg(long, value_delimiter = ',')]
     columns: Vec<Column>,
     /// The `kvs` binary to measure. Default: the one next to this binary.
@@ -32,6 +33,12 @@ pub(crate) struct Options {
     /// The `kvs` binary of the baseline columns.
     #[arg(long, value_name = "PATH")]
     pub(super) baseline: Option<PathBuf>,
+    /// The build profile of that binary, if xtask built it.
+    #[arg(long, hide = true)]
+    pub(super) baseline_profile: Option<String>,
+    /// Each figure is the median of this many runs. Default: 3, and 1 for `scale`.
+    #[arg(long, value_parser = value_parser!(u32).range(1..=99))]
+    runs: Option<u32>,
     /// More flags for each `kvs serve`, such as "--read-lease 2s".
     #[arg(long, allow_hyphen_values = true, value_name = "FLAGS")]
     serve_flags: Option<String>,
@@ -123,6 +130,11 @@ impl Options {
         Ok(columns)
     }
 
+    /// Returns the number of runs of each cell in `row`.
+    pub(super) fn runs(&self, row: Row) -> u32 {
+        self.runs.unwrap_or(if row == Row::Scale { 1 } else { 3 })
+    }
+
     /// Applies the sizes of keys, values and pipelines to `load`.
     pub(super) fn sized<'a>(&self, load: Load<'a>) -> Load<'a> {
         let (key_bytes, value_bytes) = (self.key_bytes as usize, self.value_bytes as usize);
@@ -155,5 +167,18 @@ mod tests {
         let defaults = [Column::BaselineOne];
         assert!(parse("").columns_or(&defaults).unwrap().is_empty());
         assert!(parse("--columns baseline-one").columns_or(&defaults).is_err());
+    }
+
+    #[test]
+    fn a_column_is_skipped_if_the_serve_flags_have_its_flag() {
+        let options = parse("--kvs / --serve-flags --read-lease=1s");
+        let columns = options.columns_or(&[Column::ThreeLeases, Column::ThreeBuckets64]);
+        assert_eq!(columns.unwrap(), [Column::ThreeBuckets64]);
+    }
+
+    #[test]
+    fn only_scale_runs_once_by_default() {
+        let runs = |flags| [Row::Get, Row::Scale].map(|row| parse(flags).runs(row));
+        assert_eq!((runs(""), runs("--runs 5")), ([3, 1], [5, 5]));
     }
 }

@@ -33,11 +33,21 @@ pub(crate) enum Row {
     Script,
     /// ZREVRANK among 50,000 members that share 250 scores.
     RankTies,
+    /// Like `get`, without pipelines.
+    GetUnpipelined,
+    /// Like `set`, without pipelines.
+    SetUnpipelined,
+    /// A board submit over HTTP, and `board` without pipelines.
+    HttpBoard,
+    /// A board's ten best members over HTTP, and BOARD.TOP without pipelines; ZREVRANGE on other servers.
+    HttpTop10,
+    /// A feed add over HTTP, and `feed-add` without pipelines.
+    HttpFeedAdd,
     /// The majority round trips for 200 pipelined commands on one key.
     RoundTrips,
     /// BullMQ's jobs per second.
     Bullmq,
-    /// The p50 and p99 of one client without a pipeline.
+    /// GET and SET from one client without a pipeline: p50, p99, CPU time and context switches.
     Latency,
     /// Put, get and feed add on the embedded store.
     Embedded,
@@ -66,12 +76,33 @@ impl Row {
     pub(super) fn runs_on(self, column: Column) -> bool {
         let is_one = matches!(column, Column::One | Column::BaselineOne);
         match self {
+            _ if column == Column::Rocksdb => self == Self::Embedded,
             // Kvrocks scans the set for each rank.
-            Self::RankTies | Self::Rank | Self::LeaderboardRank => column != Column::Kvrocks,
-            Self::RoundTrips => column.nodes() > 1,
+            Self::RankTies | Self::Rank | Self::LeaderboardRank => {
+                !matches!(column, Column::Kvrocks | Column::KvrocksThree)
+            }
+            Self::RoundTrips => column.is_kvs() && column.nodes() > 1,
             Self::Bullmq => is_one || matches!(column, Column::Valkey | Column::Redis),
             Self::Embedded => is_one,
             Self::Scale => is_one || column == Column::Kvrocks,
+            _ => true,
+        }
+    }
+
+    /// Returns whether a run without `--rows` and `--columns` has this cell. To keep that run short, the columns that only
+    /// vary another one get only `GET` and `SET`.
+    pub(super) fn is_default_on(self, column: Column) -> bool {
+        let is_pipelined = matches!(self, Self::Get | Self::Set);
+        let is_unpipelined =
+            matches!(self, Self::GetUnpipelined | Self::SetUnpipelined | Self::Latency);
+        match column {
+            Column::OneDb1 | Column::ThreeDb1 | Column::OneThread | Column::TwoThreads => {
+                is_pipelined
+            }
+            Column::ValkeyThree
+            | Column::ThreeBuckets64
+            | Column::ThreeLeases
+            | Column::ThreeClusterKey => is_pipelined || is_unpipelined,
             _ => true,
         }
     }
@@ -88,5 +119,22 @@ impl Row {
 impl fmt::Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_run_has_a_peer_with_as_many_copies_for_each_row() {
+        let has = |row: Row, column: Column| row.runs_on(column) && row.is_default_on(column);
+        // Only kvs counts round trips, and Kvrocks is too slow for ranks.
+        let rows = Row::defaults().into_iter();
+        for row in rows.filter(|row| !matches!(row, Row::RoundTrips | Row::RankTies)) {
+            let single = [Column::Valkey, Column::Kvrocks, Column::Rocksdb];
+            assert!(single.into_iter().any(|peer| has(row, peer)), "{row}");
+            assert_eq!(has(row, Column::KvrocksThree), has(row, Column::Three), "{row}");
+        }
     }
 }

@@ -1,29 +1,40 @@
-//! Collects figures, and prints one table of values and one of ratios for each unit.
+//! Collects figures, and prints one table of medians and one of their ratios for each unit.
 
 use std::collections::BTreeMap;
 
 use clap::ValueEnum;
 
+use super::builds;
 use super::columns::Column;
+use super::options::Options;
+use crate::measure::median;
 use crate::report::{Report, note, print_table};
 
 /// The unit of rates.
 pub(super) const RATE: &str = "per second";
+/// The unit of figures that are already ratios: the CPU time of an HTTP call, divided by that of the same command.
+pub(super) const HTTP_RATIO: &str = "CPU, HTTP / Redis port";
 
 /// The ratios to print, as numerator and denominator.
-const RATIOS: [(Column, Column); 7] = [
+const RATIOS: [(Column, Column); 13] = [
     (Column::One, Column::Kvrocks),
     (Column::One, Column::Valkey),
     (Column::One, Column::Redis),
+    (Column::One, Column::Rocksdb),
     (Column::Three, Column::One),
+    (Column::Three, Column::KvrocksThree),
+    (Column::Three, Column::ValkeyThree),
+    (Column::ThreeBuckets64, Column::Three),
+    (Column::ThreeLeases, Column::Three),
+    (Column::ThreeClusterKey, Column::Three),
     (Column::One, Column::BaselineOne),
     (Column::Three, Column::BaselineThree),
     (Column::TwoThreads, Column::OneThread),
 ];
 
-/// One measurement of one column.
+/// One measurement of one column, in one run.
 pub(super) struct Figure {
-    what: String,
+    pub(super) what: String,
     unit: &'static str,
     value: f64,
 }
@@ -37,23 +48,26 @@ impl Figure {
 /// One measurement of all columns.
 struct Line {
     what: String,
-    values: BTreeMap<Column, f64>,
+    /// The value of each run.
+    values: BTreeMap<Column, Vec<f64>>,
 }
 
 impl Line {
     fn value(&self, column: Column) -> Option<f64> {
-        self.values.get(&column).copied()
+        median(self.values.get(&column)?)
     }
 
     /// Prints a JSON line for each ratio, and for each value that is not the numerator of a ratio.
-    fn print_json(&self, unit: &'static str) {
-        for (column, value) in &self.values {
-            let mut report = Report::new(&column.to_string(), true);
-            let others = RATIOS.iter().filter(|(ours, _)| ours == column);
+    fn print_json(&self, unit: &'static str, options: &Options) {
+        for &column in self.values.keys() {
+            let Some(value) = self.value(column) else { continue };
+            let profile = builds::profile_of(column, options);
+            let mut report = Report::new(&column.to_string(), true).with_profile(profile);
+            let others = RATIOS.iter().filter(|(ours, _)| *ours == column && unit != HTTP_RATIO);
             let mut references =
                 others.filter_map(|(_, theirs)| Some((theirs.to_string(), self.value(*theirs)?)));
-            report.add(&self.what, unit, references.next(), *value, None);
-            references.for_each(|other| report.add(&self.what, unit, Some(other), *value, None));
+            report.add(&self.what, unit, references.next(), value, None);
+            references.for_each(|other| report.add(&self.what, unit, Some(other), value, None));
         }
     }
 }
@@ -68,19 +82,27 @@ impl Table {
         note(format_args!("{what} on {column}: {value:.1} {unit}"));
         let lines = self.0.entry(unit).or_default();
         match lines.iter_mut().find(|line| line.what == what) {
-            Some(line) => line.values.extend([(column, value)]),
-            None => lines.push(Line { what, values: BTreeMap::from([(column, value)]) }),
+            Some(line) => line.values.entry(column).or_default().push(value),
+            None => lines.push(Line { what, values: BTreeMap::from([(column, vec![value])]) }),
         }
     }
 
-    pub(super) fn print(&self, json: bool) {
+    /// Removes a column's figures from these lines, so that no median is of fewer runs than the others.
+    pub(super) fn discard(&mut self, column: Column, names: &[String]) {
+        for line in self.0.values_mut().flatten().filter(|line| names.contains(&line.what)) {
+            line.values.remove(&column);
+        }
+    }
+
+    pub(super) fn print(&self, options: &Options) {
         for (&unit, lines) in self.0.iter().rev() {
-            if json {
-                lines.iter().for_each(|line| line.print_json(unit));
+            if options.json {
+                lines.iter().for_each(|line| line.print_json(unit, options));
                 continue;
             }
-            for rows in [values(unit, lines), ratios(unit, lines)] {
-                print_table(rows, 1);
+            print_table(values(unit, lines), 1);
+            if unit != HTTP_RATIO {
+                print_table(ratios(unit, lines), 1);
             }
         }
     }
@@ -90,7 +112,12 @@ fn values(unit: &str, lines: &[Line]) -> Vec<Vec<String>> {
     let columns = Column::value_variants()
         .iter()
         .map(|column| (column.to_string(), lines.iter().map(|line| line.value(*column)).collect()));
-    grid(unit, lines, columns, usize::from(unit != RATE))
+    let digits = match unit {
+        RATE => 0,
+        HTTP_RATIO => 2,
+        _ => 1,
+    };
+    grid(unit, lines, columns, digits)
 }
 
 fn ratios(unit: &str, lines: &[Line]) -> Vec<Vec<String>> {
@@ -135,5 +162,18 @@ mod tests {
         let expected = [[RATE, "kvrocks", "one"], ["get", "20", "30"], ["rank", "", "5"]];
         assert_eq!(values(RATE, lines), expected);
         assert_eq!(ratios(RATE, lines), [[RATE, "one / kvrocks"], ["get", "1.50"]]);
+    }
+
+    #[test]
+    fn a_cell_shows_the_median_of_its_runs() {
+        let mut table = Table::default();
+        for (column, runs) in [(Column::Kvrocks, &[4.0, 2.0][..]), (Column::One, &[90.0, 1.0, 6.0])]
+        {
+            runs.iter().for_each(|value| table.add(column, Figure::new("get", RATE, *value)));
+        }
+        assert_eq!(values(RATE, &table.0[RATE])[1], ["get", "3", "6"]);
+        assert_eq!(ratios(RATE, &table.0[RATE])[1], ["get", "2.00"]);
+        table.discard(Column::One, &["get".to_owned()]);
+        assert_eq!(values(RATE, &table.0[RATE]), [[RATE, "kvrocks"], ["get", "3"]]);
     }
 }

@@ -3,7 +3,7 @@
 
 use super::options::Options;
 use super::rows::Row;
-use crate::cluster::pipeline::KEY_SPACE;
+use crate::cluster::pipeline::{CLIENTS, KEY_SPACE};
 
 /// The placeholder for the SHA-1 of [`SCRIPT`].
 pub(super) const SHA: &str = "{sha}";
@@ -15,6 +15,11 @@ pub(super) const WARM_UP_MAX: u64 = 4_000;
 pub(super) struct Workload {
     pub(super) fills: Vec<Fill>,
     pub(super) request: &'static str,
+    /// The same request as a call of the TypeScript client, if the row measures that too.
+    pub(super) http: Option<&'static str>,
+    /// Whether a peer must wait for a replica after the request.
+    pub(super) is_write: bool,
+    pub(super) clients: usize,
     /// Requests draw their keys from this many.
     pub(super) keys: u64,
     /// Requests and fills draw their numbers from this many.
@@ -30,7 +35,17 @@ impl Workload {
     /// Returns the workload of `row` for kvs or for another server, or `None` if the row is not a command.
     pub(super) fn of(row: Row, is_kvs: bool, members: u64, options: &Options) -> Option<Self> {
         let depth = options.pipeline as usize;
-        let new = |request, keys, fills| Self { fills, request, keys, scores: keys, depth };
+        let new = |request, keys, fills| Self {
+            fills,
+            request,
+            http: None,
+            is_write: !is_read(row),
+            clients: CLIENTS,
+            keys,
+            scores: keys,
+            depth,
+        };
+        let unpipelined = |row| Some(Self { depth: 1, ..Self::of(row, is_kvs, members, options)? });
         let strings = options.limited(50_000);
         // Once a board has served ranks, each new score must also update the counts in memory.
         let sorted_set = |request, members: u64| {
@@ -63,8 +78,11 @@ impl Workload {
                 let elements = options.limited(options.commands) + extra;
                 new("RPOP list", 1, vec![("LPUSH list", "{value}", elements)])
             }
-            Row::FeedAdd if is_kvs => new("FEED.ADD {key} {value}", 1_000, vec![]),
-            Row::FeedAdd => new("XADD {key} * v {value}", 1_000, vec![]),
+            Row::FeedAdd => {
+                let add =
+                    if is_kvs { "FEED.ADD {key} {value};" } else { "XADD {key} * v {value};" };
+                new(add, FEEDS, vec![("", add, FEEDS)])
+            }
             Row::LeaderboardSet if is_kvs => leaderboard("LEADERBOARD.SET l {key} {number}"),
             Row::LeaderboardRank if is_kvs => leaderboard("LEADERBOARD.RANK l {key}"),
             Row::Zadd | Row::LeaderboardSet => sorted_set("ZADD z {number} {key}", members),
@@ -77,6 +95,19 @@ impl Workload {
                 Self { depth: depth.min(4), ..new(request, PLAYERS, fills) }
             }
             Row::Script => Self { depth: depth.min(2), ..new(JOB, 1, vec![]) },
+            Row::GetUnpipelined => unpipelined(Row::Get)?,
+            Row::SetUnpipelined => unpipelined(Row::Set)?,
+            Row::HttpBoard => Self { http: is_kvs.then_some(SUBMIT), ..unpipelined(Row::Board)? },
+            Row::HttpTop10 => Self {
+                request: if is_kvs { "BOARD.TOP b 10" } else { "ZREVRANGE day 0 9 WITHSCORES" },
+                http: is_kvs.then_some("GET /v1/boards/b/top?limit=10"),
+                is_write: false,
+                ..unpipelined(Row::Board)?
+            },
+            Row::HttpFeedAdd => Self {
+                http: is_kvs.then_some("POST /v1/feeds/{key} {value}"),
+                ..unpipelined(Row::FeedAdd)?
+            },
             Row::RoundTrips | Row::Bullmq | Row::Latency | Row::Embedded | Row::Scale => {
                 return None;
             }
@@ -86,7 +117,17 @@ impl Workload {
 
 const JOB: &str =
     "EVALSHA {sha} 6 {q}id {q}wait {q}active {q}events {q}done {q}meta {q}job: {value}";
+const SUBMIT: &str =
+    r#"POST /v1/boards/b/members/{key} {"mode":"add","score":{number},"data":null}"#;
 const PLAYERS: u64 = 20_000;
+const FEEDS: u64 = 1_000;
+
+fn is_read(row: Row) -> bool {
+    matches!(
+        row,
+        Row::Ping | Row::Get | Row::Top10 | Row::Rank | Row::RankTies | Row::LeaderboardRank
+    )
+}
 
 /// Other servers have no periods, so they update three sorted sets. Unlike kvs, they return no ranks.
 fn board(is_kvs: bool) -> (&'static str, Vec<Fill>) {
@@ -99,4 +140,29 @@ fn board(is_kvs: bool) -> (&'static str, Vec<Fill>) {
     let request =
         "ZINCRBY day {number} {key}; ZINCRBY week {number} {key}; ZINCRBY all {number} {key}";
     (request, fills.to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::ValueEnum;
+
+    use super::*;
+
+    fn for_peers(row: Row) -> Option<Workload> {
+        Workload::of(row, false, 1_000, &Options::new(false, None))
+    }
+
+    #[test]
+    fn peers_wait_for_a_replica_only_after_writes() {
+        for workload in Row::value_variants().iter().copied().filter_map(for_peers) {
+            let reads = ["PING", "GET", "ZREVRANGE", "ZREVRANK"];
+            let is_read = reads.iter().any(|read| workload.request.starts_with(read));
+            assert_eq!(workload.is_write, !is_read, "{}", workload.request);
+        }
+    }
+
+    #[test]
+    fn hset_changes_the_value() {
+        assert!(for_peers(Row::Hset).unwrap().request.ends_with("{random}"));
+    }
 }
