@@ -18,8 +18,19 @@ struct Report<'a> {
     applied: &'static str,
 }
 
+impl Report<'_> {
+    fn line(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default() + "\n"
+    }
+}
+
 /// Prints `failure` on stderr and returns its exit code.
 pub fn report(failure: &Failure, json: bool) -> ExitCode {
+    report_with(failure, json, print)
+}
+
+/// Like [`report`], but passes the line to `print`.
+pub fn report_with(failure: &Failure, json: bool, print: impl FnOnce(String)) -> ExitCode {
     let code = exit_code(failure);
     if code != ExitCode::SUCCESS {
         let error = one_line(failure);
@@ -27,12 +38,10 @@ pub fn report(failure: &Failure, json: bool) -> ExitCode {
             Outcome::NotApplied => "no",
             Outcome::Unknown => "unknown",
         };
-        if json {
-            print_json(&Report { error: &error, retryable: failure.is_retryable(), applied });
-        } else {
-            // A failure to write to stderr cannot be reported anywhere.
-            let _ = writeln!(io::stderr(), "kvs: {error}");
-        }
+        print(match json {
+            true => Report { error: &error, retryable: failure.is_retryable(), applied }.line(),
+            false => format!("kvs: {error}\n"),
+        });
     }
     code
 }
@@ -42,17 +51,16 @@ pub fn report_usage(usage: &clap::Error) -> ExitCode {
     // Parsing failed, so look for the flag directly.
     let json = std::env::args_os().any(|arg| arg == "--json");
     if json && usage.use_stderr() {
-        print_json(&Report { error: &problem(usage), retryable: false, applied: "no" });
+        print(Report { error: &problem(usage), retryable: false, applied: "no" }.line());
     } else {
         let _ = usage.print();
     }
     u8::try_from(usage.exit_code()).map_or(ExitCode::FAILURE, ExitCode::from)
 }
 
-fn print_json(report: &Report<'_>) {
-    if let Ok(json) = serde_json::to_string(report) {
-        let _ = writeln!(io::stderr(), "{json}");
-    }
+fn print(line: String) {
+    // A failure to write to stderr cannot be reported anywhere.
+    let _ = io::stderr().write_all(line.as_bytes());
 }
 
 fn exit_code(failure: &Failure) -> ExitCode {

@@ -23,6 +23,11 @@ const METRICS: &[(&str, Kind, &str)] = &[
         Gauge,
         "1 if the node is fully operational, as /readyz reports; 0 otherwise, including before it joins.",
     ),
+    (
+        "kvs_log_lines_dropped_total",
+        Counter,
+        "Log lines that were lost, because stderr was blocked or failing.",
+    ),
     ("kvs_process_resident_memory_bytes", Gauge, "Resident memory of the process."),
     ("kvs_memory_budget_bytes", Gauge, "The memory budget of the process."),
     (
@@ -375,6 +380,7 @@ const RARE: &[(&str, &[&str])] = &[
     ("kvs_http_token_refusals_total", &[]),
     ("kvs_http_streams_refused_total", &[]),
     ("kvs_http_streams_dropped_total", &[]),
+    ("kvs_log_lines_dropped_total", &[]),
     ("kvs_redis_errors_total", &[]),
     ("kvs_redis_commands_shed_total", &[]),
     ("kvs_redis_connections_total", &["accepted", "refused"]),

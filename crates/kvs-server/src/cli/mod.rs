@@ -23,6 +23,8 @@ use kvs_frontend::error::{Failure, Result};
 use kvs_terminal::{Output, exit};
 
 use crate::binary::Binary;
+#[cfg(feature = "server")]
+use crate::serve::logging;
 use args::Cli;
 
 /// Parses the arguments of the process, runs the command, and reports its errors.
@@ -34,8 +36,13 @@ pub fn run_command_line(binary: Binary) -> ExitCode {
         Err(usage) => return exit::report_usage(&usage),
     };
     let json = cli.json;
+    #[cfg(feature = "server")]
+    let _log = logging::FlushOnDrop;
     match run(cli) {
         Ok(()) => ExitCode::SUCCESS,
+        #[cfg(feature = "server")]
+        Err(failure) => exit::report_with(&failure, json, logging::write),
+        #[cfg(not(feature = "server"))]
         Err(failure) => exit::report(&failure, json),
     }
 }

@@ -1,6 +1,10 @@
-//! Sets up logging to stderr.
+//! Sets up logging to stderr. From then on, everything that the process writes there passes through the [`LogQueue`].
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write};
+use std::panic::{self, PanicHookInfo};
+use std::sync::{Arc, OnceLock};
+use std::thread;
 
 use clap::ValueEnum;
 use kvs_frontend::error::{Failure, Result};
@@ -10,7 +14,11 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, reload};
 
+use super::log_queue::LogQueue;
+
 const TARGET: &str = "kvs::serve::logging";
+
+static QUEUE: OnceLock<Arc<LogQueue>> = OnceLock::new();
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
@@ -41,7 +49,7 @@ impl Logger {
     /// Installs the global logger, unless one is already installed. `level` overrides `default_filter`.
     ///
     /// # Errors
-    /// Fails if `level` contains an unknown level.
+    /// Fails if `level` contains an unknown level, or if the log's thread can't start.
     pub(super) fn start(
         format: LogFormat,
         level: Option<&str>,
@@ -49,6 +57,7 @@ impl Logger {
     ) -> Result<Self> {
         let filter = filter_for(level, default_filter)
             .map_err(|problem| Failure::Refused(format!("--log-level, KVS_LOG: {problem}")))?;
+        start_queue().map_err(|source| Failure::input("cannot start the log's thread", source))?;
         let current = filter.to_string();
         let (filter, handle) = reload::Layer::new(filter);
         let log = tracing_subscriber::registry().with(filter);
@@ -77,6 +86,55 @@ impl Logger {
     }
 }
 
+fn start_queue() -> io::Result<()> {
+    let mut total = 0;
+    let report = move |lines| {
+        total += lines;
+        // An error, so that every level but `off` shows it.
+        tracing::error!(target: TARGET, lines, total, "dropped log lines, because stderr was blocked or failing");
+    };
+    if QUEUE.set(LogQueue::start(io::stderr(), report)?).is_ok() {
+        panic::set_hook(Box::new(log_panic));
+    }
+    Ok(())
+}
+
+/// Replaces the default hook, which writes to stderr itself. It waits for the log, because the process may abort next.
+fn log_panic(panic: &PanicHookInfo<'_>) {
+    let (thread, backtrace) = (thread::current(), Backtrace::capture());
+    let mut text = escaped(&format!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>")));
+    if backtrace.status() == BacktraceStatus::Captured {
+        text += &backtrace.to_string();
+    }
+    write(text);
+    flush();
+}
+
+/// Writes `text` to stderr, after the lines that were logged before it. Without a log, it writes at once.
+pub(crate) fn write(text: String) {
+    match QUEUE.get() {
+        Some(queue) => queue.push(text),
+        // A failure to write to stderr cannot be reported anywhere.
+        None => drop(io::stderr().write_all(text.as_bytes())),
+    }
+}
+
+/// Waits until the log is written, but not for long if it has stalled.
+pub(super) fn flush() {
+    if let Some(queue) = QUEUE.get() {
+        queue.flush();
+    }
+}
+
+/// Calls [`flush`] when the main thread returns or unwinds.
+pub(crate) struct FlushOnDrop;
+
+impl Drop for FlushOnDrop {
+    fn drop(&mut self) {
+        flush();
+    }
+}
+
 /// Returns the filter for a `--log-level`. `openraft` stays silent unless it is named.
 fn filter_for(level: Option<&str>, default_filter: &str) -> Result<EnvFilter, String> {
     match level.filter(|level| !level.trim().is_empty()) {
@@ -86,7 +144,7 @@ fn filter_for(level: Option<&str>, default_filter: &str) -> Result<EnvFilter, St
     }
 }
 
-/// Buffers one event and writes it to stderr as exactly one line, so that text from a client or another node cannot
+/// Buffers one event and queues it as exactly one line, so that text from a client or another node cannot
 /// forge a log line or control a terminal.
 #[derive(Default)]
 struct Line(Vec<u8>);
@@ -103,14 +161,13 @@ impl Write for Line {
 
 impl Drop for Line {
     fn drop(&mut self) {
-        // The node must keep serving if its terminal is gone or the log cannot be written.
-        let _ = io::stderr().write_all(escaped(&String::from_utf8_lossy(&self.0)).as_bytes());
+        write(escaped(&String::from_utf8_lossy(&self.0)));
     }
 }
 
 /// Escapes control characters, line separators and bidirectional overrides in a way that is valid in JSON strings.
 fn escaped(event: &str) -> String {
-    let mut line = String::with_capacity(event.len());
+    let mut line = String::with_capacity(event.len() + 1);
     for c in event.strip_suffix('\n').unwrap_or(event).chars() {
         match c {
             '\n' => line.push_str("\\n"),
@@ -150,12 +207,33 @@ fn filter(spec: &str) -> Result<EnvFilter, String> {
 
 #[cfg(test)]
 mod tests {
+    use std::env;
+    use std::process::{self, Command};
+
     use super::*;
 
     #[test]
     fn an_event_is_one_line() {
         let line = escaped("zone=a\nERROR \r\x1b[31m\u{85}\u{2028}ä\n");
         assert_eq!(line, "zone=a\\nERROR \\u000d\\u001b[31m\\u0085\\u2028ä\n");
+    }
+
+    #[test]
+    fn a_panic_is_logged_after_the_earlier_lines() {
+        const IS_CHILD: &str = "KVS_TEST_PANICS";
+        if env::var_os(IS_CHILD).is_some() {
+            let _logger = Logger::start(LogFormat::Text, None, FILTER_DEFAULT).unwrap();
+            (0..500).for_each(|n| tracing::info!(n, "before"));
+            let _ = panic::catch_unwind(|| panic!("forged\nline"));
+            // Like an abort, this doesn't wait for the log.
+            process::exit(7);
+        }
+        let mut child = Command::new(env::current_exe().unwrap());
+        child.args(["a_panic_is_logged_after", "--nocapture"]).env(IS_CHILD, "1");
+        let output = child.env("RUST_BACKTRACE", "0").output().unwrap();
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert_eq!((output.status.code(), log.lines().count()), (Some(7), 501), "{log}");
+        assert!(log.contains("panicked at") && log.ends_with("forged\\nline\n"), "{log}");
     }
 
     #[test]

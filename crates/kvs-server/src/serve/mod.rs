@@ -8,13 +8,14 @@
 //!
 //! - [`settings`]: the flags. [`values`]: their value types. [`options`]: merges them with the config file.
 //! - [`reload`]: SIGHUP. [`certificates`], [`cluster_keys`]: their files. [`certificate_expiry`]: expiry warnings.
-//! - [`memory`]: the memory budget. [`backups`]: the flags of scheduled backups. [`logging`]: the log.
+//! - [`memory`]: the memory budget. [`backups`]: the flags of scheduled backups. [`logging`], [`log_queue`]: the log.
 
 mod backups;
 mod certificate_expiry;
 mod certificates;
 mod cluster_keys;
-mod logging;
+mod log_queue;
+pub(crate) mod logging;
 mod memory;
 mod options;
 mod reload;
@@ -23,8 +24,11 @@ mod settings;
 mod tests;
 mod values;
 
+use std::fs::File;
 use std::future::pending;
+use std::io::{self, Write};
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::time::Duration;
 
 use kvs::cluster::{NodeError, Security};
@@ -35,6 +39,7 @@ use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::status::Startup;
 use kvs_terminal::Output;
 use kvs_terminal::store::StoreArgs;
+use kvs_transfer::location::local::detached;
 use serde::Serialize;
 use tokio::signal::unix::SignalKind;
 
@@ -63,13 +68,24 @@ pub(crate) struct Addresses {
 /// Runs a cluster node until SIGTERM or SIGINT.
 pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Output) -> Result {
     run_with(options, store, logging::FILTER_DEFAULT, async |_, addresses| {
-        let Addresses { http, resp, rpc } = addresses;
-        let line = format!("serving the Redis protocol on {resp}, HTTP on {http}, nodes on {rpc}");
-        out.line(line, &addresses)?;
-        out.flush()?;
+        let is_json = out.is_json();
+        // On its own thread, so that a stalled stdout can't keep the node from handling signals.
+        detached(move || announce(&addresses, is_json)).await.map_err(Failure::Output)?;
         pending().await
     })
     .await
+}
+
+/// Prints the node's addresses, after the log of its startup.
+fn announce(addresses: &Addresses, is_json: bool) -> io::Result<()> {
+    let Addresses { http, resp, rpc } = addresses;
+    let line = match is_json {
+        true => serde_json::to_string(addresses)?,
+        false => format!("serving the Redis protocol on {resp}, HTTP on {http}, nodes on {rpc}"),
+    };
+    logging::flush();
+    // The main thread holds the lock of `io::stdout()`.
+    File::from(io::stdout().as_fd().try_clone_to_owned()?).write_all((line + "\n").as_bytes())
 }
 
 /// Starts a node and then runs `task`. Stops the node on SIGTERM or SIGINT, or when the task returns.

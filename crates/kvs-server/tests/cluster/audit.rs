@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::raw::Raw;
 use crate::support::{basic_auth, write};
+use crate::until_contains;
 
 #[test]
 fn clients_are_logged_and_cannot_forge_lines() {
@@ -14,7 +15,6 @@ fn clients_are_logged_and_cannot_forge_lines() {
     node.redis("AUTH guess\r\nAUTH secret\r\nRING.REMOVE n9 ACCEPT-LOSS");
     node.get("/v1/users");
     node.redis("FLUSHALL\r\nHELLO 3\r\nsecret");
-    let log = node.log();
     for expected in [
         r#"user="ann\nFORGED \u{1b}[31m status=200""#,
         r#"path=/v1/ring/members/n8 query="gone" status=400"#,
@@ -26,8 +26,9 @@ fn clients_are_logged_and_cannot_forge_lines() {
         r#"user="(none)" reason="auth" object="hello""#,
         r#"user="(none)" reason="auth" object="(unknown)""#,
     ] {
-        assert!(log.contains(expected), "{expected}");
+        node.wait_for_log(expected);
     }
+    let log = node.log();
     for unwanted in ["\nFORGED", "\x1b", "guess", "secret"] {
         assert!(!log.contains(unwanted), "{unwanted}");
     }
@@ -49,7 +50,7 @@ fn a_change_is_logged_when_its_client_disconnects() {
 
 #[test]
 fn administrative_requests_and_refusals_are_logged_without_secrets() {
-    let node = Node::started(&["--buckets", "8"]);
+    let mut node = Node::started(&["--buckets", "8"]);
     let directory = node.directory();
     node.redis(
         "ACL SETUSER carol on >secret ~* &* +@all\r\nACL SETUSER app on >secret ~app:* +@all\r\nACL SETUSER app secret\r\n\
@@ -69,7 +70,7 @@ fn administrative_requests_and_refusals_are_logged_without_secrets() {
     ] {
         let words = [&["dump"], step, &["--user", "carol", "--password-file", &file]].concat();
         node.run(&words);
-        assert!(node.log().contains(&format!(r#"user="carol" {expected}"#)), "{expected}");
+        node.wait_for_log(&format!(r#"user="carol" {expected}"#));
     }
     for (login, url) in [
         ("carol:secret", "/v1/archives/old.zip"),
@@ -78,7 +79,7 @@ fn administrative_requests_and_refusals_are_logged_without_secrets() {
     ] {
         node.request(&format!("GET {url}"), &basic_auth(login), "");
     }
-    let log = node.log();
+    let log = until_contains("GET /v1/feeds/other", || node.log());
     for expected in [
         r#"user="default" command="ACL" arguments=["SETUSER", "app", "on", ">...", "~app:*", "+@all"]"#,
         r#"user="default" command="ACL" error="ERR""#,
@@ -100,5 +101,6 @@ fn administrative_requests_and_refusals_are_logged_without_secrets() {
     assert!(!log.contains("secret") && !log.contains("pbkdf2"), "{log}");
 
     node.redis(&format!("AUTH app secret{}", "\r\nGET other".repeat(1_000)));
+    node.terminate();
     assert!(node.log().matches("refused a request").count() <= 200);
 }

@@ -125,7 +125,7 @@ fn a_backup_is_point_in_time_while_clients_write() {
             cluster.run(&words);
         }
     });
-    assert!((0..3).any(|n| cluster[n].log().contains("took a snapshot")));
+    crate::until_contains("took a snapshot", || (0..3).map(|n| cluster[n].log()).collect());
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
         for file in &files {

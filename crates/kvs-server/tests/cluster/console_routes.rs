@@ -190,8 +190,7 @@ fn commands_run_with_the_callers_rights() {
     assert_eq!(server.run(APP, 0, "LLEN app:list"), "(integer) 2");
     assert!(server.run(ADMIN, 0, "GET large").ends_with("is not shown)"));
 
-    let log = server.0.log();
-    assert!(log.contains(r#"command="RPUSH" key="app:list""#), "{log}");
+    let log = crate::until_contains(r#"command="RPUSH" key="app:list""#, || server.0.log());
     assert!(!log.contains("path=/v1/commands") && !log.contains(r#"command="GET""#), "{log}");
     assert!(!log.contains("-secret") && !log.contains("private-value"), "{log}");
 }

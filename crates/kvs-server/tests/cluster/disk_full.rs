@@ -290,7 +290,7 @@ fn the_cluster_tolerates_one_full_disk() {
     // More than the space that the engine has preallocated.
     let during = Written::fill(&mut client, "during", 200, 60_000);
     load.wait_for_progress(100);
-    assert_contains(&cluster[2].log(), &["this replica can't write"]);
+    cluster[2].wait_for_log("this replica can't write");
     cluster[2].wait_for_http("/readyz", "free up disk space");
     let serving = cluster[2].get("/servez");
     assert!(serving.starts_with("HTTP/1.1 200 "), "{serving}");
@@ -371,7 +371,7 @@ fn an_owner_with_a_full_disk_hands_over_its_entities() {
     add(10, 2);
     let ballast = disk.fill();
     add(50_000, 10);
-    assert_contains(&cluster[2].log(), &["can't write its logs"]);
+    cluster[2].wait_for_log("can't write its logs");
 
     std::fs::remove_file(ballast).unwrap();
     if cluster[2].is_running() {

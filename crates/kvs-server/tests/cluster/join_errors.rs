@@ -47,8 +47,8 @@ fn nodes_with_the_wrong_key_or_cluster_name_do_not_join() {
     let mut wrong_name = cluster.new_member("wrong-name", &[KEY, &key, "--cluster-name", "cup"]);
     assert_logs(&mut wrong_name, "league");
     // The cluster logs the rejections too.
-    let logged = cluster[0].log();
-    assert!(logged.contains("cup") && logged.contains("key"), "{logged}");
+    cluster[0].wait_for_log("cup");
+    cluster[0].wait_for_log("key");
     cluster.assert_healthy();
 
     // An existing member restarts with the wrong cluster name.

@@ -50,6 +50,7 @@ mod libraries;
 mod links;
 mod live_demo;
 mod load;
+mod logging;
 mod malformed_input;
 #[cfg(target_os = "linux")]
 mod manual;

@@ -1,7 +1,7 @@
 //! One `kvs serve` process.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, PipeWriter};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
@@ -42,6 +42,8 @@ pub(crate) struct Node {
     /// The number of buckets of a cluster that its first start bootstraps, unless a flag sets it. `None` is the server's
     /// default, which makes rebalances, scans and backups much slower.
     pub(crate) buckets: Option<u32>,
+    /// Takes the place of the log file and of stdout in the next run.
+    pub(crate) output: Option<PipeWriter>,
     log: PathBuf,
     addresses: Addresses,
     child: Option<Process>,
@@ -65,6 +67,7 @@ impl Node {
             variables: Vec::new(),
             open_files: None,
             buckets: Some(64),
+            output: None,
             log: directory.join(format!("{name}.log")),
             addresses,
             child: None,
@@ -126,6 +129,10 @@ impl Node {
         let limit = self.open_files.map_or(String::new(), |limit| format!("ulimit {limit} && "));
         let joins = self.flags.iter().any(|flag| flag == "--join");
         let buckets = self.buckets.take().filter(|_| !joins);
+        let (stdout, stderr) = match self.output.take() {
+            Some(pipe) => (pipe.try_clone().unwrap().into(), pipe.into()),
+            None => (Stdio::piped(), Stdio::from(log)),
+        };
         let mut child = Command::new("sh")
             .args(["-c", &format!("{limit}exec \"$0\" \"$@\"")])
             .arg(&self.program)
@@ -142,13 +149,14 @@ impl Node {
             .envs(buckets.map(|buckets| ("KVS_BUCKETS", buckets.to_string())))
             .envs(self.variables.clone())
             .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(log)
+            .stdout(stdout)
+            .stderr(stderr)
             .spawn()
             .unwrap();
-        let mut out = BufReader::new(child.stdout.take().unwrap());
+        let out = child.stdout.take().map(BufReader::new);
         let (sender, receiver) = channel();
         thread::spawn(move || {
+            let Some(mut out) = out else { return };
             let mut line = String::new();
             while out.read_line(&mut line).is_ok_and(|length| length > 0) {
                 // The receiver may have been dropped.
@@ -224,6 +232,11 @@ impl Node {
         self.addresses.rpc = rpc;
     }
 
+    /// Sets the listen address for HTTP clients.
+    pub(crate) fn http_addr(&mut self, http: SocketAddr) {
+        self.addresses.http = http;
+    }
+
     /// Sets the listen address for Redis clients.
     pub(crate) fn resp_addr(&mut self, resp: SocketAddr) {
         self.addresses.resp = resp;
@@ -278,7 +291,7 @@ impl Node {
         fs::remove_dir_all(&self.data).unwrap();
     }
 
-    /// Returns the log of all its runs.
+    /// Returns the log of all its runs. The lines of a running node may arrive after its replies.
     pub(crate) fn log(&self) -> String {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
