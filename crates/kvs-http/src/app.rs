@@ -16,12 +16,15 @@ use tokio::sync::Semaphore;
 use super::events::{STREAMS_DEFAULT, Streams};
 use super::idempotency::memory::MemoryKeys;
 use super::jobs::Jobs;
-use super::memory_budget::transfers_max;
+use super::max_age::Responses;
+use super::memory_budget::{MemoryBudget, transfers_max};
 use crate::telemetry::Telemetry;
 
 /// The state that all handlers share.
-#[derive(Clone)]
-pub(crate) struct App {
+pub(crate) type App = Arc<AppState>;
+
+/// The content of an [`App`].
+pub(crate) struct AppState {
     pub(super) node: Arc<dyn Node>,
     pub(super) telemetry: Telemetry,
     pub(super) diagnostics: Arc<Diagnostics>,
@@ -30,6 +33,8 @@ pub(crate) struct App {
     pub(super) archives: Arc<Path>,
     /// The destination of scheduled backups, unless that is a command.
     pub(super) backups: Option<Arc<(Location, S3Options)>>,
+    pub(super) budget: MemoryBudget,
+    pub(super) responses: Responses,
     /// A permit for each [transfer](super::transfer).
     pub(super) transfers: Arc<Semaphore>,
     /// The window of the idempotency keys that clients send.
@@ -42,7 +47,7 @@ pub(crate) struct App {
     pub(super) users: Users,
 }
 
-impl App {
+impl AppState {
     /// Creates the state for `node`, with backups in the directory `archives`.
     pub(crate) fn new(node: Arc<dyn Node>, archives: PathBuf) -> Self {
         Self {
@@ -52,6 +57,8 @@ impl App {
             jobs: Jobs::new(),
             archives: archives.into(),
             backups: None,
+            budget: MemoryBudget::default(),
+            responses: Responses::default(),
             transfers: Arc::new(Semaphore::new(transfers_max())),
             id_window: IdWindow::default(),
             admin_keys: MemoryKeys::default(),

@@ -2,9 +2,8 @@
 
 use std::net::SocketAddr;
 
-use axum::extract::{ConnectInfo, Request};
+use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, Uri};
-use axum::middleware::Next;
 use axum::response::Response;
 use kvs_frontend::access::users::Users;
 use kvs_frontend::access::users::refusals::{Context, Reason, Refusal};
@@ -18,21 +17,6 @@ const TEXT_CHARS_MAX: usize = 128;
 #[derive(Clone)]
 pub(super) struct Alias(pub(super) String);
 
-/// Middleware that logs each request.
-pub(super) async fn record(
-    Caller(user): Caller,
-    ConnectInfo(from): ConnectInfo<SocketAddr>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let name = request.extensions().get().map_or(user.name(), |Alias(name)| name.as_str());
-    let user = name.chars().take(TEXT_CHARS_MAX).collect();
-    let mut line = Line { user, request: Requested::of(from, &request), status: None };
-    let response = next.run(request).await;
-    line.set_status(response.status());
-    response
-}
-
 /// What the log says about a request, apart from its user.
 pub(super) struct Requested {
     from: SocketAddr,
@@ -41,8 +25,8 @@ pub(super) struct Requested {
 }
 
 impl Requested {
-    pub(super) fn of(from: SocketAddr, request: &Request) -> Self {
-        Self { from, method: request.method().clone(), uri: request.uri().clone() }
+    pub(super) fn of(from: SocketAddr, head: &Parts) -> Self {
+        Self { from, method: head.method.clone(), uri: head.uri.clone() }
     }
 
     /// Describes a refusal of this request. The query is left out, because it may hold a token.
@@ -71,21 +55,27 @@ impl Requested {
 
 /// A line of the log. It is written on drop, because hyper drops the handler when a client disconnects, and the change may
 /// still be applied.
-struct Line {
+pub(super) struct Line<'a> {
     user: String,
-    request: Requested,
+    request: &'a Requested,
     status: Option<StatusCode>,
 }
 
-impl Line {
-    fn set_status(&mut self, status: StatusCode) {
+impl<'a> Line<'a> {
+    pub(super) fn begin(request: &'a Requested, head: &Parts) -> Self {
+        let Caller(user) = Caller::of(head);
+        let name = head.extensions.get().map_or(user.name(), |Alias(name)| name.as_str());
+        Self { user: name.chars().take(TEXT_CHARS_MAX).collect(), request, status: None }
+    }
+
+    pub(super) fn set_status(&mut self, status: StatusCode) {
         self.status = Some(status);
     }
 }
 
-impl Drop for Line {
+impl Drop for Line<'_> {
     fn drop(&mut self) {
-        let Requested { from, method, uri } = &self.request;
+        let Requested { from, method, uri } = self.request;
         tracing::info!(
             target: "kvs::http::audit",
             // A string is quoted, so it can't imitate other fields.

@@ -1,72 +1,65 @@
 //! Authentication.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::extract::{ConnectInfo, FromRequestParts, Request, State};
+use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::header::{AUTHORIZATION, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_PAD_INDIFFERENT;
-use futures_util::future::OptionFuture;
 use kvs::Outcome;
-use kvs_frontend::access::token::Grant;
 use kvs_frontend::access::users::refusals::{NO_USER, Reason};
 use kvs_frontend::access::users::{Credentials, DEFAULT, LoginError, User, Users};
 
 use super::audit::{Alias, Requested};
-use super::connection::Evictable;
+use super::connection::Peer;
 use super::operation::{Describe, Operation};
 use super::origin;
 use super::response::ApiError;
 
-/// Middleware that authenticates a request, and reports it if it is refused.
+/// Authenticates a request, and adds its [`Caller`]. Only a scrape of a node that doesn't know its users passes without one.
+///
+/// # Errors
+/// Returns the response to a refused request, which it has reported.
 pub(super) async fn check(
-    State(users): State<Users>,
-    ConnectInfo(from): ConnectInfo<SocketAddr>,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    // `tokens::check` has authorized this read.
-    if request.extensions().get::<Grant>().is_some() {
-        return next.run(request).await;
-    }
-    let requested = Requested::of(from, &request);
+    users: &Users,
+    peer: &Peer,
+    requested: &Requested,
+    head: &mut Parts,
+) -> Result<Option<Arc<User>>, Box<Response>> {
     let refuse = |error: ApiError| {
         let response = error.into_response();
-        requested.report_if_refused(&users, NO_USER, &response);
+        requested.report_if_refused(users, NO_USER, &response);
         response
     };
     // This comes first, so that a foreign page can't make a browser guess passwords.
-    if let Err(error) = origin::check(&request, true) {
-        return refuse(error);
-    }
+    origin::check(head, true).map_err(refuse)?;
     if let Err(error) = users.known().await {
         // Monitoring must see a node that can't join. It has no password, and its metrics name no key or user.
-        if request.uri().path() == "/metrics" && origin::check(&request, false).is_ok() {
-            return next.run(request).await;
+        if head.uri.path() == "/metrics" && origin::check(head, false).is_ok() {
+            return Ok(None);
         }
-        return ApiError::from_outcome(&error, Outcome::NotApplied, true).into_response();
+        return Err(ApiError::from_outcome(&error, Outcome::NotApplied, true)
+            .into_response()
+            .into());
     }
-    let header = request.headers().get(AUTHORIZATION);
+    let header = head.headers.get(AUTHORIZATION);
     let user = match header.and_then(|header| parse_credentials(header.as_bytes())) {
         Some((name, password)) => {
-            let credentials = Arc::new(Credentials { name: resolve(&users, &name), password });
-            let evictable = request.extensions().get::<Evictable>().cloned();
+            let credentials = Arc::new(Credentials { name: resolve(users, &name), password });
             let refusal = |user: &str| requested.refusal(Reason::Auth, user);
             let user = tokio::select! {
                 biased;
-                user = users.log_in(from.ip(), &credentials, refusal) => user,
-                Some(()) = OptionFuture::from(evictable.map(Evictable::evicted)) => Err(LoginError::Overloaded),
+                user = users.log_in(peer.address.ip(), &credentials, refusal) => user,
+                () = peer.evicted() => Err(LoginError::Overloaded),
             };
             if !name.is_empty() && name.as_bytes() != credentials.name {
-                request.extensions_mut().insert(Alias(name));
+                head.extensions.insert(Alias(name));
             }
-            request.extensions_mut().insert(credentials);
+            head.extensions.insert(credentials);
             user
         }
         None => users.anonymous().ok_or_else(|| {
@@ -74,19 +67,12 @@ pub(super) async fn check(
             LoginError::WrongPassword
         }),
     };
-    let user = match user {
-        Ok(user) => user,
-        Err(error) => return login_failed(error),
-    };
-    if user.is_anonymous()
-        && let Err(error) = origin::check(&request, false)
-    {
-        return refuse(error);
+    let user = user.map_err(login_failed)?;
+    if user.is_anonymous() {
+        origin::check(head, false).map_err(refuse)?;
     }
-    request.extensions_mut().insert(Caller(user.clone()));
-    let response = next.run(request).await;
-    requested.report_if_refused(&users, user.name(), &response);
-    response
+    head.extensions.insert(Caller(user.clone()));
+    Ok(Some(user))
 }
 
 /// Returns the name to log in with. A name that is not a stored user stands for `default`. If `default` needs no password and

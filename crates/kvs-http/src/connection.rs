@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody};
-use axum::extract::ConnectInfo;
 use axum::http::Request;
 use headers::HeaderMapExt;
 use http_body::{Frame, SizeHint};
@@ -46,14 +45,18 @@ const BUFFER_BYTES_MAX: usize = 128 << 10;
 #[derive(Clone)]
 pub(super) struct Streaming(pub(super) Arc<dyn Fn() -> bool + Send + Sync>);
 
-/// The extension through which a request that waits for its login learns that a new client needs the connection's slot.
+/// The extension that describes a request's connection.
 #[derive(Clone)]
-pub(super) struct Evictable(Arc<Pool>);
+pub(super) struct Peer {
+    pub(super) address: SocketAddr,
+    pool: Arc<Pool>,
+}
 
-impl Evictable {
-    pub(super) async fn evicted(self) {
+impl Peer {
+    /// Returns when a new client needs the connection's slot. A request that waits for its login then gives up.
+    pub(super) async fn evicted(&self) {
         sleep(EVICTION_GRACE).await;
-        self.0.evicted().await;
+        self.pool.evicted().await;
     }
 }
 
@@ -93,8 +96,7 @@ pub(super) async fn serve(
     };
     let router = TowerToHyperService::new(router);
     let service = service_fn(|mut request: Request<Incoming>| {
-        request.extensions_mut().insert(ConnectInfo(from));
-        request.extensions_mut().insert(Evictable(pool.clone()));
+        request.extensions_mut().insert(Peer { address: from, pool: pool.clone() });
         let (has_body, state) = (!request.body().is_end_stream(), state.clone());
         let (busy, pool, response) = (activity.begin(), pool.clone(), router.call(request));
         async move {

@@ -39,7 +39,7 @@
 //!
 //! # Modules
 //! - `port`: the options, and the handle of an open port.
-//! - `router`: paths and middleware. `app`: the state that handlers share.
+//! - `router`: the paths. `middleware`: the steps before a handler. `app`: the state that handlers share.
 //! - `auth`: authentication. `audit`: the audit log. `rights`: what users may do.
 //! - `console`: the web console. `console_api`: its own routes. `origin`: refuses requests from other sites.
 //! - `route_table`: the `route`s of `/v1`. `api`: their handlers. `openapi`: the document generated from them.
@@ -69,6 +69,7 @@ mod json;
 mod listener;
 mod max_age;
 mod memory_budget;
+mod middleware;
 mod openapi;
 mod operation;
 mod origin;

@@ -1,13 +1,11 @@
 //! Answers reads with `?max_age=…` from the node's cache, with the headers that other caches need (RFC 9111).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, to_bytes};
-use axum::extract::{Request, State};
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, ETAG, VARY};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use headers::{Age, CacheControl, ETag, HeaderMapExt, IfNoneMatch};
 use kvs::internal::ReplyCache;
@@ -17,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::auth::Caller;
 use super::parameter::Parameter;
-use super::request::Parameters;
+use super::request::{Parameters, parameter};
 use super::response::{ApiError, ApiResult};
 use super::tokens;
 
@@ -25,27 +23,31 @@ use super::tokens;
 const HEADERS_BYTES: usize = 1 << 10;
 
 /// The headers and bodies of successful responses.
-pub(super) type Responses = Arc<ReplyCache<(HeaderMap, Bytes)>>;
+pub(super) type Responses = ReplyCache<(HeaderMap, Bytes)>;
 
-/// Middleware that runs after the permission check.
-pub(super) async fn cache(
-    State(responses): State<Responses>,
-    Caller(user): Caller,
-    mut parameters: Parameters,
-    mut request: Request,
-    next: Next,
+/// Returns whether a request accepts a cached response.
+pub(super) fn is_given(head: &Parts) -> bool {
+    parameter(&head.uri, Parameter::MAX_AGE.name).is_some()
+}
+
+/// Returns a cached response, or else that of `handle`. It runs after the permission check.
+pub(super) async fn cache<F: Future<Output = Response>>(
+    responses: &Responses,
+    mut head: Parts,
+    handle: impl FnOnce(Parts) -> F,
 ) -> ApiResult {
+    let (Caller(user), mut parameters) = (Caller::of(&head), Parameters::from_uri(&head.uri));
     let Some(Period(max_age)) = parameters.parse(Parameter::MAX_AGE.name)? else {
-        return Ok(next.run(request).await);
+        return Ok(handle(head).await);
     };
     let (database, token) =
         (user.resolve(parameters.database()?), parameters.take(tokens::PARAMETER));
-    let key = format!("{} {} {parameters:?}", database.number(), request.uri().path());
-    let control = cache_control(max_age, request.extensions().get().filter(|_| token.is_some()));
-    let known: Option<IfNoneMatch> = request.headers().typed_get();
+    let key = format!("{} {} {parameters:?}", database.number(), head.uri.path());
+    let control = cache_control(max_age, head.extensions.get().filter(|_| token.is_some()));
+    let known: Option<IfNoneMatch> = head.headers.typed_get();
     // The cached response needs its body.
-    *request.method_mut() = Method::GET;
-    let cached = responses.get(key.as_bytes(), max_age, || fetch(request, next)).await;
+    head.method = Method::GET;
+    let cached = responses.get(key.as_bytes(), max_age, || fetch(handle(head))).await;
     let ((mut headers, body), age) = match cached {
         Ok(cached) => cached,
         Err(response) => return Ok(response),
@@ -76,8 +78,10 @@ fn cache_control(max_age: Duration, in_url: Option<&Grant>) -> CacheControl {
 }
 
 /// Runs the handler, and returns what to cache and its size. The tag depends only on the body, so all nodes agree on it.
-async fn fetch(request: Request, next: Next) -> Result<((HeaderMap, Bytes), usize), Response> {
-    let response = next.run(request).await;
+async fn fetch(
+    handling: impl Future<Output = Response>,
+) -> Result<((HeaderMap, Bytes), usize), Response> {
+    let response = handling.await;
     if response.status() != StatusCode::OK {
         return Err(response);
     }

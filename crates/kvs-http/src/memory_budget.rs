@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
-use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use axum::middleware::Next;
 use axum::response::Response;
 use kvs::Outcome;
 use kvs::limits::VALUE_BYTES_MAX;
@@ -36,7 +34,6 @@ pub(super) fn transfers_max() -> usize {
 }
 
 /// The limits that all requests of a port share.
-#[derive(Clone)]
 pub(super) struct MemoryBudget {
     running: Arc<Semaphore>,
     /// The bodies of the running requests.
@@ -56,29 +53,46 @@ impl Default for MemoryBudget {
     }
 }
 
-/// Middleware that runs a request once a slot is free, and charges the response to the budget until it is sent.
-pub(super) async fn limit(
-    State(budget): State<MemoryBudget>,
-    request: Request,
-    next: Next,
-) -> ApiResult {
-    let body_bytes = body_cost(request.body(), Pool::HttpRequests.bytes());
-    let admitted = async {
-        let body = budget.body_bytes.acquire_many(body_bytes).await.ok()?;
-        Some((body, budget.running.clone().acquire_owned().await.ok()?))
-    };
-    let Ok(Some((_body, slot))) = timeout(WAIT_MAX, admitted).await else {
-        let busy = "too many requests are in progress; nothing was done";
-        return Err(ApiError::from_outcome(&busy, Outcome::NotApplied, true));
-    };
-    let (head, body) = next.run(request).await.into_parts();
-    let failed =
-        |error: axum::Error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
-    let bytes = to_bytes(body, usize::MAX).await.map_err(failed)?;
-    let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-    // A response that exceeds the budget keeps its request slot instead.
-    let permit = budget.unsent_bytes.clone().try_acquire_many_owned(size).unwrap_or(slot);
-    Ok(Response::from_parts(head, Body::from(Bytes::from_owner(Unsent { bytes, _permit: permit }))))
+/// The memory of a running request.
+pub(super) struct Reservation {
+    _body: OwnedSemaphorePermit,
+    slot: OwnedSemaphorePermit,
+}
+
+impl MemoryBudget {
+    /// Waits until a request may run.
+    pub(super) fn reserve(
+        &self,
+        body: &Body,
+    ) -> impl Future<Output = ApiResult<Reservation>> + use<'_> {
+        let body_bytes = body_cost(body, Pool::HttpRequests.bytes());
+        let admitted = async move {
+            let _body = self.body_bytes.clone().acquire_many_owned(body_bytes).await.ok()?;
+            Some(Reservation { _body, slot: self.running.clone().acquire_owned().await.ok()? })
+        };
+        async {
+            let busy = "too many requests are in progress; nothing was done";
+            let reserved = timeout(WAIT_MAX, admitted).await.ok().flatten();
+            reserved.ok_or_else(|| ApiError::from_outcome(&busy, Outcome::NotApplied, true))
+        }
+    }
+
+    /// Charges a response to the budget until it is sent.
+    pub(super) async fn charge(&self, response: Response, reservation: Reservation) -> ApiResult {
+        let (head, body) = response.into_parts();
+        let failed = |error: axum::Error| {
+            ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+        };
+        let bytes = to_bytes(body, usize::MAX).await.map_err(failed)?;
+        let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+        // A response that exceeds the budget keeps its request slot instead.
+        let permit =
+            self.unsent_bytes.clone().try_acquire_many_owned(size).unwrap_or(reservation.slot);
+        Ok(Response::from_parts(
+            head,
+            Body::from(Bytes::from_owner(Unsent { bytes, _permit: permit })),
+        ))
+    }
 }
 
 /// Returns the bytes that a request reserves for its body. One that is larger than the pool takes all of it.

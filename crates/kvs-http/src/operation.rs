@@ -3,7 +3,8 @@
 //! Each extractor and each response type implements [`Describe`]. A handler with any other type in its signature can't become
 //! a route, so the OpenAPI document can't drift from the code.
 
-use axum::extract::{ConnectInfo, State};
+use axum::Extension;
+use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
@@ -90,7 +91,7 @@ pub(super) trait Describe {
 
 impl<T> Describe for State<T> {}
 
-impl<T> Describe for ConnectInfo<T> {}
+impl<T> Describe for Extension<T> {}
 
 impl Describe for HeaderMap {
     fn describe(operation: &mut Operation) {

@@ -12,8 +12,8 @@
 
 use std::net::IpAddr;
 
-use axum::extract::Request;
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 
 use super::console;
 use super::response::ApiError;
@@ -22,12 +22,12 @@ use super::response::ApiError;
 pub(super) const CONSOLE_HEADER: &str = "kvs-console";
 
 /// Refuses a request that another site may have caused.
-pub(super) fn check(request: &Request, has_password: bool) -> Result<(), ApiError> {
-    let text = |name: &str| request.headers().get(name).map(|value| value.to_str().unwrap_or("?"));
+pub(super) fn check(head: &Parts, has_password: bool) -> Result<(), ApiError> {
+    let text = |name: &str| head.headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let refused = |why| Err(ApiError::new(StatusCode::FORBIDDEN, why));
     let host = text("host").unwrap_or_default();
     // A browser loads a script with an `Origin` and without the console's header. The files hold no data.
-    let origin = text("origin").filter(|_| !console::is_file(request.uri().path()));
+    let origin = text("origin").filter(|_| !console::is_file(head.uri.path()));
     let site = origin.map(|origin| origin.split_once("://").map_or(origin, |(_, site)| site));
     let is_own_page = match text("sec-fetch-site") {
         Some(relation) => relation == "same-origin",
@@ -57,7 +57,7 @@ fn is_local_host(host: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use axum::body::Body;
+    use axum::http::Request;
 
     use super::*;
 
@@ -65,8 +65,8 @@ mod tests {
     fn allows(path: &str, host: &str, headers: &[(&str, &str)]) -> (bool, bool) {
         let request = Request::builder().uri(path).header("host", host);
         let request = headers.iter().fold(request, |it, (name, value)| it.header(*name, *value));
-        let request = request.body(Body::empty()).unwrap();
-        (check(&request, true).is_ok(), check(&request, false).is_ok())
+        let (head, ()) = request.body(()).unwrap().into_parts();
+        (check(&head, true).is_ok(), check(&head, false).is_ok())
     }
 
     #[test]

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::app::App;
+use crate::app::AppState;
 use crate::events::{STREAMS_DEFAULT, Streams};
 use crate::jobs::Jobs;
 use crate::{listener, router};
@@ -101,7 +101,7 @@ pub fn serve_shared(
 ) -> Result<Listening, ServeError> {
     ServeError::ensure(options.max_connections > 0, "max_connections", "must be at least 1")?;
     let streams_max = share_of_open_files("event streams", options.max_streams, 5);
-    let app = App {
+    let app = AppState {
         backups: backups.map(Arc::new),
         id_window: id_window(options.id_window)?,
         diagnostics: shared.diagnostics.clone(),
@@ -109,7 +109,7 @@ pub fn serve_shared(
         streams: Arc::new(Streams::new(streams_max)),
         token_keys: shared.security.token_keys.clone(),
         users: shared.users.clone(),
-        ..App::new(shared.node.clone(), options.archive_dir)
+        ..AppState::new(shared.node.clone(), options.archive_dir)
     };
     let connections_max = share_of_open_files("HTTP connections", options.max_connections, 1);
     listen(address, app, shared.security.tls.clone(), connections_max)
@@ -132,14 +132,14 @@ fn share_of_open_files(what: &str, wanted: u32, eighths: usize) -> usize {
 /// Binds `address`, and serves `app` there.
 pub(crate) fn listen(
     address: SocketAddr,
-    app: App,
+    app: AppState,
     tls: Tls,
     connections_max: usize,
 ) -> io::Result<Listening> {
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
     let (stop, stopping) = watch::channel(false);
-    let (jobs, router) = (app.jobs.clone(), router::router(app));
+    let (jobs, router) = (app.jobs.clone(), router::router(&Arc::new(app)));
     let task = env::spawn(listener::serve(listener, router, tls, connections_max, stopping));
     Ok(Listening { address, stop, task, jobs, tasks: Vec::new() })
 }

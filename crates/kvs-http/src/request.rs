@@ -1,12 +1,15 @@
 //! Extractors for the parts of a request.
 
+use std::borrow::Cow;
 use std::fmt::Display;
 use std::str::FromStr;
 
-use axum::body::{Body, Bytes};
-use axum::extract::{self, FromRequest, FromRequestParts, Query, Request};
+use axum::body::{Body, Bytes, HttpBody as _};
+use axum::extract::{self, FromRequest, FromRequestParts, RawPathParams, Request};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
+use futures_util::{FutureExt, TryStreamExt};
+use kvs::limits::VALUE_BYTES_MAX;
 use kvs::{Database, Eid, Kvs};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -31,12 +34,50 @@ impl FromRequestParts<App> for Store {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
-        let database = Caller::of(parts).0.resolve(Parameters::from_uri(&parts.uri)?.database()?);
-        app.node.kvs().map(|kvs| Self(kvs.database(database))).ok_or_else(ApiError::starting)
+        let database = user_database(parts)?;
+        let kvs = app.node.kvs().ok_or_else(ApiError::starting)?;
+        Ok(Self(if kvs.selected_database() == database { kvs } else { kvs.database(database) }))
     }
 }
 
 impl Describe for Store {}
+
+/// Returns the database that a request names, where 0 is the user's home.
+pub(super) fn user_database(head: &Parts) -> Result<Database, ApiError> {
+    Ok(Caller::of(head).0.resolve(database(&head.uri)?))
+}
+
+/// Returns the `db` parameter.
+pub(super) fn database(uri: &Uri) -> Result<Database, ApiError> {
+    let name = Parameter::DATABASE.name;
+    parameter(uri, name).map_or(Ok(Database::default()), |text| parse(name, &text))
+}
+
+/// Returns the names and values of the query parameters. Only escaped text is copied.
+pub(super) fn query(uri: &Uri) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
+    form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
+}
+
+/// Returns the first value of the query parameter `name`.
+pub(super) fn parameter<'a>(uri: &'a Uri, name: &str) -> Option<Cow<'a, str>> {
+    query(uri).find_map(|(found, value)| (found == name).then_some(value))
+}
+
+fn parse<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, ApiError> {
+    text.parse().map_err(|problem| ApiError::bad_request(format!("{name}={text}: {problem}")))
+}
+
+/// Returns the decoded parameters of the path.
+#[expect(clippy::expect_used, reason = "this extractor only copies an extension")]
+pub(super) fn path_names(head: &mut Parts) -> Result<RawPathParams, ApiError> {
+    let names = RawPathParams::from_request_parts(head, &()).now_or_never();
+    names.expect("it never waits").map_err(|problem| ApiError::bad_request(problem.body_text()))
+}
+
+/// Returns the first parameter of the path, if there is a valid one.
+pub(super) fn path_name(head: &mut Parts) -> Option<String> {
+    path_names(head).ok()?.iter().next().map(|(_, name)| name.to_owned())
+}
 
 /// Extracts the path parameters, with errors in this API's JSON format.
 pub(super) struct Path<T>(pub(super) T);
@@ -96,18 +137,15 @@ impl<S: Sync> FromRequestParts<S> for Parameters {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
-        Self::from_uri(&parts.uri)
+        Ok(Self::from_uri(&parts.uri))
     }
 }
 
 impl Describe for Parameters {}
 
 impl Parameters {
-    pub(super) fn from_uri(uri: &Uri) -> Result<Self, ApiError> {
-        match Query::try_from_uri(uri) {
-            Ok(Query(parameters)) => Ok(Self(parameters)),
-            Err(problem) => Err(ApiError::bad_request(problem.body_text())),
-        }
+    pub(super) fn from_uri(uri: &Uri) -> Self {
+        Self(query(uri).map(|(name, value)| (name.into_owned(), value.into_owned())).collect())
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
@@ -130,11 +168,7 @@ impl Parameters {
         &mut self,
         name: &str,
     ) -> Result<Option<T>, ApiError> {
-        let Some(text) = self.take(name) else { return Ok(None) };
-        let value = text.parse();
-        value
-            .map(Some)
-            .map_err(|problem| ApiError::bad_request(format!("{name}={text}: {problem}")))
+        self.take(name).map(|text| parse(name, &text)).transpose()
     }
 
     /// Reads a boolean parameter. Both `name` and `name=true` mean true.
@@ -167,24 +201,42 @@ impl Parameters {
     }
 }
 
-/// Extracts the entire body, up to the route's size limit.
+/// Extracts the entire body, up to the size of the largest value.
 pub(super) struct FullBody(pub(super) Bytes);
 
 impl FromRequest<App> for FullBody {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, app: &App) -> Result<Self, ApiError> {
+    async fn from_request(request: Request, _: &App) -> Result<Self, ApiError> {
         let timed_out = |_| {
             ApiError::new(
                 StatusCode::REQUEST_TIMEOUT,
                 "the body did not arrive in time; nothing was done",
             )
         };
-        match timeout(CLIENT_TIMEOUT, Bytes::from_request(request, app)).await.map_err(timed_out)? {
-            Ok(bytes) => Ok(Self(bytes)),
-            Err(problem) => Err(ApiError::new(problem.status(), problem.body_text())),
-        }
+        timeout(CLIENT_TIMEOUT, read_all(request.into_body())).await.map_err(timed_out)?.map(Self)
     }
+}
+
+/// Reads a body. One that arrives in one piece is not copied.
+async fn read_all(body: Body) -> Result<Bytes, ApiError> {
+    let failed = |error| {
+        ApiError::bad_request(format!("cannot read the request body: {error}; nothing was done"))
+    };
+    let (length, mut chunks, mut all) = (body.size_hint(), body.into_data_stream(), Vec::new());
+    let mut bytes = 0;
+    while let Some(chunk) = chunks.try_next().await.map_err(failed)? {
+        bytes += chunk.len();
+        if bytes > VALUE_BYTES_MAX {
+            let problem = format!("the body exceeds {VALUE_BYTES_MAX} bytes; nothing was done");
+            return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, problem));
+        }
+        if length.exact() == Some(chunk.len() as u64) {
+            return Ok(chunk);
+        }
+        all.push(chunk);
+    }
+    Ok(all.concat().into())
 }
 
 impl Describe for FullBody {

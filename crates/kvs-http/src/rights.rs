@@ -1,12 +1,9 @@
-//! What each route needs of its user, and the middleware that checks it.
+//! What each route needs of its user, and the check of it.
 //!
 //! HTTP has no commands, so a user needs a whole right: read, write or admin. A route that declares nothing needs an admin.
 
-use axum::extract::rejection::RawPathParamsRejection;
-use axum::extract::{RawPathParams, Request, State};
 use axum::http::StatusCode;
-use axum::middleware::Next;
-use axum::response::Response;
+use axum::http::request::Parts;
 use kvs::Database;
 use kvs_frontend::access::token::Grant;
 use kvs_frontend::access::users::{Denied, Right, User};
@@ -14,7 +11,7 @@ use kvs_frontend::access::{check_directory, check_key};
 
 use super::auth::Caller;
 use super::parameter::Parameter;
-use super::request::Parameters;
+use super::request::{path_names, user_database};
 use super::response::ApiError;
 use super::route::Route;
 
@@ -49,7 +46,7 @@ pub(super) enum Needs {
 /// The part of a route that [`check`] needs.
 #[derive(Clone, Copy)]
 pub(super) struct Guard {
-    needs: Needs,
+    pub(super) needs: Needs,
     is_get: bool,
     key: Option<PathKey>,
     pub(super) has_database: bool,
@@ -93,26 +90,20 @@ impl Guard {
     }
 }
 
-/// Middleware that refuses a request unless its user has what the route needs.
-pub(super) async fn check(
-    State(guard): State<Guard>,
-    Caller(user): Caller,
-    names: Result<RawPathParams, RawPathParamsRejection>,
-    request: Request,
-    next: Next,
-) -> Result<Response, ApiError> {
+/// Refuses a request unless its user has what the route needs.
+pub(super) fn check(guard: Guard, head: &mut Parts) -> Result<(), ApiError> {
+    let Caller(user) = Caller::of(head);
     // `tokens::check` has authorized a request with a grant.
-    if !user.is_unrestricted() && request.extensions().get::<Grant>().is_none() {
-        if user.is_read_only_password() && !guard.is_get && guard.needs != Needs::Login {
-            let refused = "this password is read-only; nothing was done";
-            return Err(ApiError::new(StatusCode::FORBIDDEN, refused));
-        }
-        let database = user.resolve(Parameters::from_uri(request.uri())?.database()?);
-        let names = names.map_err(|problem| ApiError::bad_request(problem.body_text()))?;
-        let name = names.iter().next().map_or("", |(_, name)| name);
-        guard.check(&user, database, name.as_bytes()).map_err(forbidden)?;
+    if user.is_unrestricted() || head.extensions.get::<Grant>().is_some() {
+        return Ok(());
     }
-    Ok(next.run(request).await)
+    if user.is_read_only_password() && !guard.is_get && guard.needs != Needs::Login {
+        let refused = "this password is read-only; nothing was done";
+        return Err(ApiError::new(StatusCode::FORBIDDEN, refused));
+    }
+    let (database, names) = (user_database(head)?, path_names(head)?);
+    let name = names.iter().next().map_or("", |(_, name)| name);
+    guard.check(&user, database, name.as_bytes()).map_err(forbidden)
 }
 
 /// Converts a refusal into a response with the status 403.

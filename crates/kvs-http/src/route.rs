@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use axum::extract::Request;
 use axum::handler::Handler;
 use axum::http::StatusCode;
-use axum::routing::{MethodRouter, delete, get, post, put};
+use axum::response::Response;
+use futures_util::future::BoxFuture;
 use kvs_frontend::access::users::Right;
 
 use super::app::App;
@@ -34,7 +36,23 @@ pub(super) struct Route {
     /// Whether running a request twice in a row does the same as running it once.
     pub(super) is_repeatable: bool,
     pub(super) example: Example,
-    pub(super) handler: MethodRouter<App>,
+    pub(super) handler: BoxedHandler,
+}
+
+/// The future of a handler.
+pub(super) type Responding = BoxFuture<'static, Response>;
+
+/// A handler of any signature.
+pub(super) struct BoxedHandler(Box<dyn Fn(Request, App) -> Responding + Send + Sync>);
+
+impl BoxedHandler {
+    pub(super) fn new<T: 'static>(handler: impl Handler<T, App, Future = Responding>) -> Self {
+        Self(Box::new(move |request, app| handler.clone().call(request, app)))
+    }
+
+    pub(super) fn call(&self, request: Request, app: App) -> Responding {
+        self.0(request, app)
+    }
 }
 
 /// The parameters and preconditions that a handler accepts. [`validate`](super::validate) rejects all others.
@@ -61,36 +79,36 @@ impl Route {
         path: &'static str,
         id: &'static str,
         summary: &'static str,
-        handler: impl Handler<T, App> + Signature<A>,
+        handler: impl Handler<T, App, Future = Responding> + Signature<A>,
     ) -> Self {
-        Self::new("get", path, id, summary, handler.operation(), get(handler))
+        Self::new("get", path, id, summary, handler.operation(), BoxedHandler::new(handler))
     }
 
     pub(super) fn put<T: 'static, A>(
         path: &'static str,
         id: &'static str,
         summary: &'static str,
-        handler: impl Handler<T, App> + Signature<A>,
+        handler: impl Handler<T, App, Future = Responding> + Signature<A>,
     ) -> Self {
-        Self::new("put", path, id, summary, handler.operation(), put(handler))
+        Self::new("put", path, id, summary, handler.operation(), BoxedHandler::new(handler))
     }
 
     pub(super) fn post<T: 'static, A>(
         path: &'static str,
         id: &'static str,
         summary: &'static str,
-        handler: impl Handler<T, App> + Signature<A>,
+        handler: impl Handler<T, App, Future = Responding> + Signature<A>,
     ) -> Self {
-        Self::new("post", path, id, summary, handler.operation(), post(handler))
+        Self::new("post", path, id, summary, handler.operation(), BoxedHandler::new(handler))
     }
 
     pub(super) fn delete<T: 'static, A>(
         path: &'static str,
         id: &'static str,
         summary: &'static str,
-        handler: impl Handler<T, App> + Signature<A>,
+        handler: impl Handler<T, App, Future = Responding> + Signature<A>,
     ) -> Self {
-        Self::new("delete", path, id, summary, handler.operation(), delete(handler))
+        Self::new("delete", path, id, summary, handler.operation(), BoxedHandler::new(handler))
     }
 
     fn new(
@@ -99,7 +117,7 @@ impl Route {
         id: &'static str,
         summary: &'static str,
         operation: Operation,
-        handler: MethodRouter<App>,
+        handler: BoxedHandler,
     ) -> Self {
         let status = operation.responses.first().map_or(200, |usual| usual.status.as_u16());
         let example = Example { url: path, status, ..Example::default() };

@@ -4,36 +4,32 @@
 //! origin may see the response. Such a request is logged only if it is refused.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::extract::rejection::RawPathParamsRejection;
-use axum::extract::{ConnectInfo, FromRequestParts, RawPathParams, Request, State};
+use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
     ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
     ACCESS_CONTROL_REQUEST_METHOD, CACHE_CONTROL,
 };
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
-use axum::middleware::Next;
+use axum::http::{HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use headers::authorization::Bearer;
 use headers::{Authorization, HeaderMapExt};
 use kvs::Database;
 use kvs::env::{Clock, SystemClock};
 use kvs_frontend::access::token::{BoardView, Grant, TokenKeys};
-use kvs_frontend::access::users::{Credentials, Right, User, Users};
+use kvs_frontend::access::users::{Credentials, Right, User};
 use kvs_frontend::access::{check_key, may_read};
-use kvs_frontend::status::Node;
 use kvs_frontend::types::board::query::AROUND;
 use metrics::counter;
 
-use super::audit::Requested;
+use super::app::App;
 use super::auth::Caller;
 use super::operation::{Describe, Operation};
 use super::origin::CONSOLE_HEADER;
-use super::request::Parameters;
+use super::request::{self, Parameters};
 use super::response::ApiError;
 use super::rights::forbidden;
 use super::route::{Route, resource};
@@ -42,7 +38,7 @@ use super::route::{Route, resource};
 pub(super) const PARAMETER: &str = "token";
 
 /// Stands for the user of a request with a token, in the log of refusals.
-const TOKEN_USER: &str = "(token)";
+pub(super) const USER: &str = "(token)";
 
 /// The paths whose handlers check the names that they read, with [`Scope`].
 const CHECKED_BY_HANDLER: &[&str] = &["/v1/events", "/v1/merge"];
@@ -70,41 +66,26 @@ impl Readable {
     }
 }
 
-/// Middleware that answers CORS preflights, and adds a [`Grant`] to each request that its token allows.
-pub(super) async fn check(
-    State((keys, readable, node, users)): State<(TokenKeys, Readable, Arc<dyn Node>, Users)>,
-    ConnectInfo(from): ConnectInfo<SocketAddr>,
-    names: Result<RawPathParams, RawPathParamsRejection>,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    let is_read = |method: &[u8]| matches!(method, b"GET" | b"HEAD");
-    if request.method() == Method::OPTIONS
-        && !keys.is_empty()
-        && readable.contains(request.uri().path())
-        && let Some(method) = request.headers().get(ACCESS_CONTROL_REQUEST_METHOD)
-        && is_read(method.as_bytes())
-    {
-        return preflight(request.headers());
+/// Refuses a request that no token can allow.
+pub(super) fn check_is_read(readable: &Readable, head: &Parts) -> Result<(), ApiError> {
+    if is_read(head.method.as_str().as_bytes()) && readable.contains(head.uri.path()) {
+        return Ok(());
     }
-    let Some(token) = token(&request, &keys) else { return next.run(request).await };
-    let requested = Requested::of(from, &request);
-    if !is_read(request.method().as_str().as_bytes()) || !readable.contains(request.uri().path()) {
-        let problem =
-            "a read token allows only reads of the names that it covers; nothing was done";
-        let response = refusal(StatusCode::FORBIDDEN, problem.to_owned()).into_response();
-        requested.report_if_refused(&users, TOKEN_USER, &response);
-        return response;
-    }
-    let now_ms = node.kvs().map_or_else(|| SystemClock::default().now_ms(), |kvs| kvs.now_ms());
-    let mut response = match authorize(&keys, &token, now_ms, request.uri(), names.ok()) {
-        Ok(grant) => {
-            request.extensions_mut().insert(grant);
-            next.run(request).await
-        }
-        Err(refused) => refused.into_response(),
-    };
-    requested.report_if_refused(&users, TOKEN_USER, &response);
+    let problem = "a read token allows only reads of the names that it covers; nothing was done";
+    Err(refusal(StatusCode::FORBIDDEN, problem.to_owned()))
+}
+
+/// Adds a [`Grant`] to a read, if its `token` allows it.
+pub(super) fn check(app: &App, token: &str, head: &mut Parts) -> Result<(), ApiError> {
+    let now_ms = app.node.kvs().map_or_else(|| SystemClock::default().now_ms(), |it| it.now_ms());
+    let names = request::path_names(head).ok();
+    let grant = authorize(&app.token_keys, token, now_ms, &head.uri, names)?;
+    head.extensions.insert(grant);
+    Ok(())
+}
+
+/// Lets a page of any origin see the response to a read with a token.
+pub(super) fn for_any_origin(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("*"));
@@ -113,10 +94,19 @@ pub(super) async fn check(
     response
 }
 
-/// Allows a read with any headers but the console's. They are named one by one, because a browser would reuse a cached
-/// wildcard for a `POST` with that header.
-fn preflight(request: &HeaderMap) -> Response {
-    let asked = request.get(ACCESS_CONTROL_REQUEST_HEADERS).and_then(|names| names.to_str().ok());
+/// Answers the CORS preflight of a read that a token can allow, and returns `None` for any other request.
+///
+/// It allows any headers but the console's. They are named one by one, because a browser would reuse a cached wildcard for a
+/// `POST` with that header.
+pub(super) fn preflight(keys: &TokenKeys, readable: &Readable, head: &Parts) -> Option<Response> {
+    let is_allowed = head.method == Method::OPTIONS
+        && !keys.is_empty()
+        && readable.contains(head.uri.path())
+        && is_read(head.headers.get(ACCESS_CONTROL_REQUEST_METHOD)?.as_bytes());
+    if !is_allowed {
+        return None;
+    }
+    let asked = head.headers.get(ACCESS_CONTROL_REQUEST_HEADERS).and_then(|it| it.to_str().ok());
     let asked = asked.into_iter().flat_map(|names| names.split(',')).map(str::trim);
     let allowed = asked.filter(|name| *name != "*" && !name.eq_ignore_ascii_case(CONSOLE_HEADER));
     let allowed = allowed.collect::<Vec<_>>().join(", ");
@@ -126,14 +116,17 @@ fn preflight(request: &HeaderMap) -> Response {
         (ACCESS_CONTROL_ALLOW_HEADERS, allowed.as_str()),
         (ACCESS_CONTROL_MAX_AGE, "7200"),
     ];
-    (StatusCode::NO_CONTENT, headers).into_response()
+    Some((StatusCode::NO_CONTENT, headers).into_response())
+}
+
+fn is_read(method: &[u8]) -> bool {
+    matches!(method, b"GET" | b"HEAD")
 }
 
 /// Returns the token in the query string, or else a bearer credential that has the form of a JWT.
-fn token(request: &Request, keys: &TokenKeys) -> Option<String> {
-    let in_query = Parameters::from_uri(request.uri()).ok().and_then(|mut it| it.take(PARAMETER));
-    in_query.or_else(|| {
-        let bearer = request.headers().typed_get::<Authorization<Bearer>>()?;
+pub(super) fn find(keys: &TokenKeys, head: &Parts) -> Option<String> {
+    request::parameter(&head.uri, PARAMETER).map(String::from).or_else(|| {
+        let bearer = head.headers.typed_get::<Authorization<Bearer>>()?;
         let text = bearer.token();
         let is_jwt = text.starts_with("ey") && text.matches('.').count() == 2;
         (is_jwt && !keys.is_empty()).then(|| text.to_owned())
@@ -149,7 +142,7 @@ fn authorize(
 ) -> Result<Grant, ApiError> {
     let grant = keys.verify(token, now_ms);
     let grant = grant.map_err(|problem| refusal(StatusCode::UNAUTHORIZED, problem.to_string()))?;
-    if Parameters::from_uri(uri)?.database()? != grant.database {
+    if request::database(uri)? != grant.database {
         let problem =
             format!("the token covers only names in database {0} (db={0})", grant.database);
         return Err(refusal(StatusCode::FORBIDDEN, problem));
@@ -167,7 +160,7 @@ fn authorize(
 
 /// Returns the part of a board that a request reads, if a member's view can include it.
 fn board_view(uri: &Uri, member: Option<&str>) -> Option<BoardView> {
-    let mut parameters = Parameters::from_uri(uri).ok()?;
+    let mut parameters = Parameters::from_uri(uri);
     let rest: Vec<_> = uri.path().strip_prefix("/v1/boards/")?.split('/').skip(1).collect();
     Some(match rest[..] {
         ["top"] => BoardView::Top(parameters.limit().ok()? as u32),
@@ -213,7 +206,7 @@ impl<S: Sync> FromRequestParts<S> for Scope {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
         let Caller(user) = Caller::of(parts);
-        let database = user.resolve(Parameters::from_uri(&parts.uri)?.database()?);
+        let database = request::user_database(parts)?;
         let credentials = parts.extensions.get().cloned();
         Ok(Self { grant: parts.extensions.get().cloned(), user, credentials, database })
     }

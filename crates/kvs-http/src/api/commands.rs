@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::extract::{ConnectInfo, State};
+use axum::Extension;
+use axum::extract::State;
 use kvs::entities::Bytes;
 use kvs::env::uncancelled;
 use kvs::{Database, DbaError, Outcome};
@@ -16,6 +17,7 @@ use utoipa::ToSchema;
 
 use crate::app::App;
 use crate::auth::Caller;
+use crate::connection::Peer;
 use crate::idempotency::claim::{Claim, End, NO_NAME, Stored};
 use crate::idempotency::{self, RequestKey};
 use crate::request::{JsonBody, Parameters};
@@ -50,7 +52,7 @@ async fn list(State(app): State<App>) -> ApiResult<Json<CommandList>> {
 async fn run(
     State(app): State<App>,
     Caller(user): Caller,
-    ConnectInfo(from): ConnectInfo<SocketAddr>,
+    Extension(Peer { address: from, .. }): Extension<Peer>,
     RequestKey(sent): RequestKey,
     mut parameters: Parameters,
     JsonBody(request): JsonBody<CommandRequest>,

@@ -1,11 +1,11 @@
 //! The web console. Its static files are compiled into the binary, and it uses `/v1`, `/readyz`, `/metrics` and
 //! `/console/api`.
 
-use axum::Router;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS,
 };
-use axum::routing::get;
+
+use crate::route::BoxedHandler;
 
 const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
@@ -61,16 +61,17 @@ pub(super) fn is_file(path: &str) -> bool {
     FILES.iter().any(|(file, ..)| *file == path)
 }
 
-pub(super) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {
+/// Returns the path and the handler of each file.
+pub(super) fn files() -> impl Iterator<Item = (&'static str, BoxedHandler)> {
     let files = FILES.iter().map(|file| (*file, POLICY)).chain([(DEMO, DEMO_POLICY)]);
-    files.fold(Router::new(), |router, ((path, kind, content), policy)| {
+    files.map(|((path, kind, content), policy)| {
         let headers = [
             (CONTENT_TYPE, kind),
             (CACHE_CONTROL, "no-cache"),
             (CONTENT_SECURITY_POLICY, policy),
             (X_CONTENT_TYPE_OPTIONS, "nosniff"),
         ];
-        router.route(path, get(move || async move { (headers, content) }))
+        (path, BoxedHandler::new(move || async move { (headers, content) }))
     })
 }
 

@@ -1,8 +1,8 @@
 //! The `Idempotency-Key` header, which every write honours in one of two ways.
 //!
 //! - A write that is one command takes [`WriteOptions`]. The entity stores the reply in the same batch as the write.
-//! - Every other write runs inside the middleware [`once`], which [`claim`]s the key first and stores the response afterwards.
-//!   The router adds it to each write, so a route can't ignore the header.
+//! - Every other write runs inside [`once`], which [`claim`]s the key first and stores the response afterwards.
+//!   The [middleware](super::middleware) does that for each write, so a route can't ignore the header.
 //!
 //! The keys of administrative requests stay in the node's [`memory`].
 //!
@@ -12,14 +12,11 @@ pub(super) mod claim;
 mod digest;
 pub(super) mod memory;
 
-use std::sync::Arc;
-
 use axum::body::{Body, to_bytes};
-use axum::extract::{FromRequestParts, RawPathParams, Request, State};
+use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use kvs::entities::Bytes;
 use kvs::env::uncancelled;
@@ -29,7 +26,7 @@ use kvs_frontend::access::idempotency_text;
 use super::app::App;
 use super::auth::Caller;
 use super::operation::{Content, Describe, Operation};
-use super::request::{Parameters, Store};
+use super::request::{Store, parameter, path_name};
 use super::response::{ApiError, ApiResult};
 use super::route::{Needs, Route};
 use claim::{Claim, End, NO_NAME, Stored};
@@ -103,26 +100,23 @@ impl Describe for WriteOptions {
 }
 
 /// What [`once`] needs to know about its route.
-#[derive(Clone)]
+#[derive(Clone, Copy)]
 pub(super) struct WriteRoute {
-    app: Arc<App>,
     is_admin: bool,
     is_repeatable: bool,
 }
 
 impl WriteRoute {
     /// Returns `None` if `route` only reads, or if its handler honours the key.
-    pub(super) fn of(route: &Route, app: &App) -> Option<Self> {
+    pub(super) fn of(route: &Route) -> Option<Self> {
         (route.is_write() && !route.operation.handles_key).then(|| Self {
-            app: Arc::new(app.clone()),
             is_admin: route.needs == Needs::Admin,
             is_repeatable: route.is_repeatable,
         })
     }
 
     /// Prepares the claim of a request. Returns `None` if the request has no key.
-    async fn claim(&self, parts: &mut Parts) -> ApiResult<Option<Claim>> {
-        let app = &*self.app;
+    pub(super) async fn claim(self, app: &App, parts: &mut Parts) -> ApiResult<Option<Claim>> {
         let RequestKey(Some(sent)) = RequestKey::from_request_parts(parts, app).await? else {
             return Ok(None);
         };
@@ -133,31 +127,25 @@ impl WriteRoute {
             return Ok(Some(Claim::in_memory(sent.admin_slot(app, &arguments), is_repeatable)));
         }
         let Store(kvs) = Store::from_request_parts(parts, app).await?;
-        let in_path = RawPathParams::from_request_parts(parts, &()).await.ok();
-        let in_path = in_path.and_then(|all| all.iter().next().map(|(_, name)| name.to_owned()));
-        let name = in_path.or(Parameters::from_uri(&parts.uri)?.take("key"));
+        let name = path_name(parts).or_else(|| parameter(&parts.uri, "key").map(String::from));
         let name = name.as_deref().filter(|name| !name.is_empty()).unwrap_or(NO_NAME);
         Ok(Some(Claim::new(&kvs, name, sent.key.request(&arguments), is_repeatable)))
     }
 }
 
-/// Middleware that runs a request with an idempotency key once, and gives its retries the first response.
-pub(super) async fn once(
-    State(route): State<WriteRoute>,
-    request: Request,
-    next: Next,
-) -> ApiResult {
-    let (mut parts, body) = request.into_parts();
-    let Some(claim) = route.claim(&mut parts).await? else {
-        return Ok(next.run(Request::from_parts(parts, body)).await);
-    };
+/// Calls `run` with the body of a request once for its `claim`, and gives its retries the first response.
+pub(super) fn once<F: Future<Output = Response> + Send>(
+    claim: Claim,
+    body: Body,
+    run: impl FnOnce(Body) -> F + Send + 'static,
+) -> impl Future<Output = ApiResult> {
     // The claim must end even if the client disconnects, which is when it retries.
     uncancelled(async move {
         if let Some(first) = claim.take().await? {
             return replay(first, body).await;
         }
         let (body, digest) = digest::observe(body);
-        let (head, body) = next.run(Request::from_parts(parts, body)).await.into_parts();
+        let (head, body) = run(body).await.into_parts();
         let body = to_bytes(body, usize::MAX).await;
         let is_unknown = head.extensions.get::<Outcome>() == Some(&Outcome::Unknown);
         let end = match (&body, head.status) {
@@ -173,7 +161,6 @@ pub(super) async fn once(
         let body = body.map_err(|error| ApiError::from_outcome(&error, Outcome::Unknown, false))?;
         Ok(Response::from_parts(head, Body::from(body)))
     })
-    .await
 }
 
 /// The refusals that count as a first response, because a later attempt could hit data that the client has never seen.

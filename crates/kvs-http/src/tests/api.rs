@@ -209,7 +209,8 @@ async fn cursors_resume_lists() {
 #[tokio::test]
 async fn the_read_only_password_cannot_write() {
     let passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
-    let at = open_port(App { users: passwords.into(), ..app(&Kvs::memory()) }, CONNECTIONS_MAX);
+    let at =
+        open_port(AppState { users: passwords.into(), ..app(&Kvs::memory()) }, CONNECTIONS_MAX);
     let with = |password: &str| format!("Authorization: Bearer {password}\r\n");
     assert_eq!(ask(&at, "put", "/v1/records/a", &with("some"), "v").await.0, 403);
     assert_eq!(ask(&at, "put", "/v1/records/a", &with("all"), "v").await.0, 204);

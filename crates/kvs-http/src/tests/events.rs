@@ -214,7 +214,8 @@ async fn each_kind_of_board_sends_its_top() {
 #[tokio::test]
 async fn streams_have_their_own_limit_and_end_at_shutdown() {
     let kvs = Kvs::memory();
-    let at = serve(App { streams: Arc::new(Streams::new(CONNECTIONS_MAX * 2)), ..app(&kvs) }, None);
+    let at =
+        serve(AppState { streams: Arc::new(Streams::new(CONNECTIONS_MAX * 2)), ..app(&kvs) }, None);
     let mut readers = Vec::new();
     for _ in 0..CONNECTIONS_MAX * 2 {
         readers.push(Reader::open(&at, "feed=f", "").await);

@@ -41,7 +41,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::app::App;
+use crate::app::AppState;
 use crate::port::{Listening, listen};
 
 const CONNECTIONS_MAX: usize = 8;
@@ -94,16 +94,19 @@ impl Node for SingleNode {
 }
 
 /// Returns the state of a port on `node`, with a command line and metrics.
-fn app_on(node: Arc<dyn Node>) -> App {
+fn app_on(node: Arc<dyn Node>) -> AppState {
     crate::install_metrics().unwrap();
-    let app = App::new(node, PathBuf::new());
+    let app = AppState::new(node, PathBuf::new());
     app.command_line.get_or_init(|| Box::new(FakeCommands));
     app
 }
 
 /// Returns the state of a port on `kvs` that accepts the tokens of [`token`].
-fn app(kvs: &Kvs) -> App {
-    App { token_keys: TokenKeys::parse(KEY).unwrap(), ..app_on(Arc::new(SingleNode(kvs.clone()))) }
+fn app(kvs: &Kvs) -> AppState {
+    AppState {
+        token_keys: TokenKeys::parse(KEY).unwrap(),
+        ..app_on(Arc::new(SingleNode(kvs.clone())))
+    }
 }
 
 fn token(prefixes: &[&str], expires_s: u64) -> String {
@@ -111,12 +114,12 @@ fn token(prefixes: &[&str], expires_s: u64) -> String {
     TokenKeys::parse(KEY).unwrap().issue(Database::ZERO, prefixes, expires_s).unwrap()
 }
 
-fn open_port(app: App, connections_max: usize) -> Listening {
+fn open_port(app: AppState, connections_max: usize) -> Listening {
     listen("127.0.0.1:0".parse().unwrap(), app, Tls::default(), connections_max).unwrap()
 }
 
-fn serve(app: App, password: Option<&str>) -> Listening {
-    open_port(App { users: password.map(Secret::from).into(), ..app }, CONNECTIONS_MAX)
+fn serve(app: AppState, password: Option<&str>) -> Listening {
+    open_port(AppState { users: password.map(Secret::from).into(), ..app }, CONNECTIONS_MAX)
 }
 
 /// Starts a cluster of one node.
@@ -129,7 +132,7 @@ async fn cluster() -> (TempDir, Kvs) {
 /// Serves a cluster of one node, without a password.
 async fn node() -> (TempDir, Listening) {
     let (directory, kvs) = cluster().await;
-    let app = App { archives: directory.path().join("archives").into(), ..app(&kvs) };
+    let app = AppState { archives: directory.path().join("archives").into(), ..app(&kvs) };
     (directory, serve(app, None))
 }
 

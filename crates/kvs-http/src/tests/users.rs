@@ -27,7 +27,7 @@ const FOR_EVERY_USER: &[&str] = &[
 
 fn serve(kvs: &Kvs, passwords: Passwords) -> (Users, Listening) {
     let users = Users::from(passwords);
-    (users.clone(), open_port(App { users, ..app(kvs) }, 64))
+    (users.clone(), open_port(AppState { users, ..app(kvs) }, 64))
 }
 
 fn login(credentials: &str) -> String {
@@ -245,7 +245,7 @@ async fn removing_a_password_ends_only_its_event_streams() {
 #[tokio::test]
 async fn a_guesser_does_not_keep_the_connection_that_a_client_needs() {
     let users = Users::from(Passwords::from(Some(Secret::from("pw"))));
-    let at = open_port(App { users: users.clone(), ..app(&Kvs::memory()) }, 1);
+    let at = open_port(AppState { users: users.clone(), ..app(&Kvs::memory()) }, 1);
     let wrong = login("default:guess");
     let attempts = || users.refusals().newest(1).first().map_or(0, |entry| entry.count);
     // Guesses that hang up build a backlog, so that the last one has to wait for its reply.
