@@ -25,6 +25,7 @@ use super::app::App;
 use super::audit::{self, Requested};
 use super::connection::Peer;
 use super::idempotency::{self, WriteRoute};
+use super::memory_budget::{Cost, ResponseBound};
 use super::request_metrics::{self, Histograms, Timer};
 use super::response::ApiResult;
 use super::route::{Accepts, BoxedHandler, Route};
@@ -58,6 +59,7 @@ pub(super) struct Steps {
     guard: rights::Guard,
     write: Option<WriteRoute>,
     is_transfer: bool,
+    response_bound: ResponseBound,
     is_cacheable: bool,
 }
 
@@ -69,6 +71,7 @@ impl Steps {
             guard: rights::Guard::of(route),
             write: WriteRoute::of(route),
             is_transfer: route.operation.is_transfer,
+            response_bound: route.response_bound,
             is_cacheable: route.is_cacheable(),
         }
     }
@@ -150,8 +153,8 @@ impl Endpoint {
         if steps.is_transfer {
             return Ok(self.handle(head, body).await);
         }
-        let budget = &self.app.budget;
-        let reservation = budget.reserve(&body).await?;
+        let (budget, cost) = (&self.app.budget, Cost::of(steps.response_bound, &head.uri, &body));
+        let reservation = budget.reserve(cost).await?;
         let response = match steps.is_cacheable && max_age::is_given(&head) {
             true => {
                 let handle = |head| self.handle(head, body);

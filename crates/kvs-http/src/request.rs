@@ -25,7 +25,7 @@ use super::parameter::{LIMIT_MAX, Parameter};
 use super::response::ApiError;
 
 /// The default page size of a list.
-const LIMIT_DEFAULT: usize = 100;
+pub(super) const LIMIT_DEFAULT: usize = 100;
 
 /// Extracts the store in the request's database, where 0 is the user's home, or responds with 503 while the node is starting.
 pub(super) struct Store(pub(super) Kvs);

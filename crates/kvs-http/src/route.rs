@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use kvs_frontend::access::users::Right;
 
 use super::app::App;
+use super::memory_budget::ResponseBound;
 use super::operation::{Operation, Signature};
 pub(super) use super::parameter::Parameter;
 pub(super) use super::rights::{Needs, PathKey};
@@ -35,6 +36,7 @@ pub(super) struct Route {
     pub(super) key: Option<PathKey>,
     /// Whether running a request twice in a row does the same as running it once.
     pub(super) is_repeatable: bool,
+    pub(super) response_bound: ResponseBound,
     pub(super) example: Example,
     pub(super) handler: BoxedHandler,
 }
@@ -137,6 +139,7 @@ impl Route {
             has_declared_needs: false,
             key: None,
             is_repeatable: method != "post",
+            response_bound: |_| None,
             example,
             handler,
         }
@@ -183,6 +186,17 @@ impl Route {
     /// Declares that a `POST` is safe to repeat after an unknown outcome.
     pub(super) fn repeatable(self) -> Self {
         Self { is_repeatable: true, ..self }
+    }
+
+    /// Declares that the response is short, and that the handler holds no stored values while it waits. A request with a small
+    /// body then needs no [slot](super::memory_budget).
+    pub(super) fn small(self) -> Self {
+        self.bounded(|_| Some(0))
+    }
+
+    /// Like [`small`](Self::small), for a response whose size depends on the URL.
+    pub(super) fn bounded(self, response_bound: ResponseBound) -> Self {
+        Self { response_bound, ..self }
     }
 
     /// Declares query parameters.

@@ -132,10 +132,12 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_body(r#"{"max_entries":1000,"max_age_ms":604800000}"#)
             .example_response(200, r#"{"trimmed":0}"#),
         Route::put("/v1/feeds/{feed}/keys/{key}", "put_feed_entry_by_key", "Replaces the value of the entry with a key, or appends an entry; with `If-Match: *` it only replaces, and with `If-None-Match: *` it only appends", put)
+            .small()
             .example_url("/v1/feeds/final/keys/goal-1")
             .example_body("12' Saka")
             .example_response(201, r#"{"eid":1,"revision":1}"#),
         Route::put("/v1/feeds/{feed}/entries/{eid}", "edit_feed_entry", "Replaces the value of an entry", edit)
+            .small()
             .example_url("/v1/feeds/final/entries/1")
             .example_body("12' Rice")
             .example_response(200, r#"{"eid":1,"revision":2}"#),
@@ -156,8 +158,10 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/feeds/final/keys/goal-1")
             .example_response(200, ENTRY),
         Route::get("/v1/feeds/{feed}/info", "get_feed_info", "Returns a feed's `len`, `head`, `max_entries` and `max_age_ms`, and the `position` after its latest change", info)
+            .small()
             .example_url("/v1/feeds/final/info"),
         Route::delete("/v1/feeds/{feed}/keys/{key}", "remove_feed_entry_by_key", "Removes the entry with a key", remove)
+            .small()
             .example_url("/v1/feeds/final/keys/goal-1"),
     ]
 }

@@ -141,6 +141,7 @@ pub(super) fn missing(name: &str, entry: &EntryRef) -> ApiError {
 pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::post("/v1/feeds/{feed}", "add_feed_entry", "Appends an entry and returns its ID", add)
+            .small()
             .with(&[
                 Parameter::string("key", "the entry's key; if an entry has it, the status is 200 and nothing changes"),
                 Parameter::integer("if_head", "fails with 409 unless this is the last ID that the feed has assigned; 0 for a new feed"),
@@ -159,6 +160,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/feeds/match%2F7/1")
             .example_response(200, r#"{"eid":1,"value":"12' Saka"}"#),
         Route::delete("/v1/feeds/{feed}/{eid}", "remove_feed_entry", "Removes an entry", remove)
+            .small()
             .example_url("/v1/feeds/match%2F7/1"),
     ]
 }

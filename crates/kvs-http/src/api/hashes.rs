@@ -130,6 +130,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Sets a field to the body and returns whether it is new",
             put,
         )
+        .small()
         .example_url("/v1/hashes/player%2F7/goals")
         .example_body("59")
         .example_response(200, r#"{"added":false}"#),
@@ -142,6 +143,7 @@ pub(crate) fn routes() -> Vec<Route> {
         .example_url("/v1/hashes/player%2F7/goals")
         .example_response(200, "59"),
         Route::delete("/v1/hashes/{hash}/{field}", "delete_hash_field", "Removes a field", remove)
+            .small()
             .example_url("/v1/hashes/player%2F7/goals"),
         Route::get(
             "/v1/hashes/{hash}",
@@ -156,6 +158,7 @@ pub(crate) fn routes() -> Vec<Route> {
         .example_url("/v1/hashes/player%2F7")
         .example_response(200, r#"{"fields":[{"field":"name","value":"Saka"}],"next":null}"#),
         Route::delete("/v1/hashes/{hash}", "delete_hash", "Deletes a hash", clear)
+            .small()
             .example_url("/v1/hashes/player%2F7"),
     ]
 }

@@ -147,6 +147,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Sets the score of a member and returns the previous score",
             set,
         )
+        .small()
         .example_url("/v1/leaderboards/cup/ann")
         .example_body(r#"{"score":40}"#)
         .example_response(200, r#"{"before":null}"#),
@@ -156,6 +157,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Adds to the score of a member and returns the new score",
             add,
         )
+        .small()
         .example_url("/v1/leaderboards/cup/ann")
         .example_body(r#"{"delta":2}"#)
         .example_response(200, r#"{"score":42.0}"#),
@@ -191,6 +193,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Removes a member",
             remove,
         )
+        .small()
         .example_url("/v1/leaderboards/cup/ann"),
     ]
 }

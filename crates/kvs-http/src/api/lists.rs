@@ -82,6 +82,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Appends an element to a Redis list and returns the new length",
             push,
         )
+        .small()
         .with(&[Parameter::flag("front", "prepends the element instead")])
         .example_url("/v1/lists/jobs")
         .example_body("resize")

@@ -185,6 +185,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/names/match%2F7")
             .example_response(200, r#"{"name":"match/7","type":"feed"}"#),
         Route::put("/v1/names/{name}/ttl", "set_ttl", "Makes an entity of any type expire", expire)
+            .small()
             .with(&[
                 Parameter::TTL,
                 Parameter::integer(
@@ -199,6 +200,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Removes the TTL of an entity",
             persist,
         )
+        .small()
         .example_url("/v1/names/match%2F7/ttl"),
         Route::get(
             "/v1/names/{name}/ttl",
@@ -206,6 +208,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Returns the TTL and the expiry time of an entity in milliseconds, or nulls",
             ttl,
         )
+        .small()
         .example_url("/v1/names/match%2F7/ttl")
         .example_response(200, r#"{"ttl_ms":null,"expires_at_ms":null}"#),
         Route::delete("/v1/names/{name}", "delete_entity", "Deletes an entity of any type", delete)

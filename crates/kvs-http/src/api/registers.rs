@@ -65,6 +65,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Sets a register (a string key on the Redis port)",
             put,
         )
+        .small()
         .with(&[
             Parameter::TTL,
             Parameter::flag("keep_expiry", "keeps the TTL of the previous value"),
@@ -75,6 +76,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/registers/visitors")
             .example_response(200, "41"),
         Route::delete("/v1/registers/{register}", "delete_register", "Deletes a register", delete)
+            .small()
             .example_url("/v1/registers/visitors"),
     ]
 }

@@ -60,6 +60,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Adds a member to a Redis set and returns whether it is new",
             put,
         )
+        .small()
         .example_url("/v1/sets/online/ann")
         .example_response(200, r#"{"added":true}"#),
         Route::get(
@@ -75,6 +76,7 @@ pub(crate) fn routes() -> Vec<Route> {
         .example_url("/v1/sets/online")
         .example_response(200, r#"{"members":["ann"],"next":null}"#),
         Route::delete("/v1/sets/{set}/{member}", "remove_set_member", "Removes a member", remove)
+            .small()
             .example_url("/v1/sets/online/ann"),
     ]
 }

@@ -77,6 +77,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Adds an element to a sorted set",
             insert,
         )
+        .small()
         .example_url("/v1/sorted/teams/Arsenal")
         .example_response(200, r#"{"added":true}"#),
         Route::get(
@@ -99,6 +100,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Removes an element",
             remove,
         )
+        .small()
         .example_url("/v1/sorted/teams/Arsenal"),
     ]
 }

@@ -209,6 +209,7 @@ async fn remove(
 pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::post("/v1/streams/{stream}", "add_stream_entry", "Appends an entry to a Redis stream and returns its ID", add)
+            .small()
             .with(&[Parameter::string("id", "the entry's ID, which must exceed the stream's last one; by default it is taken from the clock").pattern(ID)])
             .example_url("/v1/streams/orders?id=1-0")
             .example_body(r#"{"fields":[["item","scarf"]]}"#)
@@ -228,6 +229,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/streams/orders/info")
             .example_response(200, r#"{"len":1,"last_id":"1-0","entries_added":1,"groups":[{"name":"packers","consumers":0,"pending":0,"last_delivered_id":"0-0","lag":1}]}"#),
         Route::delete("/v1/streams/{stream}/entries/{id}", "delete_stream_entry", "Deletes an entry", remove)
+            .small()
             .example_url("/v1/streams/orders/entries/1-0"),
     ]
 }

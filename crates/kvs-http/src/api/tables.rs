@@ -205,6 +205,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/tables/players")
             .example_body(r#"{"key":["id"],"indexes":[["team","goals"]],"unique":[["name"]]}"#),
         Route::put("/v1/tables/{table}/records/{key}", "put_table_record", "Writes a record and returns whether its key is new", put)
+            .small()
             .example_url("/v1/tables/players/records/7")
             .example_body(r#"{"id":7,"name":"Saka","team":"Arsenal","goals":58}"#)
             .example_response(201, r#"{"added":true}"#),
@@ -226,6 +227,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/tables/players/records/7")
             .example_response(200, r#"{"id":7,"name":"Saka","team":"Arsenal","goals":58}"#),
         Route::delete("/v1/tables/{table}/records/{key}", "delete_table_record", "Deletes a record", delete)
+            .small()
             .example_url("/v1/tables/players/records/7"),
     ]
 }

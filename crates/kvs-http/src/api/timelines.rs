@@ -186,9 +186,11 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_body(r#"{"feeds":["league/1","league/2"]}"#)
             .example_response(200, r#"{"added":2}"#),
         Route::put("/v1/timelines/{timeline}/following/{feed}", "follow_feed", "Follows a feed and returns whether it is new", follow)
+            .small()
             .example_url("/v1/timelines/home/following/league%2F3")
             .example_response(200, r#"{"added":true}"#),
         Route::delete("/v1/timelines/{timeline}/following/{feed}", "unfollow_feed", "Unfollows a feed", unfollow)
+            .small()
             .example_url("/v1/timelines/home/following/league%2F2"),
         Route::get("/v1/timelines/{timeline}/following", "list_followed_feeds", "Returns the followed feeds, sorted by name", following)
             .example_url("/v1/timelines/home/following")
@@ -198,6 +200,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/timelines/home?limit=20")
             .example_response(200, r#"{"entries":[],"next":null}"#),
         Route::put("/v1/timelines/{timeline}/marker", "set_read_marker", "Moves the read marker forward to an entry's cursor, and returns whether it moved", mark)
+            .small()
             .example_url("/v1/timelines/home/marker")
             .example_body(r#"{"cursor":"1700000000000.3.bGVhZ3VlLzE"}"#)
             .example_response(200, r#"{"moved":true}"#),

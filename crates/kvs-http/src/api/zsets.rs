@@ -99,6 +99,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Sets a score in a Redis sorted set and returns whether the member is new",
             put,
         )
+        .small()
         .example_url("/v1/zsets/sprints/ann")
         .example_body(r#"{"score":61.5}"#)
         .example_response(200, r#"{"added":true}"#),
@@ -123,6 +124,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Removes a member",
             remove,
         )
+        .small()
         .example_url("/v1/zsets/sprints/ann"),
     ]
 }

@@ -67,3 +67,21 @@ async fn a_client_that_is_still_uploading_gets_its_refusal() {
     stream.write_all(&body).await.unwrap();
     assert!(read_head(&mut stream).await.starts_with("HTTP/1.1 412"));
 }
+
+#[tokio::test]
+async fn hundreds_of_small_requests_run_at_once() {
+    let at = open_port(app(&Kvs::memory()), 1_000);
+    let head = "POST /v1/feeds/goals HTTP/1.1\r\nHost: kvs\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n";
+    let mut running = Vec::new();
+    for _ in 0..200 {
+        let mut stream = TcpStream::connect(at.address()).await.unwrap();
+        stream.write_all(head.as_bytes()).await.unwrap();
+        // The handler asks for the body.
+        assert!(read_head(&mut stream).await.starts_with("HTTP/1.1 100"));
+        running.push(stream);
+    }
+    for mut stream in running {
+        stream.write_all(b"goal").await.unwrap();
+        assert!(read_head(&mut stream).await.starts_with("HTTP/1.1 201"));
+    }
+}

@@ -132,6 +132,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_body(r#"{"mode":"add","periods":["season:1"],"entries":[{"member":"ann","score":[-4,0]}]}"#)
             .example_response(200, r#"{"changed":[true],"periods":[{"id":"season:1","members":1,"starts_ms":1,"ends_ms":2,"closed":true,"revision":1}]}"#),
         Route::put("/v1/boards/{board}/members/{member}/data", "set_member_data", "Replaces a member's data without changing a score", set_data)
+            .small()
             .with(&[Parameter::string("period", "default: all periods, closed ones too")])
             .example_url("/v1/boards/race/members/ann/data")
             .example_body(r#"{"data":"Ann A."}"#)

@@ -7,9 +7,9 @@ pub(crate) mod many;
 use std::fmt::Display;
 use std::str::FromStr;
 
-use axum::http::StatusCode;
+use axum::http::{StatusCode, Uri};
 use kvs::Kvs;
-use kvs::board::{Column, Page, Rules};
+use kvs::board::{Column, DATA_BYTES_MAX, MEMBER_BYTES_MAX, Page, Rules};
 use kvs_frontend::access::check_closings;
 use kvs_frontend::access::users::Right;
 use kvs_frontend::types::board::keywords::{
@@ -26,7 +26,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::auth::Caller;
-use crate::request::{JsonBody, Parameters, Path, Store, WriteOptions};
+use crate::request::{self, JsonBody, LIMIT_DEFAULT, Parameters, Path, Store, WriteOptions};
 use crate::response::{ApiError, ApiResult, Json, NoContent, Upserted};
 use crate::rights::forbidden;
 use crate::route::{Needs, Parameter, Route};
@@ -396,6 +396,25 @@ fn missing(name: &str, member: &str) -> ApiError {
     ApiError::not_found(format!("the board {name:?} has no member {member:?}"))
 }
 
+/// The memory of the largest entry, as it is read and in the response.
+const ENTRY_BYTES: usize = 2 * (MEMBER_BYTES_MAX + DATA_BYTES_MAX);
+
+fn page_bytes(uri: &Uri) -> Option<usize> {
+    number(uri, "limit", LIMIT_DEFAULT)?.checked_mul(ENTRY_BYTES)
+}
+
+fn neighbours_bytes(uri: &Uri) -> Option<usize> {
+    number(uri, "around", query::AROUND)?.checked_mul(2 * ENTRY_BYTES)?.checked_add(ENTRY_BYTES)
+}
+
+fn among_bytes(uri: &Uri) -> Option<usize> {
+    request::query(uri).count().checked_mul(ENTRY_BYTES)
+}
+
+fn number(uri: &Uri, name: &str, default: usize) -> Option<usize> {
+    request::parameter(uri, name).map_or(Some(default), |text| text.parse().ok())
+}
+
 const ONLY_PERIOD: Parameter =
     Parameter::string("period", "refuses the call unless this is the only period that it changes");
 const PERIOD: Parameter = Parameter::string(
@@ -426,6 +445,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_body(r#"{"columns":[{"name":"points","type":"i64","order":"high"},{"name":"seconds","type":"f64","order":"low"}],"ties":"first","periods":["season"],"zone":"Europe/Vienna","keep":4,"cohort":30,"tiers":5,"promote":7,"relegate":5}"#)
             .example_response(201, r#"{"created":true}"#),
         Route::post("/v1/boards/{board}/members/{member}", "submit_score", "Submits a score with the mode set, add or best, and returns the rank before and after", submit)
+            .small()
             .with(&[PERIOD, SHARED, STRINGS])
             .example_url("/v1/boards/race/members/ann")
             .example_body(r#"{"mode":"best","score":[25,81.5],"data":"Ann"}"#)
@@ -439,6 +459,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/boards/race")
             .example_response(200, r#"{"rules":{"columns":[{"name":"points","type":"i64","order":"high"},{"name":"seconds","type":"f64","order":"low"}],"ties":"first","periods":["season"],"zone":"Europe/Vienna","keep":4,"limit":null,"cohort":30,"tiers":5,"promote":7,"relegate":5},"periods":[{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false,"revision":0}],"closings":"race/closings"}"#),
         Route::get("/v1/boards/{board}/members", "list_board_members", "Returns a page of the ranking, of a range of scores, or of the top percent", page)
+            .bounded(page_bytes)
             .with(&[
                 Parameter::integer("from", "position of the first entry within the selection; default 1").at_least(1),
                 LIMIT,
@@ -452,6 +473,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/boards/race/members?limit=10")
             .example_response(200, EXAMPLE_PAGE),
         Route::get("/v1/boards/{board}/members/{member}", "get_board_member", "Returns a member and its neighbours", get)
+            .bounded(neighbours_bytes)
             .with(&[
                 Parameter::integer("around", "number of neighbours on each side; default 2").range(0, 500),
                 Parameter::flag("fill", "takes more neighbours from one side if the other has too few"),
@@ -462,6 +484,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/boards/race/members/ann")
             .example_response(200, EXAMPLE_PAGE),
         Route::get("/v1/boards/{board}/among", "rank_among", "Ranks the given members, in the board and among each other", among)
+            .bounded(among_bytes)
             .with(&[Parameter::string("member", "a member to rank").repeatable(), PERIOD, SHARED, STRINGS])
             .example_url("/v1/boards/race/among?member=bob&member=ann")
             .example_response(200, EXAMPLE_PAGE),
@@ -472,18 +495,22 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_body(r#"{"members":["bob","ann"]}"#)
             .example_response(200, EXAMPLE_PAGE),
         Route::get("/v1/boards/{board}/count", "count_board_members", "Counts the members, optionally within a range of scores", count)
+            .small()
             .with(&[MIN, MAX, PERIOD])
             .example_url("/v1/boards/race/count?min=20")
             .example_response(200, r#"{"count":1}"#),
         Route::get("/v1/boards/{board}/top", "get_board_top", "Returns the best entries", page)
+            .bounded(page_bytes)
             .with(&[LIMIT, PERIOD, SHARED, STRINGS])
             .example_url("/v1/boards/race/top?limit=10")
             .example_response(200, EXAMPLE_PAGE),
         Route::get("/v1/boards/{board}/len", "get_board_len", "Counts the members", count)
+            .small()
             .with(&[PERIOD])
             .example_url("/v1/boards/race/len")
             .example_response(200, r#"{"count":2}"#),
         Route::get("/v1/boards/{board}/members/{member}/rank", "get_board_rank", "Returns a member's rank", rank)
+            .small()
             .with(&[PERIOD, SHARED])
             .example_url("/v1/boards/race/members/bob/rank")
             .example_response(200, r#"{"rank":2}"#),
@@ -493,6 +520,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_body(r#"{"mode":"add","entries":[{"member":"bob","score":[1,0]}]}"#)
             .example_response(200, r#"{"changed":[true],"periods":[{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false,"revision":0}]}"#),
         Route::delete("/v1/boards/{board}/members/{member}", "remove_board_member", "Removes a member from the open periods", remove)
+            .small()
             .with(&[ONLY_PERIOD])
             .example_url("/v1/boards/race/members/bob"),
         Route::post("/v1/boards/{board}/seasons/{season}/close", "close_season", "Closes the season with this number and opens the next one", close)
