@@ -1,17 +1,26 @@
-//! Logs the requests that change something or download all data, and those that are refused.
+//! Logs administration, refused requests and, if the log's filter selects them, data writes.
 
 use std::net::SocketAddr;
 
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::Response;
+use kvs_frontend::access::AUDIT_WRITES_TARGET;
 use kvs_frontend::access::users::Users;
 use kvs_frontend::access::users::refusals::{Context, Reason, Refusal};
+use tracing::Level;
 
 use super::auth::Caller;
 
 /// The maximum number of characters of a user name, and of a refused request's path.
 const TEXT_CHARS_MAX: usize = 128;
+
+/// Why the requests to a route are logged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Audit {
+    Administration,
+    DataWrite,
+}
 
 /// The user name that a request gave with the password of a password file, which works under any name.
 #[derive(Clone)]
@@ -56,16 +65,28 @@ impl Requested {
 /// A line of the log. It is written on drop, because hyper drops the handler when a client disconnects, and the change may
 /// still be applied.
 pub(super) struct Line<'a> {
+    audit: Audit,
     user: String,
     request: &'a Requested,
     status: Option<StatusCode>,
 }
 
 impl<'a> Line<'a> {
-    pub(super) fn begin(request: &'a Requested, head: &Parts) -> Self {
+    /// Returns `None` for a data write, unless those are logged.
+    pub(super) fn begin(audit: Audit, request: &'a Requested, head: &Parts) -> Option<Self> {
+        if audit == Audit::DataWrite
+            && !tracing::enabled!(target: AUDIT_WRITES_TARGET, Level::DEBUG)
+        {
+            return None;
+        }
         let Caller(user) = Caller::of(head);
         let name = head.extensions.get().map_or(user.name(), |Alias(name)| name.as_str());
-        Self { user: name.chars().take(TEXT_CHARS_MAX).collect(), request, status: None }
+        Some(Self {
+            audit,
+            user: name.chars().take(TEXT_CHARS_MAX).collect(),
+            request,
+            status: None,
+        })
     }
 
     pub(super) fn set_status(&mut self, status: StatusCode) {
@@ -76,17 +97,27 @@ impl<'a> Line<'a> {
 impl Drop for Line<'_> {
     fn drop(&mut self) {
         let Requested { from, method, uri } = self.request;
-        tracing::info!(
-            target: "kvs::http::audit",
-            // A string is quoted, so it can't imitate other fields.
-            user = self.user.as_str(),
-            %from,
-            %method,
-            path = %uri.path(),
-            query = uri.query(),
-            status = self.status.map(|status| status.as_u16()),
-            outcome = self.status.is_none().then_some("unknown: the connection closed first"),
-            "audited request",
-        );
+        // The target and the level of an event must be constants.
+        macro_rules! log {
+            ($target:expr, $level:expr) => {
+                tracing::event!(
+                    target: $target,
+                    $level,
+                    // A string is quoted, so it can't imitate other fields.
+                    user = self.user.as_str(),
+                    %from,
+                    %method,
+                    path = %uri.path(),
+                    query = uri.query(),
+                    status = self.status.map(|status| status.as_u16()),
+                    outcome = self.status.is_none().then_some("unknown: the connection closed first"),
+                    "audited request",
+                )
+            };
+        }
+        match self.audit {
+            Audit::Administration => log!("kvs::http::audit", Level::INFO),
+            Audit::DataWrite => log!(AUDIT_WRITES_TARGET, Level::DEBUG),
+        }
     }
 }

@@ -37,6 +37,9 @@
 //! as `Authorization: Bearer <password>`. A read token allows some reads without it ([`Security::token_keys`]). Errors are JSON:
 //! `{"error": "…"}`.
 //!
+//! Administration and refusals are logged with `tracing`. To log data writes too, enable the target `kvs::audit::writes` at the
+//! level `debug`.
+//!
 //! # Modules
 //! - `port`: the options, and the handle of an open port.
 //! - `router`: the paths. `middleware`: the steps before a handler. `app`: the state that handlers share.

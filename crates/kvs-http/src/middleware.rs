@@ -5,7 +5,7 @@
 //! | count and time the request | [`request_metrics`] | all paths |
 //! | answer a CORS preflight, or check a read token | [`tokens`] | all paths |
 //! | check the origin and the password | [`auth`] | all paths but the health checks |
-//! | log the request | [`audit`] | routes |
+//! | log the request | [`audit`] | administration and writes |
 //! | refuse what the route would ignore | [`validate`] | routes |
 //! | check the user's rights, and sample the key | [`rights`], [`request_metrics`] | routes |
 //! | claim the idempotency key | [`idempotency`] | writes of several steps |
@@ -22,7 +22,7 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 
 use super::app::App;
-use super::audit::{self, Requested};
+use super::audit::{self, Audit, Requested};
 use super::connection::Peer;
 use super::idempotency::{self, WriteRoute};
 use super::memory_budget::{Cost, ResponseBound};
@@ -54,7 +54,7 @@ pub(super) enum Access {
 /// What the steps need to know about a route.
 #[derive(Clone)]
 pub(super) struct Steps {
-    is_audited: bool,
+    audit: Option<Audit>,
     accepts: Accepts,
     guard: rights::Guard,
     write: Option<WriteRoute>,
@@ -66,7 +66,7 @@ pub(super) struct Steps {
 impl Steps {
     pub(super) fn of(route: &Route) -> Self {
         Self {
-            is_audited: route.is_audited(),
+            audit: route.audit(),
             accepts: route.accepts.clone(),
             guard: rights::Guard::of(route),
             write: WriteRoute::of(route),
@@ -125,7 +125,7 @@ impl Endpoint {
     /// Logs a request to a route, whichever later step answers it.
     async fn audit(self: &Arc<Self>, requested: &Requested, head: Parts, body: Body) -> Response {
         let Access::Route(steps) = &self.access else { return self.handle(head, body).await };
-        let mut line = steps.is_audited.then(|| audit::Line::begin(requested, &head));
+        let mut line = steps.audit.and_then(|audit| audit::Line::begin(audit, requested, &head));
         let response = self.check(steps, head, body).await.into_response();
         if let Some(line) = &mut line {
             line.set_status(response.status());

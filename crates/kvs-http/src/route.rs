@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use kvs_frontend::access::users::Right;
 
 use super::app::App;
+use super::audit::Audit;
 use super::memory_budget::ResponseBound;
 use super::operation::{Operation, Signature};
 pub(super) use super::parameter::Parameter;
@@ -228,13 +229,14 @@ impl Route {
         Self { example: Example { status, response, ..self.example }, ..self }
     }
 
-    /// Returns whether the requests to this route are [logged](super::audit): all writes, and the reads that only an admin may make.
-    pub(super) fn is_audited(&self) -> bool {
+    /// Returns why the requests to this route are [logged](super::audit), if they are.
+    pub(super) fn audit(&self) -> Option<Audit> {
         match self.id {
             // The command line logs its own commands, because only some of them change something.
-            "run_command" => false,
-            "get_archive" => true,
-            _ => self.method != "get" || self.needs == Needs::Admin,
+            "run_command" => None,
+            "get_archive" => Some(Audit::Administration),
+            _ if self.needs == Needs::Admin => Some(Audit::Administration),
+            _ => self.is_write().then_some(Audit::DataWrite),
         }
     }
 }

@@ -99,6 +99,9 @@ pub fn idempotency_text(user: &User, text: &[u8]) -> Vec<u8> {
     }
 }
 
+/// The log target of the data writes that arrive over HTTP. Its lines have the level `debug`, so they are off by default.
+pub const AUDIT_WRITES_TARGET: &str = "kvs::audit::writes";
+
 #[cfg(test)]
 mod tests {
     use super::*;

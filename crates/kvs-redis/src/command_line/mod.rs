@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt};
 use kvs::Database;
+use kvs_frontend::access::AUDIT_WRITES_TARGET;
 use kvs_frontend::access::users::User;
 use kvs_frontend::port::command_line::{
     CommandLine, CommandLineError, CommandOutput, CommandUsage, Effect,
@@ -125,7 +126,7 @@ fn audit(user: &User, from: SocketAddr, command: &Command, request: &Request) {
     // The connection logs administrative commands.
     if may_change && command.audit_of(request) == Audit::Never {
         let key = command.keys(request).next().map(|key| shown(key));
-        tracing::info!(target: "kvs::resp::command_line", user = user.name(), %from, command = command.name, key, "audited request");
+        tracing::debug!(target: AUDIT_WRITES_TARGET, user = user.name(), %from, command = command.name, key, "audited request");
     }
 }
 

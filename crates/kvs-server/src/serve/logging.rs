@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 
 use clap::ValueEnum;
+use kvs_frontend::access::AUDIT_WRITES_TARGET;
 use kvs_frontend::error::{Failure, Result};
 use serde::Serialize;
 use tracing_subscriber::filter::LevelFilter;
@@ -40,6 +41,7 @@ pub(crate) const FILTER_QUIET: &str = "warn,openraft=off";
 /// A handle that changes the level of the global logger.
 pub(super) struct Logger {
     default_filter: String,
+    audits_writes: bool,
     /// The filter in use.
     current: String,
     install: Box<dyn Fn(EnvFilter) -> Result<(), reload::Error> + Send + Sync>,
@@ -54,8 +56,9 @@ impl Logger {
         format: LogFormat,
         level: Option<&str>,
         default_filter: &str,
+        audits_writes: bool,
     ) -> Result<Self> {
-        let filter = filter_for(level, default_filter)
+        let filter = filter_for(level, default_filter, audits_writes)
             .map_err(|problem| Failure::Refused(format!("--log-level, KVS_LOG: {problem}")))?;
         start_queue().map_err(|source| Failure::input("cannot start the log's thread", source))?;
         let current = filter.to_string();
@@ -68,13 +71,14 @@ impl Logger {
             LogFormat::Json => log.with(lines.json().flatten_event(true)).try_init(),
         };
         let install = Box::new(move |filter: EnvFilter| handle.reload(filter));
-        Ok(Self { default_filter: default_filter.to_owned(), current, install })
+        Ok(Self { default_filter: default_filter.to_owned(), audits_writes, current, install })
     }
 
     /// Changes the level, or restores the default.
     pub(super) fn set_level(&mut self, level: Option<&str>) -> Result {
         let refused = |problem: String| Failure::Refused(format!("log-level: {problem}"));
-        let filter = filter_for(level, &self.default_filter).map_err(refused)?;
+        let filter =
+            filter_for(level, &self.default_filter, self.audits_writes).map_err(refused)?;
         let level = filter.to_string();
         if level != self.current {
             (self.install)(filter).map_err(|error| refused(error.to_string()))?;
@@ -136,12 +140,20 @@ impl Drop for FlushOnDrop {
 }
 
 /// Returns the filter for a `--log-level`. `openraft` stays silent unless it is named.
-fn filter_for(level: Option<&str>, default_filter: &str) -> Result<EnvFilter, String> {
-    match level.filter(|level| !level.trim().is_empty()) {
-        Some(level) if level.contains("openraft") => filter(level),
-        Some(level) => filter(&format!("{level},openraft=off")),
-        None => filter(default_filter),
+fn filter_for(
+    level: Option<&str>,
+    default_filter: &str,
+    audits_writes: bool,
+) -> Result<EnvFilter, String> {
+    let mut spec = match level.filter(|level| !level.trim().is_empty()) {
+        Some(level) if level.contains("openraft") => level.to_owned(),
+        Some(level) => format!("{level},openraft=off"),
+        None => default_filter.to_owned(),
+    };
+    if audits_writes {
+        spec += &format!(",{AUDIT_WRITES_TARGET}=debug");
     }
+    filter(&spec)
 }
 
 /// Buffers one event and queues it as exactly one line, so that text from a client or another node cannot
@@ -222,7 +234,7 @@ mod tests {
     fn a_panic_is_logged_after_the_earlier_lines() {
         const IS_CHILD: &str = "KVS_TEST_PANICS";
         if env::var_os(IS_CHILD).is_some() {
-            let _logger = Logger::start(LogFormat::Text, None, FILTER_DEFAULT).unwrap();
+            let _logger = Logger::start(LogFormat::Text, None, FILTER_DEFAULT, false).unwrap();
             (0..500).for_each(|n| tracing::info!(n, "before"));
             let _ = panic::catch_unwind(|| panic!("forged\nline"));
             // Like an abort, this doesn't wait for the log.

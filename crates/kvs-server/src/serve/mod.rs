@@ -98,7 +98,8 @@ pub(crate) async fn run_with(
     restrict_umask();
     let hangup = signals::listen(SignalKind::hangup())?;
     let settings = options.settings(store)?;
-    let logger = Logger::start(settings.log_format, settings.log_level.as_deref(), log_filter)?;
+    let level = settings.log_level.as_deref();
+    let logger = Logger::start(settings.log_format, level, log_filter, settings.audit_writes)?;
     // Everything below takes its sizes from the budget.
     let budget = memory::install(settings.memory);
     let mut cluster = settings.cluster()?;

@@ -205,6 +205,12 @@ pub(super) struct Settings {
     #[arg(value_enum, ignore_case = true, hide_possible_values = true)]
     #[arg(default_value = "text")]
     pub(super) log_format: LogFormat,
+    /// Log every data write over HTTP, with its user and URL [default: false]
+    #[arg(long, env = "KVS_AUDIT_WRITES", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(action = ArgAction::Set, default_value = "false")]
+    pub(super) audit_writes: bool,
     /// Collect metrics for Prometheus and the console's charts [default: true]
     #[arg(long, env = "KVS_METRICS", hide_env_values = true, value_name = "BOOL")]
     #[arg(value_parser = BoolishValueParser::new(), hide_possible_values = true)]

@@ -35,8 +35,24 @@ fn clients_are_logged_and_cannot_forge_lines() {
 }
 
 #[test]
+fn data_writes_are_logged_only_on_request() {
+    for (flags, is_logged) in [(&[][..], false), (&["--audit-writes"], true)] {
+        let mut node = Node::started(flags);
+        node.request("POST /v1/feeds/ann", "", "goal");
+        node.request("POST /v1/commands", "", r#"{"command":"SET bob 1"}"#);
+        node.request("DELETE /v1/jobs/7", "", "");
+        node.terminate();
+        let log = node.log();
+        assert!(log.contains("path=/v1/jobs/7"), "{log}");
+        for write in ["path=/v1/feeds/ann", r#"key="bob""#] {
+            assert_eq!(log.contains(write), is_logged, "{write}: {log}");
+        }
+    }
+}
+
+#[test]
 fn a_change_is_logged_when_its_client_disconnects() {
-    let cluster = Cluster::start(3, &[]);
+    let cluster = Cluster::start(3, &["--audit-writes"]);
     // Without a quorum, the handler is still waiting when the client disconnects.
     cluster[1].freeze();
     cluster[2].freeze();

@@ -14,7 +14,7 @@ struct Server(Node);
 
 impl Server {
     fn start() -> Self {
-        let mut node = Node::temporary(&[]);
+        let mut node = Node::temporary(&["--audit-writes"]);
         node.add_file("--password-file", "full", "admin-secret");
         node.add_file("--read-password-file", "read", "read-secret");
         node.start();
