@@ -23,8 +23,8 @@ use kvs_frontend::port::shutdown::stopped;
 use metrics::counter;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::{OwnedSemaphorePermit, watch};
-use tokio::time::{Sleep, sleep, timeout};
+use tokio::sync::{Notify, OwnedSemaphorePermit, watch};
+use tokio::time::{Instant, Sleep, sleep, sleep_until, timeout, timeout_at};
 
 use super::listener::Pool;
 
@@ -85,7 +85,7 @@ pub(super) async fn serve(
     slot: Option<OwnedSemaphorePermit>,
     mut stop: watch::Receiver<bool>,
 ) {
-    let activity = Activity::default();
+    let activity = Activity::new();
     let state = Arc::new(State { slot: Mutex::new(slot), ..State::default() });
     let mut stream = TimedWrites {
         stream,
@@ -97,8 +97,8 @@ pub(super) async fn serve(
     let router = TowerToHyperService::new(router);
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(Peer { address: from, pool: pool.clone() });
-        let (has_body, state) = (!request.body().is_end_stream(), state.clone());
-        let (busy, pool, response) = (activity.begin(), pool.clone(), router.call(request));
+        let (has_body, state, pool) = (!request.body().is_end_stream(), &state, &pool);
+        let (busy, response) = (activity.begin(), router.call(request));
         async move {
             let mut response = response.await?;
             let is_refused = has_body && !response.status().is_success();
@@ -149,31 +149,43 @@ pub(super) async fn serve(
 }
 
 /// Counts what keeps a connection from being idle: requests in progress, and output that is not sent yet.
-#[derive(Clone, Default)]
-struct Activity(watch::Sender<usize>);
+struct Activity {
+    /// The count, and the time at which it last fell.
+    busy: Mutex<(usize, Instant)>,
+    changed: Notify,
+}
 
 /// Keeps a connection busy until it is dropped.
-struct Busy(Activity);
+struct Busy(Arc<Activity>);
 
 impl Activity {
-    fn begin(&self) -> Busy {
-        self.0.send_modify(|count| *count += 1);
+    fn new() -> Arc<Self> {
+        Arc::new(Self { busy: Mutex::new((0, Instant::now())), changed: Notify::new() })
+    }
+
+    fn begin(self: &Arc<Self>) -> Busy {
+        self.busy.lock().0 += 1;
+        self.changed.notify_waiters();
         Busy(self.clone())
     }
 
     /// Returns when the connection is idle and has timed out or is evicted.
+    ///
+    /// It doesn't follow the requests of a connection that was recently active, so those set no timer and wake no task.
     async fn expired(&self, pool: &Pool) {
-        let mut count = self.0.subscribe();
         loop {
-            let is_idle = *count.borrow_and_update() == 0;
-            let evicted = async {
-                sleep(EVICTION_GRACE).await;
-                pool.evicted().await;
-            };
-            tokio::select! {
-                biased;
-                _ = count.changed() => {}
-                _ = timeout(CLIENT_TIMEOUT, evicted), if is_idle => return,
+            let changed = self.changed.notified();
+            let (count, idle_since) = *self.busy.lock();
+            if count > 0 {
+                changed.await;
+            } else if idle_since.elapsed() < EVICTION_GRACE {
+                sleep_until(idle_since + EVICTION_GRACE).await;
+            } else {
+                tokio::select! {
+                    biased;
+                    () = changed => {}
+                    _ = timeout_at(idle_since + CLIENT_TIMEOUT, pool.evicted()) => return,
+                }
             }
         }
     }
@@ -181,7 +193,10 @@ impl Activity {
 
 impl Drop for Busy {
     fn drop(&mut self) {
-        self.0.0.send_modify(|count| *count -= 1);
+        let mut busy = self.0.busy.lock();
+        *busy = (busy.0 - 1, Instant::now());
+        drop(busy);
+        self.0.changed.notify_waiters();
     }
 }
 
@@ -215,7 +230,7 @@ impl HttpBody for BusyBody {
 /// reader of an event stream.
 struct TimedWrites<S> {
     stream: S,
-    activity: Activity,
+    activity: Arc<Activity>,
     state: Arc<State>,
     /// Set while a write waits for the client.
     blocked: Option<(Pin<Box<Sleep>>, Busy)>,
@@ -307,12 +322,13 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TimedWrites<S> {
 
 #[cfg(test)]
 mod tests {
+    use std::future::poll_fn;
+
     use axum::Extension;
     use axum::response::IntoResponse;
     use axum::routing::get;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
-    use tokio::task::JoinHandle;
-    use tokio::time::Instant;
+    use tokio::task::{JoinHandle, yield_now};
 
     use super::*;
 
@@ -335,6 +351,29 @@ mod tests {
                 .await;
         });
         (client, served)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_do_not_wake_the_idle_timer() {
+        let (activity, pool, mut polls) = (Activity::new(), Pool::new(1), 0);
+        let watched = activity.clone();
+        let timer = kvs::env::spawn(async move {
+            let mut expired = pin!(watched.expired(&pool));
+            poll_fn(|cx| {
+                polls += 1;
+                expired.as_mut().poll(cx)
+            })
+            .await;
+            polls
+        });
+        for _ in 0..100 {
+            yield_now().await;
+            let _busy = activity.begin();
+            yield_now().await;
+        }
+        let began = Instant::now();
+        assert!(timer.await.unwrap() < 10);
+        assert_eq!(began.elapsed().as_secs(), CLIENT_TIMEOUT.as_secs());
     }
 
     #[tokio::test(start_paused = true)]
