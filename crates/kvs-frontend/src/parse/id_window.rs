@@ -16,7 +16,8 @@ pub struct IdWindow(pub Duration);
 impl IdWindow {
     /// Creates the key that a client has sent, with this window.
     pub fn key(self, text: impl Into<Vec<u8>>) -> Result<IdempotencyKey, kvs::DbaError> {
-        IdempotencyKey::new(text)?.with_window(self.0)
+        let key = IdempotencyKey::new(text)?;
+        if self == Self::default() { Ok(key) } else { key.with_window(self.0) }
     }
 }
 

@@ -4,6 +4,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::{AddOptions, Added, CallOptions, DbaError, Eid, Entry, EntryRef, Feed, Kvs, Raw};
+use kvs_frontend::types::codec::Codec;
 use kvs_frontend::types::feed::reply::FeedValue;
 use kvs_frontend::types::feed::{self, FeedHandle};
 use kvs_frontend::types::reply::Lazy;
@@ -91,8 +92,7 @@ async fn add(
     let (key, if_head) = (parameters.take("key"), parameters.parse("if_head")?.map(Eid));
     let (value, conditions) = (body.text("an entry")?, AddOptions { key, if_head });
     let add = |feed: Feed<Raw>, value: Raw| feed::add(feed, value, conditions.clone());
-    let added =
-        FeedHandle::new(kvs.entities(), name.as_bytes(), options).write(&value, add).await?;
+    let added = Codec::new(kvs.entities(), name).with(options).write_entry(&value, add).await?;
     let (Eid(eid), exists) = match added {
         Added::New(eid) => (eid, false),
         Added::Exists(eid) => (eid, true),

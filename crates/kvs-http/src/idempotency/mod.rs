@@ -59,18 +59,23 @@ impl FromRequestParts<App> for RequestKey {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
-        let mut values = parts.headers.get_all(HEADER).iter();
-        let Some(value) = values.next() else { return Ok(Self(None)) };
-        if values.next().is_some() {
-            return Err(ApiError::bad_request("Idempotency-Key is given twice; nothing was done"));
-        }
-        // The IETF draft puts the key in quotes, and most clients don't.
-        let text = match value.as_bytes() {
-            [b'"', text @ .., b'"'] | text => text,
-        };
+        let Some(text) = key_text(parts)? else { return Ok(Self(None)) };
         let stored_text = idempotency_text(&Caller::of(parts).0, text);
         let key = app.id_window.key(stored_text.as_slice())?;
         Ok(Self(Some(SentKey { text: text.to_vec(), key, stored_text })))
+    }
+}
+
+/// Returns the request's key as the client knows it.
+fn key_text(parts: &Parts) -> ApiResult<Option<&[u8]>> {
+    let mut values = parts.headers.get_all(HEADER).iter();
+    let Some(value) = values.next() else { return Ok(None) };
+    if values.next().is_some() {
+        return Err(ApiError::bad_request("Idempotency-Key is given twice; nothing was done"));
+    }
+    // The IETF draft puts the key in quotes, and most clients don't.
+    match value.as_bytes() {
+        [b'"', text @ .., b'"'] | text => Ok(Some(text)),
     }
 }
 
@@ -87,9 +92,9 @@ impl FromRequestParts<App> for WriteOptions {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
-        let RequestKey(sent) = RequestKey::from_request_parts(parts, app).await?;
-        let options = sent.map(|sent| CallOptions::default().idempotency_key(sent.key));
-        Ok(Self(options.unwrap_or_default()))
+        let Some(text) = key_text(parts)? else { return Ok(Self(CallOptions::default())) };
+        let key = app.id_window.key(idempotency_text(&Caller::of(parts).0, text))?;
+        Ok(Self(CallOptions::default().idempotency_key(key)))
     }
 }
 

@@ -125,10 +125,15 @@ pub struct JsonScore(Score);
 impl<'de> Deserialize<'de> for JsonScore {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let json = Box::<RawValue>::deserialize(deserializer)?;
-        let columns: Vec<&RawValue> =
-            serde_json::from_str(json.get()).unwrap_or_else(|_not_an_array| vec![&*json]);
-        let numbers = columns.iter().map(|column| number(column.get().trim_matches('"')));
-        numbers.collect::<Result<_, _>>().map(Self).map_err(D::Error::custom)
+        let column = |json: &RawValue| number(json.get().trim_matches('"'));
+        let score = match json.get().starts_with('[') {
+            true => {
+                let columns: Vec<_> = serde_json::from_str(json.get()).map_err(D::Error::custom)?;
+                columns.into_iter().map(column).collect()
+            }
+            false => column(&json).map(|number| vec![number]),
+        };
+        score.map(Self).map_err(D::Error::custom)
     }
 }
 

@@ -228,7 +228,7 @@ pub fn rewound(reopened: &[PeriodInfo]) -> Rewound {
 pub fn submitted(result: &Submitted<Score>, quoted: bool) -> SubmitResult {
     let in_period = |result: &Submitted<Score>| SubmitResult {
         changed: result.is_changed,
-        score: result.score.clone().map(|columns| score(columns, quoted)),
+        score: result.score.as_ref().map(|columns| score(columns.iter().copied(), quoted)),
         rank_before: result.rank_before,
         rank: result.rank,
         period: period(&result.period),
@@ -271,7 +271,10 @@ pub(super) fn data(data: Vec<u8>) -> Option<Content> {
     (!data.is_empty()).then_some(Content::Bytes(data))
 }
 
-pub(super) fn score(score: Score, quoted: bool) -> Vec<ScoreColumn> {
+pub(super) fn score(
+    score: impl IntoIterator<Item = board::Number>,
+    quoted: bool,
+) -> Vec<ScoreColumn> {
     let column = |it: board::Number| {
         if quoted { ScoreColumn::Text(it.to_string()) } else { ScoreColumn::Number(it) }
     };
