@@ -1,17 +1,13 @@
 //! Pins the number of allocations of the main commands, from request to reply, on a ring of one node.
 //!
-//! The counts include the connection's own allocations and those of the in-memory engine. This is a binary of its own,
-//! because it replaces the global allocator.
+//! The counts include the connection's own allocations and those of the in-memory engine.
 #![cfg(test)]
-#![expect(unsafe_code, reason = "an allocator can't be written without it")]
-
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
 
 use kvs::cluster::{Hashing, Quorum};
 use kvs::env::Env;
 use kvs::{Backend, ClusterConfig, Kvs, Options};
 use kvs_redis::InMemoryPort;
+use kvs_testkit::allocations::{self, Counting, ROUNDS};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
 /// The requests, each with its maximum number of allocations. `#` stands for a number that changes, and ` ; ` separates the
@@ -32,35 +28,12 @@ const LIMITS: [(&str, u64); 14] = [
     ("XADD stream * field value", 39),
     ("FEED.ADD feed entry", 40),
 ];
-/// How often each request is sent. The median counts, which leaves out background tasks and cold caches.
-const ROUNDS: usize = 101;
 /// Enough members for a ranking to have stored counts.
 const MEMBERS: usize = 1_200;
 const BUFFER_BYTES: usize = 1 << 16;
 
-thread_local! {
-    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
-}
-
-/// The system's allocator, with a count for each thread. Growing a block counts as an allocation.
-struct Counting;
-
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
-
-// SAFETY: every call is passed on to `System` unchanged. Counting neither allocates nor unwinds.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        ALLOCATIONS.set(ALLOCATIONS.get().wrapping_add(1));
-        // SAFETY: the caller upholds the same contract.
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        // SAFETY: the caller upholds the same contract.
-        unsafe { System.dealloc(block, layout) }
-    }
-}
 
 fn encode(command: &str) -> String {
     let words = Vec::from_iter(command.split(' ').map(|it| format!("${}\r\n{it}\r\n", it.len())));
@@ -70,19 +43,20 @@ fn encode(command: &str) -> String {
 /// Sends a request, and returns the number of allocations until its reply arrived.
 async fn send(stream: &mut DuplexStream, request: &str) -> u64 {
     let bytes = String::from_iter(request.split(" ; ").map(encode));
-    let mut reply = vec![0; BUFFER_BYTES];
+    let (mut reply, mut length) = (vec![0; BUFFER_BYTES], 0);
 
-    let before = ALLOCATIONS.get();
-    stream.write_all(bytes.as_bytes()).await.unwrap();
-    let mut length = 0;
-    // Each reply in a pipeline is one line.
-    while reply[..length].iter().filter(|it| **it == b'\n').count() <= request.matches(';').count()
-    {
-        let read = stream.read(&mut reply[length..]).await.unwrap();
-        assert_ne!(read, 0, "{request}: the connection was closed");
-        length += read;
-    }
-    let count = ALLOCATIONS.get() - before;
+    let count = allocations::count(async {
+        stream.write_all(bytes.as_bytes()).await.unwrap();
+        // Each reply in a pipeline is one line.
+        while reply[..length].iter().filter(|it| **it == b'\n').count()
+            <= request.matches(';').count()
+        {
+            let read = stream.read(&mut reply[length..]).await.unwrap();
+            assert_ne!(read, 0, "{request}: the connection was closed");
+            length += read;
+        }
+    });
+    let count = count.await;
 
     let reply = String::from_utf8_lossy(&reply[..length]);
     let has_failed = reply.starts_with('-') || reply.starts_with("$-1");
@@ -108,17 +82,13 @@ async fn measure(mut stream: DuplexStream) -> Vec<u64> {
 
     let mut medians = Vec::new();
     for (request, _) in LIMITS {
-        let mut counts = Vec::new();
-        for round in 0..ROUNDS {
-            counts.push(send(&mut stream, &request.replace('#', &round.to_string())).await);
-        }
-        counts.sort_unstable();
-        medians.push(counts[ROUNDS / 2]);
+        let send =
+            async |round: usize| send(&mut stream, &request.replace('#', &round.to_string())).await;
+        medians.push(allocations::median(send).await);
     }
     medians
 }
 
-/// The runtime has one thread, so the client and the node share a count.
 #[tokio::test]
 async fn the_main_commands_stay_within_their_allocations() {
     let directory = tempfile::tempdir().unwrap();
@@ -132,10 +102,5 @@ async fn the_main_commands_stay_within_their_allocations() {
     let (client, server) = duplex(BUFFER_BYTES);
     let (counts, ()) = tokio::join!(measure(client), port.serve(server, || false));
 
-    let (mut table, mut is_within) = (String::new(), true);
-    for ((request, limit), count) in LIMITS.into_iter().zip(counts) {
-        table += &format!("{count:>4} of {limit:>4}  {request}\n");
-        is_within &= count <= limit;
-    }
-    assert!(is_within, "a command makes too many allocations:\n{table}");
+    allocations::assert_within(LIMITS, &counts);
 }

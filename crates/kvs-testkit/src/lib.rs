@@ -1,8 +1,9 @@
 //! What the tests of several crates share: [`skip`] for a missing prerequisite, [`until`] to wait for a condition, a
-//! small [`Disk`] to fill, and a [`Process`] that is killed on drop.
+//! small [`Disk`] to fill, a [`Process`] that is killed on drop, and a count of [`allocations`].
 
 #![allow(clippy::unwrap_used, reason = "a test that meets something unexpected fails")]
 
+pub mod allocations;
 pub mod blocking;
 mod disk;
 mod guards;
