@@ -3,6 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use axum::body::Bytes;
+use axum::http::HeaderMap;
+use kvs::internal::ReplyCache;
 use kvs_frontend::access::auth::Passwords;
 use kvs_frontend::access::token::TokenKeys;
 use kvs_frontend::access::users::Users;
@@ -16,12 +19,14 @@ use tokio::sync::Semaphore;
 use super::events::{STREAMS_DEFAULT, Streams};
 use super::idempotency::memory::MemoryKeys;
 use super::jobs::Jobs;
-use super::max_age::Responses;
 use super::memory_budget::{MemoryBudget, transfers_max};
 use crate::telemetry::Telemetry;
 
 /// The state that all handlers share.
 pub(crate) type App = Arc<AppState>;
+
+/// The headers and bodies of successful responses, for reads with a [maximum age](super::max_age).
+pub(super) type Responses = ReplyCache<(HeaderMap, Bytes)>;
 
 /// The content of an [`App`].
 pub(crate) struct AppState {

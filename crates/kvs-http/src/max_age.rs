@@ -8,11 +8,11 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use headers::{Age, CacheControl, ETag, HeaderMapExt, IfNoneMatch};
-use kvs::internal::ReplyCache;
 use kvs_frontend::access::token::Grant;
 use kvs_frontend::parse::period::Period;
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::app::Responses;
 use super::auth::Caller;
 use super::parameter::Parameter;
 use super::request::{Parameters, parameter};
@@ -21,9 +21,6 @@ use super::tokens;
 
 /// The approximate memory of a response's headers.
 const HEADERS_BYTES: usize = 1 << 10;
-
-/// The headers and bodies of successful responses.
-pub(super) type Responses = ReplyCache<(HeaderMap, Bytes)>;
 
 /// Returns whether a request accepts a cached response.
 pub(super) fn is_given(head: &Parts) -> bool {

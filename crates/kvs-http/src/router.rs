@@ -35,7 +35,8 @@ pub(super) fn router(app: &App) -> Router {
         ("/metrics", Access::Login, BoxedHandler::new(metrics)),
         ("/v1/openapi.json", Access::Login, BoxedHandler::new(document)),
     ];
-    let files = console::files().map(|(path, handler)| (path, Access::Login, handler));
+    let files = console::files()
+        .map(|(path, file)| (path, Access::Login, BoxedHandler::new(move || async { file })));
 
     let mut router = Router::new();
     for (path, access, handler) in pages.into_iter().chain(files) {

@@ -4,8 +4,7 @@
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS,
 };
-
-use crate::route::BoxedHandler;
+use axum::response::IntoResponse;
 
 const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
@@ -61,8 +60,9 @@ pub(super) fn is_file(path: &str) -> bool {
     FILES.iter().any(|(file, ..)| *file == path)
 }
 
-/// Returns the path and the handler of each file.
-pub(super) fn files() -> impl Iterator<Item = (&'static str, BoxedHandler)> {
+/// Returns the path and the response of each file.
+pub(super) fn files()
+-> impl Iterator<Item = (&'static str, impl IntoResponse + Clone + Send + Sync)> {
     let files = FILES.iter().map(|file| (*file, POLICY)).chain([(DEMO, DEMO_POLICY)]);
     files.map(|((path, kind, content), policy)| {
         let headers = [
@@ -71,7 +71,7 @@ pub(super) fn files() -> impl Iterator<Item = (&'static str, BoxedHandler)> {
             (CONTENT_SECURITY_POLICY, policy),
             (X_CONTENT_TYPE_OPTIONS, "nosniff"),
         ];
-        (path, BoxedHandler::new(move || async move { (headers, content) }))
+        (path, (headers, content))
     })
 }
 

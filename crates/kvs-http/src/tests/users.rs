@@ -53,6 +53,36 @@ async fn a_node_that_cant_read_the_users_asks_clients_to_retry() {
 }
 
 #[tokio::test]
+async fn the_first_check_that_fails_answers() {
+    let kvs = Kvs::memory();
+    let (users, at) = serve(&kvs, Passwords { full: Some("all".into()), read_only: None });
+    users.set_for_test("reader", "on >pw ~* +@read");
+    let (reader, admin) = (login("reader:pw"), login("default:all"));
+    let (foreign, two_keys) =
+        ("Origin: http://example.org\r\n", "Idempotency-Key: a\r\nIdempotency-Key: b\r\n");
+    // Each request also fails all later checks.
+    for (url, headers, status, part) in [
+        ("/v1/records/a?typo&token=x", foreign, 403, "a read token allows only reads"),
+        ("/v1/records/a?typo", foreign, 403, "cross-origin"),
+        ("/v1/records/a?typo", "", 401, "password"),
+        ("/v1/records/a?typo", &reader, 400, "unknown parameter"),
+        ("/v1/records/a", &reader, 403, "nothing was done"),
+        ("/v1/records/a", &admin, 400, "Idempotency-Key is given twice"),
+        // These need no password.
+        ("/v1/nowhere", "", 404, "no such route"),
+        ("/v1/whoami", "", 405, "method not allowed"),
+    ] {
+        expect(&at, ("put", url, &format!("{headers}{two_keys}"), "v"), status, part).await;
+    }
+    // Neither does a cached response skip the checks.
+    kvs.feed("goals").add(&"Saka".to_owned()).await.unwrap();
+    users.set_for_test("stranger", "on >pw ~stranger:* +@all");
+    for (user, status) in [("reader", 200), ("stranger", 403)] {
+        assert_eq!(send(&at, user, "get", "/v1/feeds/goals?max_age=1h", "").await.0, status);
+    }
+}
+
+#[tokio::test]
 async fn every_route_refuses_a_user_without_its_keys_or_its_right() {
     let kvs = Kvs::memory();
     let (users, at) = serve(&kvs, Passwords::default());
