@@ -5,7 +5,7 @@ use std::hash::BuildHasher;
 use quick_cache::sync::{Cache, EntryAction};
 use quick_cache::{DefaultHashBuilder, Weighter};
 
-use super::header;
+use super::{header, idempotency};
 
 /// The approximate memory of an entry besides its value and key.
 const OVERHEAD_BYTES: usize = 104;
@@ -127,7 +127,12 @@ impl RowCache {
     }
 
     /// Caches a row, or its absence. A value that is too long only evicts the previous one.
+    ///
+    /// The reply to an idempotency key isn't cached. Each write with a key looks for one, and only a retry reads it again.
     pub fn keep_row(&self, key: RowKey<'_>, value: Option<&[u8]>) {
+        if idempotency::is_reply(key.clustering) {
+            return;
+        }
         let (hash, length) = (self.hasher.hash_one(key), value.map_or(0, <[u8]>::len));
         if length > self.longest {
             self.entries.remove(&hash);
@@ -201,6 +206,18 @@ mod tests {
             cache.entries.insert(cache.hasher.hash_one(key), other);
             assert_eq!(cache.get_row(key), None);
         }
+    }
+
+    #[test]
+    fn an_idempotency_key_takes_no_memory() {
+        let request = idempotency::IdempotencyKey::new("k").unwrap().request(b"");
+        let (cache, writes) =
+            (RowCache::new(1 << 20, 100), idempotency::writes(&request, b"ok", 0));
+        let reply = writes.unwrap().ops()[0].clone();
+        let key = RowKey::new(1, b"a", reply.clustering());
+        cache.keep_row(key, None);
+        cache.wrote_row(key, reply.value());
+        assert_eq!(cache.entries.len(), 0);
     }
 
     #[test]

@@ -112,6 +112,11 @@ pub async fn reclaim(rows: &Rows, now_ms: u64) -> Result<bool> {
     Ok(page.resume.is_some())
 }
 
+/// Returns whether `clustering` is the key of a reply's row.
+pub(super) fn is_reply(clustering: &[u8]) -> bool {
+    clustering.starts_with(&REPLIES)
+}
+
 /// Reads the encoded expiry time and the reply that are stored for `request`.
 async fn read(rows: &Rows, request: &IdempotentRequest) -> Result<Option<([u8; 8], Vec<u8>)>> {
     // The request may come from another process.
