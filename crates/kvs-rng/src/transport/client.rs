@@ -7,15 +7,17 @@ use std::time::Duration;
 use kvs_core::env::Background;
 use metrics::{Histogram, histogram};
 use parking_lot::Mutex;
+use tokio::io::AsyncRead;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::connection::{Established, FrameWriter, Listening, Outgoing};
+use super::connection::{Established, Listening};
 use super::counters::Traffic;
 use super::error::Reason;
 use super::frame::{FRAME_MAX, Frame, FrameError, Kind};
 use super::handshake::{Channel, Peer, text};
 use super::service::Fault;
+use super::writer::{DirectWriter, FrameWriter, Outgoing};
 
 /// The maximum number of calls in flight per connection. Further calls fail as busy.
 pub const CALLS_IN_FLIGHT_MAX: usize = 4096;
@@ -36,6 +38,7 @@ pub(super) struct Client {
     peer: Peer,
     calls: Arc<Calls>,
     queue: mpsc::Sender<Request>,
+    direct: DirectWriter,
     /// The peer's response time.
     duration: Histogram,
     _connection: Background,
@@ -51,14 +54,17 @@ impl Client {
     ) -> Self {
         let (queue, requests) = mpsc::channel(CALLS_IN_FLIGHT_MAX);
         let calls = Arc::new(Calls::default());
-        let run = run(calls.clone(), connection, requests, keep_alive, traffic);
+        let listening = Listening::new(connection.reader, keep_alive);
+        let writing = FrameWriter::new(connection.writer, traffic.clone());
+        let direct = writing.direct();
+        let run = run(calls.clone(), (listening, writing), requests, keep_alive, traffic);
         let channel = match peer.channel {
             Channel::Control => "control",
             Channel::Bulk => "bulk",
         };
         let duration = histogram!("kvs_peer_request_duration_seconds",
             "peer" => peer.node.to_string(), "channel" => channel);
-        Self { peer, calls, queue, duration, _connection: Background::run(run) }
+        Self { peer, calls, queue, direct, duration, _connection: Background::run(run) }
     }
 
     pub(super) fn peer(&self) -> &Peer {
@@ -79,9 +85,13 @@ impl Client {
         deadline: Instant,
     ) -> Result<Vec<u8>, Failure> {
         let (answer, answered) = oneshot::channel();
+        let bytes = body.len();
         let id = self.calls.begin(answer, method, body).map_err(Failure::NotSent)?;
         let call = Call { calls: &self.calls, id };
-        if self.queue.try_send(Request { calls: self.calls.clone(), id }).is_err() {
+        let mut request = Request { calls: self.calls.clone(), id };
+        let is_only_call = self.calls.table.lock().waiting.len() == 1;
+        let is_written = is_only_call && self.direct.try_write(&mut request, bytes);
+        if !is_written && self.queue.try_send(request).is_err() {
             return Err(Failure::NotSent(busy()));
         }
         match timeout_at(deadline, answered).await {
@@ -248,16 +258,13 @@ impl Outgoing for Request {
     }
 }
 
-async fn run(
+async fn run<R: AsyncRead + Unpin>(
     calls: Arc<Calls>,
-    connection: Established,
+    (mut listening, writing): (Listening<R>, FrameWriter),
     mut requests: mpsc::Receiver<Request>,
     keep_alive: Duration,
     traffic: Arc<Traffic>,
 ) {
-    let Established { reader, writer } = connection;
-    let mut listening = Listening::new(reader, keep_alive);
-    let mut writing = FrameWriter::new(writer, traffic.clone());
     let end = tokio::select! {
         biased;
         end = read(&calls, &mut listening) => end,
@@ -279,7 +286,7 @@ async fn run(
     calls.finish(end);
 }
 
-async fn read<R: tokio::io::AsyncRead + Unpin>(calls: &Calls, listening: &mut Listening<R>) -> End {
+async fn read<R: AsyncRead + Unpin>(calls: &Calls, listening: &mut Listening<R>) -> End {
     loop {
         let frame = match listening.next().await {
             Ok(Some(frame)) => frame,

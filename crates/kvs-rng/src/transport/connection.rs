@@ -1,30 +1,19 @@
-//! Reading and writing frames on one connection, and detecting dead peers.
+//! Reading frames from one connection, and detecting dead peers.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::env::net::BoxByteStream;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
-use tokio::sync::mpsc;
-use tokio::task::yield_now;
-use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
+use tokio::io::{AsyncRead, AsyncReadExt, ReadHalf, WriteHalf};
+use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::counters::Traffic;
 use super::frame::{Decoder, FRAME_MAX, Frame, FrameError, HANDSHAKE_FRAME_MAX, Kind};
 
 /// The size of the read buffer.
 const READ_BYTES: usize = 32 << 10;
-/// The approximate size of one batched write.
-const WRITE_BYTES: usize = 64 << 10;
-/// Larger bodies are written without being copied.
-const COPIED_BODY_MAX: usize = 16 << 10;
-/// The maximum number of frames dequeued at once.
-const BATCH_FRAMES: usize = 128;
 /// Ticks per keep-alive period. A ping is due after one idle tick, and a peer is dead after a silent period.
 const TICKS: u32 = 4;
-/// The timeout for one write, after which the connection is closed.
-const WRITE_STALL_MAX: Duration = Duration::from_secs(60);
 
 /// Reads frames from a stream.
 #[derive(Debug)]
@@ -125,108 +114,8 @@ impl<R: AsyncRead + Unpin> Listening<R> {
     }
 }
 
-/// An entry in a connection's write queue.
-pub(super) trait Outgoing: Send {
-    /// Returns the frame to write, or `None` if it was cancelled.
-    fn frame(&mut self) -> Option<Frame>;
-}
-
-/// Writes frames to a stream in batches, and pings while idle.
-#[derive(Debug)]
-pub(super) struct FrameWriter<W> {
-    stream: W,
-    buffer: Vec<u8>,
-    traffic: Arc<Traffic>,
-}
-
-impl<W: AsyncWrite + Unpin> FrameWriter<W> {
-    pub(super) fn new(stream: W, traffic: Arc<Traffic>) -> Self {
-        Self { stream, buffer: Vec::new(), traffic }
-    }
-
-    /// Writes the frames from `queue` until all its senders are dropped, then closes the stream.
-    pub(super) async fn run<T: Outgoing>(
-        &mut self,
-        queue: &mut mpsc::Receiver<T>,
-        keep_alive: Duration,
-    ) -> io::Result<()> {
-        let mut tick = ticks(keep_alive);
-        let mut wrote = true;
-        let mut batch = Vec::with_capacity(BATCH_FRAMES);
-        loop {
-            tokio::select! {
-                biased;
-                count = queue.recv_many(&mut batch, BATCH_FRAMES) => {
-                    if count == 0 {
-                        return self.stream.shutdown().await;
-                    }
-                    wrote = true;
-                    // Let other ready tasks add their frames to this write.
-                    yield_now().await;
-                    while batch.len() < BATCH_FRAMES
-                        && let Ok(item) = queue.try_recv()
-                    {
-                        batch.push(item);
-                    }
-                    for mut item in batch.drain(..) {
-                        if let Some(frame) = item.frame() {
-                            self.add(&frame).await?;
-                        }
-                    }
-                    self.write().await?;
-                }
-                _ = tick.tick() => {
-                    if !std::mem::take(&mut wrote) {
-                        self.add(&Frame::bare(Kind::Ping)).await?;
-                        self.write().await?;
-                    }
-                }
-            }
-        }
-    }
-
-    async fn add(&mut self, frame: &Frame) -> io::Result<()> {
-        self.traffic.sent(1, frame.wire_len());
-        frame.encode_header(&mut self.buffer);
-        if frame.body.len() <= COPIED_BODY_MAX {
-            self.buffer.extend_from_slice(&frame.body);
-            return if self.buffer.len() < WRITE_BYTES {
-                Ok(())
-            } else {
-                self.write_buffer().await
-            };
-        }
-        self.write_buffer().await?;
-        // Write in chunks, so that a slow peer isn't mistaken for a stalled one.
-        for piece in frame.body.chunks(WRITE_BYTES) {
-            unstalled(self.stream.write_all(piece)).await?;
-        }
-        Ok(())
-    }
-
-    async fn write(&mut self) -> io::Result<()> {
-        self.write_buffer().await?;
-        unstalled(self.stream.flush()).await
-    }
-
-    async fn write_buffer(&mut self) -> io::Result<()> {
-        unstalled(self.stream.write_all(&self.buffer)).await?;
-        self.buffer.clear();
-        Ok(())
-    }
-}
-
-async fn unstalled(write: impl Future<Output = io::Result<()>>) -> io::Result<()> {
-    match timeout(WRITE_STALL_MAX, write).await {
-        Ok(done) => done,
-        Err(_) => {
-            let problem = format!("the peer accepted no data for {WRITE_STALL_MAX:?}");
-            Err(io::Error::new(io::ErrorKind::TimedOut, problem))
-        }
-    }
-}
-
-fn ticks(keep_alive: Duration) -> Interval {
+/// Returns the timer that pings and the detection of dead peers use.
+pub(super) fn ticks(keep_alive: Duration) -> Interval {
     let mut tick = interval(keep_alive / TICKS);
     // A paused process must not count the pause as the peer's silence.
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -9,8 +9,9 @@
 //! 1. [`Transport::call`] finds the connection to the target (`pool`), or connects, secures the stream ([`Security`])
 //!    and runs the `handshake`.
 //! 2. The call gets an id, and its request enters the connection's table and queue (`client`). The connection writes
-//!    [`frame`]s in batches (`connection`).
-//! 3. The peer (`server`) runs requests concurrently and queues the responses.
+//!    [`frame`]s in batches (`writer`). If no other call is in flight, the caller writes the request itself.
+//! 3. The peer (`server`) runs each request in its own task, and sends the response in the same way. It keeps reading the
+//!    connection, even if a request occupies a worker thread (`watchdog`).
 //! 4. The call ends with the response, the deadline or the connection's failure, whichever comes first.
 //!
 //! # Failed calls
@@ -44,6 +45,8 @@ mod server;
 mod service;
 #[cfg(test)]
 mod tests;
+mod watchdog;
+mod writer;
 
 pub use admission::Door;
 pub use client::{CALLS_IN_FLIGHT_MAX, UNSENT_BYTES_MAX};

@@ -24,6 +24,7 @@ use super::pool::{BackOff, Pool};
 use super::secure::noise::ClusterKeys;
 use super::server::Server;
 use super::service::Service;
+use super::watchdog::Watchdog;
 use crate::identity::{ClusterId, NodeId};
 
 /// The destination of a call.
@@ -66,6 +67,7 @@ impl Transport {
             requests_max: config.requests_in_flight_max,
             keep_alive: config.keep_alive,
             phases: phases.clone(),
+            _watchdog: Watchdog::start(),
         };
         let back_off = BackOff { min: config.back_off_min, max: config.back_off_max };
         let advertised = config.advertise.unwrap_or(address);

@@ -1,9 +1,7 @@
 //! The server side of a connection.
 
-use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -11,12 +9,14 @@ use kvs_core::env::spawn;
 use tokio::io::AsyncRead;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::connection::{Established, FrameWriter, Listening, Outgoing};
+use super::connection::{Established, Listening};
 use super::counters::Traffic;
 use super::frame::{FRAME_MAX, Frame, FrameError, Kind};
 use super::handshake::Peer;
 use super::phase::{Phase, Phases};
 use super::service::{Fault, Service};
+use super::watchdog::Watchdog;
+use super::writer::{DirectWriter, FrameWriter, Outgoing};
 
 /// The maximum number of pending inbound handshakes. Beyond it, the oldest is closed.
 pub const HANDSHAKES_MAX: usize = 256;
@@ -31,6 +31,7 @@ pub(super) struct Server {
     pub(super) requests_max: usize,
     pub(super) keep_alive: Duration,
     pub(super) phases: Phases,
+    pub(super) _watchdog: Watchdog,
 }
 
 impl Server {
@@ -46,14 +47,16 @@ impl Server {
         let Established { reader, writer } = connection;
         let (answers, mut queue) = mpsc::channel(self.requests_max + DECLINES_MAX);
         let mut listening = Listening::new(reader, self.keep_alive);
-        let mut writing = FrameWriter::new(writer, traffic);
-        let requests = Requests {
-            peer: Arc::new(peer),
+        let writing = FrameWriter::new(writer, traffic);
+        let requests = Arc::new(Requests {
+            peer,
             service: self.service.clone(),
+            slots_max: self.requests_max,
             slots: Arc::new(Semaphore::new(self.requests_max)),
             bytes: Arc::new(Semaphore::new(REQUEST_BYTES_IN_FLIGHT_MAX)),
             answers,
-        };
+            direct: writing.direct(),
+        });
         tokio::select! {
             biased;
             () = self.phases.reached(Phase::Closed) => Ok(()),
@@ -68,18 +71,20 @@ impl Server {
 }
 
 struct Requests {
-    peer: Arc<Peer>,
+    peer: Peer,
     service: Arc<dyn Service>,
     /// One permit per running request.
     slots: Arc<Semaphore>,
+    slots_max: usize,
     /// One permit per byte of running requests.
     bytes: Arc<Semaphore>,
     answers: mpsc::Sender<Answer>,
+    direct: DirectWriter,
 }
 
 impl Requests {
     async fn read<R: AsyncRead + Unpin>(
-        &self,
+        self: &Arc<Self>,
         listening: &mut Listening<R>,
         phases: &Phases,
         revoked: impl Future<Output = ()>,
@@ -98,17 +103,17 @@ impl Requests {
             };
             if open && (is_revoked || phases.now() >= Phase::Draining) {
                 open = false;
-                self.send(Frame::bare(Kind::GoAway), None).await;
+                self.send(Frame::bare(Kind::GoAway)).await;
             }
             let Some(next) = next else { continue };
             match next {
-                Some(frame) if frame.kind == Kind::Request && open => self.run(frame).await,
+                Some(frame) if frame.kind == Kind::Request && open => self.start(frame).await,
                 Some(frame) if frame.kind == Kind::Request => {
                     let body = match is_revoked {
                         true => b"the cluster key of this connection was removed".to_vec(),
                         false => b"the node is shutting down".to_vec(),
                     };
-                    self.send(Frame { kind: Kind::Decline, body, ..frame }, None).await;
+                    self.send(Frame { kind: Kind::Decline, body, ..frame }).await;
                 }
                 Some(frame) => return Err(FrameError::Unexpected(frame.kind)),
                 // The client closes the connection once it has all its responses.
@@ -117,40 +122,46 @@ impl Requests {
         }
     }
 
-    /// Starts a request. While too many are running, this waits and the connection isn't read, which applies
-    /// backpressure to the client.
-    async fn run(&self, frame: Frame) {
+    /// Starts a request in its own task. While too many are running, this waits and the connection isn't read, which
+    /// applies backpressure to the client.
+    async fn start(self: &Arc<Self>, frame: Frame) {
         let bytes = u32::try_from(frame.body.len()).unwrap_or(u32::MAX);
         let slot = self.slots.clone().acquire_owned().await;
         let bytes = self.bytes.clone().acquire_many_owned(bytes).await;
         // The semaphores are never closed.
         let (Ok(slot), Ok(bytes)) = (slot, bytes) else { return };
-        let (peer, service, answers) =
-            (self.peer.clone(), self.service.clone(), self.answers.clone());
-        let mut running = Box::pin(async move {
-            let Frame { id, code, body, .. } = frame;
-            let call = AssertUnwindSafe(service.call(&peer, code, body)).catch_unwind();
-            let answer = tokio::select! {
-                biased;
-                () = answers.closed() => return,
-                answer = call => answer,
-            };
-            drop(bytes);
-            let answer = answer.unwrap_or_else(|_| {
-                tracing::error!(peer = %peer.node, method = code, "the service panicked");
-                Err(Fault::new(Fault::PANICKED, "the service panicked"))
-            });
-            let answer = Answer { frame: Some(answer_frame(id, answer)), _slot: Some(slot) };
-            answers.send(answer).await.ok();
+        spawn(self.clone().run(frame, slot, bytes));
+    }
+
+    async fn run(
+        self: Arc<Self>,
+        Frame { id, code, body, .. }: Frame,
+        slot: OwnedSemaphorePermit,
+        bytes: OwnedSemaphorePermit,
+    ) {
+        let call = AssertUnwindSafe(self.service.call(&self.peer, code, body)).catch_unwind();
+        let answer = tokio::select! {
+            biased;
+            () = self.answers.closed() => return,
+            answer = call => answer,
+        };
+        drop(bytes);
+        let answer = answer.unwrap_or_else(|_| {
+            tracing::error!(peer = %self.peer.node, method = code, "the service panicked");
+            Err(Fault::new(Fault::PANICKED, "the service panicked"))
         });
-        // Most requests complete without waiting, so they need no task.
-        if poll_fn(|cx| Poll::Ready(running.as_mut().poll(cx))).await.is_pending() {
-            spawn(running);
+        let frame = answer_frame(id, answer);
+        let bytes = frame.body.len();
+        let mut answer = Answer { frame: Some(frame), _slot: Some(slot) };
+        let is_only_request = self.slots.available_permits() + 1 == self.slots_max;
+        if !(is_only_request && self.direct.try_write(&mut answer, bytes)) {
+            self.answers.send(answer).await.ok();
         }
     }
 
-    async fn send(&self, frame: Frame, slot: Option<OwnedSemaphorePermit>) {
-        self.answers.send(Answer { frame: Some(frame), _slot: slot }).await.ok();
+    /// Queues a frame that is not the response to a running request.
+    async fn send(&self, frame: Frame) {
+        self.answers.send(Answer { frame: Some(frame), _slot: None }).await.ok();
     }
 }
 

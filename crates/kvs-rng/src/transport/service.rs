@@ -8,8 +8,8 @@ use super::handshake::Peer;
 /// Handles requests from other nodes.
 #[async_trait]
 pub trait Service: Send + Sync + 'static {
-    /// Handles one request from `from`. Calls run concurrently, and each moves to its own task when it first waits. The
-    /// future is dropped if the connection closes.
+    /// Handles one request from `from`. Each call runs in its own task, so they may start in any order. The future
+    /// is dropped if the connection closes.
     async fn call(&self, from: &Peer, method: u16, body: Vec<u8>) -> Result<Vec<u8>, Fault>;
 }
 

@@ -1,5 +1,10 @@
 //! Requests and responses.
 
+use std::sync::Barrier;
+
+use tokio::runtime::Builder;
+use tokio::sync::Notify;
+
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -94,4 +99,47 @@ async fn another_node_than_the_one_asked_for_is_told() {
     assert_eq!((expected, found), (a.id, b.id));
     let target = Target { id: None, ..b.target() };
     a.transport.call(target, Channel::Control, ECHO, vec![], LONG).await.unwrap();
+}
+
+/// A service whose method [`NEVER`] occupies its thread until a [`SLOW`] request arrives.
+struct Blocking {
+    has_begun: Notify,
+    released: Barrier,
+}
+
+#[async_trait]
+impl Service for Blocking {
+    async fn call(&self, _: &Peer, method: u16, body: Vec<u8>) -> Result<Vec<u8>, Fault> {
+        if method == NEVER {
+            self.has_begun.notify_one();
+        }
+        if method != ECHO {
+            self.released.wait();
+        }
+        Ok(body)
+    }
+}
+
+#[tokio::test]
+async fn a_connection_is_read_while_a_request_occupies_its_thread() {
+    let service = Arc::new(Blocking { has_begun: Notify::new(), released: Barrier::new(2) });
+    // The server has its own runtime, which only its sockets and timers wake.
+    let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+    let start = Transport::start(config(), Arc::new(Sockets), Env::system(), service.clone());
+    let server = runtime.spawn(start).await.unwrap().unwrap();
+    let (client, to) = (Node::start().await, Target { id: None, address: server.local_address() });
+    let call = |method| client.transport.call(to, Channel::Control, method, vec![], LONG);
+    call(ECHO).await.unwrap();
+    let metrics = runtime.metrics();
+    let is_parked = |worker| metrics.worker_park_unpark_count(worker) % 2 == 1;
+    until("the workers are parked", async || (0..2).all(is_parked)).await;
+
+    let others = async {
+        service.has_begun.notified().await;
+        call(ECHO).await?;
+        call(SLOW).await
+    };
+    let replies = tokio::try_join!(call(NEVER), others);
+    runtime.shutdown_background();
+    replies.unwrap();
 }
