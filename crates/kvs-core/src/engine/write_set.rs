@@ -6,6 +6,9 @@ use crate::batch::{Batch, Priority};
 use crate::format::envelope::Envelope;
 use crate::format::stored_key::{self, RowKind};
 
+/// A shorter run of deletes is no cheaper as a range tombstone.
+const RUN_ROWS_MIN: usize = 8;
+
 /// An ordered list of writes to stored rows, which the engine applies atomically.
 ///
 /// All keys and values share one buffer, so a set costs two allocations regardless of its size.
@@ -13,6 +16,8 @@ use crate::format::stored_key::{self, RowKind};
 pub struct WriteSet {
     bytes: Vec<u8>,
     writes: Vec<Write>,
+    /// The indexes of the writes in each [run of deletes](Self::delete_run).
+    runs: Vec<Range<usize>>,
     makes_room: bool,
     expires_at_ms: Option<u64>,
 }
@@ -23,6 +28,15 @@ struct Write {
     value: Option<Range<usize>>,
     /// The length of the clustering key at the end of `key`; unknown for a stored key.
     clustering_len: Option<usize>,
+}
+
+/// What a write does to its key, for an engine with range tombstones.
+#[cfg(feature = "rocksdb")]
+pub(super) enum Mutation<'a> {
+    Put(&'a [u8]),
+    Delete,
+    /// Deletes all rows from the key up to and including this one.
+    DeleteThrough(&'a [u8]),
 }
 
 impl WriteSet {
@@ -106,6 +120,25 @@ impl WriteSet {
         );
     }
 
+    /// Adds deletes of the ascending stored `keys`, which must be of one kind and include every row between the first and
+    /// the last. An engine may then replace them with a range tombstone.
+    ///
+    /// That is cheaper to write, but it slows down reads of that kind, and doesn't trigger a compaction. So it suits rows
+    /// that are short-lived and rarely read, such as the entries of a log.
+    ///
+    /// ```
+    /// let mut writes = kvs_core::engine::WriteSet::default();
+    /// writes.delete_run((0..100).map(|number| [5, 1, number]));
+    /// assert_eq!(writes.len(), 100);
+    /// ```
+    pub fn delete_run(&mut self, keys: impl IntoIterator<Item = impl AsRef<[u8]>>) {
+        let start = self.len();
+        keys.into_iter().for_each(|key| self.stored(key.as_ref(), None));
+        if self.len() - start >= RUN_ROWS_MIN {
+            self.runs.push(start..self.len());
+        }
+    }
+
     fn push(
         &mut self,
         clustering_len: Option<usize>,
@@ -127,6 +160,20 @@ impl WriteSet {
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&[u8], Option<&[u8]>)> {
         self.writes.iter().map(|write| {
             (&self.bytes[write.key.clone()], write.value.clone().map(|value| &self.bytes[value]))
+        })
+    }
+
+    /// Like [`iter`](Self::iter), with one item for each [run of deletes](Self::delete_run).
+    #[cfg(feature = "rocksdb")]
+    pub(super) fn mutations(&self) -> impl Iterator<Item = (&[u8], Mutation<'_>)> {
+        let (mut writes, mut runs) = (self.iter().enumerate(), self.runs.iter().peekable());
+        std::iter::from_fn(move || {
+            let (index, (key, value)) = writes.next()?;
+            let Some(run) = runs.next_if(|run| run.start == index) else {
+                return Some((key, value.map_or(Mutation::Delete, Mutation::Put)));
+            };
+            let (_, (last, _)) = writes.nth(run.len() - 2)?;
+            Some((key, Mutation::DeleteThrough(last)))
         })
     }
 

@@ -31,6 +31,7 @@ use rocksdb::{
 
 use super::read_latency::ReadLatency;
 use super::reclaim::Reclaimer;
+use super::write_set::Mutation;
 use super::{
     Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
     WriteSet,
@@ -337,19 +338,23 @@ impl Engine for RocksDb {
             BATCH_HEADER_BYTES + writes.bytes() + writes.len() * RECORD_HEADER_BYTES,
         );
         let mut of_kind = None;
-        for (key, value) in writes.iter() {
+        for (key, mutation) in writes.mutations() {
             // Most batches are of one kind: its family is looked up once.
             let family = match of_kind {
                 Some((kind, family)) if kind == key.first() => family,
                 _ => family(db, key)?,
             };
             of_kind = Some((key.first(), family));
-            match value {
-                Some(value) => batch.put_cf(family, key, value),
-                None => batch.delete_cf(family, key),
+            match mutation {
+                Mutation::Put(value) => batch.put_cf(family, key, value),
+                Mutation::Delete => batch.delete_cf(family, key),
+                Mutation::DeleteThrough(last) => {
+                    batch.delete_range_cf(family, key, &[last, &[0]].concat());
+                }
             }
         }
-        let before = sync.then(|| db.latest_sequence_number());
+        // Each record takes one sequence number, greater than all earlier ones.
+        let synced = sync.then(|| db.latest_sequence_number() + batch.len() as u64);
         db.write_opt(batch, options).map_err(|error| {
             self.is_full.fetch_or(is_disk_full(&error), Ordering::Relaxed);
             failed(error, EngineError::write)
@@ -357,9 +362,8 @@ impl Engine for RocksDb {
         if self.is_full.load(Ordering::Relaxed) {
             self.is_full.store(false, Ordering::Relaxed);
         }
-        if let Some(before) = before {
-            // Each write takes one sequence number, greater than all earlier ones.
-            self.dir.synced(before + writes.len() as u64);
+        if let Some(synced) = synced {
+            self.dir.synced(synced);
         }
         Ok(())
     }

@@ -192,3 +192,25 @@ fn logs_that_outweigh_the_tables_are_released() {
         assert_eq!(unflushed_rows(&db), is_kept);
     }
 }
+
+#[test]
+fn a_run_of_deletes_is_one_record_and_spares_its_neighbours() {
+    let (dir, db) = create(|path| RocksDb::open(path, Tuning::default()));
+    let entry = |number: u8| [RowKind::Log as u8, 1, 0, 0, 0, 7, number];
+    (0..=100).for_each(|number| put(&db, &entry(number), b"old").unwrap());
+    let records = |db: &RocksDb| db.database.writable().unwrap().latest_sequence_number();
+    let (before, mut writes) = (records(&db), WriteSet::default());
+    writes.delete_run((1..50).map(entry));
+    writes.delete_run((50..52).map(entry));
+    writes.delete_run((52..100).map(entry));
+    writes.stored(&entry(60), Some(b"new"));
+    db.write(&writes, true, Wait::Allowed).unwrap();
+    assert_eq!(records(&db) - before, 5, "the short run takes two");
+
+    let left = |db: &RocksDb| {
+        Vec::from_iter((0..=100).filter(|number| get(db, &entry(*number)).unwrap().is_some()))
+    };
+    assert_eq!(left(&db), [0, 60, 100]);
+    drop(db);
+    assert_eq!(left(&RocksDb::open(dir.path(), Tuning::default()).unwrap()), [0, 60, 100]);
+}

@@ -27,12 +27,13 @@ pub(crate) struct Changes {
     pub(crate) is_head_new: bool,
     /// Whether the head must be stored. A single-replica bucket without entries can keep an older one.
     pub(crate) is_head_stored: bool,
-    /// The range `(after, upto]` of entries to delete before appending.
+    /// The range `(after, upto]` of entries to delete before appending. Each gets a tombstone, so that the engine
+    /// reclaims their disk space.
     pub(crate) cut: Option<(u64, u64)>,
     pub(crate) append: Vec<Entry<Writes>>,
     /// The newly committed writes, in log order.
     pub(crate) apply: Vec<Writes>,
-    /// The range of entries to delete after applying.
+    /// The range of recent entries to delete after applying, with one range tombstone if the engine has those.
     pub(crate) trim: Option<(u64, u64)>,
     pub(crate) install: Option<(Install, Vec<StoredRow>)>,
 }
@@ -114,11 +115,9 @@ impl Changes {
     /// Adds everything except the head to `writes`. Entries are encoded in `buffer`.
     pub(crate) fn add_to(&self, writes: &mut WriteSet, buffer: &mut Vec<u8>) -> Result<()> {
         let bucket = self.bucket.id;
-        let remove = |writes: &mut WriteSet, range: Option<(u64, u64)>| {
-            let Some((after, upto)) = range else { return };
-            for seq in after.saturating_add(1)..=upto {
-                writes.stored(&format::entry_key(bucket, seq), None);
-            }
+        let keys = |range: Option<(u64, u64)>| {
+            let seqs = range.into_iter().flat_map(|(after, upto)| after.saturating_add(1)..=upto);
+            seqs.map(move |seq| format::entry_key(bucket, seq))
         };
         if let Some((install, page)) = &self.install {
             let generation = self.other_generation(install);
@@ -128,7 +127,7 @@ impl Changes {
                 writes.stored(&key, Some(&row.value[..]).filter(|value| !value.is_empty()));
             }
         }
-        remove(writes, self.cut);
+        keys(self.cut).for_each(|key| writes.stored(&key, None));
         for entry in &self.append {
             *buffer = format::encode_in(std::mem::take(buffer), "entry of a log", entry)?;
             writes.stored(&format::entry_key(bucket, entry.position.seq), Some(buffer.as_slice()));
@@ -146,7 +145,7 @@ impl Changes {
                 rows::write(writes, bucket, generation, entity, clustering, value);
             }
         }
-        remove(writes, self.trim);
+        writes.delete_run(keys(self.trim));
         Ok(())
     }
 }

@@ -149,7 +149,7 @@ impl Driver {
                 let mut state = log.lock();
                 let Some(range) = state.retained.pop_released() else { return };
                 self.write(Work::Changes(vec![Changes {
-                    trim: Some(range),
+                    cut: Some(range),
                     is_head_new: false,
                     is_head_stored: false,
                     ..Changes::new(log, state.head)
