@@ -46,7 +46,8 @@
 //! the next one, so a batch of commands costs one round trip.
 //!
 //! **Reads.** A partitioned owner may not know that it was deposed. So before it serves a read, a majority confirms its
-//! epoch in a round that started after the read. All waiting reads share a round.
+//! epoch in a round that started after the read. All waiting reads share a round, and it goes to the fastest replicas
+//! first (`driver/reads.rs`).
 //!
 //! # Origins
 //! Promises, and adopting the most up-to-date log of a majority, are Paxos (Lamport, *The Part-Time Parliament*, 1998)
@@ -67,7 +68,8 @@
 //!   in the log.
 //! - A single-replica bucket writes directly to its rows, without an entry (`driver/direct_write.rs`).
 //! - A paged read can use a point-in-time snapshot of an entity (`entities/snapshot.rs`).
-//! - Messages that are queued for the same node share a request.
+//! - Messages that are queued for the same node share a request. One task starts a lane's requests and its write
+//!   (`driver/dispatch.rs`).
 //! - A bucket is opened on first use. While idle, it has no timer and sends nothing. A restarted node checks all its
 //!   logs and fetches what it missed ([`Logs::catch_up`]).
 //! - One task per node runs the timers of all buckets (`driver/sweep.rs`).

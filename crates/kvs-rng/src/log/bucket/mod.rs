@@ -127,6 +127,8 @@ pub(crate) struct State {
     pub(crate) unlogged: Unlogged,
     /// The nodes with an outstanding request, and when it was sent.
     pub(crate) asked: BTreeMap<NodeId, Instant>,
+    /// The usual round trip of the replicas that were last asked to confirm a read.
+    pub(crate) round_trip: Duration,
     /// Set while the node's sweep visits the bucket.
     pub(crate) timer: Option<Timer>,
     /// The replica to defer to while this node is too far behind to own the bucket, or is handing it over. Cleared when
@@ -189,6 +191,7 @@ impl BucketLog {
             announced_floor: 0,
             unlogged: Unlogged::default(),
             asked: BTreeMap::new(),
+            round_trip: Duration::ZERO,
             timer: None,
             holder: None,
             taken: None,

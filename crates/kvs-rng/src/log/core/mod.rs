@@ -38,6 +38,7 @@ mod limits;
 mod message;
 mod owner;
 mod peer;
+mod reads;
 mod replay;
 mod replica;
 mod rules;
@@ -377,7 +378,7 @@ impl<P: Payload> Core<P> {
         match &self.role {
             Role::Replica => false,
             Role::Candidate(_) => true,
-            Role::Owner(owner) => owner.peers.values().any(|peer| self.needs_update(owner, peer)),
+            Role::Owner(owner) => owner.peers.values().any(|peer| self.needs_update(peer)),
         }
     }
 
@@ -440,7 +441,7 @@ impl<P: Payload> Core<P> {
             Role::Replica => Vec::new(),
             Role::Candidate(candidate) => candidate.asked.iter().copied().collect(),
             Role::Owner(owner) => {
-                let late = |peer: &peer::Peer| peer.is_busy || self.needs_update(owner, peer);
+                let late = |peer: &peer::Peer| peer.is_busy || self.needs_update(peer);
                 let peers = owner.peers.iter().filter(|(_, peer)| late(peer));
                 peers.map(|(node, _)| *node).collect()
             }

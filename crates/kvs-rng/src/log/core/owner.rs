@@ -1,12 +1,12 @@
-//! The owner's role: replicating entries, committing them, and confirming reads.
+//! The owner's role: replicating entries and committing them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
 
 use kvs_core::Outcome;
 
 use super::lease::Lease;
 use super::peer::Peer;
+use super::reads::Read;
 use super::{Action, Changes, Core, Message, Role, Voters};
 use crate::identity::NodeId;
 use crate::log::entry::{Entry, Epoch, Payload, Position};
@@ -24,17 +24,9 @@ pub(super) struct Owner {
     /// The latest read round, and whether it has been sent to any replica.
     pub(super) round: u64,
     pub(super) round_is_out: bool,
-    reads: VecDeque<Read>,
+    pub(super) reads: VecDeque<Read>,
     pub(super) lease: Lease,
     pub(super) settled: Option<u64>,
-}
-
-/// A read that is waiting for a confirmation round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Read {
-    ticket: u64,
-    round: u64,
-    upto: u64,
 }
 
 /// A batch of commands that is waiting to be committed.
@@ -114,45 +106,6 @@ impl<P: Payload> Core<P> {
         self.send_all(actions);
     }
 
-    pub(super) fn on_confirm(&mut self, ticket: u64, upto: u64, actions: &mut Vec<Action<P>>) {
-        let commit = self.log.commit;
-        let limit = self.limits.reads;
-        let Role::Owner(owner) = &mut self.role else {
-            actions.push(Action::Lost { ticket, outcome: Outcome::NotApplied });
-            return;
-        };
-        if !owner.is_serving || owner.reads.len() >= limit {
-            actions.push(Action::Lost { ticket, outcome: Outcome::NotApplied });
-            return;
-        }
-        if !self.rules.read_rounds {
-            actions.push(Action::Confirmed { ticket, commit });
-            return;
-        }
-        if self.has_lease(Duration::ZERO) {
-            self.ask_lease(actions);
-            // Round zero always counts as confirmed.
-            return self.read(Read { ticket, round: 0, upto }, actions);
-        }
-        let Role::Owner(owner) = &mut self.role else { return };
-        if owner.round_is_out {
-            owner.round = owner.round.saturating_add(1);
-            owner.round_is_out = false;
-        }
-        let round = owner.round;
-        self.ask_lease(actions);
-        self.send_all(actions);
-        self.read(Read { ticket, round, upto }, actions);
-    }
-
-    /// Returns whether a read of the entries up to `upto` needs no round, because this node is the only voter and the
-    /// entries are committed.
-    pub fn confirms_alone(&self, upto: u64) -> bool {
-        self.serving().is_some()
-            && upto <= self.log.commit
-            && self.is_majority(|node| node == self.me)
-    }
-
     /// Returns whether more commands may be submitted.
     pub fn has_room(&self) -> bool {
         self.uncommitted <= self.limits.uncommitted_bytes
@@ -181,44 +134,6 @@ impl<P: Payload> Core<P> {
         (self.log.floor, self.log.commit) = (position, position.seq);
         (self.bytes, self.uncommitted) = (0, 0);
         position
-    }
-
-    fn read(&mut self, read: Read, actions: &mut Vec<Action<P>>) {
-        let Role::Owner(owner) = &mut self.role else { return };
-        owner.reads.push_back(read);
-        self.confirm_reads(actions);
-    }
-
-    /// Completes the reads whose round a majority has confirmed.
-    fn confirm_reads(&mut self, actions: &mut Vec<Action<P>>) {
-        let Role::Owner(owner) = &self.role else { return };
-        if owner.reads.is_empty() {
-            return;
-        }
-        let commit = self.log.commit;
-        let rounds = owner.peers.values().map(|peer| peer.round).chain([owner.round]);
-        let confirmed = |round: u64| {
-            self.is_majority(|node| {
-                node == self.me || owner.peers.get(&node).is_some_and(|peer| peer.round >= round)
-            })
-        };
-        let Some(round) = rounds.filter(|round| confirmed(*round)).max() else { return };
-        let Role::Owner(owner) = &mut self.role else { return };
-        owner.reads.retain(|read| {
-            let is_done = read.round <= round && read.upto <= commit;
-            if is_done {
-                actions.push(Action::Confirmed { ticket: read.ticket, commit });
-            }
-            !is_done
-        });
-    }
-
-    /// Fails all waiting reads.
-    pub(super) fn drop_reads(&mut self, actions: &mut Vec<Action<P>>) {
-        let Role::Owner(owner) = &mut self.role else { return };
-        for Read { ticket, .. } in std::mem::take(&mut owner.reads) {
-            actions.push(Action::Lost { ticket, outcome: Outcome::NotApplied });
-        }
     }
 
     /// Fails all waiting commands with an unknown outcome.
@@ -379,33 +294,29 @@ impl<P: Payload> Core<P> {
 
     /// Sends new entries and read rounds to every responsive replica without an outstanding request.
     pub(super) fn send_all(&mut self, actions: &mut Vec<Action<P>>) {
-        self.send_where(actions, |core, owner, peer| {
-            let is_wanted = peer.next <= core.log.tail().seq || peer.round < owner.round;
+        self.send_where(actions, |core, peer| {
+            let is_wanted = peer.next <= core.log.tail().seq || peer.round < peer.wanted_round;
             !peer.is_silent && (is_wanted || peer.snapshot.is_some())
         });
     }
 
     /// Also retransmits, and sends the commit index to the replicas that lack it.
     pub(super) fn send_updates(&mut self, actions: &mut Vec<Action<P>>) {
-        self.send_where(actions, |core, owner, peer| core.needs_update(owner, peer));
+        self.send_where(actions, Self::needs_update);
     }
 
     /// Returns whether a peer is missing something and has no outstanding request.
-    pub(super) fn needs_update(&self, owner: &Owner, peer: &Peer) -> bool {
+    pub(super) fn needs_update(&self, peer: &Peer) -> bool {
         let (tail, commit) = (self.log.tail().seq, self.log.commit);
         !peer.is_busy
-            && (peer.matched < tail || peer.sent_commit < commit || peer.round < owner.round)
+            && (peer.matched < tail || peer.sent_commit < commit || peer.round < peer.wanted_round)
     }
 
-    fn send_where(
-        &mut self,
-        actions: &mut Vec<Action<P>>,
-        wants: impl Fn(&Self, &Owner, &Peer) -> bool,
-    ) {
+    fn send_where(&mut self, actions: &mut Vec<Action<P>>, wants: impl Fn(&Self, &Peer) -> bool) {
         for index in 0.. {
             let Role::Owner(owner) = &self.role else { return };
             let Some((&node, peer)) = owner.peers.iter().nth(index) else { return };
-            if !peer.is_busy && wants(self, owner, peer) {
+            if !peer.is_busy && wants(self, peer) {
                 self.send(node, actions);
             }
         }

@@ -15,6 +15,8 @@ pub(super) struct Peer {
     pub(super) is_silent: bool,
     /// The latest read round that the replica has confirmed.
     pub(super) round: u64,
+    /// The latest read round that the replica has to be sent.
+    pub(super) wanted_round: u64,
     /// The last commit index sent to the replica.
     pub(super) sent_commit: u64,
     /// The position and next page of the snapshot that is being sent.
@@ -31,6 +33,7 @@ impl Peer {
             is_busy: false,
             is_silent: false,
             round: 0,
+            wanted_round: 0,
             sent_commit: 0,
             snapshot: None,
         }

@@ -15,4 +15,4 @@ pub(crate) mod writes;
 
 pub(crate) use changes::Changes;
 pub(crate) use queue::Work;
-pub(crate) use writer::{Writer, WrittenBucket};
+pub(crate) use writer::{WriteDone, Writer, WrittenBucket};

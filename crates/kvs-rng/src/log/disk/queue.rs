@@ -1,6 +1,6 @@
 //! The queue of the [writer](super::writer).
 //!
-//! The buckets are divided among *lanes*. One task drains each lane, so a bucket's work is done in order, and a large
+//! The buckets are divided among *lanes*. One task at a time writes each lane, so a bucket's work is done in order, and a large
 //! machine writes in parallel.
 //!
 //! A cross-bucket transaction is one write, which has to keep its place in the order of several buckets. The first one
@@ -79,7 +79,7 @@ pub(crate) struct WriteQueue {
 #[derive(Default)]
 struct Lane {
     work: VecDeque<Work>,
-    /// Whether a task is draining the lane.
+    /// Whether a task is writing the lane.
     is_writing: bool,
 }
 
@@ -90,7 +90,7 @@ impl WriteQueue {
     }
 
     /// Returns the number of lanes.
-    pub(crate) fn lanes(&self) -> usize {
+    fn lanes(&self) -> usize {
         self.lanes.count()
     }
 
@@ -117,11 +117,23 @@ impl WriteQueue {
         0
     }
 
-    /// Returns `true` if the lane has work and no task is draining it. The caller must then call
-    /// [`Writer::next`](super::Writer::next) until it returns `None`, and after any other lane begin lane 0.
+    /// Returns whether the lane has work that could be written now.
+    pub(crate) fn is_ready(&self, index: usize) -> bool {
+        let lane = self.lanes.lock_at(index);
+        !lane.work.is_empty() && !lane.is_writing && !(index == 0 && self.is_merging())
+    }
+
+    /// Returns `true` if the lane has work and no task is writing it. The caller must then call
+    /// [`Writer::next`](super::Writer::next), and [`end`](Self::end) if that wrote anything. Afterwards this lane and
+    /// lane 0 may be [ready](Self::is_ready).
     pub(crate) fn begin(&self, lane: usize) -> bool {
         let mut lane = self.lanes.lock_at(lane);
         !lane.work.is_empty() && !std::mem::replace(&mut lane.is_writing, true)
+    }
+
+    /// Lets another task write the lane.
+    pub(crate) fn end(&self, lane: usize) {
+        self.lanes.lock_at(lane).is_writing = false;
     }
 
     /// Stops writing, as in a crash. Queued changes were never acknowledged, so they can be lost.

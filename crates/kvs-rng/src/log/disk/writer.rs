@@ -103,7 +103,7 @@ impl Writer {
         self.writes.load(Ordering::Relaxed)
     }
 
-    /// Performs a lane's next write. Returns `None` if there is none, which ends the caller's duty to drain the lane.
+    /// Performs a lane's next write. Returns `None` if there is none, and then lets other tasks write the lane.
     pub(crate) async fn next(&self, lane: usize) -> Option<WriteDone> {
         loop {
             let taken = self.queue.take(lane)?;

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use kvs_core::env::spawn;
 use kvs_core::{Result, StoredRow};
-use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
 
 use super::Driver;
@@ -15,7 +13,7 @@ use crate::log::core::{Event, Message};
 use crate::log::disk::writes::Writes;
 use crate::log::disk::{format, rows};
 use crate::log::error;
-use crate::log::network::{CALL_TIMEOUT, Item, MESSAGES, Route};
+use crate::log::network::{CALL_TIMEOUT, Item, MESSAGES, Request, Sent};
 
 impl Driver {
     /// Queues a message, with the rows of a snapshot page if it has any.
@@ -30,40 +28,25 @@ impl Driver {
     }
 
     fn send_item(self: &Arc<Self>, to: NodeId, item: Item) {
-        if let Some(route) = self.outbox.push(to, item)
-            && !self.batching.is_active()
-            && self.outbox.begin(route)
-        {
-            self.spawn_sender(route);
+        if let Some(lane) = self.outbox.push(to, item) {
+            self.dispatch(lane);
         }
     }
 
-    /// Starts sending to each node that has queued messages.
-    pub(super) fn start_sending(self: &Arc<Self>) {
-        for route in self.outbox.begin_all() {
-            self.spawn_sender(route);
-        }
-    }
-
-    fn spawn_sender(self: &Arc<Self>, route: Route) {
-        let driver = self.clone();
-        spawn(async move { driver.send_loop(route).await });
-    }
-
-    /// Sends the queued messages of a route, and delivers the replies.
-    async fn send_loop(self: Arc<Self>, route: Route) {
-        let to = route.to;
-        while let Some(sent) = self.outbox.next(route).await {
-            match sent.answers {
-                Some(answers) => drop(self.receive(to, answers).await),
-                None => {
-                    for bucket in sent.asked {
-                        if let Some(bucket) = self.buckets.get(bucket) {
-                            self.step(&bucket, Event::Unanswered { to });
-                        }
-                    }
+    /// Sends a request, and delivers the replies.
+    pub(super) async fn send_request(self: &Arc<Self>, request: Request) {
+        let to = request.to;
+        let Sent { asked, answers } = self.outbox.send(request).await;
+        // Either way, the end of a batch starts the next request.
+        match answers {
+            Some(answers) => drop(self.receive(to, answers).await),
+            None => self.batch(|| {
+                for bucket in asked.into_iter().filter_map(|id| self.buckets.get(id)) {
+                    let mut state = bucket.lock();
+                    self.step_locked(&bucket, &mut state, Event::Unanswered { to }, Vec::new());
+                    self.ask_all_replicas(&bucket, &mut state);
                 }
-            }
+            }),
         }
     }
 
@@ -72,10 +55,6 @@ impl Driver {
     /// # Errors
     /// The request is invalid, or this node is not participating. Nothing was changed.
     pub(crate) async fn handle(self: &Arc<Self>, from: NodeId, body: &[u8]) -> Result<Vec<u8>> {
-        if self.writer.queue.lanes() > 1 {
-            // The transport moves a request that waits to a task of its own, so a peer's lanes are stepped in parallel.
-            yield_now().await;
-        }
         let items: Vec<Item> = format::decode(MESSAGES, body)?;
         self.participation.check()?;
         self.peers.latency.note_work(from, items.len(), body.len());

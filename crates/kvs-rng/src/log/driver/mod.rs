@@ -1,11 +1,12 @@
 //! Drives the state machines of all buckets, and performs the I/O that they request.
 
 mod actions;
-mod batch;
 mod buckets;
 mod direct_write;
+mod dispatch;
 mod messages;
 mod persist;
+mod reads;
 mod replay;
 mod retention;
 mod seal;
@@ -26,7 +27,7 @@ use tokio::sync::Notify;
 
 use super::bucket::{BucketLog, NodeUsage, Spare, State};
 use super::bucket_map::BucketMap;
-use super::core::{Action, Event, Limits};
+use super::core::{Action, Core, Event, Limits};
 use super::counters::Counters;
 use super::disk::Writer;
 use super::disk::writes::Writes;
@@ -41,8 +42,8 @@ use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};
 use crate::peers::{Layouts, Peers};
 use crate::throttle::Throttle;
-use batch::Batching;
 use buckets::{Buckets, CACHED_BYTES_MAX, voters};
+use dispatch::Dispatch;
 use retention::Retention;
 use seal::Schedules;
 use sweep::Sweep;
@@ -69,7 +70,7 @@ pub(crate) struct Driver {
     pub(crate) watches: Watches,
     pub(crate) builds: RecentBuilds,
     schedules: Schedules,
-    batching: Batching,
+    dispatch: Dispatch,
     retention: Retention,
     sweep: Sweep,
     pub(crate) ownership: Ownership,
@@ -133,7 +134,7 @@ impl Driver {
             buckets,
             writer: Writer::new(store, lanes),
             schedules: Schedules::default(),
-            batching: Batching::default(),
+            dispatch: Dispatch::new(lanes),
             retention: Retention::new(store),
             sweep: Sweep::default(),
             ownership: Ownership::default(),
@@ -233,9 +234,7 @@ impl Driver {
         if bucket.is_dead() {
             return;
         }
-        if let Some(now) = self.buckets.leases.now() {
-            state.core.handle(Event::Time(now), &mut Vec::new());
-        }
+        self.tell_time(state);
         let mut next = Some(event);
         while let Some(event) = next.take() {
             let mut actions = Vec::new();
@@ -263,6 +262,32 @@ impl Driver {
         }
         self.advance_batch(bucket, state);
         self.arm_timer(bucket, state);
+    }
+
+    /// Like [`step_locked`](Self::step_locked), for a method of the core that isn't an event.
+    fn call_core(
+        self: &Arc<Self>,
+        bucket: &Arc<BucketLog>,
+        state: &mut State,
+        method: impl FnOnce(&mut Core<Writes>, &mut Vec<Action<Writes>>),
+    ) {
+        if bucket.is_dead() {
+            return;
+        }
+        self.tell_time(state);
+        let mut actions = Vec::new();
+        method(&mut state.core, &mut actions);
+        bucket.stepped(state);
+        for action in actions {
+            self.execute(bucket, state, action, &mut Vec::new());
+        }
+        self.arm_timer(bucket, state);
+    }
+
+    fn tell_time(&self, state: &mut State) {
+        if let Some(now) = self.buckets.leases.now() {
+            state.core.handle(Event::Time(now), &mut Vec::new());
+        }
     }
 
     /// Handles a peer's report of a newer layout. Returns the new voters if this node already has it, and fetches it

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use kvs_core::env::spawn;
 use tokio::sync::oneshot;
-use tokio::task::yield_now;
 
 use super::Driver;
 use crate::hash::Bucket;
@@ -15,7 +14,7 @@ use crate::log::FAILS;
 use crate::log::bucket::{BucketLog, Checkpoint, Role, State};
 use crate::log::core::Event;
 use crate::log::disk::format::Head;
-use crate::log::disk::{Changes, Work, WrittenBucket, rows};
+use crate::log::disk::{Changes, Work, WriteDone, WrittenBucket, rows};
 
 /// The timeout for telling a replica that this node can't write.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -23,10 +22,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 impl Driver {
     /// Queues work for the writer, and starts it unless a batch is in progress.
     pub(crate) fn write(self: &Arc<Self>, work: Work) {
-        let lane = self.writer.queue.push(work);
-        if !self.batching.is_active() {
-            self.start_lane(lane);
-        }
+        self.dispatch(self.writer.queue.push(work));
     }
 
     /// Waits until the queued work of a bucket is written.
@@ -51,48 +47,36 @@ impl Driver {
         }
     }
 
-    /// Starts a writer task for each lane that has queued work.
-    pub(super) fn start_writing(self: &Arc<Self>) {
-        (0..self.writer.queue.lanes()).for_each(|lane| self.start_lane(lane));
-    }
-
-    fn start_lane(self: &Arc<Self>, lane: usize) {
-        if self.writer.queue.begin(lane) {
-            let driver = self.clone();
-            spawn(async move {
-                driver.write_loop(lane).await;
-                if lane > 0 {
-                    // Lane 0 may have waited for this one.
-                    driver.start_lane(0);
-                }
-            });
+    /// Performs a lane's next write, unless another task is writing.
+    pub(super) async fn write_next(self: &Arc<Self>, lane: usize) {
+        if !self.writer.queue.begin(lane) {
+            return;
         }
+        let done = self.writer.next(lane).await;
+        // The end of the batch starts the next write.
+        self.batch(|| {
+            if let Some(done) = done {
+                self.report_write(done);
+                self.writer.queue.end(lane);
+            }
+        });
     }
 
-    /// Writes until the lane is empty.
-    async fn write_loop(self: &Arc<Self>, lane: usize) {
-        loop {
-            // Let other ready tasks queue their changes first, which is cheaper than another write.
-            yield_now().await;
-            let Some(mut done) = self.writer.next(lane).await else { return };
-            let buckets = std::mem::take(&mut done.buckets);
-            for bucket in std::mem::take(&mut done.abandoned) {
-                self.discard(&bucket);
-            }
-            match &done.result {
-                Ok(()) => {
-                    if !self.space.is_full() {
-                        self.participation.failing.written();
-                    }
-                    self.batch(|| self.all_persisted(&buckets));
+    fn report_write(self: &Arc<Self>, WriteDone { result, buckets, abandoned }: WriteDone) {
+        abandoned.iter().for_each(|bucket| self.discard(bucket));
+        match &result {
+            Ok(()) => {
+                if !self.space.is_full() {
+                    self.participation.failing.written();
                 }
-                Err(error) => {
-                    self.participation.failing.not_written(error);
-                    self.report_disk_failure(buckets.iter().map(|it| &*it.bucket));
-                    for WrittenBucket { bucket, .. } in buckets {
-                        tracing::debug!(node = %self.id, bucket = %bucket.id, "the log will be reloaded");
-                        self.discard(&bucket);
-                    }
+                self.all_persisted(&buckets);
+            }
+            Err(error) => {
+                self.participation.failing.not_written(error);
+                self.report_disk_failure(buckets.iter().map(|it| &*it.bucket));
+                for WrittenBucket { bucket, .. } in buckets {
+                    tracing::debug!(node = %self.id, bucket = %bucket.id, "the log will be reloaded");
+                    self.discard(&bucket);
                 }
             }
         }

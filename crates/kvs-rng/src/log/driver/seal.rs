@@ -211,10 +211,11 @@ impl Driver {
         else {
             return;
         };
-        let event = if rows.is_empty() {
+        if rows.is_empty() {
             // The reads must be committed, and must have been the latest state.
-            Event::Confirm { ticket: number, upto: state.last }
-        } else if let Ok(mut writes) = Writes::of_rows(&rows, priority) {
+            return self.confirm_reads(bucket, state, number);
+        }
+        let event = if let Ok(mut writes) = Writes::of_rows(&rows, priority) {
             writes.tag();
             ticket.entry.get_or_init(|| Position { epoch, seq: state.last + 1 });
             // The commit of the entry also confirms the batch's reads, because it is appended after them.

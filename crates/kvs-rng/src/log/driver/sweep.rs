@@ -171,6 +171,7 @@ impl Driver {
 
     fn visit(self: &Arc<Self>, bucket: &Arc<BucketLog>, now: Instant, ends_backoff: bool) {
         let mut state = bucket.lock();
+        self.check_late_reads(bucket, &mut state);
         let Some(mut timer) = state.timer.filter(|_| !bucket.is_dead()) else { return };
         let role = bucket.now().role;
         let quiet_after = if matches!(role, Role::Replica { .. }) { REPLICA_QUIET } else { QUIET };

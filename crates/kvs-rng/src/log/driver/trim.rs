@@ -80,16 +80,7 @@ impl Driver {
     }
 
     fn trim(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State, keep: Keep) {
-        if bucket.is_dead() {
-            return;
-        }
-        let mut actions = Vec::new();
-        state.core.trim_for(keep, &mut actions);
-        bucket.stepped(state);
-        for action in actions {
-            self.execute(bucket, state, action, &mut Vec::new());
-        }
-        self.arm_timer(bucket, state);
+        self.call_core(bucket, state, |core, actions| core.trim_for(keep, actions));
     }
 }
 

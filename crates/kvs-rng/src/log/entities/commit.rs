@@ -3,6 +3,7 @@
 use std::future::{poll_fn, ready};
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt};
 use kvs_core::entity::PendingCommits;
@@ -32,6 +33,8 @@ struct Joined {
     is_write: bool,
     /// Whether the command [hastens](Driver::hasten) a direct write. A pipeline's commands share one timer anyway.
     hastens: bool,
+    /// How long a read waits before all replicas are asked to confirm it.
+    patience: Duration,
     until: Instant,
     session: Option<Session>,
     slot: CommandSlot,
@@ -140,6 +143,7 @@ fn join(
     let ticket = state.join_batch(guard.epoch, writes, (size, priority));
     guard.counts.apply();
     let unsealed = driver.joined(bucket, &mut state, is_pipelined);
+    let patience = state.read_patience();
     drop(state);
     let CommandGuard { bucket, until, session, pending, slot, lock, other_locks, .. } = guard;
     match pending.as_ref().filter(|_| other_locks.is_empty()) {
@@ -151,7 +155,7 @@ fn join(
     }
     let (driver, hastens) =
         (driver.clone(), !is_pipelined && unsealed.is_some_and(|it| it.is_direct));
-    let joined = Joined { driver, ticket, seen, is_write, hastens, until, session, slot };
+    let joined = Joined { driver, ticket, seen, is_write, hastens, patience, until, session, slot };
     Ok(finish(pending, is_write, async move { joined.outcome().await }))
 }
 
@@ -197,6 +201,9 @@ impl Joined {
     /// Waits for the batch's outcome, which the next owner may decide.
     async fn wait(&self) -> Result<Completion> {
         let CommandSlot(bucket) = &self.slot;
+        if !self.is_write {
+            self.driver.watch_read(bucket, &self.ticket, self.patience, self.until).await;
+        }
         let entry = match (
             await_outcome(bucket, &self.ticket, self.until).await,
             self.ticket.entry.get(),

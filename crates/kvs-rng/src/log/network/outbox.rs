@@ -14,9 +14,11 @@ use std::time::Duration;
 use kvs_core::internal::Shards;
 use kvs_core::memory::Pool;
 use parking_lot::MutexGuard;
+use tokio::time::Instant;
 
 use super::health::PeerHealth;
 use super::item::{Item, WHAT};
+use super::round_trip::RoundTrip;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::REQUEST;
@@ -52,28 +54,27 @@ pub(crate) struct Outbox {
     is_closed: AtomicBool,
 }
 
-/// A peer, and one of the lanes to it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Route {
+/// A request that has a slot, and must be [sent](Outbox::send).
+pub(crate) struct Request {
     pub(crate) to: NodeId,
     lane: usize,
+    frame: Frame,
 }
 
-/// The queues of one route.
+/// The queues for one peer in one lane.
 #[derive(Default)]
 struct PeerQueue {
     items: VecDeque<Item>,
     bytes: usize,
-    /// The number of senders, each with at most one request in flight.
+    /// The number of requests in flight.
     calls: usize,
-    /// How many of them have yet to take their first messages.
-    starting: usize,
     /// The total size of the requests. They share one link, so each may have to wait for the others.
     sending: usize,
     /// Replies that will ride on the response to one of the peer's requests.
     answers: VecDeque<Item>,
     /// The number of the peer's requests that are being handled.
     serving: usize,
+    round_trip: RoundTrip,
 }
 
 /// The result of a request.
@@ -109,9 +110,9 @@ impl Outbox {
         self.calls.load(Ordering::Relaxed)
     }
 
-    /// Queues a message. Returns its route if it needs a sender to [begin](Self::begin), and `None` if it was dropped
-    /// or will ride on a response.
-    pub(crate) fn push(&self, to: NodeId, item: Item) -> Option<Route> {
+    /// Queues a message. Returns the lane that has to [take](Self::take) it, and `None` if it was dropped or will ride on
+    /// a response.
+    pub(crate) fn push(&self, to: NodeId, item: Item) -> Option<usize> {
         if self.is_closed() {
             return None;
         }
@@ -135,43 +136,61 @@ impl Outbox {
         let peer = waiting.entry(to).or_default();
         peer.bytes += size;
         peer.items.push_back(item);
-        Some(Route { to, lane })
+        Some(lane)
     }
 
-    /// Returns `true` if the route needs another sender, and may have one. The caller must then call
-    /// [`next`](Self::next) until it returns `None`.
-    pub(crate) fn begin(&self, route: Route) -> bool {
-        self.lanes.lock_at(route.lane).get_mut(&route.to).is_some_and(|peer| self.add_sender(peer))
+    /// Returns whether a lane could send a request now.
+    pub(crate) fn is_ready(&self, lane: usize) -> bool {
+        self.lanes.lock_at(lane).values().any(|peer| self.can_send(peer))
     }
 
-    /// Calls [`begin`](Self::begin) for all routes, and returns those that the caller must send on.
-    pub(crate) fn begin_all(&self) -> Vec<Route> {
-        let mut begun = Vec::new();
-        for (lane, mut waiting) in self.lanes.lock_each().enumerate() {
-            for (&to, peer) in waiting.iter_mut() {
-                begun.extend(self.add_sender(peer).then_some(Route { to, lane }));
+    fn can_send(&self, peer: &PeerQueue) -> bool {
+        !peer.items.is_empty() && peer.calls < self.share(CALLS_MAX).max(LANE_CALLS_MIN)
+    }
+
+    /// Dequeues the messages of a lane, for as many requests as it may start.
+    pub(crate) fn take(&self, lane: usize) -> Vec<Request> {
+        let mut requests = Vec::new();
+        for (&to, peer) in self.lanes.lock_at(lane).iter_mut() {
+            while self.can_send(peer) {
+                let mut frame = Frame::default();
+                frame.fill(&mut peer.items, self.share(FRAME_BYTES));
+                peer.calls += 1;
+                peer.bytes = peer.bytes.saturating_sub(frame.bytes);
+                peer.sending += frame.bytes;
+                requests.push(Request { to, lane, frame });
             }
         }
-        begun
+        requests
     }
 
-    fn add_sender(&self, peer: &mut PeerQueue) -> bool {
-        let begins = peer.bytes > peer.starting * self.share(FRAME_BYTES)
-            && peer.calls < self.share(CALLS_MAX).max(LANE_CALLS_MIN);
-        peer.calls += usize::from(begins);
-        peer.starting += usize::from(begins);
-        begins
-    }
-
-    /// Sends one request. Returns `None` if the queue is empty, which releases the caller's request slot.
-    pub(crate) async fn next(&self, route: Route) -> Option<Sent> {
-        let request = self.take(route)?;
-        let bytes = request.bytes;
-        let sent = self.send(route.to, request).await;
-        if let Some(peer) = self.lanes.lock_at(route.lane).get_mut(&route.to) {
+    /// Sends a request, and releases its slot.
+    pub(crate) async fn send(&self, Request { to, lane, frame }: Request) -> Sent {
+        let (bytes, began) = (frame.bytes, Instant::now());
+        let sent = self.call(to, frame).await;
+        let now = Instant::now();
+        if let Some(peer) = self.lanes.lock_at(lane).get_mut(&to) {
+            peer.calls -= 1;
             peer.sending = peer.sending.saturating_sub(bytes);
+            match sent.answers {
+                Some(_) => peer.round_trip.record(now - began, now),
+                None => peer.round_trip.raise(CALL_TIMEOUT, now),
+            }
         }
-        Some(sent)
+        sent
+    }
+
+    /// Returns how long a node usually takes to reply to a bucket's messages, or zero if that is unknown.
+    pub(crate) fn round_trip(&self, bucket: Bucket, to: NodeId, now: Instant) -> Duration {
+        let waiting = self.lanes.lock_at(bucket.0 as usize);
+        waiting.get(&to).and_then(|peer| peer.round_trip.get(now)).unwrap_or_default()
+    }
+
+    /// Records that a bucket is still waiting for the reply to a message that it queued at `since`.
+    pub(crate) fn note_unanswered(&self, bucket: Bucket, to: NodeId, since: Instant) {
+        if let Some(peer) = self.lanes.lock_at(bucket.0 as usize).get_mut(&to) {
+            peer.round_trip.raise(since.elapsed(), Instant::now());
+        }
     }
 
     /// Returns how long a slow network may need for the data that is queued or in flight to a node.
@@ -184,7 +203,7 @@ impl Outbox {
         self.lanes.lock_each().map(|waiting| waiting.get(&to).map_or(0, &size)).sum()
     }
 
-    async fn send(&self, to: NodeId, Frame { items, bytes }: Frame) -> Sent {
+    async fn call(&self, to: NodeId, Frame { items, bytes }: Frame) -> Sent {
         let timeout = CALL_TIMEOUT + time_for(self.total(to, |peer| peer.sending));
         let asked = items.iter().filter(|item| item.message.is_request());
         let asked = asked.map(|item| Bucket(item.bucket)).collect();
@@ -206,22 +225,6 @@ impl Outbox {
             })
         });
         Sent { asked, answers }
-    }
-
-    /// Dequeues the messages for one request.
-    fn take(&self, route: Route) -> Option<Frame> {
-        let mut waiting = self.lanes.lock_at(route.lane);
-        let peer = waiting.get_mut(&route.to)?;
-        peer.starting = peer.starting.saturating_sub(1);
-        if peer.items.is_empty() {
-            peer.calls -= 1;
-            return None;
-        }
-        let mut request = Frame::default();
-        request.fill(&mut peer.items, self.share(FRAME_BYTES));
-        peer.bytes = peer.bytes.saturating_sub(request.bytes);
-        peer.sending += request.bytes;
-        Some(request)
     }
 
     /// Records that a request from `from` is being handled, so that replies wait for its response.
@@ -306,18 +309,29 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn queued_messages_share_a_sender_and_a_request() {
+    async fn queued_messages_share_a_request() {
         let (outbox, to, epoch) = outbox(1);
-        assert!(outbox.begin_all().is_empty(), "the queue is empty");
-        let route = outbox.push(to, ask(1, epoch)).unwrap();
-        assert!(outbox.begin(route));
-        assert_eq!(outbox.push(to, ask(2, epoch)), Some(route));
-        assert!(!outbox.begin(route), "the first sender will take it");
-        let sent = outbox.next(route).await.unwrap();
+        assert!(!outbox.is_ready(0), "the queue is empty");
+        assert_eq!([1, 2].map(|bucket| outbox.push(to, ask(bucket, epoch))), [Some(0); 2]);
+        assert!(outbox.is_ready(0));
+        let sent = outbox.send(outbox.take(0).remove(0)).await;
         assert_eq!(sent.asked, [Bucket(1), Bucket(2)]);
         assert_eq!(sent.answers.unwrap(), [ask(1, epoch), ask(2, epoch)]);
-        assert!(outbox.next(route).await.is_none());
+        assert!(outbox.take(0).is_empty());
         assert_eq!(outbox.calls(), 1);
+    }
+
+    #[tokio::test]
+    async fn messages_wait_while_too_many_requests_are_in_flight() {
+        let (outbox, to, epoch) = outbox(1);
+        let mut requests = Vec::new();
+        for bucket in 0..10 {
+            outbox.push(to, ask(bucket, epoch));
+            requests.extend(outbox.take(0));
+        }
+        assert!(requests.len() == CALLS_MAX && !outbox.is_ready(0));
+        outbox.send(requests.remove(0)).await;
+        assert_eq!(outbox.send(outbox.take(0).remove(0)).await.asked.len(), 10 - CALLS_MAX);
     }
 
     #[test]
@@ -335,8 +349,8 @@ mod tests {
             outbox.push(to, ask(bucket, epoch));
         }
         let mut asked = Vec::new();
-        for route in outbox.begin_all() {
-            asked.push(outbox.next(route).await.unwrap().asked);
+        for request in (0..2).flat_map(|lane| outbox.take(lane)) {
+            asked.push(outbox.send(request).await.asked);
         }
         assert_eq!(asked, [[Bucket(0), Bucket(2)], [Bucket(1), Bucket(3)]]);
     }

@@ -21,6 +21,7 @@ mod messages;
 mod names;
 mod participation;
 mod ranks;
+mod reads;
 mod rebalance;
 mod replay;
 mod sessions;
