@@ -112,6 +112,19 @@ async fn ranks_counts_and_offsets_do_not_scan() {
 }
 
 #[tokio::test]
+async fn a_new_score_reads_two_rows_and_writes_four() {
+    let f = Fixture::new();
+    f.add((0..1_001).map(|n| (short(n), 0.0))).await;
+    f.take_cost();
+    for n in 1..=34 {
+        f.add([(short(n), 1.0)]).await;
+        // The member's row and the journal, and then both entries. A full journal adds the checkpoint.
+        let checkpoints = usize::from(n.is_multiple_of(17));
+        assert_eq!(f.take_cost(), [2 + checkpoints, 4 + checkpoints, 0], "score {n}");
+    }
+}
+
+#[tokio::test]
 async fn a_long_member_among_ties_costs_a_few_reads() {
     const LEN: u64 = 3_000;
     let (f, condition) = (Fixture::new(), AddCondition::default());

@@ -2,9 +2,15 @@
 
 use std::sync::Arc;
 
-use kvs_core::env::SeededRandom;
-use kvs_core::stream;
+use kvs_core::codec::ordered::{self, OrderedBytes};
+use kvs_core::entity::{LocalEntities, operation};
+use kvs_core::env::{Env, SeededRandom};
 use kvs_core::testing::Probe;
+use kvs_core::{CallOptions, stream};
+use kvs_sort::board::{
+    BoardCommand, BoardRefusal, Column, Cycle, Mode, Number, RankStyle, Rules, Submission,
+    Submitted,
+};
 use kvs_sort::{Leaderboard, SortedSet};
 
 use crate::rows;
@@ -105,4 +111,34 @@ async fn the_table_is_read_in_pages() {
     board.at(1_000).await.unwrap().unwrap();
     let [gets, scans, ..] = observed.take();
     assert!(gets <= 8 && scans == 0, "{gets} rows for a line by its rank");
+}
+
+#[tokio::test]
+async fn a_submit_reads_two_rows_and_writes_four_in_each_period() {
+    let (observed, options) = (Probe::new(rows()), CallOptions::default());
+    let (store, (env, _)) = (LocalEntities::new(observed.clone()), Env::manual(1 << 40, 7));
+    let rules =
+        Rules::new([Column::int("points")]).periods([Cycle::Daily, Cycle::Weekly, Cycle::AllTime]);
+    let declare = BoardCommand::Declare { rules };
+    let _: bool = operation::run(&store, b"cup", declare, &options, &env).await.unwrap();
+    let add = async |members: std::ops::Range<u32>| {
+        let member = |n| OrderedBytes(ordered::to_bytes(&n).unwrap());
+        let submissions =
+            members.map(|n| Submission::new(member(n), vec![Number::Int(1)])).collect();
+        let (mode, ranks) = (Mode::Add, RankStyle::Position);
+        let submit = BoardCommand::Submit { period: None, mode, ranks, submissions };
+        let reply: Result<Vec<Submitted>, BoardRefusal> =
+            operation::run(&store, b"cup", submit, &options, &env).await.unwrap();
+        reply.unwrap();
+    };
+    add(0..600).await;
+    add(600..1_200).await;
+    observed.take();
+    for n in 1..=34_u32 {
+        add(n..n + 1).await;
+        // The member's row and the journal, and then both entries. A full journal adds the checkpoint.
+        let checkpoints = u64::from(n.is_multiple_of(17));
+        let (read, written) = (3 * (2 + checkpoints), 3 * (4 + checkpoints) + 1);
+        assert_eq!(observed.take(), [read, 0, 0, 1, written], "submit {n}");
+    }
 }

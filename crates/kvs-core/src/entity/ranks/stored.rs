@@ -111,10 +111,19 @@ pub(super) fn changes_in<'a>(ops: &'a [Op], prefix: &'a [u8]) -> impl Iterator<I
 /// reads.
 pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>> {
     let Some(counts) = part.counts else { return Ok(Vec::new()) };
-    let checkpoint = get_row(rows, part.name, counts, part.options).await?;
-    let journal = get_row(rows, part.name, &Journal::key(counts), part.options).await?;
-    match checkpoint.zip(journal.as_deref().map(Journal::decode).transpose()?) {
-        Some((checkpoint, journal)) if journal.checkpoint == xxh3_64(&checkpoint) => {
+    let stored = get_row(rows, part.name, &Journal::key(counts), part.options).await?;
+    blocks_with(rows, part, stored.as_deref().map(Journal::decode).transpose()?).await
+}
+
+/// Like [`blocks`], for a caller that has read the journal.
+async fn blocks_with(
+    rows: &dyn Dba,
+    part: Part<'_>,
+    journal: Option<Journal<'_>>,
+) -> Result<Vec<Block>> {
+    let Some((counts, journal)) = part.counts.zip(journal) else { return Ok(Vec::new()) };
+    match get_row(rows, part.name, counts, part.options).await? {
+        Some(checkpoint) if journal.checkpoint == xxh3_64(&checkpoint) => {
             let mut blocks = Vec::from_bytes(&checkpoint)?;
             journal.changes().for_each(|change| count(&mut blocks, change));
             Ok(blocks)
@@ -181,7 +190,7 @@ pub(super) async fn add_counts(
             journal.encode_with(ops, part.prefix)?
         }
         _ => {
-            let value = Box::pin(checkpoint(rows, part, ops, len)).await?;
+            let value = Box::pin(checkpoint(rows, part, journal, ops, len)).await?;
             let journal = Journal::empty_after(&value)?;
             batch.push(Op::Put { clustering: counts.to_vec(), value });
             journal
@@ -201,10 +210,10 @@ pub(super) async fn forget(
     let Some(counts) = part.counts else { return Ok(Batch::new()) };
     let stored = get_row(rows, part.name, &Journal::key(counts), part.options).await?;
     let journal = stored.as_deref().map(Journal::decode).transpose()?;
-    if !journal.is_some_and(|it| it.changes().any(|(key, _)| key.ends_with(suffix))) {
+    if !journal.as_ref().is_some_and(|it| it.changes().any(|(key, _)| key.ends_with(suffix))) {
         return Ok(Batch::new());
     }
-    let value = checkpoint(rows, part, &[], len).await?;
+    let value = checkpoint(rows, part, journal, &[], len).await?;
     Ok(Batch::new().put(Journal::key(counts), Journal::empty_after(&value)?).put(counts, value))
 }
 
@@ -223,9 +232,15 @@ pub(super) fn rows_of(counts: Vec<u8>, blocks: Vec<Block>) -> Result<Vec<(Vec<u8
     Ok(vec![(Journal::key(&counts), Journal::empty_after(&checkpoint)?), (counts, checkpoint)])
 }
 
-/// Builds the checkpoint that results from `ops`, which are not applied to the rows yet and leave `len` of them.
-async fn checkpoint(rows: &dyn Dba, part: Part<'_>, ops: &[Op], len: u64) -> Result<Vec<u8>> {
-    let mut stored = blocks(rows, part).await?;
+/// Builds the checkpoint that results from `journal` and `ops`. The `ops` are not applied to the rows yet, and leave `len` of them.
+async fn checkpoint(
+    rows: &dyn Dba,
+    part: Part<'_>,
+    journal: Option<Journal<'_>>,
+    ops: &[Op],
+    len: u64,
+) -> Result<Vec<u8>> {
+    let mut stored = blocks_with(rows, part, journal).await?;
     if stored.is_empty() {
         let more: i64 = changes_in(ops, part.prefix).map(|(_, is_put)| step(is_put)).sum();
         stored.push(Block { count: len.saturating_add_signed(-more), ..Block::default() });
