@@ -86,7 +86,8 @@ fn is_enough(index: &Index, needs: Needs<'_>) -> bool {
     index.has(needs) && index.unread_for(needs).is_none()
 }
 
-/// Runs `query` on the index of `part`, if that is cached and loaded far enough for `needs`.
+/// Runs `query` on the index of `part`, if that is cached and has counted enough keys for `needs`. The query may find that its
+/// block is unread.
 fn query_cached<T>(
     rows: &impl CountedRows,
     part: Part<'_>,
@@ -96,7 +97,7 @@ fn query_cached<T>(
     let counts = rows.counts(part.name)?;
     let shared = counts.cache.get(counts.group, part.name, part.prefix)?;
     let index = shared.lock();
-    is_enough(&index, needs).then(|| query(&index))
+    index.has(needs).then(|| query(&index))
 }
 
 #[async_trait]

@@ -48,7 +48,6 @@ pub(super) async fn prepare_counts(
         let own = bucket.is_none().then(|| open_bucket(driver, name)).flatten();
         if let Some(bucket) = bucket.or(own.as_ref())
             && let Some(counts) = counts_for(bucket, batch)
-            && counts.is_changed_by(name, batch)
         {
             let (driver, bucket) = (driver.clone(), Some(bucket.clone()));
             let rows = TailRows { driver, bucket, frozen_ms: None };
