@@ -33,8 +33,11 @@ fn due_ms(header: &[u8]) -> Option<u64> {
     DataType::ALL.iter().find_map(|data_type| data_type.due_ms?(header))
 }
 
-/// Returns the due time in the header that `writes` store, if there is one.
+/// Returns the due time in the header that `writes` store, if there is one and it may have changed.
 pub(crate) fn due_after(writes: &Batch) -> Option<u64> {
+    if writes.keeps_due_time() {
+        return None;
+    }
     due_ms(writes.ops().iter().find(|op| *op.clustering() == header::CLUSTERING)?.value()?)
 }
 

@@ -55,6 +55,7 @@ pub struct Batch {
     makes_room: bool,
     is_folded: bool,
     is_invisible: bool,
+    keeps_due_time: bool,
 }
 
 impl Batch {
@@ -104,6 +105,19 @@ impl Batch {
         Self { is_invisible: true, ..self }
     }
 
+    /// Marks that these writes don't change when the entity's outbox is due, which saves decoding its old and its new header.
+    /// Adding a write removes the mark.
+    #[doc(hidden)]
+    pub fn keeping_due_time(self) -> Self {
+        Self { keeps_due_time: true, ..self }
+    }
+
+    /// Returns whether the batch is marked as [keeping the due time](Self::keeping_due_time).
+    #[doc(hidden)]
+    pub fn keeps_due_time(&self) -> bool {
+        self.keeps_due_time
+    }
+
     /// Returns whether the batch has writes that aren't [invisible](Self::invisible).
     #[doc(hidden)]
     pub fn is_change(&self) -> bool {
@@ -138,6 +152,7 @@ impl Batch {
     /// Adds `op`.
     pub fn push(&mut self, op: Op) {
         self.bytes += op.clustering().len() + op.value().map_or(0, <[u8]>::len);
+        self.keeps_due_time = false;
         self.ops.push(op);
     }
 

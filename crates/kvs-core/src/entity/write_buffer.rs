@@ -180,6 +180,18 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_keeps_the_due_time_only_without_other_writes() {
+        let (marked, other) =
+            (Batch::new().put("", "1").keeping_due_time(), Batch::new().put("", "2"));
+        assert!(!marked.clone().put("", "2").keeps_due_time());
+        for batches in [vec![&marked], vec![&other, &marked], vec![&marked, &other]] {
+            let mut buffer = WriteBuffer::default();
+            batches.iter().for_each(|batch| buffer.write(Batch::clone(batch)));
+            assert_eq!(buffer.into_batch().keeps_due_time(), batches.len() == 1);
+        }
+    }
+
+    #[test]
     fn only_a_row_that_is_both_put_and_deleted_folds_a_batch() {
         let (put, delete) = (Batch::new().put("a", "1"), Batch::new().delete("a"));
         for (first, second, is_folded) in

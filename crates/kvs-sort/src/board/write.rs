@@ -115,7 +115,7 @@ impl Board<'_> {
             state.sequence += submissions.len() as u64;
             state.has_data |=
                 submissions.iter().flat_map(|it| &it.data).any(|data| !data.is_empty());
-            self.commit(batch).await?;
+            self.rows.write(self.header.add_to(batch)?.keeping_due_time()).await?;
         }
         Ok(applied)
     }
