@@ -3,7 +3,7 @@
 use std::ops::{Bound, Range};
 
 use kvs_core::entity::Rows;
-use kvs_core::{DbaError, Order, Result, Scan};
+use kvs_core::{DbaError, Op, Order, Result, Scan};
 
 /// Up to this many rows are cheaper to read one by one than with a scan.
 const POINT_READS_MAX: u64 = 3;
@@ -23,6 +23,13 @@ impl Array {
 
     pub(crate) async fn get(&self, rows: &Rows, index: u64) -> Result<Vec<u8>> {
         rows.get(self.key(index)).await?.ok_or_else(missing)
+    }
+
+    /// Reads a value, and returns it with the write that deletes it.
+    pub(crate) async fn take(&self, rows: &Rows, index: u64) -> Result<(Vec<u8>, Op)> {
+        let clustering = self.key(index);
+        let value = rows.row_once(&clustering).await?.ok_or_else(missing)?;
+        Ok((value, Op::Delete { clustering }))
     }
 
     /// Reads the first values of `indexes` in `order`, and removes their indexes from the range. Returns none only for an

@@ -79,13 +79,19 @@ pub trait Dba: Send + Sync + 'static {
         None
     }
 
-    // The next three methods save a command on rows in memory its futures and copies. `entity::Rows` calls them. The
-    // first two don't default to the wrapped store's, so that a wrapper sees every read and write.
+    // The next four methods save a command on rows in memory its futures and copies. `entity::Rows` calls them. The
+    // first three don't default to the wrapped store's, so that a wrapper sees every read and write.
 
     /// Attempts a [`get`](Self::get) without waiting. Returns `None` if the read would wait.
     #[doc(hidden)]
     fn try_get(&self, _partition: &[u8], _clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
         None
+    }
+
+    /// Like [`try_get`](Self::try_get), for a row that isn't worth caching. It must not be a header.
+    #[doc(hidden)]
+    fn try_get_once(&self, partition: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        self.try_get(partition, clustering)
     }
 
     /// Like [`write`](Self::write), for a store that buffers its writes in memory. Takes the operations out of `batch`.

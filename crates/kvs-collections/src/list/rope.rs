@@ -162,6 +162,21 @@ impl Rope {
         }
     }
 
+    /// Removes the position at `end`, and returns it as a run.
+    pub(super) async fn pop_one(
+        &mut self,
+        end: End,
+        pages: &mut Pages<'_>,
+    ) -> Result<Option<Piece>> {
+        let Some(run) = self.pop_run(end, pages).await? else { return Ok(None) };
+        if run.len <= 1 {
+            return Ok(Some(run));
+        }
+        let (outer, rest) = run.split(end, 1);
+        self.push(end, rest);
+        Ok(Some(outer))
+    }
+
     /// Moves inner pieces into new pages, lowest first, until the rope fits into the header. `store` writes a page and returns
     /// its id.
     pub(super) fn fold(&mut self, mut store: impl FnMut(Self) -> Result<i64>) -> Result<()> {

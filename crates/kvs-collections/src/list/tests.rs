@@ -179,6 +179,17 @@ async fn queues_and_stacks_write_one_row_and_never_scan() {
 }
 
 #[tokio::test]
+async fn a_pop_reads_its_element_and_writes_two_rows() {
+    let f = Fixture::new();
+    f.push(End::Back, (0..3).map(text)).await;
+    f.take_cost();
+    for (end, element) in [(End::Back, 2), (End::Front, 0), (End::Back, 1)] {
+        assert_eq!(f.pop(end, 1).await, [text(element)]);
+        assert_eq!(f.take_cost(), [1, 2, 0]);
+    }
+}
+
+#[tokio::test]
 async fn a_fragmented_list_has_cheap_indexes_and_leaves_no_rows() {
     let f = Fixture::new();
     f.push(End::Back, (0..4_000).flat_map(|n| [text(n), text("hole")])).await;

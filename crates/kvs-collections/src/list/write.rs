@@ -78,10 +78,27 @@ impl State {
 
 impl List<'_> {
     pub(super) async fn pop(mut self, end: End, count: u64) -> Result<Vec<Bytes>> {
+        if count == 1 {
+            return self.pop_one(end).await;
+        }
         let removed = self.take(end, count).await?;
         let elements = self.elements(removed.clone(), end).await?;
         self.discard(removed).await?;
         Ok(elements)
+    }
+
+    /// The usual pop of a queue, which needs no second rope and no cursor.
+    async fn pop_one(&mut self, end: End) -> Result<Vec<Bytes>> {
+        let Some(run) = self.header.state.elements.pop_one(end, &mut self.pages).await? else {
+            return Ok(Vec::new());
+        };
+        let (element, delete) =
+            element_rows(&self.header).take(self.rows, row_number(run.start)).await?;
+        self.header.state.release(run);
+        let mut batch = Batch::new().making_room();
+        batch.push(delete);
+        self.commit(batch).await?;
+        Ok(vec![Bytes(element)])
     }
 
     /// Removes all elements but those at `kept`.

@@ -13,6 +13,7 @@ use crate::codec::Value;
 use crate::dba::{Dba, get_row, write_rows};
 use crate::env::{Random, SystemRandom};
 use crate::error::Result;
+use crate::key::Key;
 use crate::lock::Held;
 use crate::options::CallOptions;
 use crate::page::Page;
@@ -128,6 +129,15 @@ impl Rows {
     /// ```
     pub async fn row(&self, clustering: &[u8]) -> Result<Option<Vec<u8>>> {
         get_row(&*self.dba, &self.name, clustering, &self.options).await
+    }
+
+    /// Like [`row`](Self::row), without caching the row, because the command will delete it. It must not be the header.
+    #[doc(hidden)]
+    pub async fn row_once(&self, clustering: &[u8]) -> Result<Option<Vec<u8>>> {
+        if let Some(found) = self.dba.try_get_once(&self.name, clustering) {
+            return found;
+        }
+        self.dba.get_with(&Key::new(&*self.name, clustering), &self.options).await
     }
 
     /// Reads one page of a scan.

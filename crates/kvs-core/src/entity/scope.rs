@@ -187,6 +187,11 @@ impl Dba for Scope {
         self.buffered(partition, clustering).or_else(|| self.rows.try_get(partition, clustering))
     }
 
+    fn try_get_once(&self, partition: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        self.buffered(partition, clustering)
+            .or_else(|| self.rows.try_get_once(partition, clustering))
+    }
+
     async fn put_with(&self, key: &Key, value: Vec<u8>, _: &CallOptions) -> Result<()> {
         key.check()?;
         limits::check_value(&value)?;

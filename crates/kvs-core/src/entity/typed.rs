@@ -234,6 +234,10 @@ impl Dba for CheckedRows {
         Some(row.and_then(|row| self.checked(name, clustering, row)))
     }
 
+    fn try_get_once(&self, name: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        self.rows.try_get_once(name, clustering)
+    }
+
     async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
         self.write_with(key.partition(), Batch::new().put(key.clustering(), value), options).await
     }

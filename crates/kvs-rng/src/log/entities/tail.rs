@@ -201,6 +201,17 @@ impl Dba for TailRows {
         Some(found.map(|found| unless_expired(clustering, found, || self.now_ms())))
     }
 
+    fn try_get_once(&self, name: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        let Some(bucket) = &self.bucket else { return self.try_get(name, clustering) };
+        check_partition(name).and(check_clustering(clustering)).ok()?;
+        if let Some(value) = bucket.lock().unapplied(name, clustering) {
+            return Some(Ok(value));
+        }
+        let generation = bucket.now().generation;
+        let found = rows::try_get(&self.driver.rows, bucket.id, generation, name, clustering)?;
+        (bucket.now().generation == generation).then_some(found)
+    }
+
     async fn put_with(&self, _: &Key, _: Vec<u8>, _: &CallOptions) -> Result<()> {
         refused()
     }
