@@ -20,11 +20,11 @@ const LIMITS: [(&str, u64); 14] = [
     ("INCR counter ; INCR counter ; INCR counter ; INCR counter", 112),
     ("HSET hash field value:#", 37),
     ("LPUSH list element:#", 34),
-    ("RPOP list", 49),
+    ("RPOP list", 44),
     ("ZADD scores #.5 player:#", 61),
     ("ZREVRANK scores player:#", 30),
     ("ZREVRANGE scores 0 9 WITHSCORES", 45),
-    ("BOARD.SUBMIT board ADD player:# 7", 210),
+    ("BOARD.SUBMIT board ADD player:# 7", 201),
     ("XADD stream * field value", 39),
     ("FEED.ADD feed entry", 40),
 ];
