@@ -22,6 +22,13 @@ impl Held {
         Self(Some((table, name)))
     }
 
+    /// Returns whether another task has queued for this lock. It may have been cancelled since.
+    #[doc(hidden)]
+    pub fn has_waiters(&self) -> bool {
+        let Some((shard, name)) = &self.0 else { return false };
+        shard.lock().get(name).is_some_and(|waiters| !waiters.is_empty())
+    }
+
     /// Returns whether this is the lock of `name`.
     pub(crate) fn is_of(&self, name: &[u8]) -> bool {
         self.0.as_ref().is_some_and(|(_, locked)| **locked == *name)

@@ -3,7 +3,8 @@
 //! | the batch | is sealed |
 //! |---|---|
 //! | has writes, and the previous entry is uncommitted | after that commit, since the replicas take one message at a time |
-//! | has a pipelined command, or may be [written directly](super::direct_write) | after the thread's other ready tasks have run, or once it is large |
+//! | may be [written directly](super::direct_write), and commands are waiting for the entity's lock | after the last of them, once it is large, or after a few milliseconds |
+//! | has a pipelined command, or may be written directly | after the thread's other ready tasks have run, or once it is large |
 //! | any other | immediately |
 
 use std::future::poll_fn;
@@ -11,11 +12,14 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
+use std::time::Duration;
 
 use kvs_core::Outcome;
+use kvs_core::entity::Held;
 use kvs_core::env::spawn;
 use parking_lot::Mutex;
 use tokio::task::yield_now;
+use tokio::time::sleep;
 
 use super::Driver;
 use crate::log::bucket::{BucketLog, OpenBatch, State, Ticket};
@@ -27,6 +31,9 @@ use crate::log::entry::Position;
 const BUCKETS_MAX: usize = 48;
 /// So is a batch of this size, which keeps it in the CPU's cache, and small enough for a direct write.
 const BYTES_ENOUGH: usize = 32 << 10;
+/// How long a batch waits for the commands that are queued for a lock. Without that wait, each worker thread would write
+/// its own few commands on a hot key.
+const LINGER: Duration = Duration::from_millis(5);
 /// The number of schedules that the threads share.
 const SCHEDULES: usize = 32;
 /// Every so many commands of a sole client wait anyway, to find out whether there are other clients now.
@@ -108,6 +115,7 @@ impl Driver {
         bucket: &Arc<BucketLog>,
         state: &mut State,
         is_pipelined: bool,
+        lock: &Held,
     ) -> Option<Unsealed> {
         if state.awaits_commit() {
             return None;
@@ -118,9 +126,25 @@ impl Driver {
             return None;
         }
         let batch = state.batch.as_mut()?;
-        batch.is_scheduled = true;
+        let was_scheduled = mem::replace(&mut batch.is_scheduled, true);
+        let is_large = batch.bytes >= BYTES_ENOUGH;
+        if is_direct && !is_large && lock.has_waiters() {
+            if !was_scheduled {
+                spawn(self.clone().linger(bucket.clone(), batch.number));
+            }
+            return None;
+        }
         let expects_more = is_pipelined || bucket.commands.load(Ordering::Relaxed) > 1;
-        Some(Unsealed { is_direct, is_large: batch.bytes >= BYTES_ENOUGH, expects_more })
+        Some(Unsealed { is_direct, is_large, expects_more })
+    }
+
+    /// Seals the batch with this ticket if it is still open later, because the commands that it waits for are slow or failed.
+    async fn linger(self: Arc<Self>, bucket: Arc<BucketLog>, ticket: u64) {
+        sleep(LINGER).await;
+        let is_open = bucket.lock().batch.as_ref().is_some_and(|it| it.number == ticket);
+        if is_open {
+            self.seal_all(vec![bucket]);
+        }
     }
 
     /// Has the batch of a command on `entity` sealed soon.

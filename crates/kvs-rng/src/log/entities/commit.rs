@@ -142,7 +142,7 @@ fn join(
         .for_each(|(name, _)| driver.watches.changed(name));
     let ticket = state.join_batch(guard.epoch, writes, (size, priority));
     guard.counts.apply();
-    let unsealed = driver.joined(bucket, &mut state, is_pipelined);
+    let unsealed = driver.joined(bucket, &mut state, is_pipelined, &guard.lock);
     let patience = state.read_patience();
     drop(state);
     let CommandGuard { bucket, until, session, pending, slot, lock, other_locks, .. } = guard;

@@ -118,3 +118,43 @@ async fn a_listing_includes_the_open_batch() {
     assert_eq!(page.names.len(), 1);
     pending.wait().await.unwrap();
 }
+
+/// Writes to the entity `a`, and holds its lock until `hold` finishes.
+async fn write_holding(logs: &Logs, hold: impl Future<Output = ()> + Send) {
+    let (entities, options) = (logs.entities(), CallOptions::default());
+    let command = entity::run(&*entities, *b"a", &options, |scope| async move {
+        hold.await;
+        scope.put(&Key::new("a", [0x10]), vec![0; 8]).await
+    });
+    command.await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn commands_that_queue_for_a_lock_share_a_direct_write() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    cluster.add(0, "a").await;
+    let logs = cluster.logs(0).unwrap();
+    sleep(Duration::from_secs(10)).await;
+    let (writes, began) = (logs.counters().writes, Instant::now());
+    // Other tasks run during each command, as they would on another thread.
+    let hold = async || {
+        for _ in 0..5 {
+            tokio::task::yield_now().await;
+        }
+    };
+    join_all((0..20).map(|_| write_holding(&logs, hold()))).await;
+    assert_eq!((logs.counters().writes - writes, began.elapsed()), (1, Duration::ZERO));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_waits_only_briefly_for_the_next_holder_of_its_lock() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    cluster.add(0, "a").await;
+    let logs = cluster.logs(0).unwrap();
+    sleep(Duration::from_secs(10)).await;
+    let began = Instant::now();
+    let first = write_holding(&logs, tokio::task::yield_now()).map(|()| began.elapsed());
+    let (took, ()) =
+        tokio::join!(biased; first, write_holding(&logs, sleep(Duration::from_secs(1))));
+    assert!(took < Duration::from_millis(10), "{took:?}");
+}
