@@ -218,25 +218,21 @@ impl FromRequest<App> for FullBody {
     }
 }
 
-/// Reads a body. One that arrives in one piece is not copied.
+/// Reads a body to its end, which completes the digest for an idempotency key. One that arrives in one piece is not copied.
 async fn read_all(body: Body) -> Result<Bytes, ApiError> {
     let failed = |error| {
         ApiError::bad_request(format!("cannot read the request body: {error}; nothing was done"))
     };
-    let (length, mut chunks, mut all) = (body.size_hint(), body.into_data_stream(), Vec::new());
-    let mut bytes = 0;
+    let (mut chunks, mut all, mut bytes) = (body.into_data_stream(), Vec::new(), 0);
     while let Some(chunk) = chunks.try_next().await.map_err(failed)? {
         bytes += chunk.len();
         if bytes > VALUE_BYTES_MAX {
             let problem = format!("the body exceeds {VALUE_BYTES_MAX} bytes; nothing was done");
             return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, problem));
         }
-        if length.exact() == Some(chunk.len() as u64) {
-            return Ok(chunk);
-        }
         all.push(chunk);
     }
-    Ok(all.concat().into())
+    Ok(if all.len() == 1 { all.swap_remove(0) } else { all.concat().into() })
 }
 
 impl Describe for FullBody {

@@ -62,6 +62,8 @@ async fn writes_of_several_steps_are_applied_once() {
         ("post", file, "c", " ten", 422, r#""changed":"no""#),
         ("put", file, "b", "one", 201, r#"{"size":3}"#),
         ("get", file, "b", "", 200, "one two"),
+        ("put", "/v1/records/a", "e", "one", 204, ""),
+        ("put", "/v1/records/a", "e", "two", 422, r#""changed":"no""#),
         // A request that changed nothing can be sent again.
         ("post", import, "d", "member,score\nann,x\n", 400, "nothing was changed"),
         ("post", import, "d", "member,score\nann,2\nann,3\n", 200, r#""merged":1"#),
