@@ -82,6 +82,7 @@ async fn delete(Store(kvs): Store, Path(key): Path<String>) -> ApiResult<NoConte
 pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::put("/v1/records/{key}", "put_record", "Sets a record", put)
+            .small()
             .with(&[TYPED, Parameter::TTL])
             .example_url("/v1/records/greeting")
             .example_body("hello"),
@@ -100,6 +101,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Deletes a record if it exists",
             delete,
         )
+        .small()
         .example_url("/v1/records/greeting"),
     ]
 }
