@@ -51,7 +51,7 @@ struct Output {
     /// The encoded frames, and how many of their bytes the stream has accepted.
     buffer: Vec<u8>,
     accepted: usize,
-    /// The error of a direct write, until the connection's task reports it.
+    /// Why the stream can't take another frame, such as the error of a direct write. The connection's task reports it.
     failure: Option<io::Error>,
     /// Whether a frame was written since the last tick.
     has_written: bool,
@@ -147,11 +147,14 @@ impl Output {
                 }
                 continue;
             }
+            // If this future is dropped halfway, no direct write may follow.
+            self.failure = Some(io::ErrorKind::Interrupted.into());
             unstalled(self.write_buffer()).await?;
             // Write in chunks, so that a slow peer isn't mistaken for a stalled one.
             for piece in frame.body.chunks(WRITE_BYTES) {
                 unstalled(self.stream.write_all(piece)).await?;
             }
+            self.failure = None;
         }
         unstalled(self.flush()).await
     }
@@ -242,6 +245,14 @@ mod tests {
             drop(sender);
         };
         tokio::join!(writer.run(&mut queue, KEEP_ALIVE), read).0.unwrap();
+    }
+
+    #[tokio::test]
+    async fn no_frame_follows_half_of_a_large_one() {
+        let (writer, _reader) = connection(1_000);
+        let large = Frame { body: vec![0; COPIED_BODY_MAX + 1], ..Frame::bare(Kind::Request) };
+        assert!(writer.0.output.lock().await.write([large]).now_or_never().is_none());
+        assert!(!writer.direct().try_write(&mut request(1), 100));
     }
 
     #[tokio::test]

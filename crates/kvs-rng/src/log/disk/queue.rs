@@ -120,7 +120,8 @@ impl WriteQueue {
     /// Returns whether the lane has work that could be written now.
     pub(crate) fn is_ready(&self, index: usize) -> bool {
         let lane = self.lanes.lock_at(index);
-        !lane.work.is_empty() && !lane.is_writing && !(index == 0 && self.is_merging())
+        let waits = lane.is_writing || index == 0 && self.is_merging();
+        !waits && !lane.work.is_empty()
     }
 
     /// Returns `true` if the lane has work and no task is writing it. The caller must then call
