@@ -194,7 +194,7 @@ fn families(options: &Options, horizon: &ExpiryHorizon) -> Vec<ColumnFamilyDescr
     let family = |name| {
         let mut options = options.clone();
         if name == RowKind::Log.name() {
-            options = with_insert_hints(&mut options).unwrap_or(options);
+            options = for_logs(&mut options).unwrap_or(options);
         }
         if expiry::KINDS.iter().any(|kind| kind.name() == name) {
             let horizon = horizon.clone();
@@ -211,11 +211,16 @@ fn families(options: &Options, horizon: &ExpiryHorizon) -> Vec<ColumnFamilyDescr
 }
 
 /// Makes the memtable remember its last insert position for each bucket's log. The keys of a log share six bytes and
-/// ascend, so an insert then needs no search of the skip list. The bindings have no setter for this option.
+/// ascend, so an insert then needs no search of the skip list.
+///
+/// It also limits the range tombstones in a memtable, because the first read after each new one sorts them all. The bindings have
+/// no setters for these options.
 ///
 /// Entity rows get no hints. The rows of a ranking are far apart, so hints slow down batches of fewer than about 40 scores.
-fn with_insert_hints(options: &mut Options) -> Result<Options, rocksdb::Error> {
-    options.get_options_from_string("memtable_insert_with_hint_prefix_extractor=fixed:6")
+fn for_logs(options: &mut Options) -> Result<Options, rocksdb::Error> {
+    options.get_options_from_string(
+        "memtable_insert_with_hint_prefix_extractor=fixed:6;memtable_max_range_deletions=4096",
+    )
 }
 
 /// Returns whether opening failed because a closed log is missing or shorter than its synced length, which RocksDB
@@ -232,8 +237,8 @@ mod tests {
     use crate::engine::tests::put;
 
     #[test]
-    fn rocksdb_accepts_the_option_for_insert_hints() {
-        with_insert_hints(&mut Tuning::default().options()).unwrap();
+    fn rocksdb_accepts_the_options_for_logs() {
+        for_logs(&mut Tuning::default().options()).unwrap();
     }
 
     #[test]
