@@ -4,6 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use super::header;
 use crate::batch::{Batch, Op};
 
 /// A row's value, or `None` for a delete.
@@ -18,8 +19,9 @@ const FEW: usize = 32;
 pub(super) enum WriteBuffer {
     /// One small or strictly sorted batch, which is passed on unchanged.
     Once(Batch),
-    /// Any other writes, with whether they all free space and whether a row was both put and deleted.
-    Rows { rows: Rows, makes_room: bool, is_folded: bool },
+    /// Any other writes, with whether they all free space, whether a row was both put and deleted, and whether they
+    /// [keep the due time](Batch::keeping_due_time).
+    Rows { rows: Rows, makes_room: bool, is_folded: bool, keeps_due_time: bool },
 }
 
 impl Default for WriteBuffer {
@@ -31,7 +33,7 @@ impl Default for WriteBuffer {
 impl WriteBuffer {
     /// Creates a buffer with these uncommitted rows.
     pub(super) fn over(rows: Rows) -> Self {
-        Self::Rows { rows, makes_room: false, is_folded: true }
+        Self::Rows { rows, makes_room: false, is_folded: true, keeps_due_time: false }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -71,9 +73,22 @@ impl WriteBuffer {
             return;
         }
         let is_first = self.is_empty();
+        // Only the header has the due time, so the reply to an idempotency key doesn't change it.
+        let kept_due_time = self.keeps_due_time()
+            && batch.ops().iter().all(|op| *op.clustering() != header::CLUSTERING);
         let (rows, makes_room, is_folded) = self.parts();
         *makes_room = batch.makes_room() && (is_first || *makes_room);
         *is_folded |= fold(rows, batch, replaced);
+        if let Self::Rows { keeps_due_time, .. } = self {
+            *keeps_due_time = kept_due_time;
+        }
+    }
+
+    fn keeps_due_time(&self) -> bool {
+        match self {
+            Self::Once(batch) => batch.keeps_due_time(),
+            Self::Rows { keeps_due_time, .. } => *keeps_due_time,
+        }
     }
 
     /// Returns the buffered keys that start with `prefix`, without it.
@@ -98,9 +113,10 @@ impl WriteBuffer {
 
     /// Converts the buffer into one batch.
     pub(super) fn into_batch(self) -> Batch {
+        let keeps_due_time = self.keeps_due_time();
         let (rows, makes_room, is_folded) = match self {
             Self::Once(batch) => return batch,
-            Self::Rows { rows, makes_room, is_folded } => (rows, makes_room, is_folded),
+            Self::Rows { rows, makes_room, is_folded, .. } => (rows, makes_room, is_folded),
         };
         let mut batch = Batch::new();
         batch.extend(rows.into_iter().map(|(clustering, value)| match value {
@@ -108,17 +124,22 @@ impl WriteBuffer {
             None => Op::Delete { clustering },
         }));
         let batch = if is_folded { batch.folded() } else { batch };
+        let batch = if keeps_due_time { batch.keeping_due_time() } else { batch };
         if makes_room { batch.making_room() } else { batch }
     }
 
     fn parts(&mut self) -> (&mut Rows, &mut bool, &mut bool) {
         loop {
             match self {
-                Self::Rows { rows, makes_room, is_folded } => return (rows, makes_room, is_folded),
+                Self::Rows { rows, makes_room, is_folded, keeps_due_time } => {
+                    // The caller may change the header.
+                    *keeps_due_time = false;
+                    return (rows, makes_room, is_folded);
+                }
                 Self::Once(batch) => {
                     let (makes_room, mut rows) = (batch.makes_room(), Rows::new());
                     let is_folded = fold(&mut rows, std::mem::take(batch), |_, _| {});
-                    *self = Self::Rows { rows, makes_room, is_folded };
+                    *self = Self::Rows { rows, makes_room, is_folded, keeps_due_time: false };
                 }
             }
         }
@@ -180,14 +201,19 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_keeps_the_due_time_only_without_other_writes() {
-        let (marked, other) =
-            (Batch::new().put("", "1").keeping_due_time(), Batch::new().put("", "2"));
-        assert!(!marked.clone().put("", "2").keeps_due_time());
-        for batches in [vec![&marked], vec![&other, &marked], vec![&marked, &other]] {
+    fn a_batch_keeps_the_due_time_unless_another_writes_the_header() {
+        let header = Batch::new().put(header::CLUSTERING, "1");
+        let (marked, row) = (header.clone().keeping_due_time(), Batch::new().put([0x10], "2"));
+        assert!(!marked.clone().put(header::CLUSTERING, "2").keeps_due_time());
+        for (batches, expected) in [
+            (vec![&marked], true),
+            (vec![&marked, &row, &row], true),
+            (vec![&header, &marked], false),
+            (vec![&marked, &row, &header, &row], false),
+        ] {
             let mut buffer = WriteBuffer::default();
             batches.iter().for_each(|batch| buffer.write(Batch::clone(batch)));
-            assert_eq!(buffer.into_batch().keeps_due_time(), batches.len() == 1);
+            assert_eq!(buffer.into_batch().keeps_due_time(), expected, "{batches:?}");
         }
     }
 
