@@ -10,7 +10,7 @@ use openraft::SnapshotPolicy;
 use serde::{Deserialize, Serialize};
 
 use super::error::ConsensusError;
-use super::runtime::SeamRuntime;
+use super::runtime::{RESPONSE_TIMEOUT, SeamRuntime};
 use crate::identity::NodeId;
 use crate::layout::Layout;
 
@@ -103,8 +103,8 @@ pub(crate) enum Decision {
 /// Raft timing and snapshot settings. They must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsensusConfig {
-    /// The leader's heartbeat interval, and its timeout for one response. Use a tenth to a quarter of the election
-    /// timeout. The default of 250 ms suits a single site.
+    /// The leader's heartbeat interval. Use a tenth to a quarter of the election timeout.
+    /// The default of 250 ms suits a single site.
     pub heartbeat: Duration,
     /// The minimum election timeout. Each node picks a random timeout between this and `election_max`. Must exceed
     /// `heartbeat`; default 1 s.
@@ -132,8 +132,6 @@ impl Default for ConsensusConfig {
 
 /// The upper limit for the election timeout.
 const ELECTION_MAX: Duration = Duration::from_secs(3600);
-/// The timeout for sending a snapshot.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of log entries per message.
 const APPEND_ENTRIES_MAX: u64 = 64;
 
@@ -150,7 +148,7 @@ impl ConsensusConfig {
             heartbeat_interval: ms(self.heartbeat),
             election_timeout_min: ms(self.election_min),
             election_timeout_max: ms(self.election_max),
-            install_snapshot_timeout: ms(SNAPSHOT_TIMEOUT),
+            install_snapshot_timeout: ms(RESPONSE_TIMEOUT),
             max_payload_entries: APPEND_ENTRIES_MAX,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries.max(1)),
             replication_lag_threshold: self.snapshot_entries.max(1).saturating_mul(2),

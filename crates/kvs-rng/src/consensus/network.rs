@@ -23,6 +23,7 @@ use tokio::time::Instant;
 use super::config::{Peer, RaftId, Snapshot, Types, Vote};
 use super::format::{self, FormatError};
 use super::published::Published;
+use super::runtime::RESPONSE_TIMEOUT;
 use super::wire::{Body, Refusal, Request, Response, SnapshotMessage};
 use crate::identity::NodeId;
 
@@ -164,12 +165,12 @@ pub(crate) struct PeerLink {
 }
 
 impl PeerLink {
-    async fn call(&self, body: Body, deadline: Duration) -> Result<Response, CallError> {
+    async fn call(&self, body: Body) -> Result<Response, CallError> {
         // The layout has a member's new address before Raft's membership does.
         let layout = self.caller.published.layout();
         let member = layout.as_ref().and_then(|layout| layout.member(self.target));
         let address = member.map_or(self.address, |member| member.address);
-        self.caller.call(Some(self.target), address, body, deadline).await
+        self.caller.call(Some(self.target), address, body, RESPONSE_TIMEOUT).await
     }
 }
 
@@ -185,9 +186,9 @@ impl RaftNetwork<Types> for PeerLink {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> RaftResult<AppendEntriesResponse<RaftId>> {
-        match self.call(Body::Append(request), option.hard_ttl()).await {
+        match self.call(Body::Append(request)).await {
             Ok(Response::Append(answer)) => Ok(answer),
             Ok(_) => Err(unreachable(&CallError::Mismatch).into()),
             Err(error) => Err(unreachable(&error).into()),
@@ -197,9 +198,9 @@ impl RaftNetwork<Types> for PeerLink {
     async fn vote(
         &mut self,
         request: VoteRequest<RaftId>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> RaftResult<VoteResponse<RaftId>> {
-        match self.call(Body::Vote(request), option.hard_ttl()).await {
+        match self.call(Body::Vote(request)).await {
             Ok(Response::Vote(answer)) => Ok(answer),
             Ok(_) => Err(unreachable(&CallError::Mismatch).into()),
             Err(error) => Err(unreachable(&error).into()),
@@ -220,11 +221,11 @@ impl RaftNetwork<Types> for PeerLink {
         vote: Vote,
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<SnapshotResponse<RaftId>, StreamingError<Types, Fatal<RaftId>>> {
         let message =
             SnapshotMessage { vote, meta: snapshot.meta, data: snapshot.snapshot.into_inner() };
-        let call = self.call(Body::Snapshot(Box::new(message)), option.hard_ttl());
+        let call = self.call(Body::Snapshot(Box::new(message)));
         let answer = tokio::select! {
             biased;
             closed = cancel => return Err(StreamingError::Closed(closed)),

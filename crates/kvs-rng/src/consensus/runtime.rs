@@ -11,6 +11,13 @@ use openraft::{AsyncRuntime, OptionalSend, TokioInstant};
 use rand_core::{Error, RngCore};
 use tokio::sync::oneshot;
 
+/// How long Raft waits for the response to a request.
+///
+/// `openraft` would wait for only one heartbeat interval, and then send the same entries again. Each entry holds a whole layout, so
+/// a node that is slow to store them would never catch up. A dead node needs no short timeout: the transport closes its connection,
+/// and elections have their own timer.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Tokio, with tasks and random numbers from `kvs_core::env`. Timers are tokio's own, which a
 /// simulation pauses.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -59,11 +66,12 @@ impl AsyncRuntime for SeamRuntime {
         tokio::time::sleep_until(deadline)
     }
 
+    /// `openraft` has no separate setting for the timeouts of its requests, so this lengthens them.
     fn timeout<R, F: Future<Output = R> + OptionalSend>(
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        tokio::time::timeout(duration, future)
+        tokio::time::timeout(duration.max(RESPONSE_TIMEOUT), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(

@@ -20,6 +20,9 @@ use crate::identity::NodeId;
 const LAG_MAX: u64 = 8;
 /// The maximum delay after a failed step.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The leader warns of a member that has lacked an entry for this long, and again at the longer interval.
+const STALLED_AFTER: Duration = Duration::from_secs(10);
+const WARNING_INTERVAL: Duration = Duration::from_secs(300);
 
 /// One node's reconciler task.
 pub(crate) struct VoterReconciler {
@@ -30,6 +33,29 @@ pub(crate) struct VoterReconciler {
     pub(crate) config: ConsensusConfig,
 }
 
+/// The nodes that are behind, each with the index that it has reached and the time of its next warning.
+#[derive(Default)]
+struct Stalls(BTreeMap<NodeId, (Option<u64>, Instant)>);
+
+impl Stalls {
+    /// Records the nodes that are `behind` now, and returns those for which a warning is due.
+    fn update(&mut self, behind: impl Iterator<Item = (NodeId, Option<u64>)>) -> Vec<NodeId> {
+        let (before, now, mut due) = (std::mem::take(&mut self.0), Instant::now(), Vec::new());
+        for (node, index) in behind {
+            let warn_at = match before.get(&node).filter(|(reached, _)| *reached == index) {
+                None => now + STALLED_AFTER,
+                Some((_, at)) if now < *at => *at,
+                Some(_) => {
+                    due.push(node);
+                    now + WARNING_INTERVAL
+                }
+            };
+            self.0.insert(node, (index, warn_at));
+        }
+        due
+    }
+}
+
 impl VoterReconciler {
     /// Runs until it is dropped or Raft stops.
     pub(crate) async fn run(self) {
@@ -37,6 +63,7 @@ impl VoterReconciler {
         let mut layouts = self.published.watch();
         let mut pause = self.config.heartbeat;
         let (mut leading_since, mut up_since) = (None, BTreeMap::new());
+        let mut stalls = Stalls::default();
         loop {
             if metrics.has_changed().is_err() {
                 return;
@@ -45,12 +72,14 @@ impl VoterReconciler {
             if !leads {
                 leading_since = None;
                 up_since.clear();
+                stalls = Stalls::default();
                 if metrics.changed().await.is_err() {
                     return;
                 }
                 continue;
             }
             let since = *leading_since.get_or_insert_with(Instant::now);
+            self.warn_of_stalls(&metrics.borrow().clone(), &mut stalls);
             let step = self.step(&metrics.borrow().clone(), since, &mut up_since);
             let Some(step) = step else {
                 pause = self.config.heartbeat;
@@ -74,6 +103,19 @@ impl VoterReconciler {
                 }
             };
             sleep(pause).await;
+        }
+    }
+
+    /// Logs the members that don't receive the log. `openraft`'s own messages are too many to show.
+    fn warn_of_stalls(&self, metrics: &RaftMetrics<RaftId, Peer>, stalls: &mut Stalls) {
+        let Some(layout) = self.published.layout() else { return };
+        let matched = metrics.replication.iter().flatten();
+        let matched = matched.map(|(id, matched)| (id.0, matched.map(|it| it.index)));
+        let behind =
+            matched.filter(|(id, index)| *id != self.id && *index < metrics.last_log_index);
+        for member in stalls.update(behind).into_iter().filter_map(|id| layout.member(id)) {
+            tracing::warn!(member = ?member.name, address = %member.address,
+                "a member has not confirmed the newest layout; check that it is running and reachable, and the load on its machine");
         }
     }
 
@@ -139,5 +181,22 @@ impl VoterReconciler {
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err("timed out waiting for a majority of the voters".to_owned()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_node_without_progress_is_reported() {
+        let [stalled, slow] = [1, 2].map(|byte| NodeId::from_bytes([byte; 16]));
+        let (mut stalls, mut reported) = (Stalls::default(), Vec::new());
+        for second in 0..400 {
+            let due = stalls.update([(stalled, None), (slow, Some(second / 5))].into_iter());
+            reported.extend(due.into_iter().map(|node| (node, second)));
+            sleep(Duration::from_secs(1)).await;
+        }
+        assert_eq!(reported, [(stalled, 10), (stalled, 310)]);
     }
 }

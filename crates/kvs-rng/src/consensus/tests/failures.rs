@@ -187,3 +187,14 @@ fn a_seed_replays() {
     let stories: BTreeSet<_> = (0..8).map(run).collect();
     assert!(stories.len() > 1, "the seed makes no difference");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_joins_although_responses_take_longer_than_a_heartbeat() {
+    let mut cluster = Cluster::of(2).await;
+    *cluster.net.delay.lock().unwrap() = cluster.config.heartbeat * 2;
+    for n in 3..=4 {
+        cluster.start(n).await;
+        cluster.node(n).join(&member(n), &[address(1)], Duration::from_secs(10)).await.unwrap();
+        cluster.settled(1..=n).await;
+    }
+}

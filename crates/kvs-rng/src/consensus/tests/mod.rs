@@ -60,6 +60,8 @@ struct Net {
     nodes: Mutex<BTreeMap<NodeId, Arc<Consensus>>>,
     addresses: Mutex<BTreeMap<SocketAddr, NodeId>>,
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
+    /// The extra time that every request takes.
+    delay: Mutex<Duration>,
 }
 
 impl Net {
@@ -82,7 +84,8 @@ impl Link for NetLink {
         request: Vec<u8>,
         _deadline: Duration,
     ) -> Result<Vec<u8>, LinkError> {
-        sleep(Duration::from_millis(1)).await;
+        let delay = *self.net.delay.lock().unwrap();
+        sleep(Duration::from_millis(1) + delay).await;
         let there = self.net.addresses.lock().unwrap().get(&address).copied();
         let there = there.filter(|there| to.is_none_or(|to| to == *there));
         let there = there.filter(|there| self.net.connected(self.me, *there));
