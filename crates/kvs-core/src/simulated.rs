@@ -22,6 +22,10 @@ pub enum Safeguard {
     ClosingsWait,
     /// A replacement that has lost its watch compares the contents.
     LostWatches,
+    /// A node's timeouts grow with its scheduling delay.
+    StretchedTimeouts,
+    /// A command that reads many rows lets other tasks run.
+    YieldingCommands,
 }
 
 impl Safeguard {

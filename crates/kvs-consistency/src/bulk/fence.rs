@@ -14,6 +14,7 @@ use kvs_core::{CallOptions, DbaError, Result};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
+use super::retry::OutageRetry;
 use crate::executor::{Executor, Transaction};
 use crate::protocol::{BuildCommand, Unchanged, Watched};
 use crate::registry::Command;
@@ -70,16 +71,20 @@ impl Fence {
         Ok(())
     }
 
-    /// Keeps renewing the fences during `work`, which is cancelled if that fails.
+    /// Keeps renewing the fences during `work`, which is cancelled if that fails for good. A renewal that is only late
+    /// is repeated, and then shows whether an entity has changed.
     pub async fn during<T, E: From<DbaError>>(
         &self,
         work: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         let renewing = async {
+            let mut retry = OutageRetry::new();
             loop {
                 sleep(PAUSE).await;
-                if let Err(error) = self.renew().await {
-                    return error;
+                match self.renew().await {
+                    Ok(()) => retry = OutageRetry::new(),
+                    Err(error) if retry.pause(&error).await => {}
+                    Err(error) => return error,
                 }
             }
         };

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
+use tokio::task::coop::consume_budget;
 
 use super::ranks::RankedWrites;
 use super::undo::{Marked, UndoLog};
@@ -19,10 +21,17 @@ use crate::options::CallOptions;
 use crate::page::Page;
 use crate::rank::Ranks;
 use crate::scan::{Order, Range, ResumeToken, Scan, is_empty};
+use crate::simulated::Safeguard;
 use crate::stream;
+
+/// A scope yields to other tasks after reading this many rows. That is also the budget that tokio gives a task.
+const READS_PER_YIELD: usize = 128;
 
 /// The rows of one entity as its running command sees them: the committed rows, overlaid with the command's own writes.
 /// Writes are buffered until the command is submitted.
+///
+/// A read of a row in memory never has to wait, so a long command would keep its thread from the node's connections and timers.
+/// A scope therefore yields now and then. Short commands never do.
 pub struct Scope {
     name: Arc<[u8]>,
     rows: Arc<dyn Dba>,
@@ -32,13 +41,15 @@ pub struct Scope {
     /// Locked after `written`, if both are held.
     undo_log: Option<Mutex<UndoLog>>,
     holds_lock: bool,
+    /// The number of rows read since the last yield.
+    reads: AtomicUsize,
 }
 
 impl Scope {
     /// Creates a scope for the entity `name` over the committed `rows`. The caller holds the entity's lock.
     pub fn new(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
-        let (written, ranked_writes) = Default::default();
-        Self { name: name.into(), rows, written, ranked_writes, undo_log: None, holds_lock: true }
+        let (name, (written, ranked_writes, reads)) = (name.into(), Default::default());
+        Self { name, rows, written, ranked_writes, undo_log: None, holds_lock: true, reads }
     }
 
     /// Creates a scope for a caller that doesn't hold the entity's lock, and will discard the writes.
@@ -153,6 +164,22 @@ impl Scope {
         self.written().get(clustering).map(|written| Ok(written.map(<[u8]>::to_vec)))
     }
 
+    /// Counts `rows` as read, and returns whether it is time to yield.
+    fn count_reads(&self, rows: usize) -> bool {
+        self.reads.fetch_add(rows, Ordering::Relaxed) + rows >= READS_PER_YIELD
+    }
+
+    /// Counts `rows` as read, and yields if it is time to. It does so by spending the task's budget, which spares a task
+    /// that is [unconstrained](tokio::task::coop::unconstrained) because it can't wait.
+    async fn pace(&self, rows: usize) {
+        if self.count_reads(rows) && Safeguard::YieldingCommands.is_on() {
+            self.reads.store(0, Ordering::Relaxed);
+            for _ in 0..READS_PER_YIELD {
+                consume_budget().await;
+            }
+        }
+    }
+
     /// Checks a batch and adds it.
     fn buffer(&self, partition: &[u8], batch: Batch) -> Result<()> {
         batch.check()?;
@@ -177,6 +204,7 @@ impl Scope {
 #[async_trait]
 impl Dba for Scope {
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
+        self.pace(1).await;
         if let Some(buffered) = self.buffered(key.partition(), key.clustering()) {
             return buffered;
         }
@@ -184,6 +212,9 @@ impl Dba for Scope {
     }
 
     fn try_get(&self, partition: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        if self.count_reads(1) {
+            return None;
+        }
         self.buffered(partition, clustering).or_else(|| self.rows.try_get(partition, clustering))
     }
 
@@ -229,6 +260,7 @@ impl Dba for Scope {
         stream::filled(scan, |scan| async move {
             let range = scan.remaining()?;
             let committed = self.rows.scan_with(partition, &scan, options).await?;
+            self.pace(committed.len() + 1).await;
             let mut written = self.written();
             if written.is_empty() || is_empty(&range) {
                 return Ok(committed);
@@ -315,6 +347,41 @@ mod tests {
             next = page.resume.map(|token| scan.resume(token));
         }
         rows
+    }
+
+    /// Returns how often `work` has returned to the runtime.
+    async fn yields(work: impl Future<Output = ()>) -> usize {
+        let (mut work, mut polls) = (std::pin::pin!(work), 0);
+        std::future::poll_fn(|context| {
+            polls += 1;
+            work.as_mut().poll(context)
+        })
+        .await;
+        polls - 1
+    }
+
+    #[tokio::test]
+    async fn only_long_commands_yield() {
+        let store = Arc::new(Store::memory().rows(RowKind::Entity));
+        let page = (0..200_u8).fold(Batch::new(), |batch, row| batch.put([0x10, row], "value"));
+        store.write(b"e", page).await.unwrap();
+        let rows = || crate::entity::Rows::new(store.clone(), b"e").buffered().1;
+        let get = async |count| {
+            let rows = rows();
+            for _ in 0..count {
+                assert!(rows.row(&[0x10, 7]).await.unwrap().is_some());
+            }
+        };
+        let scan = async {
+            let rows = rows();
+            for _ in 0..10 {
+                assert_eq!(rows.scan(&Scan::all().limit(200)).await.unwrap().len(), 200);
+            }
+        };
+        assert_eq!(yields(get(100)).await, 0);
+        assert!(yields(get(10 * READS_PER_YIELD)).await >= 9);
+        assert!(yields(scan).await >= 9);
+        assert_eq!(yields(tokio::task::coop::unconstrained(get(1_000))).await, 0);
     }
 
     fn ops() -> impl Strategy<Value = Vec<(u8, Option<u8>)>> {

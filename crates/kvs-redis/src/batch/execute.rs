@@ -5,6 +5,7 @@
 //! runtime's thread.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use kvs::entities::{Bytes, Executor, LockSet, Unchanged};
 use kvs::env::Backoff;
 use kvs::{CallOptions, Database, DbaError, Outcome};
 use kvs_frontend::access::users::User;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::result::BatchResult;
 use super::script_host;
@@ -210,7 +211,7 @@ impl Batch {
                     &locks,
                     &deferred,
                     reply,
-                    (placement, script_time(options)),
+                    (placement, running_time(options)),
                 )
                 .await;
                 // The commit of a failed transaction reports the cause.
@@ -259,9 +260,16 @@ impl Step {
     }
 }
 
-/// Returns how long scripts may run, so that the commit still meets the deadline.
-fn script_time(options: &CallOptions) -> Duration {
+/// Returns how long scripts and commands may run, so that the commit still meets the deadline.
+fn running_time(options: &CallOptions) -> Duration {
     options.deadline.unwrap_or_default().saturating_sub(COMMIT_TIME).max(FIRST_ATTEMPT)
+}
+
+/// Returns whether a transaction runs on the node of a ring that owns its keys. There a command waits for no other node, so
+/// if it is late, it needs a longer deadline. Elsewhere the cause may be an outage, and each step has its own deadline.
+fn is_at_owner(server: &Server, locks: &LockSet) -> bool {
+    let owners = server.peers.owners.get();
+    owners.zip(locks.names().first()).is_some_and(|(owners, name)| owners.region.is_here(name))
 }
 
 /// Returns the result of a batch that has written `reply`.
@@ -321,16 +329,23 @@ async fn run_steps(
             Step::Next(request) => {
                 let request: Vec<_> =
                     request.iter().map(|Bytes(argument)| argument.clone()).collect();
-                let (server, transaction) = (server.clone(), Some(transaction.clone()));
+                let transaction = Some(transaction.clone());
                 let mut call =
-                    Call::new(server, transaction, reply.protocol, database, user.clone());
+                    Call::new(server.clone(), transaction, reply.protocol, database, user.clone());
                 (call.origin, call.deferred) = (Origin::Transaction, Some(deferred.clone()));
                 let command = Sender::of(&call).admit(&request)?;
                 let result = if command.has(Flag::RunsScript) {
                     let time = (started, time);
                     Box::pin(script_host::run(call, request, locks, time, placement)).await?
                 } else {
-                    let result = runner::run(command, call, request).await;
+                    let mut running = pin!(runner::run(command, call, request));
+                    let result = match timeout_at(started + time, &mut running).await {
+                        Ok(result) => result,
+                        Err(_) if is_at_owner(server, locks) => {
+                            return Err(ErrorReply::script_timeout(time));
+                        }
+                        Err(_) => running.await,
+                    };
                     result.error().and_then(ErrorReply::abort).map_or(Ok(result), Err)?
                 };
                 reply.append_response(result);

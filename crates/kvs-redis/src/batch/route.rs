@@ -42,15 +42,19 @@ pub(crate) fn run_for_handler<'a>(
 
 /// Executes a batch atomically, locally or on the owner of its keys.
 ///
-/// Only scripts that turn out to be long get a long deadline, so that an outage still fails all others within seconds.
+/// Only scripts and commands that turn out to be long get a long deadline, so that an outage still fails all others within seconds.
 async fn run(mut batch: Batch, server: &Arc<Server>, options: &CallOptions) -> BatchResult {
     let (may_wait, mut options, mut fence) =
         (options.deadline.is_none(), options.clone(), FenceWait::default());
     options.fails_if_fenced |= may_wait;
     loop {
         match attempt(&mut batch, server, &options).await {
-            Err(error) if error.detail() == Detail::ScriptTimeout && options.deadline.is_none() => {
+            Err(error) if error.detail() == Detail::RanTooLong && options.deadline.is_none() => {
                 options.deadline = Some(server.scripts.long_attempt() + COMMIT_TIME);
+            }
+            Err(error) if error.detail() == Detail::RanTooLong && !batch.has_script() => {
+                let cause = "the command ran for too long; use smaller keys, or check the load on their owner";
+                return Err(ErrorReply::unavailable(cause).with_detail(Detail::RanTooLong));
             }
             Err(error) if error.detail() == Detail::Fenced && may_wait && fence.pause().await => {}
             result => return result,

@@ -47,7 +47,7 @@ pub(crate) use inline::{Placement, run_command};
 
 /// The default limit of a script's [`cpu_time`].
 pub(crate) const TIME_MAX: Duration = Duration::from_secs(5);
-/// How long the scripts of one transaction may take at first, which fits into the deadline of any command.
+/// How long the scripts and commands of one transaction may take at first, which fits into the deadline of any command.
 pub(crate) const FIRST_ATTEMPT: Duration = Duration::from_secs(2);
 /// If that is too short, they run again for this many times the limit of their CPU time.
 const LONG_ATTEMPT_FACTOR: u32 = 12;

@@ -72,8 +72,8 @@ pub(crate) enum Detail {
     Fenced,
     /// The owner of the keys can't run a command that another node has sent. Nothing was changed.
     Unsupported,
-    /// A script was stopped because of its deadline, and not for its CPU time. Its transaction was discarded.
-    ScriptTimeout,
+    /// A script or a long command was stopped because of its deadline, and not for its CPU time. Its transaction was discarded.
+    RanTooLong,
 }
 
 /// The result of a handler. On success, the handler has written its complete reply.
@@ -110,10 +110,10 @@ impl ErrorReply {
         Self::new(UNKNOWN_COMMAND).with_detail(Detail::Unsupported)
     }
 
-    /// Returns the error for scripts that have run for longer than `time`.
+    /// Returns the error for scripts or commands that have run for longer than `time`. Nodes of all releases recognize its text.
     pub(crate) fn script_timeout(time: Duration) -> Self {
         Self::new(format!("{TIMED_OUT} {time:.0?}; nothing was changed"))
-            .with_detail(Detail::ScriptTimeout)
+            .with_detail(Detail::RanTooLong)
     }
 
     /// Returns the error of a transaction in which a command has failed with this one, or `None` if the transaction continues.

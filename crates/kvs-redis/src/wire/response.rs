@@ -107,7 +107,7 @@ fn decode_error(text: String) -> ErrorReply {
     } else if [UNSUPPORTED, UNKNOWN_COMMAND].contains(&error) {
         Detail::Unsupported
     } else if error.starts_with(TIMED_OUT) {
-        Detail::ScriptTimeout
+        Detail::RanTooLong
     } else if decoded.code() == ErrorCode::Unavailable && error.contains(FENCED) {
         Detail::Fenced
     } else if decoded.prefix() == "ERR"

@@ -109,9 +109,7 @@ async fn run(server: &Arc<Server>, message: Requests, deadline: Instant) -> Vec<
 
 /// Returns whether the sender has to run a command individually, which gives it more time.
 pub(super) fn needs_more_time(reply: &Response) -> bool {
-    reply
-        .error()
-        .is_some_and(|error| matches!(error.detail(), Detail::ScriptTimeout | Detail::Fenced))
+    reply.error().is_some_and(|error| matches!(error.detail(), Detail::RanTooLong | Detail::Fenced))
 }
 
 /// Returns the result of each command. If the replies are too large, it omits those that the sender can get again, the largest
