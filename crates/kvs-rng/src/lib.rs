@@ -44,6 +44,7 @@ pub mod node;
 pub mod peers;
 mod rare_cell;
 pub mod replica;
+mod scheduling;
 #[cfg(test)]
 mod tests;
 mod throttle;

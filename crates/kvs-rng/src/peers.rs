@@ -8,6 +8,7 @@ use thiserror::Error;
 
 use crate::identity::NodeId;
 use crate::layout::{Layout, Level};
+use crate::scheduling::SchedulingDelay;
 
 /// RPC to the other nodes.
 #[async_trait]
@@ -23,6 +24,12 @@ pub trait Peers: Send + Sync + 'static {
 
     /// Returns whether `node` appears to be up. This is only a routing hint.
     fn is_up(&self, node: NodeId) -> bool;
+
+    /// Returns this node's scheduling delay, which stretches the timeouts of its callers.
+    #[doc(hidden)]
+    fn scheduling_delay(&self) -> SchedulingDelay {
+        SchedulingDelay::default()
+    }
 
     /// Returns the protocol version of `node`, if it is known.
     #[deprecated(since = "0.1.2", note = "the ring never calls it")]

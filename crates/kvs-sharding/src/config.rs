@@ -13,7 +13,8 @@ pub const TEXT_BYTES_MAX: usize = 1 << 10;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Config {
-    /// The default deadline of a message, from `send` to its reply. At most [`DEADLINE_MAX`]. Default 5 s.
+    /// The default deadline of a message, from `send` to its reply. At most [`DEADLINE_MAX`]. Default 5 s. A node on
+    /// a busy machine waits up to eight times as long.
     pub deadline: Duration,
     /// The maximum number of messages that this node has in flight for one entity. Further callers wait in order until
     /// their deadline. At least 1. Default 64.

@@ -81,7 +81,10 @@ impl<M: Value, R: Value> Region<M, R> {
 
     /// Returns the deadline of a message with these options.
     pub fn deadline(&self, options: &CallOptions) -> Duration {
-        options.deadline.unwrap_or(self.config.deadline).min(DEADLINE_MAX)
+        options
+            .deadline
+            .unwrap_or_else(|| self.route.stretch(self.config.deadline))
+            .min(DEADLINE_MAX)
     }
 
     /// Returns whether this node believes that it owns the entity `id`. The owner can change at any time.
@@ -126,6 +129,11 @@ pub(crate) trait Route<M, R>: Send + Sync + 'static {
 
     fn other_owner(&self, _entity: &[u8]) -> Option<[u8; 16]> {
         None
+    }
+
+    /// Returns how long to wait now for something that gets `timeout` on an idle machine.
+    fn stretch(&self, timeout: Duration) -> Duration {
+        timeout
     }
 
     fn entities(&self) -> usize;

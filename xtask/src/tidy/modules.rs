@@ -21,6 +21,7 @@ pub(super) const MODULES: &[Layer] = &[
     module("watch_cell", "a value whose changes tasks can await", &[]),
     module("rare_cell", "a mutex that readers skip while it is empty", &[]),
     module("throttle", "the rate limit for background transfers", &[]),
+    module("scheduling", "the delay of this node's tasks, which stretches its timeouts", &[]),
     module("hash", "the mapping from partitions to buckets", &[]),
     module("identity", "node and cluster ids, incarnations", &[]),
     module(
@@ -43,17 +44,17 @@ pub(super) const MODULES: &[Layer] = &[
     module(
         "peers",
         "traits for calling other nodes and for reading the layout",
-        &["identity", "layout"],
+        &["scheduling", "identity", "layout"],
     ),
     module(
         "transport",
         "frames, handshake, Noise and TLS, calls. **Invariant:** a failed call says whether it may have been executed",
-        &["watch_cell", "identity"],
+        &["watch_cell", "scheduling", "identity"],
     ),
     module(
         "membership",
         "gossip, a state machine over `foca`. **Invariant:** no replica set depends on it",
-        &["identity"],
+        &["scheduling", "identity"],
     ),
     module(
         "consensus",
@@ -81,6 +82,7 @@ pub(super) const MODULES: &[Layer] = &[
             "watch_cell",
             "rare_cell",
             "throttle",
+            "scheduling",
             "hash",
             "identity",
             "layout",
@@ -95,6 +97,7 @@ pub(super) const MODULES: &[Layer] = &[
         &[
             "bytes",
             "throttle",
+            "scheduling",
             "hash",
             "identity",
             "layout",
@@ -112,6 +115,7 @@ pub(super) const MODULES: &[Layer] = &[
         &[
             "bytes",
             "watch_cell",
+            "scheduling",
             "hash",
             "identity",
             "layout",
@@ -369,6 +373,7 @@ pub(super) const CORE: &[Layer] = &[
         "entity",
         "serialized execution of commands over any `Dba`",
         &[
+            "simulated",
             "shards",
             "batch",
             "limits",

@@ -68,6 +68,7 @@ impl Leases {
                     Stepped::Open(seen, open) => {
                         let id = env.random.next_u64();
                         self.keep(
+                            store,
                             id,
                             Lease { turn: open.into_turn(), names, granted: Instant::now() },
                         );
@@ -81,7 +82,7 @@ impl Leases {
                 let (turn, terms) = lease.map(|it| (it.turn, (it.names, it.granted))).unzip();
                 match (run_step(store, turn, step, digest, &options, env).await?, terms) {
                     (Stepped::Open(seen, open), Some((names, granted))) => {
-                        self.keep(id, Lease { turn: open.into_turn(), names, granted });
+                        self.keep(store, id, Lease { turn: open.into_turn(), names, granted });
                         Ok((Answer::value(seen), None))
                     }
                     (stepped, _) => Ok(stepped.unlock(store)),
@@ -95,8 +96,9 @@ impl Leases {
     }
 
     /// Holds the locks until the next step takes them or the lease expires.
-    fn keep(&self, id: u64, lease: Lease) {
-        let expiry = (Instant::now() + IDLE_MAX).min(lease.granted + AGE_MAX);
+    fn keep(&self, store: &dyn EntityStore, id: u64, lease: Lease) {
+        let [idle_max, age_max] = [IDLE_MAX, AGE_MAX].map(|time| store.cluster().stretch(time));
+        let expiry = (Instant::now() + idle_max).min(lease.granted + age_max);
         let leases = Arc::downgrade(&self.0);
         // Lock the table first, so that the expiry task can't run before the lease is inserted.
         let mut table = self.0.lock();

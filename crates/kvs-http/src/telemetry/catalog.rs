@@ -191,6 +191,11 @@ const METRICS: &[(&str, Kind, &str)] = &[
     ("kvs_peer_errors_total", Counter, "Peer connections that broke or could not be established."),
     ("kvs_peers_relayed", Gauge, "Members that this node reaches only through a third node."),
     (
+        "kvs_scheduling_delay_seconds",
+        Gauge,
+        "How late this node's timers have recently fired. From 40 ms on, its timeouts are longer.",
+    ),
+    (
         "kvs_clock_lead_seconds",
         Gauge,
         "How far the ring's time is ahead of the members' system clocks, because they went back.",

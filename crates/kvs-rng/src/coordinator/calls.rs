@@ -123,7 +123,7 @@ impl Coordinator {
             rows: number(rows),
             bytes: number(bytes),
         })?;
-        let until = later(self.inner.gather_timeout);
+        let until = later(self.gather_timeout());
         let answer: Flagged<ItemsResponse> = self.call(node, message::PAGE, body, until).await?;
         let Flagged { held: ItemsResponse { items, more }, is_whole } = answer;
         Ok(Flagged { held: (read_items(items)?, more), is_whole })
@@ -146,7 +146,7 @@ impl Coordinator {
             after: after.map(Into::into),
             rows: u32::try_from(rows).unwrap_or(u32::MAX),
         })?;
-        let until = later(self.inner.gather_timeout);
+        let until = later(self.gather_timeout());
         let answer: Flagged<ItemsResponse> = self.call(node, message::KEYS, body, until).await?;
         let Flagged { held: ItemsResponse { items, more }, is_whole } = answer;
         Ok(Flagged { held: (read_items(items)?, more), is_whole })
@@ -167,7 +167,7 @@ impl Coordinator {
         since: u64,
     ) -> Result<Flagged<Leaves>, Failure> {
         let body = message::encode(&BucketRequest { layout: since, bucket: bucket.0 })?;
-        let until = later(self.inner.gather_timeout);
+        let until = later(self.gather_timeout());
         self.call(node, message::DIGESTS, body, until).await
     }
 
@@ -180,7 +180,7 @@ impl Coordinator {
         let buckets = buckets.iter().map(|bucket| bucket.0).collect();
         let layout = self.layout().map_or(0, |layout| layout.version());
         let request = BucketsRequest { layout, buckets };
-        let until = later(self.inner.gather_timeout);
+        let until = later(self.gather_timeout());
         self.call(node, message::SUMS, message::encode(&request)?, until).await
     }
 
@@ -209,7 +209,7 @@ impl Coordinator {
             rows: number(rows),
             bytes: number(bytes),
         };
-        let until = later(self.inner.gather_timeout);
+        let until = later(self.gather_timeout());
         let body = message::encode(&request)?;
         let answer: Flagged<RowsButResponse> =
             self.call(node, message::ROWS_BUT, body, until).await?;
@@ -242,7 +242,7 @@ impl Coordinator {
         since: u64,
         items: &[Item],
     ) -> Result<(), Failure> {
-        let until = later(self.inner.gather_timeout);
+        let until = later(self.gather_timeout());
         self.store_at(node, bucket, since, items, MESSAGE_BYTES, until).await.map(drop)
     }
 

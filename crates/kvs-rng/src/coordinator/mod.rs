@@ -84,6 +84,7 @@ use crate::hints::Hints;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::replica::Replica;
+use crate::scheduling::SchedulingDelay;
 use crate::throttle::Throttle;
 use limits::InFlight;
 use streaming::Received;
@@ -122,6 +123,7 @@ struct Inner {
     hints: Hints,
     env: Env,
     gather_timeout: Duration,
+    delay: SchedulingDelay,
     in_flight: InFlight,
     meters: Meters,
     throttle: Throttle,
@@ -148,6 +150,7 @@ impl Coordinator {
         let inner = Inner {
             id,
             replica,
+            delay: peers.scheduling_delay(),
             peers,
             layouts,
             hints,
@@ -213,9 +216,14 @@ impl Coordinator {
         }
     }
 
+    /// Returns the default timeout of a call, which is longer on a busy machine.
+    fn gather_timeout(&self) -> Duration {
+        self.inner.delay.stretch(self.inner.gather_timeout)
+    }
+
     /// Returns the deadline of a call that starts now.
     fn until(&self, operation: &'static str, options: &CallOptions) -> Result<Instant, RingError> {
-        let wait = options.deadline.unwrap_or(self.inner.gather_timeout);
+        let wait = options.deadline.unwrap_or_else(|| self.gather_timeout());
         if wait.is_zero() {
             return Err(RingError::Deadline { operation });
         }

@@ -98,7 +98,7 @@ impl Coordinator {
         let others = layout.replicas(bucket).iter().filter(|node| **node != self.id());
         let mut tally = Tally { silent: others.copied().collect(), ..Tally::default() };
         // Slow replicas may take longer than the caller's deadline.
-        let until_stored = until.max(later(self.inner.gather_timeout));
+        let until_stored = until.max(later(self.gather_timeout()));
         let items: Arc<[Item]> = items.into();
         let mut pending: Pending<Vec<Item>> = Pending::new();
         let mut more = Vec::new();

@@ -220,7 +220,7 @@ impl Coordinator {
         let Some(permit) = self.inner.in_flight.forwarded(bytes) else {
             return Err(Failure::Rejected(RingError::Busy { operation: "write" }.to_response()));
         };
-        let until = later(Duration::from_millis(deadline_ms).min(self.inner.gather_timeout * 10));
+        let until = later(Duration::from_millis(deadline_ms).min(self.gather_timeout() * 10));
         let this = self.clone();
         let written = uncancelled(async move {
             let _permit = permit;

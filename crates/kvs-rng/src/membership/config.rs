@@ -92,7 +92,8 @@ pub struct Timing {
     /// slowest normal round trip. Default 200 ms.
     pub probe_timeout: Duration,
     /// How long a suspected node has to refute the suspicion, in clusters of up to ten nodes. It grows with the
-    /// logarithm of the cluster size. It should exceed any process pause that must be tolerated. Default 1.5 s.
+    /// logarithm of the cluster size. It should exceed any process pause that must be tolerated. A node on a busy machine
+    /// waits longer. Default 1.5 s.
     pub suspicion: Duration,
     /// How often pending updates are gossiped to three members. Default 200 ms.
     pub gossip_period: Duration,

@@ -22,6 +22,7 @@ use super::rejoin_limit::RejoinLimit;
 use super::timers::{Due, Timers};
 use super::view::{Counters, Members};
 use crate::identity::NodeId;
+use crate::scheduling::SchedulingDelay;
 
 /// How long to wait for further new members before sending this node's advert.
 const JOIN_DEBOUNCE: Duration = Duration::from_millis(500);
@@ -37,6 +38,8 @@ pub(crate) struct Gossip {
     detector: Detector,
     runtime: AccumulatingRuntime<Identity>,
     timing: Timing,
+    /// Stretches the time that a suspect has to refute.
+    pub(super) delay: SchedulingDelay,
     pub(super) envelope: Envelope,
     random: Arc<dyn Random>,
     seeds: BTreeSet<SocketAddr>,
@@ -70,6 +73,7 @@ impl Gossip {
             detector: detector::detector(identity, config, adverts.clone(), &*random),
             runtime: AccumulatingRuntime::new(),
             timing,
+            delay: SchedulingDelay::default(),
             envelope,
             random,
             seeds: BTreeSet::new(),
@@ -342,6 +346,8 @@ impl Gossip {
             self.send(to.address, &Message::Gossip(&packet));
         }
         while let Some((after, timer)) = self.runtime.to_schedule() {
+            let is_suspicion = matches!(timer, Timer::ChangeSuspectToDown { .. });
+            let after = if is_suspicion { self.delay.stretch(after) } else { after };
             self.timers.arm(Due::Detector(timer), now.saturating_add(after));
         }
         while let Some(notification) = self.runtime.to_notify() {

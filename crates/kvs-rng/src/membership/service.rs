@@ -20,6 +20,7 @@ use super::limits::{DATAGRAM_MAX, RECEIVE_BURST};
 use super::view::{Counters, Members};
 use super::warnings::DropWarnings;
 use crate::identity::NodeId;
+use crate::scheduling::SchedulingDelay;
 
 /// How long a send may wait for buffer space before the datagram is dropped.
 const SEND_TIMEOUT: Duration = Duration::from_millis(100);
@@ -118,6 +119,11 @@ impl Membership {
     /// Replaces the keys. The first encrypts, and any of them decrypts.
     pub(crate) fn set_keys(&self, keys: &[GossipKey]) {
         self.shared.gossip.lock().envelope.set_keys(keys);
+    }
+
+    /// Gives suspects more time while this node's own tasks run late.
+    pub(crate) fn allow_for(&self, delay: SchedulingDelay) {
+        self.shared.gossip.lock().delay = delay;
     }
 
     /// Announces that this node is leaving, so that peers mark it down immediately, and stops gossiping.

@@ -24,7 +24,7 @@ use crate::consensus::{Admission, Denial};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Member};
 use crate::transport::handshake::{Cause, HandshakeError};
-use crate::transport::{CallError, Channel, ConnectError};
+use crate::transport::{CallError, ConnectError};
 
 /// The timeout and the number of attempts for identifying the node at an address. Their product is less than the
 /// timeout of a layout change.
@@ -104,8 +104,7 @@ impl AdmissionControl {
             let dispatcher = self.dispatcher.upgrade().ok_or("the node is shutting down")?;
             return freeze(&dispatcher, &request).await.map_err(|fault| fault.to_string());
         }
-        let how = (Channel::Control, methods::FREEZE);
-        let call = self.client.call(member.id, member.address, how, request, ASK_TIMEOUT);
+        let call = self.client.ask(member, methods::FREEZE, request, ASK_TIMEOUT);
         call.await.map_err(|error| error.to_string())
     }
 
@@ -114,9 +113,8 @@ impl AdmissionControl {
         &self,
         members: impl Iterator<Item = &'a Member>,
     ) -> Vec<Result<Vec<u8>, CallError>> {
-        let how = (Channel::Control, methods::ARRIVALS);
         let probes =
-            members.map(|it| self.client.call(it.id, it.address, how, Vec::new(), ASK_TIMEOUT));
+            members.map(|it| self.client.ask(it, methods::ARRIVALS, Vec::new(), ASK_TIMEOUT));
         join_all(probes).await
     }
 

@@ -11,8 +11,10 @@ use super::{methods, relay};
 use crate::consensus::{self, LinkError};
 use crate::coordinator::message;
 use crate::identity::NodeId;
+use crate::layout::Member;
 use crate::membership::{Members, Membership};
 use crate::peers::{PeerError, Peers};
+use crate::scheduling::SchedulingDelay;
 use crate::transport::{CallError, Channel, Fault, Target, Transport};
 
 /// Calls other nodes by id. It prefers the address from gossip, which learns of a new address before the layout does.
@@ -30,6 +32,18 @@ impl PeerClient {
     /// Returns a node's address according to gossip, or `None` if it appears to be down.
     pub(super) fn address(&self, node: NodeId) -> Option<SocketAddr> {
         self.seen.borrow().get(&node).map(|seen| seen.address)
+    }
+
+    /// Calls a member on the control channel. The `timeout` is that of an idle machine.
+    pub(super) async fn ask(
+        &self,
+        member: &Member,
+        method: u16,
+        body: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, CallError> {
+        let (how, deadline) = ((Channel::Control, method), self.transport.delay.stretch(timeout));
+        self.call(member.id, member.address, how, body, deadline).await
     }
 
     /// Calls `to`, which is at `known` unless gossip has seen it elsewhere. Uses a relay if the direct link is cut.
@@ -118,6 +132,10 @@ impl Peers for Replicas {
 
     fn is_up(&self, node: NodeId) -> bool {
         self.client.address(node).is_some()
+    }
+
+    fn scheduling_delay(&self) -> SchedulingDelay {
+        self.client.transport.delay.clone()
     }
 }
 

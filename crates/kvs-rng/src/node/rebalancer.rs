@@ -20,7 +20,6 @@ use crate::identity::NodeId;
 use crate::layout::{Arrivals, Change, Layout, Member, Stage};
 use crate::log::Logs;
 use crate::peers::Layouts;
-use crate::transport::Channel;
 
 /// How often the members are polled during a rebalance.
 const PERIOD: Duration = Duration::from_millis(100);
@@ -136,8 +135,7 @@ impl Rebalancer {
         if member.id == self.id {
             return Arrivals::of(&self.dispatcher).await.ok();
         }
-        let how = (Channel::Control, methods::ARRIVALS);
-        let call = self.client.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT);
+        let call = self.client.ask(member, methods::ARRIVALS, Vec::new(), ASK_TIMEOUT);
         methods::decode(&call.await.ok()?).ok()
     }
 

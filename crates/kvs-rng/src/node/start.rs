@@ -56,6 +56,7 @@ use crate::log::{self, Logs};
 use crate::membership::{self, Membership};
 use crate::peers::Layouts;
 use crate::replica::{Condition, Replica};
+use crate::scheduling::SchedulingDelay;
 use crate::transport::{self, PROTOCOL, PROTOCOL_MIN, Transport};
 use crate::version::{AHEAD_MAX, HybridClock, VersionVector};
 
@@ -116,7 +117,10 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let dispatcher = Arc::new(Dispatcher { version: version.clone(), ..Dispatcher::default() });
     let keys = dispatcher.keys.clone();
     keys.set(&config.gossip_keys);
+    let delay = SchedulingDelay::default();
+    let measuring = Background::run(delay.clone().measure());
     let mut transport_config = transport_config(&config, &identity);
+    transport_config.delay = delay.clone();
     transport_config.door = Some(incarnations.clone());
     let transport = Transport::start(
         transport_config,
@@ -135,6 +139,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         &config.env,
     )
     .await?;
+    membership.allow_for(delay);
     let membership = Arc::new(membership);
     let client = PeerClient::new(&transport, &membership);
     let consensus = Consensus::start_on(
@@ -167,8 +172,11 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         dispatcher: dispatcher.clone(),
         layouts: layouts.clone(),
     };
-    let mut background =
-        vec![Background::run(idle_sync::mark(store.clone())), Background::run(routes.run())];
+    let mut background = vec![
+        measuring,
+        Background::run(idle_sync::mark(store.clone())),
+        Background::run(routes.run()),
+    ];
     if stored_layout.is_some() && !config.join.is_empty() {
         let finding = address_change::find_others(seeds(), membership.clone(), layouts.clone(), id);
         background.push(Background::run(finding));

@@ -11,6 +11,7 @@ use super::admission::Door;
 use super::handshake::CLUSTER_NAME_MAX;
 use super::secure::Security;
 use crate::identity::{ClusterId, Incarnation, NodeId};
+use crate::scheduling::SchedulingDelay;
 
 /// The protocol version of this release.
 pub const PROTOCOL: u16 = 7;
@@ -48,7 +49,7 @@ pub struct Config {
     /// The handshake timeout. Default 5 s.
     pub handshake_timeout: Duration,
     /// How long a peer may be silent before its connection is closed. Pings are sent at a quarter of this interval, so
-    /// it must be about the same on all nodes. At least 4 ms. Default 2 s.
+    /// it must be about the same on all nodes. A node on a busy machine waits longer. At least 4 ms. Default 2 s.
     pub keep_alive: Duration,
     /// The delay after the first failed connection attempt. It doubles with each failure, and jitter removes up to half
     /// of it. Default 100 ms.
@@ -57,6 +58,8 @@ pub struct Config {
     pub back_off_max: Duration,
     /// An optional admission hook. By default, every compatible peer is accepted.
     pub door: Option<Arc<dyn Door>>,
+    /// Stretches the time after which a peer counts as silent or unreachable.
+    pub(crate) delay: SchedulingDelay,
 }
 
 impl Config {
@@ -85,6 +88,7 @@ impl Config {
             back_off_min: Duration::from_millis(100),
             back_off_max: Duration::from_secs(2),
             door: None,
+            delay: SchedulingDelay::default(),
         }
     }
 

@@ -9,6 +9,7 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::counters::Traffic;
 use super::frame::{Decoder, FRAME_MAX, Frame, FrameError, HANDSHAKE_FRAME_MAX, Kind};
+use crate::scheduling::SchedulingDelay;
 
 /// The size of the read buffer.
 const READ_BYTES: usize = 32 << 10;
@@ -27,6 +28,8 @@ pub(super) struct FrameReader<R> {
     /// Whether any bytes have arrived since the flag was last cleared.
     heard: bool,
     traffic: Option<Arc<Traffic>>,
+    /// Stretches the time for which the peer may be silent.
+    delay: SchedulingDelay,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -40,13 +43,15 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             end: 0,
             heard: false,
             traffic: None,
+            delay: SchedulingDelay::default(),
         }
     }
 
     /// Raises the frame size limit and starts counting traffic, once the handshake is done.
-    pub(super) fn established(&mut self, traffic: Arc<Traffic>) {
+    pub(super) fn established(&mut self, traffic: Arc<Traffic>, delay: SchedulingDelay) {
         self.decoder.set_limit(FRAME_MAX);
         self.traffic = Some(traffic);
+        self.delay = delay;
     }
 
     /// Returns the next frame, or `None` at the end of the stream. Cancel-safe.
@@ -107,8 +112,9 @@ impl<R: AsyncRead + Unpin> Listening<R> {
             return Ok(());
         }
         self.silent += 1;
-        if self.silent > TICKS {
-            return Err(FrameError::Silent(self.keep_alive.as_millis()));
+        let factor = self.reader.delay.factor();
+        if self.silent > TICKS * factor {
+            return Err(FrameError::Silent((self.keep_alive * factor).as_millis()));
         }
         Ok(())
     }

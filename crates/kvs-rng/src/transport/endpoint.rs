@@ -202,7 +202,7 @@ impl Dial for Node {
         };
         tracing::info!(%address, peer = %peer.node, ?channel, protocol = peer.protocol, "connected");
         let traffic = self.counters.of(peer.node);
-        connection.reader.established(traffic.clone());
+        connection.reader.established(traffic.clone(), self.config.delay.clone());
         Ok(Client::start(peer, connection, self.config.keep_alive, traffic))
     }
 }
@@ -263,7 +263,7 @@ pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, ser
                 }
             };
             let traffic = node.counters.of(peer.node);
-            established.reader.established(traffic.clone());
+            established.reader.established(traffic.clone(), node.config.delay.clone());
             let id = peer.node;
             let Peer { channel, protocol, cluster, .. } = peer;
             tracing::info!(%from, peer = %id, ?channel, protocol, "a peer connected");

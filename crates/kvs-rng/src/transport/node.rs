@@ -26,6 +26,7 @@ use super::server::Server;
 use super::service::Service;
 use super::watchdog::Watchdog;
 use crate::identity::{ClusterId, NodeId};
+use crate::scheduling::SchedulingDelay;
 
 /// The destination of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +48,7 @@ pub struct Transport {
     ending: Arc<Ending>,
     address: SocketAddr,
     relays: Arc<RwLock<BTreeMap<NodeId, Target>>>,
+    pub(crate) delay: SchedulingDelay,
 }
 
 impl Transport {
@@ -71,10 +73,12 @@ impl Transport {
         };
         let back_off = BackOff { min: config.back_off_min, max: config.back_off_max };
         let advertised = config.advertise.unwrap_or(address);
+        let delay = config.delay.clone();
         let node = Arc::new(Node::new(config, network, advertised));
         spawn(accept(node.clone(), listener, Arc::new(server)));
-        let pool = Arc::new(Pool::new(node.clone(), env, back_off));
-        Ok(Self { node, pool, ending: Arc::new(Ending(phases)), address, relays: Arc::default() })
+        let pool = Arc::new(Pool::new(node.clone(), env, back_off, delay.clone()));
+        let ending = Arc::new(Ending(phases));
+        Ok(Self { node, pool, ending, address, relays: Arc::default(), delay })
     }
 
     /// Sends a request to `to` and waits for the response, for at most `deadline` in total.

@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::client::{Client, End};
 use super::error::{ConnectError, Reason};
 use super::handshake::Channel;
+use crate::scheduling::SchedulingDelay;
 
 /// The maximum number of pool entries.
 const SLOTS_MAX: usize = 4096;
@@ -47,6 +48,7 @@ pub(super) struct Pool {
     dial: Arc<dyn Dial>,
     env: Env,
     back_off: BackOff,
+    delay: SchedulingDelay,
     slots: Mutex<Slots>,
 }
 
@@ -100,8 +102,13 @@ impl State {
 }
 
 impl Pool {
-    pub(super) fn new(dial: Arc<dyn Dial>, env: Env, back_off: BackOff) -> Self {
-        Self { dial, env, back_off, slots: Mutex::default() }
+    pub(super) fn new(
+        dial: Arc<dyn Dial>,
+        env: Env,
+        back_off: BackOff,
+        delay: SchedulingDelay,
+    ) -> Self {
+        Self { dial, env, back_off, delay, slots: Mutex::default() }
     }
 
     /// Returns the connection to `address`, and opens it if necessary. Gives up at `deadline`.
@@ -131,9 +138,10 @@ impl Pool {
                     return Err(Reason::Unreachable { error, retry });
                 }
                 State::Connecting { failures } if failures > 0 => {
-                    let probe = Instant::now() + PROBE_WAIT;
+                    let wait = self.delay.stretch(PROBE_WAIT);
+                    let probe = Instant::now() + wait;
                     if probe < patience.0 {
-                        let error = ConnectError::Timeout(PROBE_WAIT);
+                        let error = ConnectError::Timeout(wait);
                         let retry = Duration::ZERO;
                         patience = (probe, Reason::Unreachable { error, retry });
                     }

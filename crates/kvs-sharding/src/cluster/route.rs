@@ -73,6 +73,10 @@ impl<H: Handler> Route<H::Message, H::Reply> for Router<H> {
         }
     }
 
+    fn stretch(&self, timeout: Duration) -> Duration {
+        self.owners.stretch(timeout)
+    }
+
     fn entities(&self) -> usize {
         self.dispatcher.len()
     }

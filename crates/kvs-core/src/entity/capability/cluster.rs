@@ -1,5 +1,7 @@
 //! Feature levels, buckets and remote transactions.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 
 use crate::entity::operation::Since;
@@ -38,4 +40,10 @@ pub trait Cluster: Send + Sync {
     /// Returns a name that applications are unlikely to use and that has the same owner as `name`, or `None` if that
     /// isn't known yet.
     fn neighbour(&self, name: &[u8]) -> Option<Vec<u8>>;
+
+    /// Returns how long to wait now for something that gets `timeout` on an idle machine.
+    #[doc(hidden)]
+    fn stretch(&self, timeout: Duration) -> Duration {
+        timeout
+    }
 }

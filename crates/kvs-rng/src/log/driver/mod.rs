@@ -16,6 +16,7 @@ mod trim;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use kvs_core::entity::{RowCache, Watches};
 use kvs_core::env::{Env, spawn};
@@ -142,6 +143,11 @@ impl Driver {
             throttle: Throttle::default(),
             retry_now: Notify::new(),
         })
+    }
+
+    /// Returns how long to wait now for something that gets `timeout` on an idle machine.
+    pub(crate) fn stretch(&self, timeout: Duration) -> Duration {
+        self.peers.delay.stretch(timeout)
     }
 
     /// Stops all writing, sending, serving and ticking.

@@ -209,9 +209,9 @@ impl Driver {
 
     /// Returns the nodes whose replies are overdue.
     fn overdue(&self, state: &State, now: Instant) -> Vec<NodeId> {
-        let is_overdue = |node, waited| {
-            waited > ANSWER_TIMEOUT && waited > ANSWER_TIMEOUT + self.outbox.backlog(node)
-        };
+        let timeout = self.stretch(ANSWER_TIMEOUT);
+        let is_overdue =
+            |node, waited| waited > timeout && waited > timeout + self.outbox.backlog(node);
         let asked = state.asked.iter();
         let asked = asked.filter(|(node, at)| is_overdue(**node, now.duration_since(**at)));
         asked.map(|(node, _)| *node).collect()
@@ -225,7 +225,8 @@ impl Driver {
             Role::Serving { .. } => state.longest_wait(),
             Role::Replica { .. } | Role::Dead => Duration::ZERO,
         };
-        let is_stuck = waited > MAJORITY_TIMEOUT && !self.is_advancing(state, stalled);
+        let is_stuck =
+            waited > self.stretch(MAJORITY_TIMEOUT) && !self.is_advancing(state, stalled);
         if role != Role::Trying || is_stuck {
             timer.trying_since = None;
         }
@@ -237,7 +238,7 @@ impl Driver {
         let backlog = state.asked.keys().map(|node| self.outbox.backlog(*node)).max();
         let grace = if state.core.is_mid_snapshot() { SNAPSHOT_GRACE } else { Duration::ZERO };
         self.waits_for_transfers.load(Ordering::Relaxed)
-            && stalled <= MAJORITY_TIMEOUT + grace.max(backlog.unwrap_or_default())
+            && stalled <= self.stretch(MAJORITY_TIMEOUT) + grace.max(backlog.unwrap_or_default())
     }
 }
 

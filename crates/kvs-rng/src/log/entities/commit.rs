@@ -165,7 +165,7 @@ pub(super) fn check_capacity(driver: &Driver, state: &State, size: usize) -> Res
         return Err(error::busy("too many bytes are waiting for a majority"));
     }
     // A definite rejection is more useful than a write that times out and is applied later.
-    if state.longest_wait() > MAJORITY_TIMEOUT {
+    if state.longest_wait() > driver.stretch(MAJORITY_TIMEOUT) {
         return Err(error::busy("earlier commands are still waiting for replicas to catch up"));
     }
     if driver.writer.is_full() {
@@ -211,7 +211,8 @@ impl Joined {
             (Err(DbaError::Ring { outcome: Outcome::Unknown, .. }), Some(entry)) => *entry,
             (outcome, _) => return outcome,
         };
-        let committed = Box::pin(deposed::await_commit(bucket, entry, self.until)).await;
+        let until = self.until.min(Instant::now() + self.driver.stretch(MAJORITY_TIMEOUT));
+        let committed = Box::pin(deposed::await_commit(bucket, entry, until)).await;
         committed.map(|()| Completion::Done(entry)).map_err(|outcome| self.lost(outcome))
     }
 

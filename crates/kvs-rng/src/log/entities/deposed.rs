@@ -8,7 +8,6 @@ use kvs_core::Outcome;
 use tokio::time::{Instant, sleep};
 
 use crate::log::bucket::{BucketLog, Role};
-use crate::log::driver::MAJORITY_TIMEOUT;
 use crate::log::entry::Position;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -19,7 +18,6 @@ pub(super) async fn await_commit(
     entry: Position,
     until: Instant,
 ) -> Result<(), Outcome> {
-    let until = until.min(Instant::now() + MAJORITY_TIMEOUT);
     // Without a successor, there is nothing to wait for.
     while !matches!(bucket.now().role, Role::Dead | Role::Replica { refused_by: None }) {
         let committed = {

@@ -13,7 +13,7 @@ use kvs_core::{CallOptions, Order, Outcome, Result};
 use tokio::time::{Instant, timeout_at};
 
 use super::commit::{await_outcome, check_capacity};
-use super::{Entities, until, view};
+use super::{Entities, view};
 use crate::log::bucket::{BucketLog, Role, State};
 use crate::log::core::Event;
 use crate::log::disk::rows;
@@ -37,7 +37,7 @@ impl BucketLog {
 impl Entities {
     /// See [`Cluster::flush`](kvs_core::entity::capability::Cluster::flush).
     pub(super) async fn flush_bucket(&self, name: &[u8], options: &CallOptions) -> Result<()> {
-        let until = until(options)?;
+        let until = self.until(options)?;
         let mut bucket = self.driver.bucket_of(name).await?;
         let is_empty = self.is_empty(&bucket, until).await?;
         let epoch = self.driver.own(&mut bucket, name, until).await?;

@@ -49,7 +49,7 @@ use cross_bucket::Participant;
 use snapshot::SnapshotRows;
 use tail::TailRows;
 
-/// The timeout of a command whose call has no deadline.
+/// The timeout of a command whose call has no deadline. A node on a busy machine waits up to eight times as long.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of commands per bucket that are waiting for a lock or an outcome.
 pub const COMMANDS_MAX: usize = 8_192;
@@ -149,6 +149,15 @@ impl Entities {
         Self { driver, change_logs: Arc::default(), join_warning: Arc::default() }
     }
 
+    /// Returns the deadline of a call that starts now.
+    fn until(&self, options: &CallOptions) -> Result<Instant> {
+        let wait = options.deadline.unwrap_or_else(|| self.driver.stretch(COMMAND_TIMEOUT));
+        if wait.is_zero() {
+            return Err(timed_out());
+        }
+        Ok(Instant::now() + wait.min(Duration::from_secs(24 * 3600)))
+    }
+
     fn tail(&self) -> TailRows {
         TailRows { driver: self.driver.clone(), bucket: None, frozen_ms: None }
     }
@@ -228,7 +237,7 @@ fn unpack(turn: Turn) -> Result<TurnParts> {
 impl EntityStore for Entities {
     async fn begin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<Begun> {
         check_partition(&name)?;
-        let until = until(options)?;
+        let until = self.until(options)?;
         let mut bucket = self.driver.bucket_of(&name).await?;
         let slot = CommandSlot::new(&bucket)?;
         // Yield occasionally, so that a loop of commands that never block can't starve other tasks.
@@ -278,7 +287,7 @@ impl EntityStore for Entities {
         }
         // If the owner is deposed after this, it rejects whatever is submitted under this epoch.
         let (bucket, epoch) = self.driver.owned(name)?;
-        let (until, slot) = (until(options).ok()?, CommandSlot::new(&bucket).ok()?);
+        let (until, slot) = (self.until(options).ok()?, CommandSlot::new(&bucket).ok()?);
         let lock = self.try_lock(name, options)?;
         let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
         Some(Turn::new(name.clone(), None, guard))
@@ -338,7 +347,7 @@ impl EntityStore for Entities {
 #[async_trait]
 impl capability::Transactions for Entities {
     async fn begin_all(&self, names: BTreeSet<Arc<[u8]>>, options: &CallOptions) -> Result<Begun> {
-        let until = until(options)?;
+        let until = self.until(options)?;
         let Some(name) = names.first().cloned() else {
             return Err(DbaError::encode("transaction", "it names no entity"));
         };
@@ -395,7 +404,7 @@ impl capability::Transactions for Entities {
     }
 
     fn fence(&self, name: &Arc<[u8]>, holder: u64) -> bool {
-        self.driver.participation.fences.set(name, holder)
+        self.driver.participation.fences.set(name, holder, &self.driver.peers.delay)
     }
 
     fn unfence(&self, name: &[u8], holder: u64) {
@@ -468,8 +477,11 @@ impl capability::Cluster for Entities {
 
     async fn resume(&self, turn: Turn, options: &CallOptions) -> Result<Begun> {
         let (name, _, guard) = unpack(turn)?;
-        let guard =
-            CommandGuard { until: until(options)?, session: options.session.clone(), ..*guard };
+        let guard = CommandGuard {
+            until: self.until(options)?,
+            session: options.session.clone(),
+            ..*guard
+        };
         self.start_command(name, guard, options).await
     }
 
@@ -477,13 +489,8 @@ impl capability::Cluster for Entities {
         let hashing = self.driver.layouts.current()?.hashing();
         Some(names::name_in(hashing.bucket(name), hashing))
     }
-}
 
-/// Returns the deadline of a call that starts now.
-fn until(options: &CallOptions) -> Result<Instant> {
-    let wait = options.deadline.unwrap_or(COMMAND_TIMEOUT);
-    if wait.is_zero() {
-        return Err(timed_out());
+    fn stretch(&self, timeout: Duration) -> Duration {
+        self.driver.stretch(timeout)
     }
-    Ok(Instant::now() + wait.min(Duration::from_secs(24 * 3600)))
 }

@@ -15,7 +15,7 @@ use kvs_core::store::Heads;
 use kvs_core::{CallOptions, Database, Outcome, Result};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Entities, until};
+use super::Entities;
 use crate::hash::{Bucket, Hashing};
 use crate::identity::NodeId;
 use crate::layout::Layout;
@@ -45,7 +45,7 @@ impl Catalog for Entities {
         limit: usize,
         options: &CallOptions,
     ) -> Result<Names> {
-        self.driver.names(prefix, cursor, limit, until(options)?).await
+        self.driver.names(prefix, cursor, limit, self.until(options)?).await
     }
 
     async fn count(
@@ -55,7 +55,7 @@ impl Catalog for Entities {
         limit: usize,
         options: &CallOptions,
     ) -> Result<KeyCount> {
-        self.driver.count_keys(database, cursor, limit, until(options)?).await
+        self.driver.count_keys(database, cursor, limit, self.until(options)?).await
     }
 
     async fn survey(&self, cursor: &Place, limit: usize) -> Result<Survey> {

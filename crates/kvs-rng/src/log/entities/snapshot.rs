@@ -44,7 +44,7 @@ pub(crate) async fn begin(driver: &Arc<Driver>, name: &[u8]) -> Result<u64> {
         };
         driver.write(work);
     }
-    match timeout(COMMAND_TIMEOUT, has_begun).await {
+    match timeout(driver.stretch(COMMAND_TIMEOUT), has_begun).await {
         Ok(Ok(())) => {}
         _ => return Err(error::unavailable("it is shutting down, or its disk is too slow")),
     }

@@ -13,6 +13,7 @@ use crate::log::disk::format;
 use crate::log::{OWNS, error};
 use crate::peers::{Layouts, PeerError, Peers};
 use crate::rare_cell::RareCell;
+use crate::scheduling::SchedulingDelay;
 
 /// The name of the ownership probe and its reply in decoding errors.
 pub(crate) const OWNER_QUESTION: &str = "ownership probe";
@@ -29,6 +30,7 @@ pub(crate) struct PeerHealth {
     /// The time of each node's last failed call, unless a later call succeeded.
     failed: RareCell<BTreeMap<NodeId, Instant>>,
     pub(crate) latency: LatencyTracker,
+    pub(crate) delay: SchedulingDelay,
 }
 
 impl PeerHealth {
@@ -42,6 +44,7 @@ impl PeerHealth {
     ) -> Self {
         Self {
             me,
+            delay: peers.scheduling_delay(),
             peers,
             layouts,
             failed: RareCell::default(),
@@ -80,7 +83,7 @@ impl PeerHealth {
         self.failed.lock_if_set()?.get(&node).copied()
     }
 
-    /// Calls `to`, and records the result.
+    /// Calls `to`, and records the result. The `deadline` is that of an idle machine.
     pub(crate) async fn call(
         &self,
         to: NodeId,
@@ -88,7 +91,7 @@ impl PeerHealth {
         body: Vec<u8>,
         deadline: Duration,
     ) -> Result<Vec<u8>, PeerError> {
-        let answer = self.call_within(to, method, body, deadline).await;
+        let answer = self.call_within(to, method, body, self.delay.stretch(deadline)).await;
         // A loaded node may miss a deadline.
         if answer.is_err() && !self.latency.is_loaded(to) {
             self.failed(to);
@@ -96,7 +99,8 @@ impl PeerHealth {
         answer
     }
 
-    /// Like [`call`](Self::call), for a deadline that a client chose. A timeout doesn't count against the node.
+    /// Like [`call`](Self::call), for a deadline that a client chose. It isn't stretched, and a timeout doesn't count
+    /// against the node.
     pub(crate) async fn call_within(
         &self,
         to: NodeId,
@@ -125,7 +129,7 @@ impl PeerHealth {
         body: Vec<u8>,
         deadline: Duration,
     ) -> Result<Vec<u8>, PeerError> {
-        self.peers.call(to, method, body, deadline).await
+        self.peers.call(to, method, body, self.delay.stretch(deadline)).await
     }
 
     /// Asks `node` whether it owns a bucket.

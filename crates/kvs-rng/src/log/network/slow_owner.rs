@@ -1,9 +1,12 @@
 //! Detects owners that are up but slow, for example because another process is using their machine.
 //!
-//! When a command takes long at its owner, this node probes the owner and one other node at the same time. If both
-//! answer late, the cause is this node or its network. A node that is repeatedly the only slow one loses each bucket on
-//! its next use. Buckets don't move back when it recovers, so ownership doesn't flap. Databases 1 to 15 stay with
-//! a slow owner.
+//! When a command takes long at its owner, this node probes the owner and one other node at the same time. A node that is
+//! repeatedly the only late one loses each bucket on its next use. Such a bucket stays with its new owner for a minute, so
+//! ownership doesn't flap. Databases 1 to 15 stay with a slow owner.
+//!
+//! When every node is slow, none is to blame. Delays on busy machines are random, so one of two probes is often late by chance.
+//! A late probe therefore counts only if the other node has been punctual for a while, and this node's own
+//! [scheduling delay](crate::scheduling) doesn't explain it.
 //!
 //! A reply counts as late if it takes several times as long as that node's fastest one, since some nodes are far away.
 //! A node that is doing a lot of the ring's work is loaded, not slow: its probes wait behind that work, and moving its
@@ -28,9 +31,11 @@ use crate::rare_cell::RareCell;
 const LATE_MIN: Duration = Duration::from_millis(50);
 /// A reply is late if it takes this many times as long as the fastest one.
 const LATE_TIMES: u32 = 4;
+/// A round trip waits for a CPU about this many times.
+const WAKE_UPS: u32 = 8;
 /// How long the fastest latency is remembered. The route to a node may change.
 const QUICKEST: Duration = Duration::from_secs(600);
-/// This many late replies within [`LATE_WITHIN`] mark a node as slow.
+/// A node is slow once its late probes outnumber its punctual ones by this many, within [`LATE_WITHIN`].
 const LATE_MAX: u32 = 3;
 const LATE_WITHIN: Duration = Duration::from_secs(10);
 /// How long a node then counts as slow.
@@ -55,8 +60,10 @@ pub(crate) struct LatencyTracker {
 struct PeerLatency {
     /// The lowest latency, and when it was observed.
     quickest: Option<(Duration, Instant)>,
-    /// The number of late replies, and the time of the first.
+    /// The number of late probes that count against the node, and the time of the first.
     late: Option<(u32, Instant)>,
+    /// The time of the last late probe.
+    last_late: Option<Instant>,
     asked: Option<Instant>,
     /// The work in the current window, and when the window began.
     work: Option<(usize, Instant)>,
@@ -114,6 +121,24 @@ impl LatencyTracker {
         quickest.map_or(LATE_MIN, |(best, _)| LATE_MIN.max(best * LATE_TIMES))
     }
 
+    /// Returns the time of the last late probe of `node`, if that is recent.
+    fn recently_late(&self, node: NodeId) -> Option<Instant> {
+        self.of(node, |seen| seen.last_late).filter(|at| at.elapsed() < LATE_WITHIN)
+    }
+
+    /// Records that a probe of `node` was punctual, which cancels a late one.
+    fn was_punctual(&self, node: NodeId) {
+        self.of(node, |seen| {
+            seen.late = seen.late.filter(|(late, _)| *late > 1).map(|(late, at)| (late - 1, at));
+        });
+    }
+
+    /// Forgets that `node` was late, because it wasn't the only one.
+    fn excuse(&self, node: NodeId) {
+        self.of(node, |seen| seen.late = None);
+        self.slow.lock().remove(&node);
+    }
+
     /// Records that `node` was late while another node was not.
     fn was_late(&self, node: NodeId) {
         self.of(node, |seen| {
@@ -151,7 +176,7 @@ impl PeerHealth {
     ) -> Result<T, E> {
         let began = Instant::now();
         let mut answer = pin!(answer);
-        let answered = match timeout(self.latency.late_after(node), &mut answer).await {
+        let answered = match timeout(self.late_after(node), &mut answer).await {
             Ok(answered) => answered,
             Err(_elapsed) => {
                 if self.latency.is_probe_due(node) {
@@ -164,30 +189,41 @@ impl PeerHealth {
         answered.inspect(|_| self.latency.record_latency(node, began.elapsed()))
     }
 
+    /// Returns the latency above which a reply from `node` is late, even for a machine as busy as this one.
+    fn late_after(&self, node: NodeId) -> Duration {
+        self.latency.late_after(node).max(self.delay.get().saturating_mul(WAKE_UPS))
+    }
+
     /// Probes `node` and one other node, and records if only `node` is late.
     async fn compare(&self, node: NodeId) {
         let Some(layout) = self.layouts.current() else { return };
-        let mut others = layout.members().keys().filter(|it| **it != node && **it != self.me);
-        let Some(other) = others.find(|it| self.seems_up(**it) && !self.is_slow(**it)) else {
-            return;
-        };
-        if let (true, false) = join(self.is_late(node), self.is_late(*other)).await
-            && !self.latency.is_loaded(node)
-        {
+        let others = layout.members().keys().copied();
+        let others = others.filter(|it| *it != node && *it != self.me && self.seems_up(*it));
+        let Some(other) = others.min_by_key(|it| self.latency.recently_late(*it)) else { return };
+        let (is_late, _) = join(self.is_late(node), self.is_late(other)).await;
+        if !is_late {
+            self.latency.was_punctual(node);
+        } else if self.latency.recently_late(other).is_some() {
+            [node, other].into_iter().for_each(|it| self.latency.excuse(it));
+        } else if !self.latency.is_loaded(node) {
             self.latency.was_late(node);
         }
     }
 
-    /// Returns whether `node` is late in replying to a trivial request.
+    /// Returns whether `node` is late in replying to a trivial request, and records that.
     async fn is_late(&self, node: NodeId) -> bool {
-        let (late, began) = (self.latency.late_after(node), Instant::now());
+        let began = Instant::now();
         // Any bucket will do.
         let answered = self.ask_owner(Bucket(0), node).await.is_ok();
-        let record_latency = began.elapsed();
+        let latency = began.elapsed();
+        let is_late = latency > self.late_after(node);
         if answered {
-            self.latency.record_latency(node, record_latency);
+            self.latency.record_latency(node, latency);
         }
-        record_latency > late
+        if is_late {
+            self.latency.of(node, |seen| seen.last_late = Some(Instant::now()));
+        }
+        is_late
     }
 
     /// Returns whether a peer's replies are late, and its load doesn't explain that.

@@ -57,6 +57,12 @@ pub trait Owners: Send + Sync + 'static {
         None
     }
 
+    /// Returns how long to wait now for something that gets `timeout` on an idle machine.
+    #[doc(hidden)]
+    fn stretch(&self, timeout: Duration) -> Duration {
+        timeout
+    }
+
     /// Records the owner of `name` that a redirect reported; `None` if it is unknown.
     fn learn(&self, name: &[u8], owner: Option<NodeId>);
 
@@ -191,6 +197,10 @@ impl Owners for Logs {
         }
         let mut nearby = replicas.iter().copied().filter(|node| layout.zone_of(*node) == zone);
         nearby.find(|node| peers.is_responsive(*node) && !peers.is_slow(*node))
+    }
+
+    fn stretch(&self, timeout: Duration) -> Duration {
+        self.driver.stretch(timeout)
     }
 
     fn learn(&self, name: &[u8], owner: Option<NodeId>) {

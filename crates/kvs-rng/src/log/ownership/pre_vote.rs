@@ -51,7 +51,7 @@ impl Driver {
             if voters.majority(|node| node == self.id || answers.contains_key(&node)) {
                 return PreVote::TakeOver;
             }
-            if began.elapsed() >= TIMEOUT {
+            if began.elapsed() >= self.stretch(TIMEOUT) {
                 return PreVote::NoMajority;
             }
             sleep(PAUSE).await;

@@ -6,13 +6,15 @@
 //!
 //! A handoff is an ordinary take-over, before which the owner lets its commands finish so that none ends as unknown. A node
 //! that shuts down gives up all its buckets in that way.
+//!
+//! Buckets with the same successor are handed over in batches, which share their requests and disk writes. One at a time, a thousand
+//! buckets would take minutes on a busy machine.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use futures_util::stream::{StreamExt, iter};
 use kvs_core::Database;
 use kvs_core::env::Background;
 use tokio::time::{Instant, sleep};
@@ -26,6 +28,7 @@ use crate::log::bucket::{BucketLog, Role};
 use crate::log::core::Event;
 use crate::log::disk::rows;
 use crate::log::driver::Driver;
+use crate::log::recovery::ACTIVATE_MAX;
 
 /// How often the owners are checked.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -36,13 +39,11 @@ const BACKOFF_MIN: Duration = Duration::from_secs(5);
 const BACKOFF_MAX: Duration = Duration::from_secs(600);
 /// The time that running commands get to submit their writes, and the number of such steps before giving up.
 const DRAIN_STEP: Duration = Duration::from_millis(25);
-const DRAIN_STEPS: usize = 20;
+const DRAIN_STEPS: u32 = 20;
 /// A stream counts as finished after this long without a page.
 const STREAM_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long streams and builds can postpone a handoff.
 const POSTPONED_MAX: Duration = Duration::from_secs(600);
-/// The number of concurrent handoffs.
-const CONCURRENCY: usize = 8;
 /// How often the successor is asked to take over, and the pause in between.
 const ATTEMPTS: usize = 3;
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(250);
@@ -87,18 +88,20 @@ impl Schedule {
         is_in_use && self.wanted_since.is_some_and(|since| since.elapsed() < POSTPONED_MAX)
     }
 
-    /// Returns whether a handoff has been possible for the time `wait`, and if so records it.
+    /// Returns whether a handoff has been possible for the time `wait`.
     fn is_due(&mut self, is_possible: bool, wait: Duration) -> bool {
         let now = Instant::now();
         let is_possible = is_possible && self.last.is_none_or(|(at, pause)| now - at >= pause);
         self.possible_since = is_possible.then(|| self.possible_since.unwrap_or(now));
-        if self.possible_since.is_none_or(|since| now - since < wait) {
-            return false;
-        }
+        self.possible_since.is_some_and(|since| now - since >= wait)
+    }
+
+    /// Records an attempt, which holds back the bucket's commands whether or not it succeeds.
+    fn begin(&mut self) {
+        let now = Instant::now();
         let recent = self.last.filter(|(at, _)| now - *at < BACKOFF_MAX * 2);
         let pause = recent.map_or(BACKOFF_MIN, |(_, pause)| (pause * 2).min(BACKOFF_MAX));
         *self = Self { last: Some((now, pause)), ..Self::default() };
-        true
     }
 }
 
@@ -143,7 +146,7 @@ impl Driver {
             let Some(layout) = self.layouts.current() else { continue };
             let is_settled = layout.progress().is_none();
             let databases: Vec<_> = preferred_owners(&layout).collect();
-            let mut due = Vec::new();
+            let mut due: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
             for id in self.ownership.misplaced.take(&layout, databases.iter().map(|(_, id, _)| *id))
             {
                 let Some(bucket) = self.buckets.get(id) else { continue };
@@ -155,13 +158,24 @@ impl Driver {
                 let schedule = schedules.entry(id).or_default();
                 let is_postponed = schedule.is_postponed(to.is_some(), self.is_in_use(id));
                 let is_due = schedule.is_due(to.is_some() && !is_postponed, wait);
-                bucket.lock().core.pause_leases(is_due || schedule.possible_since.is_some());
-                due.extend(to.filter(|_| is_due).map(|to| self.hand_over(bucket, to)));
+                bucket.lock().core.pause_leases(schedule.possible_since.is_some());
+                if let Some(to) = to.filter(|_| is_due) {
+                    due.entry(to).or_default().push(bucket);
+                }
             }
             if !due.is_empty() {
-                tracing::info!(node = %self.id, buckets = due.len(), "handing buckets over to their preferred owners");
+                let buckets: usize = due.values().map(Vec::len).sum();
+                tracing::info!(node = %self.id, buckets, "handing buckets over to their preferred owners");
             }
-            iter(due).buffer_unordered(CONCURRENCY).count().await;
+            for (to, buckets) in due {
+                for batch in buckets.chunks(ACTIVATE_MAX) {
+                    // Earlier batches took time. A bucket that has to wait now keeps its schedule.
+                    let batch: Vec<_> =
+                        batch.iter().filter(|it| self.can_hand_over(it, to)).collect();
+                    batch.iter().for_each(|it| schedules.entry(it.id).or_default().begin());
+                    self.hand_over(batch, to).await;
+                }
+            }
         }
     }
 
@@ -216,7 +230,7 @@ impl Driver {
     async fn drain(self: &Arc<Self>, bucket: &Arc<BucketLog>, to: NodeId) -> bool {
         bucket.progress.update(|progress| progress.is_draining = true);
         let mut has_stepped_down = false;
-        for _ in 0..DRAIN_STEPS {
+        for _ in 0..DRAIN_STEPS * self.peers.delay.factor() {
             sleep(DRAIN_STEP).await;
             has_stepped_down = !bucket.has_transactions() && self.step_down_for(bucket, to);
             if has_stepped_down {
@@ -227,22 +241,28 @@ impl Driver {
         has_stepped_down
     }
 
-    async fn hand_over(self: &Arc<Self>, bucket: Arc<BucketLog>, to: NodeId) {
-        if !self.can_hand_over(&bucket, to) || !self.drain(&bucket, to).await {
-            return;
-        }
-        self.counters.handed_over();
-        tracing::debug!(node = %self.id, bucket = %bucket.id, %to, "handed a bucket over");
+    async fn hand_over(self: &Arc<Self>, buckets: Vec<&Arc<BucketLog>>, to: NodeId) {
+        let draining = buckets.into_iter().map(|bucket| async move {
+            self.drain(bucket, to).await.then(|| {
+                self.counters.handed_over();
+                tracing::debug!(node = %self.id, bucket = %bucket.id, %to, "handed a bucket over");
+                bucket
+            })
+        });
+        let mut unowned: Vec<_> = join_all(draining).await.into_iter().flatten().collect();
         for _ in 0..ATTEMPTS {
-            self.request_activation(to, &[bucket.id]).await;
-            if bucket.lock().holder != Some(to) {
+            self.request_activation(to, &Vec::from_iter(unowned.iter().map(|it| it.id))).await;
+            unowned.retain(|bucket| bucket.lock().holder == Some(to));
+            if unowned.is_empty() {
                 return;
             }
             sleep(ATTEMPT_PAUSE).await;
         }
-        // The next command may take the bucket back.
-        bucket.lock().holder.take_if(|holder| *holder == to);
-        self.ownership.cache.note(bucket.id, None);
+        // The next command may take these buckets back.
+        for bucket in unowned {
+            bucket.lock().holder.take_if(|holder| *holder == to);
+            self.ownership.cache.note(bucket.id, None);
+        }
     }
 
     /// Steps down and redirects commands to `to`, if no write is in flight and `to` has the whole log. Reads are retried.

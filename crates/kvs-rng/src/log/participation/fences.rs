@@ -8,6 +8,7 @@ use kvs_core::{Batch, DbaError, Result};
 use tokio::time::Instant;
 
 use crate::rare_cell::RareCell;
+use crate::scheduling::SchedulingDelay;
 
 /// How long a fence lasts unless it is renewed, because its holder may have crashed.
 const LEASE: Duration = Duration::from_secs(3);
@@ -21,12 +22,12 @@ pub(crate) struct Fences(RareCell<BTreeMap<Arc<[u8]>, Fence>>);
 
 impl Fences {
     /// Sets or renews a fence. Returns `false` if it has another holder.
-    pub(crate) fn set(&self, name: &Arc<[u8]>, holder: u64) -> bool {
+    pub(crate) fn set(&self, name: &Arc<[u8]>, holder: u64, delay: &SchedulingDelay) -> bool {
         let (mut fences, now) = (self.0.lock(), Instant::now());
         fences.retain(|_, (_, until)| *until > now);
         let is_free = fences.get(name).is_none_or(|(other, _)| *other == holder);
         if is_free {
-            fences.insert(name.clone(), (holder, now + LEASE));
+            fences.insert(name.clone(), (holder, now + delay.stretch(LEASE)));
         }
         is_free
     }

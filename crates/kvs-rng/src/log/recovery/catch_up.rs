@@ -24,7 +24,7 @@ use crate::log::driver::{Driver, jitter};
 use crate::log::{HOLDS, Logs, SETTLE};
 
 /// The maximum number of buckets in one activation request.
-const ACTIVATE_MAX: usize = 64;
+pub(crate) const ACTIVATE_MAX: usize = 64;
 /// The timeout of that request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// The time limit for taking over a bucket and confirming the ownership.
@@ -260,7 +260,7 @@ impl Driver {
     }
 
     pub(crate) async fn activate(self: &Arc<Self>, buckets: &[Bucket]) {
-        let until = Instant::now() + ACTIVATE_TIME;
+        let until = Instant::now() + self.stretch(ACTIVATE_TIME);
         join_all(buckets.iter().map(|id| self.activate_one(*id, until))).await;
     }
 
@@ -268,7 +268,9 @@ impl Driver {
         let Ok(mut bucket) = self.bucket(id).await else { return };
         // A busy owner may miss a probe, and a take-over would restart the snapshot for the new replica.
         let is_copying = self.layouts.current().is_some_and(|it| it.stage(id) == Stage::Copying);
-        if is_copying && bucket.lock().appended.is_some_and(|at| at.elapsed() < ACTIVE_WITHIN) {
+        if is_copying
+            && bucket.lock().appended.is_some_and(|at| at.elapsed() < self.stretch(ACTIVE_WITHIN))
+        {
             return;
         }
         // The replica in doubt may reject an earlier epoch, which deposes this owner.

@@ -6,6 +6,7 @@ mod inventory;
 mod lag;
 mod rebalance;
 
+pub(crate) use catch_up::ACTIVATE_MAX;
 pub(crate) use data_loss::DoubtTracker;
 pub(crate) use inventory::{HOLDS_MAX, LogContents};
 pub(crate) use lag::Lag;

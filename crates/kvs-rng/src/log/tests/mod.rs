@@ -53,6 +53,7 @@ use crate::identity::{Incarnation, NodeId};
 use crate::layout::tests::{node as member, ring_of};
 use crate::layout::{Change, Layout, Level, Member};
 use crate::peers::{Layouts, PeerError, Peers};
+use crate::scheduling::SchedulingDelay;
 use crate::tests::disk::Disk;
 
 /// Longer than any test takes in simulated time.
@@ -72,6 +73,10 @@ struct World {
     slow: Mutex<BTreeSet<NodeId>>,
     /// The extra latency of a slow node, on top of the usual 100 ms.
     extra_delay: Mutex<Duration>,
+    /// Every call takes a random extra time of up to this many milliseconds.
+    jitter_ms: Mutex<u64>,
+    /// The scheduling delay of all nodes.
+    delay: SchedulingDelay,
     /// The limits of nodes that start from now on.
     limits: Mutex<core::Limits>,
     /// Their number of lanes; 0 means one.
@@ -117,6 +122,14 @@ impl Peers for Router {
             let extra = *self.world.extra_delay.lock();
             sleep(extra).await;
         }
+        let jitter_ms = *self.world.jitter_ms.lock();
+        if jitter_ms > 0 {
+            let jitter = Duration::from_millis(self.env.random.next_u64() % jitter_ms);
+            sleep(jitter.min(deadline)).await;
+            if jitter >= deadline {
+                return Err(lost());
+            }
+        }
         if is_cut() || hit() {
             sleep(deadline).await;
             return Err(lost());
@@ -142,6 +155,10 @@ impl Peers for Router {
 
     fn is_up(&self, node: NodeId) -> bool {
         !self.world.down.lock().contains(&node)
+    }
+
+    fn scheduling_delay(&self) -> SchedulingDelay {
+        self.world.delay.clone()
     }
 }
 

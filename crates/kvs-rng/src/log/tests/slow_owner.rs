@@ -23,7 +23,7 @@ impl RegionHandler for Adder {
 /// Increments a counter through node `n`, as a region does, and returns the latency.
 async fn add(cluster: &Cluster, n: usize, name: &str) -> Duration {
     let began = Instant::now();
-    let (logs, deadline) = (cluster.logs(n).unwrap(), Duration::from_secs(3));
+    let (logs, deadline) = (cluster.logs(n).unwrap(), Duration::from_secs(30));
     let owners = logs.owners();
     loop {
         assert!(began.elapsed() < PATIENCE, "{name} can't be added to");
@@ -116,4 +116,33 @@ async fn a_slow_owner_loses_its_buckets_once() {
         sleep(Duration::from_millis(300)).await;
     }
     assert_eq!(owner(), second, "the bucket doesn't move back");
+}
+
+/// Uses every bucket through every node while calls take up to `jitter_ms`, and returns the number of take-overs.
+async fn take_overs_with(jitter_ms: u64, own_delay: Duration) -> u64 {
+    let cluster = cluster_of_adders().await;
+    let names = names(&cluster, BUCKETS as usize);
+    let use_all = async || {
+        for (n, name) in (0..3).flat_map(|n| names.iter().map(move |name| (n, name))) {
+            add(&cluster, n, name).await;
+        }
+        (0..3).map(|n| cluster.logs(n).unwrap().counters().take_overs).sum::<u64>()
+    };
+    let before = use_all().await;
+    *cluster.world.jitter_ms.lock() = jitter_ms;
+    cluster.world.delay.set(own_delay);
+    for _ in 0..5 {
+        use_all().await;
+    }
+    use_all().await - before
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_peer_is_blamed_if_all_are_late_at_times() {
+    assert_eq!(take_overs_with(120, Duration::ZERO).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_runs_late_itself_waits_longer_for_its_peers() {
+    assert_eq!(take_overs_with(2_500, Duration::from_millis(300)).await, 0);
 }

@@ -127,3 +127,22 @@ async fn a_handoff_waits_for_transactions_snapshots_and_builds() {
     sleep(Duration::from_secs(30)).await;
     assert_eq!(logs.counters().handoffs, 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn many_buckets_return_within_a_few_slow_round_trips() {
+    let layout = ring_of(3, 256, "3,2,2".parse().unwrap());
+    let cluster = Cluster::on(layout, 3, 1, Duration::ZERO).await;
+    let (logs, names) = (cluster.logs(0).unwrap(), names(&cluster, 256));
+    for name in &names {
+        add_at(&logs, name, &CallOptions::default()).await.unwrap();
+    }
+    cluster.world.slow.lock().extend(&cluster.ids);
+    *cluster.world.extra_delay.lock() = Duration::from_millis(200);
+    let _spreading = logs.spread_owners();
+    sleep(Duration::from_secs(20)).await;
+    let owned = [0, 1, 2].map(|n| {
+        let driver = cluster.logs(n).unwrap().driver;
+        names.iter().filter(|name| driver.owned(name.as_bytes()).is_some()).count()
+    });
+    assert!(owned.iter().sum::<usize>() == 256 && owned[0] < 100, "{owned:?}");
+}
