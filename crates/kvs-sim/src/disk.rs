@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 use crate::assigned_versions::Mints;
 use crate::clock::SimClock;
+use crate::cpu::{self, Cpu};
 
 /// A node's disk: an in-memory ordered map that outlives the node. Clones share it.
 ///
@@ -24,6 +25,7 @@ pub struct SimDisk {
     state: Arc<Mutex<State>>,
     mints: Mints,
     horizon: ExpiryHorizon,
+    cpu: Cpu,
 }
 
 /// The free space on a disk.
@@ -72,12 +74,23 @@ type Undo = (Vec<u8>, Option<Vec<u8>>);
 impl SimDisk {
     /// Creates an empty disk that reports every write to `mints`.
     pub fn new(mints: Mints) -> Self {
-        Self { state: Arc::default(), mints: mints.for_disk(), horizon: ExpiryHorizon::default() }
+        let (state, horizon, cpu) = Default::default();
+        Self { state, mints: mints.for_disk(), horizon, cpu }
     }
 
     /// Sets the clock for the expiry horizon.
     pub(crate) fn with_clock(self, clock: SimClock) -> Self {
         Self { horizon: ExpiryHorizon::new(Arc::new(clock)), ..self }
+    }
+
+    /// Sets the CPU that is charged for reads and writes.
+    pub(crate) fn with_cpu(self, cpu: Cpu) -> Self {
+        Self { cpu, ..self }
+    }
+
+    /// Returns the CPU of the disk's machine.
+    pub(crate) fn cpu(&self) -> &Cpu {
+        &self.cpu
     }
 
     /// Drops the rows that have expired by `horizon`, or by the disk's own if it is `None`.
@@ -204,6 +217,7 @@ impl Engine for SimDisk {
     }
 
     fn get(&self, key: &[u8], _: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
+        self.cpu.charge(cpu::GET);
         if let Some(value) = self.state.lock().rows.get(key) {
             found(value);
         }
@@ -215,6 +229,7 @@ impl Engine for SimDisk {
         state.check_space(writes)?;
         let mut undo = Vec::with_capacity(writes.len());
         for (key, value) in writes.iter() {
+            self.cpu.charge(cpu::SCAN_OR_WRITE);
             if state.fixed.contains(key) {
                 continue;
             }
@@ -232,7 +247,10 @@ impl Engine for SimDisk {
     }
 
     fn scan(&self, range: &Range, order: Order, _: Wait, visit: Visit<'_>) -> EngineResult<()> {
-        scan(&self.state.lock().rows, range, order, visit);
+        scan(&self.state.lock().rows, range, order, &mut |key, value| {
+            self.cpu.charge(cpu::SCAN_OR_WRITE);
+            visit(key, value)
+        });
         Ok(())
     }
 

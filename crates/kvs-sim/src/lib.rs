@@ -38,8 +38,8 @@
 //! For [backups](backup): nothing is written during a blocking backup, a restore yields exactly what was saved, and a
 //! snapshot under load is one point in time.
 //!
-//! Most runs end with a [drill](scenario::Drill) on the healed cluster: a cut link, a lost zone, full disks, or a replacing
-//! restore. The cluster must keep serving, and hold exactly the saved data after the restore.
+//! Most runs end with a [drill](scenario::Drill) on the healed cluster: a cut link, a lost zone, full disks, busy
+//! machines, or a replacing restore. The cluster must keep serving, and hold exactly the saved data after the restore.
 //!
 //! You can disable a protocol [rule](rules), to show that one of these checks fails without it.
 //!
@@ -65,6 +65,7 @@ pub mod boards;
 pub mod check;
 mod client;
 pub mod clock;
+mod cpu;
 pub mod disk;
 pub mod entities;
 pub mod history;

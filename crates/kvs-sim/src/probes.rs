@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::retry::retry;
+use crate::workloads::Context;
 
 /// How often a node checks whether a probe is due.
 const PERIOD: Duration = Duration::from_millis(50);
@@ -24,7 +25,7 @@ const ATTEMPTS: usize = 5;
 /// The result of a probe, or of one of its operations.
 pub(crate) type Probed<T = ()> = Result<T, Box<dyn Error>>;
 
-type Task = dyn Fn(usize, Kvs) -> LocalBoxFuture<'static, Probed> + Send + Sync;
+type Task = dyn Fn(&Context, Kvs) -> LocalBoxFuture<'static, Probed> + Send + Sync;
 
 /// A check for the nodes to run.
 #[derive(Clone)]
@@ -39,7 +40,15 @@ impl Probe {
     where
         F: Future<Output = Probed> + 'static,
     {
-        Self { task: Arc::new(move |node, kvs| Box::pin(task(node, kvs))), only: None }
+        Self { task: Arc::new(move |context, kvs| Box::pin(task(context.node, kvs))), only: None }
+    }
+
+    /// Like [`new`](Self::new), for a probe that needs a node's Redis server.
+    pub(crate) fn in_context<F>(task: fn(Context) -> F) -> Self
+    where
+        F: Future<Output = Probed> + 'static,
+    {
+        Self { task: Arc::new(move |context, _| Box::pin(task(context.clone()))), only: None }
     }
 
     /// Creates a probe that runs `attempt` on all keys concurrently, [with retries](with_retries). It gets the node's
@@ -109,8 +118,9 @@ impl Probes {
         results.try_for_each(|(node, result)| result.map_err(|why| format!("node {node}: {why}")))
     }
 
-    /// Runs each probe that becomes due at `node`. Never returns.
-    pub(crate) async fn run(&self, node: usize, kvs: &Kvs) {
+    /// Runs each probe that becomes due at the node of `context`. Never returns.
+    pub(crate) async fn run(&self, context: &Context, kvs: &Kvs) {
+        let node = context.node;
         loop {
             sleep(PERIOD).await;
             let Some(task) = self.due_at(node) else { continue };
@@ -120,7 +130,7 @@ impl Probes {
                     sleep(PERIOD).await;
                 }
             });
-            if let Either::Left((result, _)) = select(task(node, kvs.clone()), ended).await
+            if let Either::Left((result, _)) = select(task(context, kvs.clone()), ended).await
                 && is_due()
             {
                 self.0.lock().results.insert(node, result.map_err(|error| error.to_string()));

@@ -9,6 +9,7 @@ use kvs_core::Key;
 use kvs_core::env::Pause;
 use kvs_rng::identity::NodeId;
 use kvs_rng::layout::Layout;
+use kvs_rng::log::LogCounters;
 use kvs_rng::node::Status;
 use kvs_rng::replica::Condition;
 use parking_lot::Mutex;
@@ -19,6 +20,7 @@ use crate::assigned_versions::Mints;
 use crate::backup::{Backups, copy_of};
 use crate::boards::Boards;
 use crate::clock::{SKEW_MAX_MS, SimClock, Time};
+use crate::cpu::Cpu;
 use crate::disk::SimDisk;
 use crate::entities::{Calls, ENTITIES};
 use crate::history::History;
@@ -110,6 +112,8 @@ pub struct Report {
     pub owns: [bool; ENTITIES.len()],
     /// The number of buckets that the node owns instead of their preferred owners.
     pub misplaced: usize,
+    /// The statistics of the node's logs.
+    pub counters: LogCounters,
     /// Whether every entity has been served through this node since the faults ended.
     pub serves: bool,
     /// The last read round that the node has finished.
@@ -176,10 +180,12 @@ impl World {
         let (time, history) = (Time::default(), History::default());
         let mints = Mints::new(history.clone());
         let first = scenario.nodes - scenario.late;
-        let machine = |index, clock: SimClock| Machine {
-            disk: SimDisk::new(mints.clone()).with_clock(clock.clone()),
+        let machine = |index, clock: SimClock, pause: Pause| Machine {
+            disk: SimDisk::new(mints.clone())
+                .with_clock(clock.clone())
+                .with_cpu(Cpu::new(pause.clone())),
             clock,
-            pause: Pause::default(),
+            pause,
             boots: Arc::default(),
             wiped: Arc::default(),
             renamed: Arc::default(),
@@ -196,7 +202,7 @@ impl World {
         Self {
             machines: Arc::new(
                 (0..scenario.nodes)
-                    .map(|index| machine(index, SimClock::new(time.clone())))
+                    .map(|index| machine(index, SimClock::new(time.clone()), Pause::default()))
                     .collect(),
             ),
             workloads: Workloads::new(&scenario.workloads),

@@ -373,6 +373,39 @@ fn a_replacement_that_a_new_owner_fails_is_detected() {
     assert_fails_without(Rule::LostWatches, "nobody wrote");
 }
 
+#[test]
+fn a_ring_on_busy_machines_only_gets_slower() {
+    let scenario = Scenario::new(1, None).without(Some(Rule::StretchedTimeouts));
+    let run = run(Scenario { without: None, ..scenario });
+    assert!(run.violations.is_empty(), "{}", report(&run));
+}
+
+#[test]
+fn take_overs_among_busy_machines_are_detected() {
+    assert_fails_without(Rule::StretchedTimeouts, "busy machines keep their buckets");
+}
+
+#[test]
+fn a_command_that_silences_its_node_is_detected() {
+    assert_fails_without(Rule::YieldingCommands, "long commands yield");
+}
+
+#[test]
+fn a_node_joins_a_ring_on_busy_machines_under_load() {
+    let busy = (0..4).map(|node| (0, Fault::Busy(node, true)));
+    let run = run(Scenario {
+        nodes: 4,
+        late: 1,
+        quorum: Quorum { n: 3, w: 2, r: 2 },
+        short_logs: false,
+        drill: None,
+        workloads: vec!["transfers", "copies"],
+        faults: busy.chain([(3_000, Fault::Join(3))]).collect(),
+        ..Scenario::new(1, Some(3))
+    });
+    assert!(run.violations.is_empty(), "{}", report(&run));
+}
+
 /// Asserts that some seed fails without `rule`, and passes with it.
 fn assert_is_needed(rule: Rule) {
     let seeds = pinned_seed(rule).into_iter().chain(1..=10);

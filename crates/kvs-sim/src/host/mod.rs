@@ -85,7 +85,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
         process.backup_operator().work(),
         backup::take_snapshots(world, machine, index, &kvs),
         admin_requests::carry_out(world, node, index),
-        join(world.probes.run(index, &kvs), world.operations.run(&process.context)),
+        join(world.probes.run(&process.context, &kvs), world.operations.run(&process.context)),
         time::keep(world, machine, node),
     ));
     // The operators never finish.
@@ -151,7 +151,10 @@ impl Process<'_> {
         let (owners, home) = (node.owners(), world.scenario.home());
         let owns =
             ENTITIES.map(|(name, _)| owners.owner(&home.qualify(name.as_bytes())) == Owner::Here);
-        let misplaced = node.logs().misplaced_buckets();
-        world.report(self.index, Report { layout, status, unready, owns, misplaced, serves, read });
+        let (misplaced, counters) = (node.logs().misplaced_buckets(), node.logs().counters());
+        world.report(
+            self.index,
+            Report { layout, status, unready, owns, misplaced, counters, serves, read },
+        );
     }
 }

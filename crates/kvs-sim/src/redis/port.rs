@@ -11,7 +11,7 @@ use tokio::io::{DuplexStream, duplex};
 use tokio::time::sleep;
 
 use crate::random::Draw;
-use crate::scenario::Scenario;
+use crate::scenario::{Drill, Scenario};
 
 /// The buffer size of a connection. The requests of an exchange always fit.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -32,14 +32,19 @@ impl Port {
         kvs: &Kvs,
         env: &Env,
     ) -> Option<Arc<Self>> {
+        if scenario.drill == Some(Drill::BusyMachines) {
+            return Some(Self::new(kvs, env));
+        }
         let is_used = scenario.workloads.iter().any(|name| name.starts_with("redis-"))
             || !scenario.operations.is_empty();
         // One seed in four has such a node.
         let embedded = Draw::new(scenario.seed, "embedded node").index(scenario.nodes * 4);
-        (is_used && node != embedded).then(|| {
-            let server = InMemoryPort::start(kvs.clone(), env.clone());
-            Arc::new(Self { server, open_connections: AtomicUsize::new(0) })
-        })
+        (is_used && node != embedded).then(|| Self::new(kvs, env))
+    }
+
+    fn new(kvs: &Kvs, env: &Env) -> Arc<Self> {
+        let server = InMemoryPort::start(kvs.clone(), env.clone());
+        Arc::new(Self { server, open_connections: AtomicUsize::new(0) })
     }
 
     /// Opens a connection. The client's host rejects replies once `is_reset` is set. The server calls `on_closed` when it

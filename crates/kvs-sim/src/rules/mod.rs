@@ -1,7 +1,7 @@
 //! Safety rules that can be disabled. A check fails without any one of them.
 //!
 //! Most rules are disabled in the node's environment: in the [entities](crate::entities), in other nodes' requests, on the
-//! disk, or by interfering with the node's time. Three have a switch, which only builds of the simulation contain. Each rule
+//! disk, or by interfering with the node's time. Five have a switch, which only builds of the simulation contain. Each rule
 //! has a scenario that shows why it is needed. For some rules, that is the ordinary scenario of the seed.
 
 mod entities;
@@ -69,6 +69,10 @@ pub enum Rule {
     ClosingsWait,
     /// A replacement that has lost its watch fails only if the contents have changed.
     LostWatches,
+    /// A node whose own tasks run late waits longer for its peers.
+    StretchedTimeouts,
+    /// A command that reads many rows lets the node's other tasks run.
+    YieldingCommands,
 }
 
 impl Rule {
@@ -78,6 +82,8 @@ impl Rule {
             Self::LimitsAbort => Some(Safeguard::LimitsAbort),
             Self::ClosingsWait => Some(Safeguard::ClosingsWait),
             Self::LostWatches => Some(Safeguard::LostWatches),
+            Self::StretchedTimeouts => Some(Safeguard::StretchedTimeouts),
+            Self::YieldingCommands => Some(Safeguard::YieldingCommands),
             _ => None,
         }
     }

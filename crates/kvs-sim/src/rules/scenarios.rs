@@ -12,7 +12,7 @@ use crate::big_bucket;
 use crate::disk::Room;
 use crate::operations::Operation;
 use crate::random::Draw;
-use crate::scenario::{Fault, Scenario};
+use crate::scenario::{Drill, Fault, Scenario};
 
 /// Longer than any simulation.
 const NEVER: Duration = Duration::from_secs(86_400);
@@ -104,6 +104,13 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         | Rule::LogReserve => {
             Scenario { workloads: Vec::new(), without: Some(rule), ..Scenario::new(seed, None) }
         }
+        Rule::StretchedTimeouts | Rule::YieldingCommands => Scenario {
+            clients: 0,
+            lasts_ms: 0,
+            drill: Some(Drill::BusyMachines),
+            limits: Scenario::new(seed, None).limits,
+            ..calm
+        },
         Rule::LimitsAbort => with_workload("redis-limits", &[]),
         Rule::LostWatches => with_workload("rescoring", &[]),
         Rule::ClosingsWait => with_workload("redis-closings", &[Operation::Move]),

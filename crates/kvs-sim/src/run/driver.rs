@@ -133,6 +133,10 @@ impl Driver<'_> {
             self.world.machines.iter().for_each(|machine| machine.disk.sync_all());
         }
         self.restart_requested();
+        let machines = self.world.machines.iter().zip(&self.down);
+        for (machine, _) in machines.filter(|(_, is_down)| !**is_down) {
+            machine.disk.cpu().schedule(self.world.time.ms(), &self.draw);
+        }
         let step = self.sim.step();
         step.map(drop).map_err(|error| Violation::new("start", None, error.to_string()))
     }

@@ -49,6 +49,7 @@ impl Driver<'_> {
             Fault::Pause(node) | Fault::Compact(node) if self.down.get(node) != Some(&false) => {}
             Fault::Pause(node) => self.on(node, |it| it.pause.begin()),
             Fault::Continue(node) => self.on(node, |it| it.pause.end()),
+            Fault::Busy(node, is_busy) => self.on(node, |it| it.disk.cpu().set_busy(is_busy)),
             Fault::FreezeOwner(entity) => {
                 let mut reports = world.reports().into_iter();
                 if let Some((owner, _)) = reports.find(|(_, it)| it.owns.get(entity) == Some(&true))
@@ -172,6 +173,7 @@ impl Driver<'_> {
         for a in 0..nodes {
             self.apply(Fault::Clock(a, 0));
             self.apply(Fault::Fill(a, Room::Enough));
+            self.apply(Fault::Busy(a, false));
             self.apply(Fault::Continue(a));
             self.apply(Fault::Start(a));
             for b in (0..nodes).filter(|b| *b != a) {

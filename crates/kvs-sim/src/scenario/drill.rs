@@ -13,6 +13,8 @@ pub enum Drill {
     FillDisks,
     /// The cluster is saved, changed and restored, often after an interrupted attempt. It must hold exactly what was saved.
     Restore,
+    /// Other processes keep all machines busy. The ring must get slower, and nothing else.
+    BusyMachines,
 }
 
 impl Drill {
@@ -21,7 +23,8 @@ impl Drill {
             0 | 1 => Some(Self::FillDisks),
             2 | 3 => Some(Self::Restore),
             4..8 if zones > 0 => Some(Self::LoseZone),
-            4 | 5 => None,
+            4 => Some(Self::BusyMachines),
+            5 => None,
             _ => Some(Self::CutLink),
         }
     }

@@ -43,6 +43,8 @@ pub enum Fault {
     Pause(usize),
     /// The paused process resumes.
     Continue(usize),
+    /// Other processes start or stop keeping a node's machine busy. Its work then takes time, and it often waits for the CPU.
+    Busy(usize, bool),
     /// The current owner of the [entity](crate::entities::ENTITIES) with this index is paused.
     FreezeOwner(usize),
     /// The frozen owners resume, and still believe that they own their buckets.

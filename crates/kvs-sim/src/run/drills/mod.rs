@@ -1,5 +1,6 @@
 //! Drills: single faults and operations on the healed cluster, during which it must keep serving.
 
+mod busy_machines;
 mod full_disks;
 mod outages;
 mod restore;
@@ -21,6 +22,7 @@ impl Driver<'_> {
             Some(Drill::LoseZone) => self.lose_zone(),
             Some(Drill::FillDisks) => self.fill_disks(),
             Some(Drill::Restore) => self.restore(),
+            Some(Drill::BusyMachines) => self.keep_machines_busy(),
             None => Ok(()),
         }
     }

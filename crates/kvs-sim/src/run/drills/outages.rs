@@ -95,7 +95,7 @@ impl Driver<'_> {
     }
 
     /// Waits until all buckets are at their preferred owners, and the voters are spread over the zones.
-    fn until_in_shape(&mut self) -> Result<(), Violation> {
+    pub(super) fn until_in_shape(&mut self) -> Result<(), Violation> {
         self.until("the ring did not return to its shape", RETURNING_MS, |world| {
             world
                 .reports()
@@ -116,7 +116,7 @@ fn are_voters_spread(status: &Status) -> bool {
 }
 
 /// Writes and reads a register and a record.
-async fn write_and_read(node: usize, key: usize, kvs: Kvs) -> Probed<bool> {
+pub(super) async fn write_and_read(node: usize, key: usize, kvs: Kvs) -> Probed<bool> {
     let name = format!("probe/{node}/{key}");
     let (register, record) = (kvs.register::<u64>(name.as_str()), Key::from(name.as_str()));
     register.set(&1).await?;
