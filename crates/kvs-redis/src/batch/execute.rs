@@ -342,7 +342,7 @@ async fn run_steps(
                     let result = match timeout_at(started + time, &mut running).await {
                         Ok(result) => result,
                         Err(_) if is_at_owner(server, locks) => {
-                            return Err(ErrorReply::script_timeout(time));
+                            return Err(ErrorReply::ran_too_long(time));
                         }
                         Err(_) => running.await,
                     };

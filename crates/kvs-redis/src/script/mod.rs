@@ -183,7 +183,7 @@ impl Scripts {
                 match (done, stop.reason()) {
                     (Ok(_), Some(reason)) => reason.to_owned(),
                     (Ok(done), None) => return done,
-                    (Err(_elapsed), _) => return Err(ErrorReply::script_timeout(time)),
+                    (Err(_elapsed), _) => return Err(ErrorReply::ran_too_long(time)),
                 }
             }
             _ = killed => "Script killed by user with SCRIPT KILL".to_owned(),

@@ -111,7 +111,7 @@ impl ErrorReply {
     }
 
     /// Returns the error for scripts or commands that have run for longer than `time`. Nodes of all releases recognize its text.
-    pub(crate) fn script_timeout(time: Duration) -> Self {
+    pub(crate) fn ran_too_long(time: Duration) -> Self {
         Self::new(format!("{TIMED_OUT} {time:.0?}; nothing was changed"))
             .with_detail(Detail::RanTooLong)
     }

@@ -148,7 +148,7 @@ mod tests {
             kvs_transfer::rdb::PayloadError::TooLarge.into(),
             ErrorReply::read_only(),
             ErrorReply::unsupported(),
-            ErrorReply::script_timeout(std::time::Duration::from_secs(2)),
+            ErrorReply::ran_too_long(std::time::Duration::from_secs(2)),
         ];
         for denied in [
             Denied::Key,

@@ -31,7 +31,7 @@ use super::runner::{self, Sender};
 use super::util::args::args;
 use crate::call::{Audit, Batch, Call, Command, Flag, Group, Needs, Origin, ordering, run};
 use crate::wire::{
-    CommandResult, Decoder, ErrorCode, ErrorReply, Item, Protocol, Request, Response,
+    CommandResult, Decoder, Detail, ErrorCode, ErrorReply, Item, Protocol, Request, Response,
 };
 
 const NAME: &str = "ENTITY.REPLAY";
@@ -198,7 +198,10 @@ impl Replay<'_> {
             let part = rest.get(..size).unwrap_or(rest);
             let mut done = match self.transact(part).await {
                 Ok(done) => done,
-                Err(error) if is_temporary(&error) => return Err(error.into()),
+                // A transaction that has run for too long would do so again, so it is split.
+                Err(error) if is_temporary(&error) && error.detail() != Detail::RanTooLong => {
+                    return Err(error.into());
+                }
                 Err(_) if part.len() > 1 => {
                     size = part.len() / 2;
                     continue;
