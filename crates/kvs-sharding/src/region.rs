@@ -81,10 +81,13 @@ impl<M: Value, R: Value> Region<M, R> {
 
     /// Returns the deadline of a message with these options.
     pub fn deadline(&self, options: &CallOptions) -> Duration {
-        options
-            .deadline
-            .unwrap_or_else(|| self.route.stretch(self.config.deadline))
-            .min(DEADLINE_MAX)
+        options.deadline.unwrap_or_else(|| self.stretch(self.config.deadline)).min(DEADLINE_MAX)
+    }
+
+    /// Returns how long to wait now for something that gets `timeout` on an idle machine.
+    #[doc(hidden)]
+    pub fn stretch(&self, timeout: Duration) -> Duration {
+        self.route.stretch(timeout)
     }
 
     /// Returns whether this node believes that it owns the entity `id`. The owner can change at any time.

@@ -219,6 +219,9 @@ impl Dba for Scope {
     }
 
     fn try_get_once(&self, partition: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
+        if self.count_reads(1) {
+            return None;
+        }
         self.buffered(partition, clustering)
             .or_else(|| self.rows.try_get_once(partition, clustering))
     }

@@ -69,7 +69,8 @@ impl Cost {
             Self::Read(bytes) => (bytes, &server.capacity.budgets.reads),
             Self::Guess => (guess_bytes(), &server.capacity.budgets.reads),
         };
-        budget.reserve(bytes).await.map(Some).ok_or_else(|| {
+        let stretch = |wait| server.peers.owners.get().map_or(wait, |it| it.region.stretch(wait));
+        budget.reserve(bytes, stretch).await.map(Some).ok_or_else(|| {
             metrics::counter!("kvs_redis_commands_shed_total").increment(1);
             ErrorReply::new(OVERLOADED)
         })

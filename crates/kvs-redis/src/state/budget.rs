@@ -91,12 +91,17 @@ impl Budget {
         })
     }
 
-    /// Reserves `bytes`, or the whole budget if that is smaller. Returns `None` after waiting for [`WAIT_MAX`].
-    pub(crate) async fn reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
+    /// Reserves `bytes`, or the whole budget if that is smaller. Returns `None` after waiting for [`WAIT_MAX`], which a busy
+    /// machine may `stretch`.
+    pub(crate) async fn reserve(
+        self: &Arc<Self>,
+        bytes: usize,
+        stretch: impl FnOnce(Duration) -> Duration,
+    ) -> Option<Reservation> {
         let at_once = if self.has_waiter.load(Ordering::SeqCst) { None } else { self.take(bytes) };
         let permits = match at_once {
             Some(permits) => permits,
-            None => Box::pin(timeout(WAIT_MAX, self.wait_for(bytes))).await.ok()?,
+            None => Box::pin(timeout(stretch(WAIT_MAX), self.wait_for(bytes))).await.ok()?,
         };
         let has_waited = at_once.is_none();
         Some(Reservation { budget: self.clone(), permits, granted: Instant::now(), has_waited })
@@ -167,11 +172,20 @@ mod tests {
     async fn run(budget: &Arc<Budget>, time: Duration) {
         for _ in 0..20 {
             let command = |_| async move {
-                let _reservation = budget.reserve(1).await;
+                let _reservation = budget.reserve(1, |wait| wait).await;
                 sleep(time).await;
             };
             join_all((0..32).map(command)).await;
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_machine_waits_longer() {
+        let budget = Budgets::default().reads;
+        let _running = budget.reserve(usize::MAX, |wait| wait).await;
+        let began = Instant::now();
+        assert!(budget.reserve(usize::MAX, |wait| wait * 8).await.is_none());
+        assert_eq!(began.elapsed(), WAIT_MAX * 8);
     }
 
     #[tokio::test(start_paused = true)]
@@ -182,17 +196,17 @@ mod tests {
         assert_eq!(budget.permits_for(1), 1);
         run(&budget, SLOW * 2).await;
         assert_eq!(budget.permits_for(1), 8);
-        assert!(budget.reserve(1_000).await.is_some(), "a large command runs alone");
+        assert!(budget.reserve(1_000, |wait| wait).await.is_some(), "a large command runs alone");
     }
 
     #[tokio::test(start_paused = true)]
     async fn small_commands_queue_behind_a_large_one_until_it_gives_up() {
         let budget = Budget::new(16, 0);
-        let _running = budget.reserve(8).await.unwrap();
-        let mut large = Box::pin(budget.reserve(16));
+        let _running = budget.reserve(8, |wait| wait).await.unwrap();
+        let mut large = Box::pin(budget.reserve(16, |wait| wait));
         assert!((&mut large).now_or_never().is_none());
-        assert!(budget.reserve(1).now_or_never().is_none());
+        assert!(budget.reserve(1, |wait| wait).now_or_never().is_none());
         assert!(large.await.is_none());
-        assert!(budget.reserve(8).now_or_never().flatten().is_some());
+        assert!(budget.reserve(8, |wait| wait).now_or_never().flatten().is_some());
     }
 }

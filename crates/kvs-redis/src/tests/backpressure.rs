@@ -79,7 +79,10 @@ async fn an_overloaded_node_sheds_large_commands_and_serves_small_ones() {
     assert_eq!(reply(stream, "GET k\r\n").await, "$-1\r\n");
 
     let (reads, writes) = (&server.capacity.budgets.reads, &server.capacity.budgets.writes);
-    let taken = (reads.reserve(usize::MAX).await, writes.reserve(usize::MAX).await);
+    let taken = (
+        reads.reserve(usize::MAX, |wait| wait).await,
+        writes.reserve(usize::MAX, |wait| wait).await,
+    );
     assert!(reply(stream, &set(100_000)).await.starts_with(SHED));
     assert!(reply(stream, "MGET a b\r\n").await.starts_with(SHED));
     assert_eq!(reply(stream, "GET k\r\n").await, "$-1\r\n", "the write was not applied");
@@ -297,7 +300,7 @@ async fn pops_behind_a_slow_command_are_skipped_if_their_client_has_timed_out() 
         replies(send(format!("{fill}\r\nQUIT\r\n")).await).await;
 
         // `MGET` waits for this budget, and `PING` holds back the requests behind it.
-        let budget = server.capacity.budgets.reads.reserve(usize::MAX).await;
+        let budget = server.capacity.budgets.reads.reserve(usize::MAX, |wait| wait).await;
         let mut stream = send(format!("MGET a b\r\nPING\r\n{pop}\r\nINCR writes\r\n")).await;
         let (early, late) = (Duration::from_millis(10), Duration::from_millis(800));
         sleep(if times_out { late } else { early }).await;

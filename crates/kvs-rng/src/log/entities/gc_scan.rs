@@ -30,7 +30,9 @@ impl Driver {
                 // Applying them may leave garbage, which the next scan finds. If another node owns the bucket, that
                 // node applies them.
                 let (mut bucket, name) = (self.bucket(id).await?, name_in(id, layout.hashing()));
-                self.own(&mut bucket, &name, Instant::now() + COMMAND_TIMEOUT).await.ok();
+                self.own(&mut bucket, &name, Instant::now() + self.stretch(COMMAND_TIMEOUT))
+                    .await
+                    .ok();
             }
             let heads = rows::heads(&self.rows, id, head.generation, &[], after, limit).await?;
             let mut survey = Survey::of(&heads, rows::PREFIX, id.0, self.env.clock.confirmed_ms())?;
@@ -52,7 +54,8 @@ impl Driver {
                 return Ok(false);
             }
         }
-        self.own(&mut self.bucket(id).await?, log, Instant::now() + COMMAND_TIMEOUT).await?;
+        self.own(&mut self.bucket(id).await?, log, Instant::now() + self.stretch(COMMAND_TIMEOUT))
+            .await?;
         Ok(true)
     }
 
