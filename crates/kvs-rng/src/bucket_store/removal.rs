@@ -6,6 +6,7 @@ use kvs_core::engine::WriteSet;
 use kvs_core::store::StoredRows;
 use kvs_core::{Order, Range, Result};
 use tokio::sync::Mutex;
+use tokio::task::yield_now;
 
 /// The limits of one batch, in rows and bytes.
 const ROWS: usize = 4_096;
@@ -41,6 +42,10 @@ pub(crate) async fn delete_page(raw: &StoredRows, range: Range) -> Result<Option
     let mut deletes = WriteSet::default();
     found.iter().for_each(|row| deletes.stored(&row.key, None));
     raw.write(deletes).await?;
+    if !found.is_empty() {
+        // Neither call has to wait, so a loop over many pages would keep the thread from the node's other tasks.
+        yield_now().await;
+    }
     Ok(found.pop().map(|row| row.key))
 }
 
