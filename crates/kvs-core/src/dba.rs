@@ -139,6 +139,12 @@ pub trait Dba: Send + Sync + 'static {
         self.wrapped().is_some_and(Dba::is_shared)
     }
 
+    /// Returns whether other nodes are waiting for this process, so that a long command must yield.
+    #[doc(hidden)]
+    fn has_peers(&self) -> bool {
+        self.wrapped().is_some_and(Dba::has_peers)
+    }
+
     /// Returns whether data types may write the formats of feature level 3 to this store. That is so in an embedded entity
     /// store and on a ring. A plain store keeps the older formats.
     ///

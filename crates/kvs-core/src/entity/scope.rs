@@ -31,7 +31,8 @@ const READS_PER_YIELD: usize = 128;
 /// Writes are buffered until the command is submitted.
 ///
 /// A read of a row in memory never has to wait, so a long command would keep its thread from the node's connections and timers.
-/// A scope therefore yields now and then. Short commands never do.
+/// On a node, a scope therefore yields now and then. It never does in an embedded store, where a caller that stops polling the
+/// command would keep its lock indefinitely.
 pub struct Scope {
     name: Arc<[u8]>,
     rows: Arc<dyn Dba>,
@@ -172,8 +173,11 @@ impl Scope {
     /// Counts `rows` as read, and yields if it is time to. It does so by spending the task's budget, which spares a task
     /// that is [unconstrained](tokio::task::coop::unconstrained) because it can't wait.
     async fn pace(&self, rows: usize) {
-        if self.count_reads(rows) && Safeguard::YieldingCommands.is_on() {
-            self.reads.store(0, Ordering::Relaxed);
+        if !self.count_reads(rows) {
+            return;
+        }
+        self.reads.store(0, Ordering::Relaxed);
+        if self.rows.has_peers() && Safeguard::YieldingCommands.is_on() {
             for _ in 0..READS_PER_YIELD {
                 consume_budget().await;
             }
@@ -352,39 +356,13 @@ mod tests {
         rows
     }
 
-    /// Returns how often `work` has returned to the runtime.
-    async fn yields(work: impl Future<Output = ()>) -> usize {
-        let (mut work, mut polls) = (std::pin::pin!(work), 0);
-        std::future::poll_fn(|context| {
-            polls += 1;
-            work.as_mut().poll(context)
-        })
-        .await;
-        polls - 1
-    }
-
     #[tokio::test]
-    async fn only_long_commands_yield() {
-        let store = Arc::new(Store::memory().rows(RowKind::Entity));
-        let page = (0..200_u8).fold(Batch::new(), |batch, row| batch.put([0x10, row], "value"));
-        store.write(b"e", page).await.unwrap();
-        let rows = || crate::entity::Rows::new(store.clone(), b"e").buffered().1;
-        let get = async |count| {
-            let rows = rows();
-            for _ in 0..count {
-                assert!(rows.row(&[0x10, 7]).await.unwrap().is_some());
-            }
-        };
-        let scan = async {
-            let rows = rows();
-            for _ in 0..10 {
-                assert_eq!(rows.scan(&Scan::all().limit(200)).await.unwrap().len(), 200);
-            }
-        };
-        assert_eq!(yields(get(100)).await, 0);
-        assert!(yields(get(10 * READS_PER_YIELD)).await >= 9);
-        assert!(yields(scan).await >= 9);
-        assert_eq!(yields(tokio::task::coop::unconstrained(get(1_000))).await, 0);
+    async fn a_long_command_in_an_embedded_store_does_not_yield() {
+        let scope = Scope::new(*b"e", Arc::new(Store::memory().rows(RowKind::Entity)));
+        let key = Key::new("e", [0x10]);
+        for _ in 0..10 * READS_PER_YIELD {
+            assert!(futures_util::FutureExt::now_or_never(scope.get(&key)).is_some());
+        }
     }
 
     fn ops() -> impl Strategy<Value = Vec<(u8, Option<u8>)>> {

@@ -201,6 +201,10 @@ impl Dba for TailRows {
         Some(found.map(|found| unless_expired(clustering, found, || self.now_ms())))
     }
 
+    fn has_peers(&self) -> bool {
+        true
+    }
+
     fn try_get_once(&self, name: &[u8], clustering: &[u8]) -> Option<Result<Option<Vec<u8>>>> {
         let Some(bucket) = &self.bucket else { return self.try_get(name, clustering) };
         check_partition(name).and(check_clustering(clustering)).ok()?;

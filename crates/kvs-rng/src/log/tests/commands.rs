@@ -171,3 +171,37 @@ async fn a_command_without_a_majority_is_not_applied() {
     cluster.start(replicas[1], false).await;
     assert_eq!(cluster.add(0, "a").await, 0);
 }
+
+/// Returns how often `work` has returned to the runtime.
+async fn yields(work: impl Future<Output = ()>) -> usize {
+    tokio::task::yield_now().await;
+    let (mut work, mut polls) = (std::pin::pin!(work), 0);
+    std::future::poll_fn(|context| {
+        polls += 1;
+        work.as_mut().poll(context)
+    })
+    .await;
+    polls - 1
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_long_commands_yield() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    cluster.add(0, "a").await;
+    let (entities, options) = (cluster.logs(0).unwrap().entities(), CallOptions::default());
+    let command = entity::run(&*entities, *b"a", &options, |scope| async move {
+        let get = |count| {
+            let (scope, key) = (scope.clone(), Key::new("a", [0x10]));
+            async move {
+                for _ in 0..count {
+                    assert!(scope.get(&key).await.unwrap().is_some());
+                }
+            }
+        };
+        assert_eq!(yields(get(100)).await, 0);
+        assert!(yields(get(1_280)).await >= 9);
+        assert_eq!(yields(tokio::task::coop::unconstrained(get(1_280))).await, 0);
+        Ok::<_, DbaError>(())
+    });
+    command.await.unwrap();
+}
