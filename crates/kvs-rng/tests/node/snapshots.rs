@@ -112,8 +112,12 @@ async fn a_snapshot_needs_a_quorum_and_is_read_through_any_node() {
     assert_eq!(found, expected);
 
     machines[1].kill().await;
-    let error = read(machines[0].node(), id, &[], &mut found).await.unwrap_err();
-    assert!(error.to_string().contains("node 2: it doesn't hold the snapshot"), "{error}");
+    // Since its restart, node 2 may still be reached through the dead node.
+    until("node 2 replies", async || {
+        let error = read(machines[0].node(), id, &[], &mut Content::new()).await.unwrap_err();
+        error.to_string().contains("node 2: it doesn't hold the snapshot")
+    })
+    .await;
     machines[2].kill().await;
     let error = machines[0].node().take_snapshot().await.unwrap_err();
     assert!(error.is_retryable() && error.to_string().contains("too few nodes"), "{error}");
