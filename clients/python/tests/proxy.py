@@ -14,10 +14,13 @@ class Proxy(ThreadingTCPServer):
     limit = sys.maxsize
     """Each connection is cut once the node has sent more bytes than this."""
     cuts = 0
+    url_bytes_max = sys.maxsize
 
     def __init__(self, node: str) -> None:
         super().__init__(("127.0.0.1", 0), BaseRequestHandler)
         self._node = ("127.0.0.1", int(node.rpartition(":")[2]))
+        self.streams: set[socket.socket] = set()
+        """The open connections that have requested an event stream."""
         self.url = f"127.0.0.1:{self.server_address[1]}"
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
 
@@ -26,11 +29,22 @@ class Proxy(ThreadingTCPServer):
         with socket.create_connection(self._node) as node, suppress(OSError):
             while data := (source := select.select([request, node], [], [])[0][0]).recv(1 << 16):
                 if source is request:
+                    if data.startswith(b"GET /v1/events"):
+                        if data.index(b" HTTP/") > self.url_bytes_max:
+                            request.sendall(b"HTTP/1.1 414 Too Long\r\nConnection: close\r\n\r\n")
+                            return
+                        self.streams.add(request)
                     node.sendall(data)
                     continue
+                if data.startswith(b"HTTP/1.1 4"):
+                    self.streams.discard(request)
                 allowed = max(self.limit - sent, 0)
                 request.sendall(data[:allowed])
                 sent += len(data)
                 if len(data) > allowed:
                     self.cuts += 1
                     return
+
+    def close_request(self, request: Any) -> None:
+        self.streams.discard(request)
+        super().close_request(request)

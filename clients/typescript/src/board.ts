@@ -1,7 +1,9 @@
+import { stringifyJson } from "./encoding.js";
 import { invalid } from "./error.js";
-import { Live, type LiveOptions } from "./live.js";
+import { Live, type LiveOptions, type Reducer } from "./live.js";
 import { type Pages, pages } from "./pages.js";
 import type { Query } from "./request.js";
+import type { BoardTopic } from "./topic.js";
 import type { Transport } from "./transport.js";
 import type { Optional, PageOptions, ReadOptions, Schemas, With, WriteOptions } from "./types.js";
 
@@ -246,30 +248,40 @@ export class Board<M = string> {
 
   /** Keeps the best entries current: 10 by default, and up to 1,000. */
   live(options: LiveOptions & { top?: number } = {}): LiveBoard<M> {
-    return this.#live({ board: [this.name], top: [options.top ?? 10] }, options);
+    return this.#live({ kind: "top", size: options.top ?? 10 }, options);
   }
 
   /** Keeps a member and its neighbours on each side current. */
   liveAround(member: string, neighbours: number = 2, options: LiveOptions = {}): LiveBoard<M> {
-    return this.#live({ around: [this.name], member, neighbours: [neighbours] }, options);
+    return this.#live({ kind: "around", member, size: neighbours }, options);
   }
 
   /** Keeps the ranking of a member and its friends current. */
   liveAmong(member: string, friends: string[], options: LiveOptions = {}): LiveBoard<M> {
-    return this.#live({ among: [this.name], member, friend: friends }, options);
+    return this.#live({ kind: "among", member, friends: [friends].flat() }, options);
   }
 
   /** Keeps the member's cohort current. */
   liveCohort(member: string, options: LiveOptions = {}): LiveCohort<M> {
-    return this.#live({ cohort: [this.name], member }, options);
+    return this.#live({ kind: "cohort", member }, options);
   }
 
-  /** Each event of a board carries the view's whole state. */
-  #live<State extends { entries: unknown[] }>(query: Query<"stream_events">, options: LiveOptions): Live<State> {
+  /** Each event of a board carries the view's whole state. A shared stream may repeat it, or follow a longer top. */
+  #live<State extends { entries: unknown[] }>(
+    part: Omit<BoardTopic, "board" | "period">,
+    options: LiveOptions,
+  ): Live<State> {
     if (this.#view.shared) throw invalid("a live view has no shared ranks");
-    const period = this.#view.period === undefined ? [] : [this.#view.period];
-    const empty = { entries: [] as unknown[] } as State;
-    return new Live(this.#transport, { ...query, period }, empty, (_, { data }) => data as State, options);
+    const topic = { ...part, board: this.name, period: this.#view.period };
+    let shown = "";
+    const reduce: Reducer<State> = (state, event) => {
+      const data = event.data as State;
+      const next = { ...data, entries: data.entries.slice(0, part.kind === "top" ? part.size : undefined) };
+      const before = shown;
+      shown = stringifyJson(next);
+      return shown === before ? state : next;
+    };
+    return new Live(this.#transport, topic, { entries: [] as unknown[] } as State, reduce, options);
   }
 }
 

@@ -5,7 +5,7 @@ import { invalid, KvsError } from "./error.js";
 import { events, type ServerEvent } from "./events.js";
 import { Live, type LiveOptions, type Reducer } from "./live.js";
 import type { Pages } from "./pages.js";
-import type { Query } from "./request.js";
+import type { FeedTopic } from "./topic.js";
 import { backoffMs, pause, type Transport } from "./transport.js";
 import type { PageOptions, Schemas, With } from "./types.js";
 
@@ -42,7 +42,7 @@ type Window<T> = { entries: readonly FeedEntry<T>[] };
 /** A feed, a timeline, or a merge of feeds. */
 export interface Source<T> {
   transport: Transport;
-  query: Query<"stream_events">;
+  query: FeedTopic;
   codec: Codec<T>;
 }
 
@@ -68,10 +68,12 @@ export function liveFeed<T>(
   if (!Number.isInteger(last) || last < 1 || last > WINDOW_MAX)
     throw invalid(`\`last\` must be from 1 to ${WINDOW_MAX}`);
 
-  const load = async (signal: AbortSignal): Promise<Window<T>> => {
+  const initial: Window<T> = { entries: [] };
+  const load = async (state: Window<T>, signal: AbortSignal): Promise<Window<T>> => {
     for (let failures = 1; ; failures++) {
       try {
-        return { entries: await list({ signal, pageSize: last }).toArray(last) };
+        const entries = await list({ signal, pageSize: last }).toArray(last);
+        return state !== initial && versions(entries) === versions(state.entries) ? state : { entries };
       } catch (error) {
         if (!(error instanceof KvsError && error.retryable)) throw error;
         await pause(backoffMs(failures), signal);
@@ -80,15 +82,21 @@ export function liveFeed<T>(
   };
   const reduce: Reducer<Window<T>> = (state, event, signal) => {
     const change = decode(event, source.codec);
-    if ("feeds" in change || change.event === "reset") return load(signal);
+    // A feed that was deleted may return with the same numbers and other values.
+    if (change.event === "reset") return load(initial, signal);
+    if ("feeds" in change) return load(state, signal);
     const entries = apply(state.entries, change).slice(0, last);
     // Older entries may move up into a window that was full.
-    if (state.entries.length === last && entries.length < last) return load(signal);
+    if (state.entries.length === last && entries.length < last) return load(state, signal);
     return entries.length === state.entries.length && entries.every((it, at) => it === state.entries[at])
       ? state
       : { entries };
   };
-  return new Live(source.transport, source.query, { entries: [] }, reduce, options);
+  return new Live(source.transport, source.query, initial, reduce, options);
+}
+
+function versions(entries: readonly FeedEntry<unknown>[]): string {
+  return JSON.stringify(entries.map((it) => [it.feed, it.eid, it.revision, it.time_ms]));
 }
 
 function apply<T>(

@@ -20,6 +20,8 @@ export interface StreamOptions {
   /** The id of the last event that the reader has seen. */
   after?: string | undefined;
   onConnect?: (node: string) => void;
+  /** Called when an attempt to connect has failed, and another follows. */
+  onRetry?: (error: KvsError) => void;
   onDisconnect?: (error: KvsError) => void;
 }
 
@@ -27,14 +29,14 @@ export interface StreamOptions {
 export async function* events(
   transport: Transport,
   query: Query<"stream_events">,
-  { signal, after, onConnect, onDisconnect }: StreamOptions,
+  { signal, after, onConnect, onRetry, onDisconnect }: StreamOptions,
 ): AsyncGenerator<ServerEvent, void> {
   let lastId = after;
   for (let failures = 0; !signal?.aborted; failures++) {
     let node = "";
     try {
       const args = { query, headers: { "last-event-id": lastId } };
-      const chunks = await transport.send("stream_events", args, { signal }, async (attempt, response) => {
+      const chunks = await transport.send("stream_events", args, { signal, onRetry }, async (attempt, response) => {
         node = attempt.node;
         if (!response.headers.get("content-type")?.startsWith("text/event-stream"))
           throw new KvsError("decode", `${node} sent no event stream; check the address`);
@@ -48,11 +50,11 @@ export async function* events(
             retryable: transport.credentials.renew(),
           });
         lastId = message.id ?? lastId;
+        onConnect?.(node);
         if (message.event) {
           failures = 0;
           yield message;
         }
-        onConnect?.(node);
       }
       throw new KvsError("unavailable", `${node} closed the stream`);
     } catch (error) {

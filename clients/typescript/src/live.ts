@@ -1,6 +1,8 @@
 import type { KvsError } from "./error.js";
-import { events, type ServerEvent } from "./events.js";
-import type { Query } from "./request.js";
+import type { ServerEvent } from "./events.js";
+import { Inbox } from "./inbox.js";
+import { follow } from "./streams.js";
+import type { Topic } from "./topic.js";
 import type { Transport } from "./transport.js";
 
 export interface LiveOptions {
@@ -26,18 +28,12 @@ export class Live<State extends { entries: readonly unknown[] }> implements Asyn
   #node: string | undefined;
   #error: KvsError | undefined;
 
-  constructor(
-    transport: Transport,
-    query: Query<"stream_events">,
-    initial: State,
-    reduce: Reducer<State>,
-    { signal }: LiveOptions,
-  ) {
+  constructor(transport: Transport, topic: Topic, initial: State, reduce: Reducer<State>, { signal }: LiveOptions) {
     this.#initial = initial;
     this.#state = initial;
     if (signal?.aborted) this.close();
     signal?.addEventListener("abort", () => this.close(), { signal: this.#controller.signal });
-    this.#run(transport, query, reduce).catch((error: KvsError) => this.#finish(error));
+    this.#run(transport, topic, reduce).catch((error: KvsError) => this.#finish(error));
   }
 
   /** The newest state. Each change replaces this object. */
@@ -52,12 +48,12 @@ export class Live<State extends { entries: readonly unknown[] }> implements Asyn
 
   get status(): "connecting" | "live" | "closed" {
     if (this.#controller.signal.aborted) return "closed";
-    return this.#node ? "live" : "connecting";
+    return this.node ? "live" : "connecting";
   }
 
   /** The address of the connected node. */
   get node(): string | undefined {
-    return this.#node;
+    return this.#state === this.#initial ? undefined : this.#node;
   }
 
   /** Why the view is reconnecting, or has closed itself. */
@@ -97,18 +93,21 @@ export class Live<State extends { entries: readonly unknown[] }> implements Asyn
     }
   }
 
-  /** Releases the connection. The last state stays readable. */
+  /** Stops the updates. The last state stays readable. */
   close(): void {
     this.#finish(undefined);
   }
 
-  async #run(transport: Transport, query: Query<"stream_events">, reduce: Reducer<State>): Promise<void> {
+  async #run(transport: Transport, topic: Topic, reduce: Reducer<State>): Promise<void> {
     const { signal } = this.#controller;
-    const onConnect = (node: string): void => {
-      if (node !== this.#node && !signal.aborted) this.#setConnection(node, undefined);
-    };
-    const onDisconnect = (error: KvsError): void => this.#setConnection(undefined, error);
-    for await (const event of events(transport, query, { signal, onConnect, onDisconnect })) {
+    const inbox = new Inbox(topic, {
+      onConnection: (node, error) => {
+        if (!signal.aborted && (error || node !== this.#node)) this.#setConnection(node, error);
+      },
+      onFailure: (error) => this.#finish(error),
+    });
+    follow(transport, inbox, signal);
+    for await (const event of inbox.read(signal)) {
       const state = await reduce(this.#state, event, signal);
       if (state === this.#state || signal.aborted) continue;
       this.#state = state;

@@ -1,14 +1,14 @@
 // Builds a request from the generated route table. All attempts of a call send the same request.
 
 import { randomId, stringifyJson } from "./encoding.js";
-import { invalid, messageOf } from "./error.js";
+import { invalid, type KvsError, messageOf } from "./error.js";
 import { routes } from "./generated.js";
 import type { Optional, PageOptions, Schemas, WriteOptions } from "./types.js";
 
 export type OperationId = keyof typeof routes;
 export type Query<Id extends OperationId> = Optional<Schemas["Operations"][Id]["query"]>;
 export type Reply<Id extends OperationId> = Schemas["Operations"][Id]["response"];
-export type Options = PageOptions & WriteOptions;
+export type Options = PageOptions & WriteOptions & { onRetry?: ((error: KvsError) => void) | undefined };
 
 /** The content of a file. A Blob can be sent again after a failure, without being in memory. */
 export type Content = string | Uint8Array | ArrayBuffer | Blob;
@@ -44,11 +44,8 @@ export function buildRequest<Id extends OperationId>(
   // A listing would never advance over empty pages.
   if ((options.pageSize ?? 1) < 1) throw invalid(`\`pageSize\` must be at least 1, not ${options.pageSize}`);
 
-  const query = new URLSearchParams();
   const max_age = isCacheable && options.maxAgeMs ? `${options.maxAgeMs}ms` : undefined;
-  for (const [name, values] of Object.entries({ ...args.query, db, max_age })) {
-    for (const value of [values ?? []].flat()) query.append(name, String(value));
-  }
+  const query = searchParams({ ...args.query, db, max_age });
 
   const idempotencyKey = isWrite ? (options.idempotencyKey ?? randomId()) : undefined;
   if (idempotencyKey !== undefined && !/^[ -~]{1,255}$/.test(idempotencyKey)) {
@@ -62,6 +59,15 @@ export function buildRequest<Id extends OperationId>(
     throw invalid(messageOf(error));
   }
   return { method, path, query, headers, body: body(args), idempotencyKey };
+}
+
+/** Encodes a query. An array repeats its parameter. */
+export function searchParams(parameters: object): URLSearchParams {
+  const query = new URLSearchParams();
+  for (const [name, values] of Object.entries(parameters)) {
+    for (const value of [values ?? []].flat()) query.append(name, String(value));
+  }
+  return query;
 }
 
 /** Encodes a name. `fetch` resolves `.` and `..` even if they are escaped, which would address another route. */

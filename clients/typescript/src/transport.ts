@@ -98,6 +98,7 @@ export class Transport {
         const pauseMs = failures % this.#nodes.length === 0 ? backoffMs(rounds(failures)) : 0;
         // A last attempt without time would only turn a known outcome into an unknown one.
         if (leftMs() < pauseMs + 50) throw finalError(error, request, mayHaveChanged);
+        options.onRetry?.(error);
         await pause(pauseMs, signal);
       }
     }

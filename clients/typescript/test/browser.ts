@@ -5,9 +5,10 @@ import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { issueToken } from "kvs-client";
 import { chromium, type Page } from "playwright-core";
-import { PASSWORD, printed, run } from "./cluster.js";
-import { becomes, cluster, kvs, same, serve } from "./fixture.js";
+import { PASSWORD, printed, run, TOKEN_KEY } from "./cluster.js";
+import { becomes, cluster, declared, kvs, same, serve } from "./fixture.js";
 
 const backend = { cwd: cluster.directory, env: { KVS_NODES: cluster.urls.join(), KVS_PASSWORD: PASSWORD, PORT: "0" } };
 const file = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
@@ -39,6 +40,37 @@ async function open(t: TestContext, url: string): Promise<Page | undefined> {
   return page;
 }
 
+/** Serves the client, a page that runs `script`, and its session. */
+function site(t: TestContext, script = "", session = {}): Promise<string> {
+  const html = `<script type="importmap">{"imports": {"kvs-client": "/index.js"}}</script>
+    <script type="module">${script}</script>`;
+  return serve(t, ({ url = "" }, response) => {
+    const isScript = /^\/\w+\.js$/.test(url);
+    response.setHeader("content-type", isScript ? "text/javascript" : "text/html");
+    if (isScript) response.end(readFileSync(new URL(`.${url}`, import.meta.resolve("kvs-client"))));
+    else response.end(url === "/session" ? JSON.stringify(session) : html);
+  });
+}
+
+test("shared views leave a browser's connections free for reads", async (t) => {
+  const page = await open(t, await site(t));
+  if (!page) return;
+  const session = { nodes: cluster.urls.slice(0, 1), token: await issueToken(TOKEN_KEY, { prefixes: ["page/"] }) };
+  const shown = await page.evaluateHandle(async (options) => {
+    const kvs = new (await import("kvs-client")).Kvs(options);
+    const views: { entries: readonly unknown[] }[] = [];
+    for (let n = 0; n < 10; n++) {
+      views.push(await kvs.board(`page/board/${n}`).live().ready(), await kvs.feed(`page/feed/${n}`).live().ready());
+    }
+    return async () => [views.map((it) => it.entries.length), await kvs.board("page/board/0").rank("a")];
+  }, session);
+  for (let n = 0; n < 10; n++) {
+    await (await declared(`page/board/${n}`)).set("a", 1);
+    await kvs.feed(`page/feed/${n}`).add("a");
+  }
+  await becomes(() => shown.evaluate((read) => read()), [Array(20).fill(1), 1]);
+});
+
 test("fantasy football shows a late correction after the kill of the page's node", async (t) => {
   const server = spawn(process.execPath, [file("../examples/fantasy-football/server.js")], backend);
   t.after(() => server.kill());
@@ -63,15 +95,7 @@ test("fantasy football shows a late correction after the kill of the page's node
 test("the guide's code runs", async (t) => {
   const { stdout } = await run(process.execPath, [file("guide-backend.js")], backend);
   const session = { nodes: cluster.urls, token: stdout.trim().split("\n").at(-1) };
-  const html = `<script type="importmap">{"imports": {"kvs-client": "/index.js"}}</script>
-    <script type="module">${readFileSync(file("guide-page.js"))}</script>`;
-  const url = await serve(t, ({ url = "" }, response) => {
-    const isScript = /^\/\w+\.js$/.test(url);
-    response.setHeader("content-type", isScript ? "text/javascript" : "text/html");
-    if (isScript) response.end(readFileSync(new URL(`.${url}`, import.meta.resolve("kvs-client"))));
-    else response.end(url === "/session" ? JSON.stringify(session) : html);
-  });
-  const page = await open(t, url);
+  const page = await open(t, await site(t, readFileSync(file("guide-page.js"), "utf8"), session));
   if (!page) return;
   await becomes(() => page.innerText("body"), "cid, ann, bob");
 

@@ -57,8 +57,13 @@ export type Fault = (from: IncomingMessage, to: ServerResponse) => unknown;
 
 /** Returns a client whose requests go to each node in turn. Each response consumes the first of `faults`. */
 export async function faulty(t: TestContext, faults: Fault[]): Promise<Kvs> {
+  return client({ nodes: [await proxy(t, (from, to) => (faults.shift() ?? (() => from.pipe(to)))(from, to))] });
+}
+
+/** Runs a proxy that sends requests to each node in turn, and returns its URL. `respond` forwards the responses. */
+export function proxy(t: TestContext, respond: Fault): Promise<string> {
   let count = 0;
-  const url = await serve(t, (incoming, to) => {
+  return serve(t, (incoming, to) => {
     const { method, headers } = incoming;
     const forwarded = request(
       `${cluster.urls[count++ % 3]}${incoming.url}`,
@@ -67,11 +72,10 @@ export async function faulty(t: TestContext, faults: Fault[]): Promise<Kvs> {
         to.statusCode = from.statusCode ?? 502;
         for (const [name, value = ""] of Object.entries(from.headers))
           if (name !== "content-length") to.setHeader(name, value);
-        (faults.shift() ?? (() => from.pipe(to)))(from, to);
+        respond(from, to);
       },
     );
     to.on("close", () => forwarded.destroy());
     incoming.pipe(forwarded).on("error", () => to.destroy());
   });
-  return client({ nodes: [url] });
 }

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { cluster } from "./fixture.js";
 import "./data.js";
 import "./live.js";
+import "./sharing.js";
 import "./failures.js";
 import "./browser.js";
 

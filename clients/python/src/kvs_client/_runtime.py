@@ -11,6 +11,8 @@ import httpx
 
 AsyncCondition = asyncio.Condition
 Condition = threading.Condition
+AsyncSignal = asyncio.Event
+Signal = threading.Event
 AsyncTokenSource = Callable[[], Awaitable[str]]
 TokenSource = Callable[[], str]
 

@@ -2,15 +2,15 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator
-from contextlib import aclosing
 from typing import Any, Generic, Self, TypeVar
 
 from .._events import Event
 from .._retry import PAUSE_MAX
 from .._runtime import AsyncCondition, AsyncWorker
-from .._wire import Query
+from .._topics import Topic
 from ..errors import InvalidError, UnavailableError
 from ..types import BoardPeriod
+from .inbox import RELOAD, AsyncInbox
 from .transport import AsyncTransport
 
 E = TypeVar("E")
@@ -25,17 +25,19 @@ class AsyncLive(ABC, Generic[E]):
     states, so nothing queues up. Once started, the view reconnects for as long as it is open.
     """
 
-    connected = False
-    """False while the view reconnects, and `entries` may be stale."""
-
-    def __init__(self, transport: AsyncTransport, query: Query) -> None:
-        self._transport, self._query = transport, query
+    def __init__(self, transport: AsyncTransport, topic: Topic) -> None:
+        self._transport, self._topic, self._inbox = transport, topic, AsyncInbox(topic)
         self._entries: list[E] = []
         self._version = 0
-        self._closed = False
+        self._closed = self._is_stale = False
         self._error: Exception | None = None
         self._changed = AsyncCondition()
         self._worker: AsyncWorker | None = None
+
+    @property
+    def connected(self) -> bool:
+        """False while the view reconnects, and `entries` may be stale."""
+        return self._inbox.connected and not (self._closed or self._is_stale)
 
     @property
     def entries(self) -> list[E]:
@@ -53,6 +55,7 @@ class AsyncLive(ABC, Generic[E]):
         self._transport.views.add(self)
         self._worker = AsyncWorker(self._run)
         try:
+            await self._transport.streams.add(self._inbox)
             await self._wait(0)
         except BaseException:
             await self.aclose()
@@ -60,7 +63,7 @@ class AsyncLive(ABC, Generic[E]):
         return self
 
     async def aclose(self) -> None:
-        """Disconnects, and ends all iterations."""
+        """Stops the updates, and ends all iterations."""
         await self._finish(None)
         if self._worker:
             await self._worker.stop()
@@ -78,8 +81,8 @@ class AsyncLive(ABC, Generic[E]):
             await self._wait(seen)
 
     @abstractmethod
-    async def _apply(self, event: Event) -> list[E]:
-        """Returns the entries after `event`."""
+    async def _apply(self, event: Event) -> list[E] | None:
+        """Returns the entries after `event`, or `None` if the event only repeats the state."""
 
     async def _wait(self, seen: int) -> None:
         async with self._changed:
@@ -88,34 +91,34 @@ class AsyncLive(ABC, Generic[E]):
             raise self._error
 
     async def _run(self) -> None:
-        while not self._closed:
-            try:
-                await self._follow()
-            except Exception as error:
-                self.connected = False
-                if self._version and isinstance(error, UnavailableError):
-                    await AsyncWorker.sleep(PAUSE_MAX)
-                else:
-                    await self._finish(error)
+        try:
+            while event := await self._inbox.take():
+                await self._update(event)
+        except Exception as error:
+            await self._finish(error)
 
-    async def _follow(self) -> None:
-        async with aclosing(self._transport.events(self._query, connected=self._set_connected)) as events:
-            async for event in events:
-                entries = await self._apply(event)
-                async with self._changed:
-                    self._entries = entries
-                    self._version += 1
-                    self._changed.notify_all()
-
-    def _set_connected(self, connected: bool) -> None:
-        self.connected = connected and not self._closed
+    async def _update(self, event: Event) -> None:
+        try:
+            entries = await self._apply(event)
+        except UnavailableError:
+            if not self._version:
+                raise
+            self._is_stale = True
+            return self._inbox.push(RELOAD, PAUSE_MAX)
+        self._is_stale = False
+        if entries is not None:
+            async with self._changed:
+                self._entries = entries
+                self._version += 1
+                self._changed.notify_all()
 
     async def _finish(self, error: Exception | None) -> None:
         self._transport.views.discard(self)
         async with self._changed:
             if not self._closed:
-                self._error, self._closed, self.connected = error, True, False
+                self._error, self._closed = error, True
             self._changed.notify_all()
+        await self._transport.streams.remove(self._inbox)
 
 
 class AsyncLiveBoard(AsyncLive[E]):
@@ -126,9 +129,14 @@ class AsyncLiveBoard(AsyncLive[E]):
     tier: int | None = None
     """The member's tier, in a view of a cohort."""
 
-    async def _apply(self, event: Event) -> list[E]:
+    async def _apply(self, event: Event) -> list[E] | None:
+        # A shared stream may follow a longer top.
+        entries: list[E] = event.data["entries"][
+            : int(self._topic.size) if self._topic.kind == "top" else None
+        ]
+        before = self._entries, self.period, self.tier
         self.period, self.tier = event.data.get("period"), event.data.get("tier")
-        return list(event.data["entries"])
+        return None if self._version and (entries, self.period, self.tier) == before else entries
 
 
 class AsyncLiveWindow(AsyncLive[Any]):
@@ -137,15 +145,15 @@ class AsyncLiveWindow(AsyncLive[Any]):
     It reads a page after subscribing, so an event may be older than the page, but none is missed.
     """
 
-    def __init__(self, transport: AsyncTransport, query: Query, path: str, cursor: str, size: int) -> None:
+    def __init__(self, transport: AsyncTransport, topic: Topic, path: str, cursor: str, size: int) -> None:
         if not 1 <= size <= WINDOW_MAX:
             raise InvalidError(f"last={size}: must be from 1 to {WINDOW_MAX}")
-        super().__init__(transport, query)
+        super().__init__(transport, topic)
         self._path, self._cursor, self._size = path, cursor, size
 
-    async def _apply(self, event: Event) -> list[Any]:
-        change, entries = event.data, self._entries
-        if "feed" in self._query:
+    async def _apply(self, event: Event) -> list[Any] | None:
+        change, entries = dict(event.data), self._entries
+        if self._topic.kind == "feed":
             change.pop("feed", None)
         if event.type in ("add", "edit"):
             by_revision = sorted([*entries, change], key=lambda entry: entry["revision"])
@@ -157,7 +165,8 @@ class AsyncLiveWindow(AsyncLive[Any]):
             # Older entries move up into a window that was full.
             if not len(kept) < len(entries) == self._size:
                 return kept
-        return await self._load()
+        loaded = await self._load()
+        return None if self._version and loaded == entries else loaded
 
     async def _load(self) -> list[Any]:
         entries = []

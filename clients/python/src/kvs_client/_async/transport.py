@@ -14,6 +14,7 @@ from .._retry import Nodes, Retry
 from .._runtime import AsyncTokenSource, AsyncWorker
 from .._wire import NoItemError, Query, check_page_size, decode, parameters, response_error, to_json, utf8
 from ..errors import AuthError, InvalidError, KvsError, UnavailableError
+from .streams import AsyncStreams
 
 T = TypeVar("T")
 
@@ -52,6 +53,7 @@ class AsyncTransport:
     ) -> None:
         self._http, self._nodes, self._db, self._token = http, nodes, db, token
         self.views: set[Closable] = set()
+        self.streams = AsyncStreams(self.events)
 
     async def aclose(self) -> None:
         """Closes the live views and the connections."""
@@ -150,6 +152,8 @@ class AsyncTransport:
                         if event.type:
                             yield event
             except (KvsError, httpx.RequestError) as error:
+                # A stopped worker unwinds here. It has broken the connection itself, so the node is fine.
+                await AsyncWorker.sleep(0)
                 connected(False)
                 await AsyncWorker.sleep(retry.failed(error))
 

@@ -9,6 +9,7 @@ import httpx
 
 from .. import types
 from .._events import LiveBoardEntry
+from .._topics import Topic
 from .._wire import Query, decode, names, segment
 from ..errors import UnavailableError
 from .handle import Handle
@@ -239,19 +240,22 @@ class Board(Handle):
 
     def live(self, top: int = 10) -> LiveBoard[LiveBoardEntry]:
         """Follows the best entries."""
-        return LiveBoard(self._transport, self._query(board=self.name, top=top))
+        return LiveBoard(self._transport, Topic("top", self.name, self._period, top))
 
     def live_around(self, member: str, n: int = 2) -> LiveBoard[LiveBoardEntry]:
         """Follows a member and `n` neighbours on each side."""
-        return LiveBoard(self._transport, self._query(around=self.name, member=member, neighbours=n))
+        return LiveBoard(self._transport, Topic("around", self.name, self._period, n, member))
 
     def live_among(self, member: str, friends: Iterable[str]) -> LiveBoard[LiveBoardEntry]:
         """Follows a member and its friends."""
-        return LiveBoard(self._transport, self._query(among=self.name, member=member, friend=names(friends)))
+        return LiveBoard(
+            self._transport,
+            Topic("among", self.name, self._period, member=member, friends=tuple(names(friends))),
+        )
 
     def live_cohort(self, member: str) -> LiveBoard[types.CohortEntry]:
         """Follows a member's cohort."""
-        return LiveBoard(self._transport, self._query(cohort=self.name, member=member))
+        return LiveBoard(self._transport, Topic("cohort", self.name, self._period, member=member))
 
     def _member(self, member: str) -> str:
         return f"{self._path}/members/{segment(member)}"

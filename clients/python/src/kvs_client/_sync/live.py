@@ -3,15 +3,15 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from contextlib import closing
 from typing import Any, Generic, Self, TypeVar
 
 from .._events import Event
 from .._retry import PAUSE_MAX
 from .._runtime import Condition, Worker
-from .._wire import Query
+from .._topics import Topic
 from ..errors import InvalidError, UnavailableError
 from ..types import BoardPeriod
+from .inbox import RELOAD, Inbox
 from .transport import Transport
 
 E = TypeVar("E")
@@ -26,17 +26,19 @@ class Live(ABC, Generic[E]):
     states, so nothing queues up. Once started, the view reconnects for as long as it is open.
     """
 
-    connected = False
-    """False while the view reconnects, and `entries` may be stale."""
-
-    def __init__(self, transport: Transport, query: Query) -> None:
-        self._transport, self._query = transport, query
+    def __init__(self, transport: Transport, topic: Topic) -> None:
+        self._transport, self._topic, self._inbox = transport, topic, Inbox(topic)
         self._entries: list[E] = []
         self._version = 0
-        self._closed = False
+        self._closed = self._is_stale = False
         self._error: Exception | None = None
         self._changed = Condition()
         self._worker: Worker | None = None
+
+    @property
+    def connected(self) -> bool:
+        """False while the view reconnects, and `entries` may be stale."""
+        return self._inbox.connected and not (self._closed or self._is_stale)
 
     @property
     def entries(self) -> list[E]:
@@ -54,6 +56,7 @@ class Live(ABC, Generic[E]):
         self._transport.views.add(self)
         self._worker = Worker(self._run)
         try:
+            self._transport.streams.add(self._inbox)
             self._wait(0)
         except BaseException:
             self.close()
@@ -61,7 +64,7 @@ class Live(ABC, Generic[E]):
         return self
 
     def close(self) -> None:
-        """Disconnects, and ends all iterations."""
+        """Stops the updates, and ends all iterations."""
         self._finish(None)
         if self._worker:
             self._worker.stop()
@@ -79,8 +82,8 @@ class Live(ABC, Generic[E]):
             self._wait(seen)
 
     @abstractmethod
-    def _apply(self, event: Event) -> list[E]:
-        """Returns the entries after `event`."""
+    def _apply(self, event: Event) -> list[E] | None:
+        """Returns the entries after `event`, or `None` if the event only repeats the state."""
 
     def _wait(self, seen: int) -> None:
         with self._changed:
@@ -89,34 +92,34 @@ class Live(ABC, Generic[E]):
             raise self._error
 
     def _run(self) -> None:
-        while not self._closed:
-            try:
-                self._follow()
-            except Exception as error:
-                self.connected = False
-                if self._version and isinstance(error, UnavailableError):
-                    Worker.sleep(PAUSE_MAX)
-                else:
-                    self._finish(error)
+        try:
+            while event := self._inbox.take():
+                self._update(event)
+        except Exception as error:
+            self._finish(error)
 
-    def _follow(self) -> None:
-        with closing(self._transport.events(self._query, connected=self._set_connected)) as events:
-            for event in events:
-                entries = self._apply(event)
-                with self._changed:
-                    self._entries = entries
-                    self._version += 1
-                    self._changed.notify_all()
-
-    def _set_connected(self, connected: bool) -> None:
-        self.connected = connected and not self._closed
+    def _update(self, event: Event) -> None:
+        try:
+            entries = self._apply(event)
+        except UnavailableError:
+            if not self._version:
+                raise
+            self._is_stale = True
+            return self._inbox.push(RELOAD, PAUSE_MAX)
+        self._is_stale = False
+        if entries is not None:
+            with self._changed:
+                self._entries = entries
+                self._version += 1
+                self._changed.notify_all()
 
     def _finish(self, error: Exception | None) -> None:
         self._transport.views.discard(self)
         with self._changed:
             if not self._closed:
-                self._error, self._closed, self.connected = error, True, False
+                self._error, self._closed = error, True
             self._changed.notify_all()
+        self._transport.streams.remove(self._inbox)
 
 
 class LiveBoard(Live[E]):
@@ -127,9 +130,14 @@ class LiveBoard(Live[E]):
     tier: int | None = None
     """The member's tier, in a view of a cohort."""
 
-    def _apply(self, event: Event) -> list[E]:
+    def _apply(self, event: Event) -> list[E] | None:
+        # A shared stream may follow a longer top.
+        entries: list[E] = event.data["entries"][
+            : int(self._topic.size) if self._topic.kind == "top" else None
+        ]
+        before = self._entries, self.period, self.tier
         self.period, self.tier = event.data.get("period"), event.data.get("tier")
-        return list(event.data["entries"])
+        return None if self._version and (entries, self.period, self.tier) == before else entries
 
 
 class LiveWindow(Live[Any]):
@@ -138,15 +146,15 @@ class LiveWindow(Live[Any]):
     It reads a page after subscribing, so an event may be older than the page, but none is missed.
     """
 
-    def __init__(self, transport: Transport, query: Query, path: str, cursor: str, size: int) -> None:
+    def __init__(self, transport: Transport, topic: Topic, path: str, cursor: str, size: int) -> None:
         if not 1 <= size <= WINDOW_MAX:
             raise InvalidError(f"last={size}: must be from 1 to {WINDOW_MAX}")
-        super().__init__(transport, query)
+        super().__init__(transport, topic)
         self._path, self._cursor, self._size = path, cursor, size
 
-    def _apply(self, event: Event) -> list[Any]:
-        change, entries = event.data, self._entries
-        if "feed" in self._query:
+    def _apply(self, event: Event) -> list[Any] | None:
+        change, entries = dict(event.data), self._entries
+        if self._topic.kind == "feed":
             change.pop("feed", None)
         if event.type in ("add", "edit"):
             by_revision = sorted([*entries, change], key=lambda entry: entry["revision"])
@@ -158,7 +166,8 @@ class LiveWindow(Live[Any]):
             # Older entries move up into a window that was full.
             if not len(kept) < len(entries) == self._size:
                 return kept
-        return self._load()
+        loaded = self._load()
+        return None if self._version and loaded == entries else loaded
 
     def _load(self) -> list[Any]:
         entries = []

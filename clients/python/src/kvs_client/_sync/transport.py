@@ -15,6 +15,7 @@ from .._retry import Nodes, Retry
 from .._runtime import TokenSource, Worker
 from .._wire import NoItemError, Query, check_page_size, decode, parameters, response_error, to_json, utf8
 from ..errors import AuthError, InvalidError, KvsError, UnavailableError
+from .streams import Streams
 
 T = TypeVar("T")
 
@@ -51,6 +52,7 @@ class Transport:
     def __init__(self, http: httpx.Client, nodes: Nodes, db: int, token: str | TokenSource | None) -> None:
         self._http, self._nodes, self._db, self._token = http, nodes, db, token
         self.views: set[Closable] = set()
+        self.streams = Streams(self.events)
 
     def close(self) -> None:
         """Closes the live views and the connections."""
@@ -149,6 +151,8 @@ class Transport:
                         if event.type:
                             yield event
             except (KvsError, httpx.RequestError) as error:
+                # A stopped worker unwinds here. It has broken the connection itself, so the node is fine.
+                Worker.sleep(0)
                 connected(False)
                 Worker.sleep(retry.failed(error))
 

@@ -1,0 +1,113 @@
+"""Live views that share streams."""
+
+import asyncio
+import socket
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+
+from kvs_client import AsyncKvs, AuthError, Board, ConflictError, InvalidError, Kvs, Live, issue_token
+
+from .nodes import PASSWORD, TOKEN_KEY, wait_until
+from .proxy import Proxy
+
+
+@pytest.fixture
+def reader(proxy: Proxy, name: str) -> Iterator[Kvs]:
+    with Kvs(proxy.url, token=issue_token(TOKEN_KEY, name)) as client:
+        yield client
+    wait_until(lambda: not proxy.streams)
+
+
+def shown(*views: Live[Any]) -> list[str]:
+    return [",".join(it.get("member") or it["value"] for it in view.entries) for view in views]
+
+
+def test_views_get_their_own_events(kvs: Kvs, reader: Kvs, board: Board, name: str, proxy: Proxy) -> None:
+    board.set("old", 9)
+    board.close_season(1)
+    season, total = (reader.board(board.name).period(it) for it in ("season", "all"))
+    feeds = [reader.feed(f"{name}/{n}").live().start() for n in (1, 1, 2)]
+    boards = [
+        season.live_among("a", "old"),
+        total.live_around("a", 0),
+        season.live(),
+        total.live(1),
+        total.live(),
+    ]
+    for view in boards:
+        view.start()
+    board.set("a", 1)
+    kvs.feed(f"{name}/1").add("x")
+    wait_until(lambda: shown(*boards, *feeds) == ["a", "a", "a", "old", "old,a", "x", "x", ""])
+    wait_until(lambda: len(proxy.streams) == 1)
+    proxy.streams.pop().shutdown(socket.SHUT_RDWR)
+    kvs.feed(f"{name}/2").add("y")
+    wait_until(lambda: shown(*feeds) == ["x", "x", "y"])
+    kvs.delete(board.name)
+    wait_until(lambda: not any(shown(*boards)))
+
+
+def test_a_view_misses_nothing_while_others_open_and_close(kvs: Kvs, reader: Kvs, name: str) -> None:
+    def visit(n: int) -> None:
+        with reader.feed(f"{name}/{n}").live() as own:
+            kvs.feed(name).add("a")
+            kvs.feed(f"{name}/{n}").add("b")
+            wait_until(lambda: own.entries)
+
+    with reader.feed(name).live() as live, ThreadPoolExecutor(8) as threads:
+        list(threads.map(visit, range(60)))
+        wait_until(lambda: live.entries == list(kvs.feed(name).entries()))
+
+
+def test_views_outlive_a_refused_one(kvs: Kvs, reader: Kvs, board: Board, name: str, proxy: Proxy) -> None:
+    first, late = (reader.board(it).live().start() for it in (board.name, name))
+    with pytest.raises(AuthError):
+        reader.board("secret").live().start()
+    for top in (0, 1001):
+        with pytest.raises(InvalidError):
+            reader.board(board.name).live(top).start()
+    second = reader.board(board.name).live().start()
+    kvs.feed(name).add("not a board")
+    with pytest.raises(ConflictError):
+        list(late)
+    board.set("a", 1)
+    wait_until(lambda: shown(first, second) == ["a", "a"] and len(proxy.streams) == 1)
+
+
+def test_views_that_do_not_fit_open_another_stream(board: Board, proxy: Proxy) -> None:
+    board.submit_all("set", ({"member": it, "score": 1} for it in "ab"))
+
+    async def run() -> None:
+        async with AsyncKvs(proxy.url, password=PASSWORD) as kvs:
+            views = [kvs.board(f"fit/{n}").live() for n in range(120)]
+            views += [kvs.board(board.name).live_around(it, 0) for it in "ab"]
+            await asyncio.gather(*(view.start() for view in views))
+            assert [it["member"] for view in views for it in view.entries] == ["a", "b"]
+            await asyncio.to_thread(wait_until, lambda: len(proxy.streams) == 3)
+        assert len(asyncio.all_tasks()) == 1
+
+    asyncio.run(run())
+
+
+def test_views_split_if_a_proxy_refuses_their_url(reader: Kvs, name: str, proxy: Proxy) -> None:
+    proxy.url_bytes_max = 700
+    views = [reader.board(f"{name}/{it * 200}").live().start() for it in "abc"]
+    wait_until(lambda: len(proxy.streams) == 2 and all(view.connected for view in views))
+
+
+def test_a_slow_view_reloads(kvs: Kvs, reader: Kvs, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kvs_client._sync.inbox.EVENTS_MAX", 3)
+    fast = reader.feed(name).live().start()
+    slow: Any = reader.feed(name).live().start()
+    gate, apply = threading.Event(), slow._apply
+    monkeypatch.setattr(slow, "_apply", lambda event: gate.wait() and apply(event))
+    for n in range(10):
+        kvs.feed(name).add(str(n))
+    wait_until(lambda: len(fast.entries) == 10)
+    assert len(slow._inbox._events) <= 3
+    gate.set()
+    wait_until(lambda: slow.entries == fast.entries)
