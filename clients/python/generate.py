@@ -56,8 +56,12 @@ def types() -> dict[Path, str]:
     schemas = document["components"]["schemas"]
     # The client never asks for quoted scores, because Python reads JSON integers exactly.
     schemas["ScoreColumn"] = {"oneOf": [{"type": "integer"}, {"type": "number"}]}
-    # Without this, the generator emits a type that allows no keys.
-    schemas["JsonObject"]["additionalProperties"] = True
+    # The client decodes the names of boards, and the document lists the statuses only in prose.
+    for name, field in [("BoardInfo", "closings"), ("BoardOutcome", "board"), ("Membership", "board")]:
+        schemas[name]["properties"][field]["type"] = "string"
+        del schemas[name]["properties"][field]["$ref"]
+    schemas["Memberships"]["properties"]["denied"]["items"] = {"type": "string"}
+    schemas["BoardOutcome"]["properties"]["status"]["enum"] = ["applied", "refused", "failed", "unknown"]
     used: dict[str, Any] = {}
     pending = [route for path, route in document["paths"].items() if ROUTES.match(path)]
     while pending:
@@ -67,6 +71,10 @@ def types() -> dict[Path, str]:
     document |= {"paths": {}, "components": {"schemas": used}}
     header = "# Generated from /v1/openapi.json by `./check generate`. Do not edit."
     text = pipe(json.dumps(document, sort_keys=True), *MODEL_GENERATOR.split(), header)
+    # The generator's type for any object allows no keys.
+    text = re.sub(
+        r'class JsonObject\(.*?""".*?"""', "JsonObject: TypeAlias = dict[str, Any]", text, flags=re.S
+    )
     return {PACKAGE / "types.py": text}
 
 

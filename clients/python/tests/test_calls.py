@@ -3,6 +3,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
+import httpx
 import pytest
 
 from kvs_client import (
@@ -208,3 +209,9 @@ def test_refusals(kvs: Kvs, urls: list[str], board: Board) -> None:
             call()
         assert (caught.value.outcome, caught.value.retryable) == ("not_applied", False), caught.value
     assert field(board.entries(), "score") == [[1]]
+
+
+def test_a_binary_board_name_is_a_string(kvs: Kvs, urls: list[str]) -> None:
+    for command in (r'BOARD.DECLARE "raw/\xff" COLUMNS points', r'BOARD.ADD "raw/\xff" a 1'):
+        httpx.post(f"{urls[0]}/v1/commands", json={"command": command}, auth=("", PASSWORD), timeout=60)
+    assert field(kvs.boards().memberships("raw/", "a")["boards"], "board") == ["raw/\ufffd"]

@@ -54,6 +54,21 @@ for (const [path, methods] of Object.entries(document.paths)) {
   }
 }
 
+// The client decodes the names of boards, and the document lists the statuses only in prose.
+const text = { type: "string" };
+for (const [name, fields] of Object.entries({
+  BoardInfo: { closings: text },
+  BoardOutcome: { board: text, status: { ...text, enum: ["applied", "refused", "failed", "unknown"] } },
+  Membership: { board: text },
+  Memberships: { denied: { items: text } },
+})) {
+  const { properties } = document.components.schemas[name] as { properties: Record<string, { $ref?: string }> };
+  for (const [field, schema] of Object.entries(fields)) {
+    const { $ref: _, ...rest } = properties[field] ?? {};
+    properties[field] = { ...rest, ...schema };
+  }
+}
+
 // The client reads integers beyond 2^53 as bigints, and never asks for quoted scores.
 const all: Record<string, object> = { ...document.components.schemas, Operations: object(operations) };
 const overrides: Record<string, string> = {

@@ -1,4 +1,4 @@
-import { stringifyJson } from "./encoding.js";
+import { decodeName, stringifyJson } from "./encoding.js";
 import { invalid } from "./error.js";
 import { Live, type LiveOptions, type Reducer } from "./live.js";
 import { type Pages, pages } from "./pages.js";
@@ -76,8 +76,9 @@ export class Board<M = string> {
   }
 
   /** Returns the rules and the readable periods. */
-  info(options?: ReadOptions): Promise<Schemas["BoardInfo"]> {
-    return this.#transport.call("get_board", { path: [this.name] }, options);
+  async info(options?: ReadOptions): Promise<Schemas["BoardInfo"]> {
+    const info = await this.#transport.call("get_board", { path: [this.name] }, options);
+    return { ...info, closings: decodeName(info.closings) };
   }
 
   /** Changes `keep` or `limit`, and returns whether they were different. */

@@ -1,5 +1,6 @@
 import type { Attempt } from "./attempt.js";
 import type { CorrectOptions, Mode } from "./board.js";
+import { decodeName } from "./encoding.js";
 import { KvsError } from "./error.js";
 import type { Transport } from "./transport.js";
 import type { CallOptions, Schemas, WriteOptions } from "./types.js";
@@ -38,13 +39,17 @@ export class Boards {
 
   /** Returns the boards under a prefix that have the member. */
   memberships(prefix: string, member: string, options?: CallOptions): Promise<Schemas["Memberships"]> {
-    return this.#transport.call("list_memberships", { path: [member], query: { prefix } }, options);
+    return this.#transport.call("list_memberships", { path: [member], query: { prefix } }, options).then(decodeNames);
   }
 
   /** Erases the member from all boards under a prefix. */
   eraseAll(prefix: string, member: string, options?: WriteOptions): Promise<Schemas["Memberships"]> {
-    return this.#transport.call("erase_all", { json: { prefix, member } }, options);
+    return this.#transport.call("erase_all", { json: { prefix, member } }, options).then(decodeNames);
   }
+}
+
+function decodeNames({ boards, denied }: Schemas["Memberships"]): Schemas["Memberships"] {
+  return { boards: boards.map((it) => ({ ...it, board: decodeName(it.board) })), denied: denied.map(decodeName) };
 }
 
 /** Reads the boards' outcomes, and asks for a retry if one of them is temporary. */

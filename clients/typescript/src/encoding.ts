@@ -11,6 +11,11 @@ export function utf8(text: string): Uint8Array<ArrayBuffer> {
   return new TextEncoder().encode(text);
 }
 
+/** Decodes a name in a reply. A node sends bytes if the name is not UTF-8, and the invalid ones become U+FFFD. */
+export function decodeName(name: string | number[]): string {
+  return typeof name === "string" ? name : new TextDecoder().decode(Uint8Array.from(name));
+}
+
 export function base64(bytes: Uint8Array): string {
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
 }

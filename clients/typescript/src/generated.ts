@@ -90,7 +90,7 @@ export interface components {
         /** @description A board's rules and readable periods. */
         BoardInfo: {
             /** @description The name of the feed of closings. */
-            closings: components["schemas"]["TextOrBytes"];
+            closings: string;
             periods: components["schemas"]["BoardPeriod"][];
             rules: components["schemas"]["BoardRules"];
         };
@@ -106,12 +106,15 @@ export interface components {
         BoardOrder: "high" | "low";
         /** @description What a call did on one board. */
         BoardOutcome: {
-            board: components["schemas"]["TextOrBytes"];
+            board: string;
             /** @description For each of the board's entries in the request, whether it changed anything. */
             changed?: boolean[];
             error?: string;
-            /** @description `applied`; `refused`, which needs a change of the request or the board; `failed`, which changed nothing and may be retried; or `unknown`. */
-            status: string;
+            /**
+             * @description `applied`; `refused`, which needs a change of the request or the board; `failed`, which changed nothing and may be retried; or `unknown`.
+             * @enum {string}
+             */
+            status: "applied" | "refused" | "failed" | "unknown";
         };
         /** @description The result of a call on many boards. */
         BoardOutcomes: {
@@ -416,14 +419,14 @@ export interface components {
         };
         /** @description A board or leaderboard, and the periods with a member's entries. */
         Membership: {
-            board: components["schemas"]["TextOrBytes"];
+            board: string;
             periods: string[];
         };
         /** @description Where a member was found. */
         Memberships: {
             boards: components["schemas"]["Membership"][];
             /** @description The boards that still have the member after an erasure, because the user may not write them. */
-            denied: components["schemas"]["TextOrBytes"][];
+            denied: string[];
         };
         Operations: {
             add_feed_entry: {

@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { openAsBlob, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { Kvs, parseJson, stringifyJson } from "kvs-client";
+import { PASSWORD } from "./cluster.js";
 import { becomes, client, cluster, declared, fails, kvs, members, same, values } from "./fixture.js";
 
 const scores = ["a", "b", "c", "d"].map((member, at) => ({ member, score: 40 - 10 * at }));
@@ -169,4 +170,14 @@ test("unusual names work, and bad input is refused", async () => {
   for (const nodes of [[], [""], ["redis://127.0.0.1"], ["http://a:b@127.0.0.1"], "127.0.0.1" as never]) {
     assert.throws(() => new Kvs({ nodes }), { code: "invalid" });
   }
+});
+
+test("a board's name in a reply is a string, even if it isn't UTF-8", async () => {
+  for (const command of ['BOARD.DECLARE "raw/\\xff" COLUMNS points', 'BOARD.ADD "raw/\\xff" a 1']) {
+    const headers = { authorization: `Bearer ${PASSWORD}` };
+    await (
+      await fetch(`${cluster.urls[0]}/v1/commands`, { method: "POST", headers, body: stringifyJson({ command }) })
+    ).text();
+  }
+  same((await kvs.boards().memberships("raw/", "a")).boards[0]?.board, "raw/\ufffd");
 });

@@ -16,6 +16,7 @@ from ._async.live import AsyncLive, AsyncLiveBoard
 from ._async.search import AsyncIndex
 from ._async.tables import AsyncTable
 from ._events import Event, LiveBoardEntry, LiveTimelineEntry
+from ._records import Row
 from ._sync.boards import Board, Boards
 from ._sync.client import Kvs
 from ._sync.feeds import Feed, Timeline
@@ -55,6 +56,7 @@ __all__ = [
     "MemberView",
     "NotFoundError",
     "Outcome",
+    "Row",
     "Table",
     "Timeline",
     "UnavailableError",

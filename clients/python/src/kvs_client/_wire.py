@@ -92,6 +92,11 @@ def decode(response: httpx.Response) -> Any:
         raise httpx.DecodingError("the response is not JSON; is this the HTTP port of kvs?") from None
 
 
+def decode_name(name: str | list[int]) -> str:
+    """Decodes a name in a reply. A node sends bytes if it is not UTF-8; the invalid ones become U+FFFD."""
+    return name if isinstance(name, str) else bytes(name).decode(errors="replace")
+
+
 def response_error(response: httpx.Response) -> KvsError:
     """Converts an error response of a node or a proxy."""
     status = response.status_code

@@ -81,6 +81,38 @@ Which end of a column ranks first.
 """
 
 
+class BoardOutcome(TypedDict):
+    """
+    What a call did on one board.
+    """
+
+    board: str
+    changed: NotRequired[list[bool]]
+    """
+    For each of the board's entries in the request, whether it changed anything.
+    """
+    error: NotRequired[str]
+    status: Literal["applied", "refused", "failed", "unknown"]
+    """
+    `applied`; `refused`, which needs a change of the request or the board; `failed`, which changed nothing and may be retried; or `unknown`.
+    """
+
+
+class BoardOutcomes(TypedDict):
+    """
+    The result of a call on many boards.
+    """
+
+    boards: list[BoardOutcome]
+    """
+    In the order of the names.
+    """
+    complete: bool
+    """
+    Whether all boards have applied their entries.
+    """
+
+
 class BoardPeriod(TypedDict):
     """
     A period of a board.
@@ -304,10 +336,7 @@ class IndexNames(TypedDict):
     indexes: list[str]
 
 
-class JsonObject(TypedDict):
-    """
-    Any JSON object.
-    """
+JsonObject: TypeAlias = dict[str, Any]
 
 
 JsonScore: TypeAlias = int | float | str | list[int | float | str]
@@ -351,6 +380,27 @@ class Members(TypedDict):
     """
 
     members: list[str]
+
+
+class Membership(TypedDict):
+    """
+    A board or leaderboard, and the periods with a member's entries.
+    """
+
+    board: str
+    periods: list[str]
+
+
+class Memberships(TypedDict):
+    """
+    Where a member was found.
+    """
+
+    boards: list[Membership]
+    denied: list[str]
+    """
+    The boards that still have the member after an erasure, because the user may not write them.
+    """
 
 
 class Rebuilt(TypedDict):
@@ -630,38 +680,6 @@ class BoardEntry(TypedDict):
     top_percent: float
 
 
-class BoardOutcome(TypedDict):
-    """
-    What a call did on one board.
-    """
-
-    board: TextOrBytes
-    changed: NotRequired[list[bool]]
-    """
-    For each of the board's entries in the request, whether it changed anything.
-    """
-    error: NotRequired[str]
-    status: str
-    """
-    `applied`; `refused`, which needs a change of the request or the board; `failed`, which changed nothing and may be retried; or `unknown`.
-    """
-
-
-class BoardOutcomes(TypedDict):
-    """
-    The result of a call on many boards.
-    """
-
-    boards: list[BoardOutcome]
-    """
-    In the order of the names.
-    """
-    complete: bool
-    """
-    Whether all boards have applied their entries.
-    """
-
-
 class BoardPage(TypedDict):
     """
     A page of a board.
@@ -794,27 +812,6 @@ class MemberData(TypedDict):
     data: TextOrBytes
 
 
-class Membership(TypedDict):
-    """
-    A board or leaderboard, and the periods with a member's entries.
-    """
-
-    board: TextOrBytes
-    periods: list[str]
-
-
-class Memberships(TypedDict):
-    """
-    Where a member was found.
-    """
-
-    boards: list[Membership]
-    denied: list[TextOrBytes]
-    """
-    The boards that still have the member after an erasure, because the user may not write them.
-    """
-
-
 class Submission(TypedDict):
     """
     A submission in JSON: `{"member": "ann", "score": [81, 32], "data": "Ann"}`.
@@ -875,7 +872,7 @@ class BoardInfo(TypedDict):
     A board's rules and readable periods.
     """
 
-    closings: TextOrBytes
+    closings: str
     """
     The name of the feed of closings.
     """

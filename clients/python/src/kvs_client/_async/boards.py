@@ -9,7 +9,7 @@ import httpx
 from .. import types
 from .._events import LiveBoardEntry
 from .._topics import Topic
-from .._wire import Query, decode, names, segment
+from .._wire import Query, decode, decode_name, names, segment
 from ..errors import UnavailableError
 from .handle import AsyncHandle
 from .live import AsyncLiveBoard
@@ -60,7 +60,8 @@ class AsyncBoard(AsyncHandle):
 
     async def info(self) -> types.BoardInfo:
         """Returns the rules and the readable periods."""
-        return await self._transport.get(types.BoardInfo, self._path)
+        info = await self._transport.get(types.BoardInfo, self._path)
+        return {**info, "closings": decode_name(info["closings"])}
 
     async def submit(
         self,
@@ -307,18 +308,24 @@ class AsyncBoards:
 
     async def memberships(self, prefix: str, member: str) -> types.Memberships:
         """Lists the boards under a prefix that have a member."""
-        return await self._transport.get(
-            types.Memberships, f"/memberships/{segment(member)}", {"prefix": prefix}
-        )
+        path = f"/memberships/{segment(member)}"
+        return _decode_names(await self._transport.get(types.Memberships, path, {"prefix": prefix}))
 
     async def erase_all(
         self, prefix: str, member: str, *, idempotency_key: str | None = None
     ) -> types.Memberships:
         """Erases a member from all boards under a prefix."""
         body = {"prefix": prefix, "member": member}
-        return await self._transport.write(
-            types.Memberships, "POST", "/erase-all", idempotency_key, json=body
+        return _decode_names(
+            await self._transport.write(types.Memberships, "POST", "/erase-all", idempotency_key, json=body)
         )
+
+
+def _decode_names(reply: types.Memberships) -> types.Memberships:
+    return {
+        "boards": [{**it, "board": decode_name(it["board"])} for it in reply["boards"]],
+        "denied": [decode_name(it) for it in reply["denied"]],
+    }
 
 
 def _outcomes(response: httpx.Response) -> Any:

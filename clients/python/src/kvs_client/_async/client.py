@@ -7,6 +7,7 @@ from typing import Self
 import httpx
 
 from .. import types
+from .._records import R
 from .._retry import Nodes
 from .._runtime import AsyncTokenSource
 from .._wire import names, node_url, segment
@@ -75,8 +76,8 @@ class AsyncKvs:
         """Returns a timeline."""
         return AsyncTimeline(self._transport, name)
 
-    def table(self, name: str) -> AsyncTable:
-        """Returns a table. Create it before its first write."""
+    def table(self, name: str, record: type[R] | None = None) -> AsyncTable[R]:
+        """Returns a table. Create it before its first write. `record` is a `TypedDict` for type checkers."""
         return AsyncTable(self._transport, name)
 
     def index(self, name: str) -> AsyncIndex:

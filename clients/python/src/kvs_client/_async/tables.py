@@ -2,9 +2,10 @@
 
 import re
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
-from typing import Any, Unpack
+from typing import Any, Generic, Unpack, cast, overload
 
 from .. import types
+from .._records import R, Row
 from .._wire import names, segment, to_json
 from .handle import AsyncHandle
 
@@ -12,7 +13,7 @@ Value = str | int | float | bool
 Key = Value | Sequence[Value]
 
 
-class AsyncTable(AsyncHandle):
+class AsyncTable(AsyncHandle, Generic[R]):
     """Records with secondary indexes. A key of several fields is a tuple."""
 
     _route = "tables"
@@ -27,6 +28,18 @@ class AsyncTable(AsyncHandle):
         """Returns the indexes and the record counts."""
         return await self._transport.get(types.TableInfo, self._path)
 
+    @overload
+    async def put(
+        self: "AsyncTable[dict[str, Any]]",
+        key: Key,
+        record: Mapping[str, Any],
+        *,
+        idempotency_key: str | None = None,
+    ) -> bool: ...
+
+    @overload
+    async def put(self, key: Key, record: R, *, idempotency_key: str | None = None) -> bool: ...
+
     async def put(self, key: Key, record: Mapping[str, Any], *, idempotency_key: str | None = None) -> bool:
         """Writes a record, and returns whether its key is new."""
         reply = await self._transport.write(
@@ -34,9 +47,9 @@ class AsyncTable(AsyncHandle):
         )
         return reply["added"]
 
-    async def get(self, key: Key) -> dict[str, Any] | None:
+    async def get(self, key: Key) -> R | None:
         """Returns a record."""
-        return await self._transport.find(dict[str, Any], self._record(key))
+        return cast("R | None", await self._transport.find(object, self._record(key)))
 
     async def delete(self, key: Key, *, idempotency_key: str | None = None) -> bool:
         """Deletes a record, and returns whether it existed."""
@@ -51,7 +64,7 @@ class AsyncTable(AsyncHandle):
         max: Value | None = None,
         descending: bool = False,
         page_size: int = 100,
-    ) -> AsyncIterator[types.TableRecord]:
+    ) -> AsyncIterator[Row[R]]:
         """Iterates in the order of the index on the fields `by`, or in key order.
 
         `equal` fixes the first fields. `min` and `max` are inclusive bounds of the next one.

@@ -10,7 +10,7 @@ import httpx
 from .. import types
 from .._events import LiveBoardEntry
 from .._topics import Topic
-from .._wire import Query, decode, names, segment
+from .._wire import Query, decode, decode_name, names, segment
 from ..errors import UnavailableError
 from .handle import Handle
 from .live import LiveBoard
@@ -59,7 +59,8 @@ class Board(Handle):
 
     def info(self) -> types.BoardInfo:
         """Returns the rules and the readable periods."""
-        return self._transport.get(types.BoardInfo, self._path)
+        info = self._transport.get(types.BoardInfo, self._path)
+        return {**info, "closings": decode_name(info["closings"])}
 
     def submit(
         self,
@@ -304,12 +305,22 @@ class Boards:
 
     def memberships(self, prefix: str, member: str) -> types.Memberships:
         """Lists the boards under a prefix that have a member."""
-        return self._transport.get(types.Memberships, f"/memberships/{segment(member)}", {"prefix": prefix})
+        path = f"/memberships/{segment(member)}"
+        return _decode_names(self._transport.get(types.Memberships, path, {"prefix": prefix}))
 
     def erase_all(self, prefix: str, member: str, *, idempotency_key: str | None = None) -> types.Memberships:
         """Erases a member from all boards under a prefix."""
         body = {"prefix": prefix, "member": member}
-        return self._transport.write(types.Memberships, "POST", "/erase-all", idempotency_key, json=body)
+        return _decode_names(
+            self._transport.write(types.Memberships, "POST", "/erase-all", idempotency_key, json=body)
+        )
+
+
+def _decode_names(reply: types.Memberships) -> types.Memberships:
+    return {
+        "boards": [{**it, "board": decode_name(it["board"])} for it in reply["boards"]],
+        "denied": [decode_name(it) for it in reply["denied"]],
+    }
 
 
 def _outcomes(response: httpx.Response) -> Any:

@@ -8,6 +8,7 @@ from typing import Self
 import httpx
 
 from .. import types
+from .._records import R
 from .._retry import Nodes
 from .._runtime import TokenSource
 from .._wire import names, node_url, segment
@@ -76,8 +77,8 @@ class Kvs:
         """Returns a timeline."""
         return Timeline(self._transport, name)
 
-    def table(self, name: str) -> Table:
-        """Returns a table. Create it before its first write."""
+    def table(self, name: str, record: type[R] | None = None) -> Table[R]:
+        """Returns a table. Create it before its first write. `record` is a `TypedDict` for type checkers."""
         return Table(self._transport, name)
 
     def index(self, name: str) -> Index:

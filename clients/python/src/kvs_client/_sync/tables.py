@@ -3,9 +3,10 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Unpack
+from typing import Any, Generic, Unpack, cast, overload
 
 from .. import types
+from .._records import R, Row
 from .._wire import names, segment, to_json
 from .handle import Handle
 
@@ -13,7 +14,7 @@ Value = str | int | float | bool
 Key = Value | Sequence[Value]
 
 
-class Table(Handle):
+class Table(Handle, Generic[R]):
     """Records with secondary indexes. A key of several fields is a tuple."""
 
     _route = "tables"
@@ -28,6 +29,18 @@ class Table(Handle):
         """Returns the indexes and the record counts."""
         return self._transport.get(types.TableInfo, self._path)
 
+    @overload
+    def put(
+        self: "Table[dict[str, Any]]",
+        key: Key,
+        record: Mapping[str, Any],
+        *,
+        idempotency_key: str | None = None,
+    ) -> bool: ...
+
+    @overload
+    def put(self, key: Key, record: R, *, idempotency_key: str | None = None) -> bool: ...
+
     def put(self, key: Key, record: Mapping[str, Any], *, idempotency_key: str | None = None) -> bool:
         """Writes a record, and returns whether its key is new."""
         reply = self._transport.write(
@@ -35,9 +48,9 @@ class Table(Handle):
         )
         return reply["added"]
 
-    def get(self, key: Key) -> dict[str, Any] | None:
+    def get(self, key: Key) -> R | None:
         """Returns a record."""
-        return self._transport.find(dict[str, Any], self._record(key))
+        return cast("R | None", self._transport.find(object, self._record(key)))
 
     def delete(self, key: Key, *, idempotency_key: str | None = None) -> bool:
         """Deletes a record, and returns whether it existed."""
@@ -52,7 +65,7 @@ class Table(Handle):
         max: Value | None = None,
         descending: bool = False,
         page_size: int = 100,
-    ) -> Iterator[types.TableRecord]:
+    ) -> Iterator[Row[R]]:
         """Iterates in the order of the index on the fields `by`, or in key order.
 
         `equal` fixes the first fields. `min` and `max` are inclusive bounds of the next one.
