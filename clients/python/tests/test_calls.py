@@ -215,3 +215,20 @@ def test_a_binary_board_name_is_a_string(kvs: Kvs, urls: list[str]) -> None:
     for command in (r'BOARD.DECLARE "raw/\xff" COLUMNS points', r'BOARD.ADD "raw/\xff" a 1'):
         httpx.post(f"{urls[0]}/v1/commands", json={"command": command}, auth=("", PASSWORD), timeout=60)
     assert field(kvs.boards().memberships("raw/", "a")["boards"], "board") == ["raw/\ufffd"]
+
+
+def test_any_text_is_an_idempotency_key(board: Board) -> None:
+    for score, key in enumerate(['ë "%\n', "%" * 255], 1):
+        assert [board.add("a", 1, idempotency_key=key)["score"] for _ in range(2)] == [[score]] * 2
+    for key in ("", "\ud800", "k" * 256, "é" * 43):
+        with pytest.raises(InvalidError):
+            board.clear(idempotency_key=key)
+
+
+def test_any_text_is_a_member(board: Board) -> None:
+    board.set("best", 9)
+    for member in ("ë", "", ".", ".."):
+        board.submit_all("set", [{"member": member, "score": 1}])
+        assert board.add(member, 1)["score"] == [2]
+        assert (field([board.get(member)], "member"), board.rank(member)) == ([member], 2)
+        assert (board.erase(member), board.get(member)) == (["season:1", "all"], None)

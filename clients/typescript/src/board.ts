@@ -2,7 +2,7 @@ import { decodeName, stringifyJson } from "./encoding.js";
 import { invalid } from "./error.js";
 import { Live, type LiveOptions, type Reducer } from "./live.js";
 import { type Pages, pages } from "./pages.js";
-import type { Query } from "./request.js";
+import { fitsPath, type Query } from "./request.js";
 import type { BoardTopic } from "./topic.js";
 import type { Transport } from "./transport.js";
 import type { Optional, PageOptions, ReadOptions, Schemas, With, WriteOptions } from "./types.js";
@@ -89,6 +89,10 @@ export class Board<M = string> {
   /** Submits a score to all open periods. Fails with `conflict` if the selected period has closed. */
   submit(mode: Mode, member: string, score: Score, options: SubmitOptions = {}): Promise<Schemas["SubmitResult"]> {
     const json = { mode, score, data: options.data ?? null };
+    if (!fitsPath(member))
+      return this.submitAll(mode, [{ member, score, data: json.data }], options).then(
+        ([it]) => it as Schemas["SubmitResult"],
+      );
     return this.#transport.call("submit_score", { path: [this.name, member], query: this.#view, json }, options);
   }
 
@@ -156,11 +160,12 @@ export class Board<M = string> {
 
   /** Returns the member's entry, if it has one. */
   async get(member: string, options?: ReadOptions): Promise<BoardEntry<M> | undefined> {
-    return (await this.around(member, 0, options))?.entries[0];
+    return (await (fitsPath(member) ? this.around(member, 0, options) : this.among([member], options)))?.entries[0];
   }
 
   /** Returns the member's rank, if it has one. The best is 1. */
   async rank(member: string, options: ReadOptions = {}): Promise<number | undefined> {
+    if (!fitsPath(member)) return (await this.get(member, options))?.rank;
     return (await this.#transport.find("get_board_rank", { path: [this.name, member], query: this.#view }, options))
       ?.rank;
   }

@@ -48,11 +48,7 @@ export function buildRequest<Id extends OperationId>(
   const query = searchParams({ ...args.query, db, max_age });
 
   const idempotencyKey = isWrite ? (options.idempotencyKey ?? randomId()) : undefined;
-  if (idempotencyKey !== undefined && !/^[ -~]{1,255}$/.test(idempotencyKey)) {
-    throw invalid("an idempotency key must have 1 to 255 printable ASCII characters");
-  }
-  // The quotes preserve spaces at the ends of the key.
-  const headers = new Headers(idempotencyKey === undefined ? {} : { "idempotency-key": `"${idempotencyKey}"` });
+  const headers = new Headers(idempotencyKey === undefined ? {} : { "idempotency-key": keyHeader(idempotencyKey) });
   try {
     for (const [name, value] of Object.entries(args.headers ?? {})) if (value !== undefined) headers.set(name, value);
   } catch (error) {
@@ -70,9 +66,28 @@ export function searchParams(parameters: object): URLSearchParams {
   return query;
 }
 
-/** Encodes a name. `fetch` resolves `.` and `..` even if they are escaped, which would address another route. */
+/** Escapes an idempotency key that a header can't hold, as the Python client does. The quotes preserve spaces at its ends. */
+function keyHeader(key: string): string {
+  const escaped = /[^ -~]/.test(key) ? key.replace(/%|[^ -~\p{Surrogate}]/gu, encodeURIComponent) : key;
+  if (!/^[ -~]{1,255}$/.test(escaped))
+    throw invalid(
+      "an idempotency key must be text of 1 to 255 bytes, where a byte outside printable ASCII counts as 3",
+    );
+  return `"${escaped}"`;
+}
+
+/** `fetch` resolves `.` and `..` even if they are escaped, which would address another route. */
+export function fitsPath(name: string): boolean {
+  return !["", ".", ".."].includes(name);
+}
+
+/** Encodes a name for a path. */
 function segment(role: string, name: string | number | undefined): string {
-  if (!["string", "number", "bigint"].includes(typeof name) || /^\.{0,2}$|\p{Surrogate}/u.test(String(name))) {
+  if (
+    !["string", "number", "bigint"].includes(typeof name) ||
+    !fitsPath(String(name)) ||
+    /\p{Surrogate}/u.test(String(name))
+  ) {
     throw invalid(`the ${role} must be valid Unicode text other than "", "." and ".."`);
   }
   return encodeURIComponent(String(name));

@@ -48,6 +48,6 @@ export interface PageOptions extends ReadOptions {
 }
 
 export interface WriteOptions extends CallOptions {
-  /** Up to 255 printable ASCII characters; random by default. Set it if your own code may repeat the call. */
+  /** Any text of up to 255 bytes, once escaped; random by default. Set it if your own code may repeat the call. */
   idempotencyKey?: string | undefined;
 }

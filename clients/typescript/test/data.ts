@@ -159,7 +159,8 @@ test("unusual names work, and bad input is refused", async () => {
   await board.set(name, 1, { idempotencyKey: "k".repeat(255) });
   same(members(await board.among([name])), [name]);
   for (const member of ["", ".", "..", "\ud800", undefined as never]) await fails(board.remove(member), "invalid");
-  for (const idempotencyKey of ["", "é", "a\nb"]) await fails(board.clear({ idempotencyKey }), "invalid");
+  for (const idempotencyKey of ["", "\ud800", "k".repeat(256), "é".repeat(43)])
+    await fails(board.clear({ idempotencyKey }), "invalid");
   await fails(board.set(name, 2, { idempotencyKey: "k".repeat(255) }), "key_reused");
   await fails(board.len({ timeoutMs: NaN }), "invalid");
   await fails(kvs.feed(name).add("x"), "conflict");
@@ -180,4 +181,22 @@ test("a board's name in a reply is a string, even if it isn't UTF-8", async () =
     ).text();
   }
   same((await kvs.boards().memberships("raw/", "a")).boards[0]?.board, "raw/\ufffd");
+});
+
+test("any text is an idempotency key, with the same bytes as in Python", async () => {
+  const board = await declared("keys");
+  for (const idempotencyKey of ['ë "%\n', 'ë "%\n', '%C3%AB "%25%0A'])
+    same((await board.add("a", 1, { idempotencyKey })).score, [1]);
+  same((await board.add("a", 1, { idempotencyKey: "%".repeat(255) })).score, [2]);
+});
+
+test("any text is a member that can be submitted, read and erased", async () => {
+  const board = await declared("members");
+  await board.set("best", 9);
+  for (const member of ["ë", "", ".", ".."]) {
+    await board.submitAll("set", [{ member, score: 1 }]);
+    same((await board.add(member, 1)).score, [2]);
+    same([(await board.get(member))?.member, await board.rank(member)], [member, 2]);
+    same([await board.erase(member), await board.get(member)], [["all"], undefined]);
+  }
 });

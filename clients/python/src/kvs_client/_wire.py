@@ -1,6 +1,7 @@
 """Converts arguments to HTTP, and error responses to exceptions."""
 
 import json
+import string
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
@@ -12,6 +13,7 @@ from .errors import AuthError, ConflictError, InvalidError, KvsError, NotFoundEr
 
 Query = Mapping[str, Any]
 
+KEY_BYTES_MAX = 255
 ERRORS: dict[int, type[KvsError]] = {
     **dict.fromkeys([400, 413, 414, 416, 431], InvalidError),
     **dict.fromkeys([401, 403], AuthError),
@@ -65,6 +67,15 @@ def segment(name: str) -> str:
     if name == "":
         raise InvalidError("a name, a member or a key must not be empty")
     return quote(utf8(name), safe="").replace(".", "%2E")
+
+
+def key_header(key: str) -> str:
+    """Escapes an idempotency key, because a header can't hold every character. The node strips the quotes."""
+    escaped = quote(utf8(key), safe=string.punctuation.replace("%", " "))
+    if len(escaped) > KEY_BYTES_MAX and key.isascii() and key.isprintable():
+        # Escaping `%` must not make a valid key too long.
+        escaped = key
+    return f'"{escaped}"'
 
 
 def to_json(value: object) -> bytes:

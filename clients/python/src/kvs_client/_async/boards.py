@@ -73,6 +73,10 @@ class AsyncBoard(AsyncHandle):
         idempotency_key: str | None = None,
     ) -> types.SubmitResult:
         """Submits a score to all open periods, and returns the stored score and its rank."""
+        if member == "":
+            # A path has no empty segments.
+            entry: Any = {"member": member, "score": score, "data": _data(data)}
+            return (await self.submit_all(mode, [entry], idempotency_key=idempotency_key))[0]
         body = {"mode": mode, "score": score, "data": _data(data)}
         return await self._transport.write(
             types.SubmitResult, "POST", self._member(member), idempotency_key, self._ranked(), json=body
@@ -173,11 +177,13 @@ class AsyncBoard(AsyncHandle):
 
     async def get(self, member: str) -> types.BoardEntry | None:
         """Returns a member's entry."""
-        page = await self.around(member, 0)
-        return page["entries"][0] if page else None
+        page = await (self.among([member]) if member == "" else self.around(member, 0))
+        return page["entries"][0] if page and page["entries"] else None
 
     async def rank(self, member: str) -> int | None:
         """Returns a member's rank. The best is 1."""
+        if member == "":
+            return entry["rank"] if (entry := await self.get(member)) else None
         reply = await self._transport.find(types.BoardRank, f"{self._member(member)}/rank", self._ranked())
         return reply["rank"] if reply else None
 
@@ -200,7 +206,7 @@ class AsyncBoard(AsyncHandle):
     async def among(self, members: Iterable[str]) -> types.BoardPage:
         """Ranks up to 1,000 members, such as friends."""
         path, members = f"{self._path}/among", names(members)
-        if 0 < sum(len(f"&member={segment(member)}") for member in members) <= AMONG_URL_BYTES_MAX:
+        if 0 < sum(len(f"&member={member and segment(member)}") for member in members) <= AMONG_URL_BYTES_MAX:
             return await self._transport.get(types.BoardPage, path, self._ranked(member=members))
         return await self._transport.get(types.BoardPage, path, self._ranked(), json={"members": members})
 

@@ -1,19 +1,26 @@
 # Generated from _async/transport.py by `./check generate`. Do not edit.
 """Sends requests and follows streams, with failover."""
 
-import string
 import uuid
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 from typing import IO, Any, Protocol, TypeVar, cast
-from urllib.parse import quote
 
 import httpx
 
 from .._events import Event, Parser
 from .._retry import Nodes, Retry
 from .._runtime import TokenSource, Worker
-from .._wire import NoItemError, Query, check_page_size, decode, parameters, response_error, to_json, utf8
+from .._wire import (
+    NoItemError,
+    Query,
+    check_page_size,
+    decode,
+    key_header,
+    parameters,
+    response_error,
+    to_json,
+)
 from ..errors import AuthError, InvalidError, KvsError, UnavailableError
 from .streams import Streams
 
@@ -101,9 +108,7 @@ class Transport:
     ) -> T:
         """Writes, with the same idempotency key in each attempt."""
         key = uuid.uuid4().hex if key is None else key
-        # A header can't hold every character, and the node strips one pair of quotes.
-        escaped = quote(utf8(key), safe=string.punctuation.replace("%", " "))
-        headers = {**(headers or {}), "Idempotency-Key": f'"{escaped}"'}
+        headers = {**(headers or {}), "Idempotency-Key": key_header(key)}
         if json is not None:
             content, headers["Content-Type"] = to_json(json), "application/json"
         body = content if isinstance(content, bytes) else Upload(content)
