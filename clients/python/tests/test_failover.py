@@ -3,12 +3,14 @@ import io
 import pickle
 import random
 import socket
+import threading
 import time
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from itertools import islice
 
 import pytest
 
-from kvs_client import AsyncKvs, Board, ConflictError, Kvs, UnavailableError
+from kvs_client import AsyncKvs, Board, ConflictError, Kvs, KvsError, UnavailableError
 from kvs_client._retry import Nodes, Retry
 
 from .nodes import PASSWORD, Node, wait_until
@@ -127,3 +129,16 @@ def test_transfers_resume(kvs: Kvs, urls: list[str], name: str, proxy: Proxy) ->
         kvs.files(name).put("a", content[::-1])
         with pytest.raises(ConflictError):
             list(chunks)
+
+
+def test_a_redirect_has_changed_nothing() -> None:
+    class Redirect(BaseHTTPRequestHandler):
+        def do_DELETE(self) -> None:
+            self.send_response(308)
+            self.send_header("Location", "/elsewhere")
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Redirect) as server, Kvs(f"127.0.0.1:{server.server_port}") as kvs:
+        threading.Thread(target=server.handle_request).start()
+        with pytest.raises(KvsError, match=r"redirect.*nothing changed"):
+            kvs.delete("a")

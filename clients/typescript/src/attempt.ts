@@ -58,7 +58,7 @@ export class Attempt {
   }
 
   fetch(target: string, init: RequestInit): Promise<Response> {
-    return this.wait(fetch(this.node + target, { ...init, redirect: "error", signal: this.#controller.signal }));
+    return this.wait(fetch(this.node + target, { ...init, redirect: "manual", signal: this.#controller.signal }));
   }
 
   /** Reads a body, and then closes the attempt. The time that the consumer takes doesn't count as silence. */
@@ -87,7 +87,8 @@ export class Attempt {
   }
 
   /** Reads an error response, which may come from a proxy. */
-  async refusal(response: Response): Promise<Refusal> {
+  async refusal(response: Response): Promise<KvsError> {
+    if (response.status < 400) return new Redirect(this.node, response.status);
     const body = await this.json(response).catch((error: KvsError) => {
       if (error.retryable) throw error;
     });
@@ -101,6 +102,13 @@ export class Attempt {
       outcome: isUnsent ? "not_applied" : "unknown",
       cause,
     });
+  }
+}
+
+/** A proxy's redirect, which no node has seen. Browsers give it the status 0. */
+export class Redirect extends KvsError {
+  constructor(node: string, status: number) {
+    super("unavailable", `${node} responded with a redirect; put the final address in \`nodes\``, { status });
   }
 }
 

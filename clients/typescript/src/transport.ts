@@ -1,6 +1,6 @@
 // Failover and retries.
 
-import { Attempt, Refusal } from "./attempt.js";
+import { Attempt, Redirect, Refusal } from "./attempt.js";
 import { Credentials } from "./credentials.js";
 import { invalid, KvsError } from "./error.js";
 import { routes } from "./generated.js";
@@ -68,6 +68,7 @@ export class Transport {
     const attemptMs = (this.#options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS) + uploadMs;
     const start = performance.now();
     let claimMs = 0;
+    const redirecting = new Set<string>();
     let timeouts = 0;
     let mayHaveChanged = false;
     let hasRenewed = false;
@@ -91,7 +92,9 @@ export class Transport {
           hasRenewed = true;
           continue;
         }
-        if (!error.retryable) throw finalError(error, request, mayHaveChanged);
+        if (error instanceof Redirect) redirecting.add(node);
+        if (!error.retryable || this.#nodes.every((it) => redirecting.has(it)))
+          throw finalError(error, request, mayHaveChanged);
         if (error.status === 409) claimMs = CLAIM_MS;
         if (attempt.hasTimedOut) timeouts++;
         this.avoid(node);

@@ -1,5 +1,5 @@
 import { test } from "node:test";
-import { becomes, client, cluster, declared, type Fault, fails, faulty, kvs, same, values } from "./fixture.js";
+import { becomes, client, cluster, declared, type Fault, fails, faulty, kvs, same, serve, values } from "./fixture.js";
 
 const lose: Fault = (_, to) => to.destroy();
 const status =
@@ -104,4 +104,21 @@ test("a call leaves a frozen node", async ({ signal }) => {
     );
   });
   same((await feed.info()).len, 1);
+});
+
+test("a redirect has changed nothing", async (t) => {
+  const url = await serve(t, (_, to) => to.writeHead(308, { location: "/elsewhere" }).end());
+  const error = await fails(
+    client({ nodes: [url] })
+      .feed("redirect")
+      .add("a"),
+    "unavailable",
+  );
+  same([error.status, error.message.includes("redirect")], [308, true]);
+  same(
+    await client({ nodes: [url, url, url, ...cluster.urls.slice(0, 1)] })
+      .feed("redirect")
+      .add("a"),
+    1,
+  );
 });

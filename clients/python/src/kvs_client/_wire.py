@@ -117,6 +117,8 @@ def response_error(response: httpx.Response) -> KvsError:
         message = body["error"]
     except (ValueError, KeyError, TypeError):
         message = f"status {status} from {response.url.netloc.decode()}"
+        if response.is_redirect:
+            message += ", a redirect; put the final address in `nodes`"
         body = {"changed": "no"}
     if response.is_server_error and ("error" not in body or status in (502, 504)):
         # A proxy can't know whether the node has applied the request.
