@@ -232,3 +232,21 @@ def test_any_text_is_a_member(board: Board) -> None:
         assert board.add(member, 1)["score"] == [2]
         assert (field([board.get(member)], "member"), board.rank(member)) == ([member], 2)
         assert (board.erase(member), board.get(member)) == (["season:1", "all"], None)
+
+
+def test_key_fields_must_agree_with_the_key(kvs: Kvs, urls: list[str], name: str) -> None:
+    table = kvs.table(name)
+    table.create(key=["id"])
+    for value in (8, "1", True, None):
+        with pytest.raises(InvalidError, match="key field"):
+            table.put(1, {"id": value})
+    assert (table.put(7, {"id": 7.0}), table.put(8, {})) == (True, True)
+
+    with Kvs(urls, password=PASSWORD) as other:
+        other.delete(name)
+        other.table(name).create(key=["team.id", "day"], columns={"team.id": "string", "day": "date"})
+    record = {"id": 0, "team": {"id": 7}, "day": "2026-05-30"}
+    assert table.put(("7", "May 30, 2026"), record)
+    for key in (("8", "2026-05-30"), ("7", "2026-05-31"), ("7",), "7"):
+        with pytest.raises(InvalidError, match="key field"):
+            table.put(key, record)

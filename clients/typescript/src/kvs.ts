@@ -3,6 +3,7 @@ import { Boards } from "./boards.js";
 import { textCodec } from "./encoding.js";
 import { Feed } from "./feed.js";
 import { Files } from "./files.js";
+import { KeyFields } from "./keys.js";
 import { type Pages, pages } from "./pages.js";
 import { Index } from "./search.js";
 import { Table } from "./table.js";
@@ -20,9 +21,11 @@ import type { KvsOptions, PageOptions, Schemas, WriteOptions } from "./types.js"
  */
 export class Kvs {
   readonly #transport: Transport;
+  readonly #keyFields: KeyFields;
 
   constructor(options: KvsOptions) {
     this.#transport = new Transport(options);
+    this.#keyFields = new KeyFields(this.#transport);
   }
 
   /** Returns a leaderboard. Declare it before the first submit. */
@@ -52,7 +55,7 @@ export class Kvs {
 
   /** Returns a table. Create it before the first write. */
   table<T extends object = Record<string, unknown>>(name: string): Table<T> {
-    return new Table(this.#transport, name);
+    return new Table(this.#transport, name, this.#keyFields);
   }
 
   /** Returns a search index. Create it before the first write. */

@@ -1,4 +1,5 @@
-import { stringifyJson } from "./encoding.js";
+import { parseJson, stringifyJson } from "./encoding.js";
+import type { KeyFields } from "./keys.js";
 import { type Pages, pages } from "./pages.js";
 import type { Transport } from "./transport.js";
 import type { PageOptions, ReadOptions, Schemas, WriteOptions } from "./types.js";
@@ -23,15 +24,18 @@ export interface FindOptions extends PageOptions {
 export class Table<T extends object = Record<string, unknown>> {
   readonly name: string;
   readonly #transport: Transport;
+  readonly #keyFields: KeyFields;
 
-  constructor(transport: Transport, name: string) {
+  constructor(transport: Transport, name: string, keyFields: KeyFields) {
     this.name = name;
     this.#transport = transport;
+    this.#keyFields = keyFields;
   }
 
   /** Creates the table, or adds the missing indexes. */
   async create(declaration: Schemas["TableDeclaration"] = {}, options?: WriteOptions): Promise<void> {
     await this.#transport.call("create_table", { path: [this.name], json: declaration }, options);
+    this.#keyFields.forget(this.name);
   }
 
   /** Returns the indexes, the column types and the record counts. */
@@ -39,9 +43,12 @@ export class Table<T extends object = Record<string, unknown>> {
     return this.#transport.call("get_table", { path: [this.name] }, options);
   }
 
-  /** Writes a record, and returns whether its key is new. */
+  /** Writes a record, and returns whether its key is new. Refuses a record whose key fields contradict `key`. */
   async put(key: TableKey, record: T, options?: WriteOptions): Promise<boolean> {
-    return (await this.#transport.call("put_table_record", { path: this.#path(key), json: record }, options)).added;
+    // The caller may change the record during the check.
+    const args = { path: this.#path(key), json: parseJson(stringifyJson(record)) as object };
+    await this.#keyFields.check(this.name, key, args.json, options);
+    return (await this.#transport.call("put_table_record", args, options)).added;
   }
 
   /** Returns a record, if it exists. */

@@ -200,3 +200,19 @@ test("any text is a member that can be submitted, read and erased", async () => 
     same([await board.erase(member), await board.get(member)], [["all"], undefined]);
   }
 });
+
+test("a record's key fields must agree with its key", async () => {
+  const table = kvs.table("keyed");
+  await table.create({ key: ["id"] });
+  for (const id of [8, "7", null]) await fails(table.put(7, { id }), "invalid");
+  same([await table.put(7, { id: 7n }), await table.put(8, {})], [true, true]);
+
+  await kvs.delete("keyed");
+  await client({})
+    .table("keyed")
+    .create({ key: ["team.id", "day"], columns: { "team.id": "string", day: "date" } });
+  const record = { id: 0, team: { id: 7 }, day: "2026-05-30" };
+  same(await table.put(["7", "May 30, 2026"], record), true);
+  for (const key of [["8", record.day], ["7", "2026-05-31"], ["7"], "7"])
+    await fails(table.put(key, record), "invalid");
+});

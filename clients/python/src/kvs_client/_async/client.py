@@ -59,6 +59,7 @@ class AsyncKvs:
             raise InvalidError("give either a password or a token")
         http = httpx.AsyncClient(auth=auth, timeout=timeout, limits=LIMITS, verify=verify or True)
         self._transport = AsyncTransport(http, Nodes(urls, retry_for), db, token)
+        self._tables: dict[str, types.TableInfo] = {}
 
     def board(self, name: str) -> AsyncBoard:
         """Returns a board. Declare it before its first submit."""
@@ -78,7 +79,7 @@ class AsyncKvs:
 
     def table(self, name: str, record: type[R] | None = None) -> AsyncTable[R]:
         """Returns a table. Create it before its first write. `record` is a `TypedDict` for type checkers."""
-        return AsyncTable(self._transport, name)
+        return AsyncTable(self._transport, name, self._tables)
 
     def index(self, name: str) -> AsyncIndex:
         """Returns a search index. Create it before its first write."""

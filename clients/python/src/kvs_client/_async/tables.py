@@ -4,13 +4,20 @@ import re
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from typing import Any, Generic, Unpack, cast, overload
 
+import httpx
+
 from .. import types
-from .._records import R, Row
+from .._records import R, Row, contradiction
 from .._wire import names, segment, to_json
+from ..errors import AuthError, InvalidError
 from .handle import AsyncHandle
+from .transport import AsyncTransport
 
 Value = str | int | float | bool
 Key = Value | Sequence[Value]
+
+TABLES_MAX = 1000
+"""A client's cache of declarations starts again once it has this many."""
 
 
 class AsyncTable(AsyncHandle, Generic[R]):
@@ -18,11 +25,18 @@ class AsyncTable(AsyncHandle, Generic[R]):
 
     _route = "tables"
 
+    def __init__(
+        self, transport: AsyncTransport, name: str, declarations: dict[str, types.TableInfo]
+    ) -> None:
+        super().__init__(transport, name)
+        self._declarations = declarations
+
     async def create(
         self, *, idempotency_key: str | None = None, **declaration: Unpack[types.TableDeclaration]
     ) -> None:
         """Creates the table, or adds its missing indexes."""
         await self._transport.write(object, "PUT", self._path, idempotency_key, json=declaration)
+        self._declarations.pop(self.name, None)
 
     async def info(self) -> types.TableInfo:
         """Returns the indexes and the record counts."""
@@ -41,9 +55,11 @@ class AsyncTable(AsyncHandle, Generic[R]):
     async def put(self, key: Key, record: R, *, idempotency_key: str | None = None) -> bool: ...
 
     async def put(self, key: Key, record: Mapping[str, Any], *, idempotency_key: str | None = None) -> bool:
-        """Writes a record, and returns whether its key is new."""
+        """Writes a record, and returns whether its key is new. Its key fields must not contradict `key`."""
+        record = dict(record)
+        await self._check_key(key, record)
         reply = await self._transport.write(
-            types.AddedOne, "PUT", self._record(key), idempotency_key, json=dict(record)
+            types.AddedOne, "PUT", self._record(key), idempotency_key, json=record
         )
         return reply["added"]
 
@@ -78,6 +94,24 @@ class AsyncTable(AsyncHandle, Generic[R]):
             "limit": page_size,
         }
         return self._transport.items(f"{self._path}/records", query, "records", "after")
+
+    async def _check_key(self, key: Key, record: Mapping[str, Any]) -> None:
+        """Refuses only by the current declaration, because the table may have been created again."""
+        cached = self._declarations.get(self.name)
+        if cached and not contradiction(cached, key, record):
+            return
+        try:
+            current = await self.info()
+        except AuthError as error:
+            if error.status != httpx.codes.FORBIDDEN:
+                raise
+            # A user may have only the right to write.
+            current = {"key": [], "indexes": [], "versions": {}}
+        if len(self._declarations) >= TABLES_MAX:
+            self._declarations.clear()
+        self._declarations[self.name] = current
+        if field := contradiction(current, key, record):
+            raise InvalidError(f"the record's key field {field!r} contradicts its key {key!r}")
 
     def _record(self, key: Key) -> str:
         return f"{self._path}/records/{segment(_word(key))}"

@@ -60,6 +60,7 @@ class Kvs:
             raise InvalidError("give either a password or a token")
         http = httpx.Client(auth=auth, timeout=timeout, limits=LIMITS, verify=verify or True)
         self._transport = Transport(http, Nodes(urls, retry_for), db, token)
+        self._tables: dict[str, types.TableInfo] = {}
 
     def board(self, name: str) -> Board:
         """Returns a board. Declare it before its first submit."""
@@ -79,7 +80,7 @@ class Kvs:
 
     def table(self, name: str, record: type[R] | None = None) -> Table[R]:
         """Returns a table. Create it before its first write. `record` is a `TypedDict` for type checkers."""
-        return Table(self._transport, name)
+        return Table(self._transport, name, self._tables)
 
     def index(self, name: str) -> Index:
         """Returns a search index. Create it before its first write."""

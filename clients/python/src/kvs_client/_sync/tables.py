@@ -5,13 +5,20 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Generic, Unpack, cast, overload
 
+import httpx
+
 from .. import types
-from .._records import R, Row
+from .._records import R, Row, contradiction
 from .._wire import names, segment, to_json
+from ..errors import AuthError, InvalidError
 from .handle import Handle
+from .transport import Transport
 
 Value = str | int | float | bool
 Key = Value | Sequence[Value]
+
+TABLES_MAX = 1000
+"""A client's cache of declarations starts again once it has this many."""
 
 
 class Table(Handle, Generic[R]):
@@ -19,11 +26,16 @@ class Table(Handle, Generic[R]):
 
     _route = "tables"
 
+    def __init__(self, transport: Transport, name: str, declarations: dict[str, types.TableInfo]) -> None:
+        super().__init__(transport, name)
+        self._declarations = declarations
+
     def create(
         self, *, idempotency_key: str | None = None, **declaration: Unpack[types.TableDeclaration]
     ) -> None:
         """Creates the table, or adds its missing indexes."""
         self._transport.write(object, "PUT", self._path, idempotency_key, json=declaration)
+        self._declarations.pop(self.name, None)
 
     def info(self) -> types.TableInfo:
         """Returns the indexes and the record counts."""
@@ -42,10 +54,10 @@ class Table(Handle, Generic[R]):
     def put(self, key: Key, record: R, *, idempotency_key: str | None = None) -> bool: ...
 
     def put(self, key: Key, record: Mapping[str, Any], *, idempotency_key: str | None = None) -> bool:
-        """Writes a record, and returns whether its key is new."""
-        reply = self._transport.write(
-            types.AddedOne, "PUT", self._record(key), idempotency_key, json=dict(record)
-        )
+        """Writes a record, and returns whether its key is new. Its key fields must not contradict `key`."""
+        record = dict(record)
+        self._check_key(key, record)
+        reply = self._transport.write(types.AddedOne, "PUT", self._record(key), idempotency_key, json=record)
         return reply["added"]
 
     def get(self, key: Key) -> R | None:
@@ -79,6 +91,24 @@ class Table(Handle, Generic[R]):
             "limit": page_size,
         }
         return self._transport.items(f"{self._path}/records", query, "records", "after")
+
+    def _check_key(self, key: Key, record: Mapping[str, Any]) -> None:
+        """Refuses only by the current declaration, because the table may have been created again."""
+        cached = self._declarations.get(self.name)
+        if cached and not contradiction(cached, key, record):
+            return
+        try:
+            current = self.info()
+        except AuthError as error:
+            if error.status != httpx.codes.FORBIDDEN:
+                raise
+            # A user may have only the right to write.
+            current = {"key": [], "indexes": [], "versions": {}}
+        if len(self._declarations) >= TABLES_MAX:
+            self._declarations.clear()
+        self._declarations[self.name] = current
+        if field := contradiction(current, key, record):
+            raise InvalidError(f"the record's key field {field!r} contradicts its key {key!r}")
 
     def _record(self, key: Key) -> str:
         return f"{self._path}/records/{segment(_word(key))}"
