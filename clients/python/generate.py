@@ -14,7 +14,7 @@ import httpx
 from tests.nodes import Node
 
 PACKAGE = Path(__file__).parent / "src/kvs_client"
-ROUTES = re.compile(r"/v1/(boards|feeds|timelines|tables|indexes|files|memberships|\w+-many)")
+ROUTES = re.compile(r"/v1/(boards|feeds|timelines|tables|indexes|files|import|memberships|\w+-many)")
 TO_SYNC = {
     r"\b(async|await) ": "",
     r"\bAsync(?=[A-Z])": "",

@@ -1,12 +1,15 @@
+import asyncio
 import io
 from collections.abc import Callable
 from datetime import UTC, datetime
+from itertools import chain
 from typing import Any
 
 import httpx
 import pytest
 
 from kvs_client import (
+    AsyncKvs,
     AuthError,
     Board,
     ConflictError,
@@ -250,3 +253,35 @@ def test_key_fields_must_agree_with_the_key(kvs: Kvs, urls: list[str], name: str
     for key in (("8", "2026-05-30"), ("7", "2026-05-31"), ("7",), "7"):
         with pytest.raises(InvalidError, match="key field"):
             table.put(key, record)
+
+
+def test_replace(kvs: Kvs, name: str) -> None:
+    board, total = kvs.board(name), kvs.board(name).period("all")
+    board.declare(
+        columns=[{"name": "rank", "type": "i64"}, {"name": "time", "type": "f64"}], periods=["season", "all"]
+    )
+    board.set("old", [1, 1])
+    odd: list[Any] = [{"member": "007", "score": [2**63 - 1, 12.125], "data": [255]}]
+    odd += [
+        {"member": it, "score": [9999, 1e-7], "data": it or None} for it in (" a\n", "", "NA", "5/30/2026")
+    ]
+    assert total.replace(chain(odd, ({"member": f"m{n}", "score": [n, 0]} for n in range(2500)))) == 2505
+    for key in odd[0]:
+        assert field(total.top(5)["entries"], key) == field(odd, key)
+    for wrong in (odd * 2, [odd[0] | {"score": [1, 2, 3]}]):
+        with pytest.raises(InvalidError, match="nothing changed"):
+            total.replace(wrong)
+    assert (total.len(), board.len()) == (2505, 1)
+    for count in (1, 0):
+        assert total.replace(odd[:count]) == total.len() == count
+
+
+def test_replace_from_an_asynchronous_iterator(urls: list[str], board: Board) -> None:
+    async def run() -> None:
+        async with AsyncKvs(urls, password=PASSWORD) as kvs:
+            own = kvs.board(board.name)
+            await own.replace([{"member": "a", "score": 1}])
+            await own.replace({"member": it["member"], "score": 2} async for it in own.entries())
+
+    asyncio.run(run())
+    assert field(board.entries(), "score") == [[2]]

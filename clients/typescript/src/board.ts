@@ -2,6 +2,7 @@ import { decodeName, stringifyJson } from "./encoding.js";
 import { invalid } from "./error.js";
 import { Live, type LiveOptions, type Reducer } from "./live.js";
 import { type Pages, pages } from "./pages.js";
+import { type Ranking, rankingFile } from "./ranking.js";
 import { fitsPath, type Query } from "./request.js";
 import type { BoardTopic } from "./topic.js";
 import type { Transport } from "./transport.js";
@@ -127,6 +128,17 @@ export class Board<M = string> {
   correct(mode: Mode, entries: Submission[], options: CorrectOptions): Promise<Schemas["BoardUpdated"]> {
     const json = { mode, entries, periods: options.periods, create: options.create ?? false };
     return this.#transport.call("correct_scores", { path: [this.name], json }, options);
+  }
+
+  /**
+   * Replaces all entries of one open period atomically, and returns the number of given entries. The client first collects
+   * them in memory, up to 1 GiB. A concurrent write fails the call, unless `force` discards that write.
+   */
+  async replace(entries: Ranking, options: WriteOptions & Optional<{ force: boolean }> = {}): Promise<number> {
+    const fields = (await this.info(options)).rules.columns.map((_, at) => `score${at}`);
+    const content = await rankingFile(entries, fields, options.signal);
+    const query = { as: "board", replace: true, force: options.force, period: this.#view.period, score: fields.join() };
+    return (await this.#transport.call("import_entity", { path: [this.name], query, content }, options)).records;
   }
 
   /** Replaces the member's data in one period or all, and returns those periods. */

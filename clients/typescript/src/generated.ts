@@ -359,6 +359,33 @@ export interface components {
         Following: {
             feeds: components["schemas"]["TextOrBytes"][];
         };
+        /** @description The result of an import. */
+        Imported: {
+            /**
+             * Format: int64
+             * @description The records that were combined with an earlier score, if any.
+             */
+            merged?: number;
+            /** @description Remarks on how the file was read. */
+            notes: string[];
+            /**
+             * Format: int64
+             * @description The number of records in the file.
+             */
+            records: number;
+            /**
+             * Format: int64
+             * @description The records that replaced an earlier record of the file or stored data, if any.
+             */
+            replaced?: number;
+            /**
+             * Format: int64
+             * @description The records that were left out because their key was taken, if any.
+             */
+            skipped?: number;
+            /** @description The type of the entity. */
+            type: string;
+        };
         /** @description The body of a create request: the fields by type, and optionally a table to index. */
         IndexDeclaration: {
             /** @default [] */
@@ -644,6 +671,32 @@ export interface components {
                 json: null;
                 query: Record<string, never>;
                 response: components["schemas"]["JsonObject"];
+            };
+            import_entity: {
+                json: null;
+                query: {
+                    allow_future: boolean;
+                    append: boolean;
+                    as: string;
+                    /** @enum {string} */
+                    date_order: "dmy" | "mdy" | "ymd";
+                    /** @enum {string} */
+                    decimal: "point" | "comma";
+                    force: boolean;
+                    key: string;
+                    member: string;
+                    /** @enum {string} */
+                    mode: "set" | "add" | "best";
+                    null: string;
+                    period: string;
+                    records: string;
+                    replace: boolean;
+                    score: string;
+                    time: string;
+                    type: string[];
+                    value: string;
+                };
+                response: components["schemas"]["Imported"];
             };
             list_board_members: {
                 json: null;
@@ -1100,6 +1153,7 @@ export const routes = {
     get_file: {"method":"GET","path":"/v1/files/{directory}/{file}","isWrite":false,"isCacheable":false,"takesToken":true},
     append_file: {"method":"POST","path":"/v1/files/{directory}/{file}","isWrite":true,"isCacheable":false,"takesToken":false},
     put_file: {"method":"PUT","path":"/v1/files/{directory}/{file}","isWrite":true,"isCacheable":false,"takesToken":false},
+    import_entity: {"method":"POST","path":"/v1/import/{name}","isWrite":true,"isCacheable":false,"takesToken":false},
     get_index: {"method":"GET","path":"/v1/indexes/{index}","isWrite":false,"isCacheable":false,"takesToken":false},
     create_index: {"method":"PUT","path":"/v1/indexes/{index}","isWrite":true,"isCacheable":false,"takesToken":false},
     search_index: {"method":"GET","path":"/v1/indexes/{index}/documents","isWrite":false,"isCacheable":false,"takesToken":false},

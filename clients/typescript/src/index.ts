@@ -10,6 +10,7 @@ export type * from "./files.js";
 export { Kvs } from "./kvs.js";
 export type { Live, LiveOptions } from "./live.js";
 export type { Pages } from "./pages.js";
+export type { Ranking } from "./ranking.js";
 export type { Content } from "./request.js";
 export type * from "./search.js";
 export type * from "./table.js";

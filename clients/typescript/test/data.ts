@@ -216,3 +216,28 @@ test("a record's key fields must agree with its key", async () => {
   for (const key of [["8", record.day], ["7", "2026-05-31"], ["7"], "7"])
     await fails(table.put(key, record), "invalid");
 });
+
+test("a ranking is replaced from an iterator, atomically", async () => {
+  const columns = [{ name: "rank", type: "i64" } as const, { name: "time", type: "f64" } as const];
+  const board = await declared("replace", { columns, periods: ["season", "all"] });
+  const all = board.period("all");
+  await board.set("old", [1, 1]);
+  const odd = [
+    { member: "007", score: [2n ** 63n - 1n, 12.125], data: [255] },
+    ...[" a\n", "", "NA", "5/30/2026"].map((text) => ({ member: text, score: [9999, 1e-7], data: text || null })),
+  ];
+  async function* entries() {
+    yield* odd;
+    for (let n = 0; n < 2500; n++) yield { member: `m${n}`, score: [n, 0] };
+  }
+  same(await all.replace(entries()), 2505);
+  same(
+    (await all.top(5)).entries.map(({ member, score, data }) => ({ member, score, data })),
+    odd,
+  );
+  await fails(all.replace([...odd, ...odd]), "invalid");
+  await fails(all.replace([{ member: "a", score: [1, 2, 3] }]), "invalid");
+  await fails(kvs.board("none").replace([]), "not_found");
+  same([await all.len(), await board.len()], [2505, 1]);
+  for (const count of [1, 0]) same([await all.replace(odd.slice(0, count)), await all.len()], [count, count]);
+});

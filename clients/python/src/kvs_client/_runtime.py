@@ -3,12 +3,16 @@
 import asyncio
 import socket
 import threading
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Iterable
 from contextlib import suppress
-from typing import IO, Any
+from typing import IO, Any, TypeAlias, TypeVar
 
 import httpx
 
+T = TypeVar("T")
+
+AsyncItems: TypeAlias = Iterable[T] | AsyncIterable[T]
+Items: TypeAlias = Iterable[T]
 AsyncCondition = asyncio.Condition
 Condition = threading.Condition
 AsyncSignal = asyncio.Event
@@ -39,6 +43,18 @@ class AsyncWorker:
     async def read_file(file: IO[bytes], size: int) -> bytes:
         """Reads without blocking the event loop."""
         return await asyncio.to_thread(file.read, size)
+
+    @staticmethod
+    async def iterate(items: AsyncItems[T]) -> AsyncIterator[T]:
+        """Iterates over either kind of iterable, and lets other tasks run after every 1,000 items."""
+        if isinstance(items, AsyncIterable):
+            async for item in items:
+                yield item
+        else:
+            for count, item in enumerate(items, 1):
+                yield item
+                if count % 1000 == 0:
+                    await asyncio.sleep(0)
 
 
 class Cancelled(BaseException):
@@ -84,3 +100,8 @@ class Worker(threading.Thread):
     def read_file(file: IO[bytes], size: int) -> bytes:
         """Reads from a file."""
         return file.read(size)
+
+    @staticmethod
+    def iterate(items: Items[T]) -> Iterable[T]:
+        """Returns the items."""
+        return items

@@ -304,6 +304,37 @@ class Follow(TypedDict):
     feeds: list[str]
 
 
+class Imported(TypedDict):
+    """
+    The result of an import.
+    """
+
+    merged: NotRequired[int]
+    """
+    The records that were combined with an earlier score, if any.
+    """
+    notes: list[str]
+    """
+    Remarks on how the file was read.
+    """
+    records: int
+    """
+    The number of records in the file.
+    """
+    replaced: NotRequired[int]
+    """
+    The records that replaced an earlier record of the file or stored data, if any.
+    """
+    skipped: NotRequired[int]
+    """
+    The records that were left out because their key was taken, if any.
+    """
+    type: str
+    """
+    The type of the entity.
+    """
+
+
 class IndexDeclaration(TypedDict):
     """
     The body of a create request: the fields by type, and optionally a table to index.

@@ -1,6 +1,7 @@
 """Leaderboards with declared rules."""
 
 import copy
+import tempfile
 from collections.abc import AsyncIterator, Iterable, Sequence
 from typing import Any, Self, Unpack
 
@@ -8,16 +9,20 @@ import httpx
 
 from .. import types
 from .._events import LiveBoardEntry
+from .._runtime import AsyncItems
 from .._topics import Topic
 from .._wire import Query, decode, decode_name, names, segment
 from ..errors import UnavailableError
 from .handle import AsyncHandle
 from .live import AsyncLiveBoard
+from .ranking import write_ranking
 from .transport import AsyncTransport
 
 Score = int | float | Sequence[int | float]
 Data = str | bytes
 
+IMPORT_SECONDS_PER_BYTE = 4 / 2**20
+"""A node is silent while it imports, so a replacement gets this much more time."""
 AMONG_URL_BYTES_MAX = 4000
 """Longer lists of members go into a POST, which tokens and read-only passwords can't send."""
 
@@ -141,6 +146,29 @@ class AsyncBoard(AsyncHandle):
         return await self._transport.write(
             types.BoardUpdated, "POST", f"{self._path}/correct", idempotency_key, json=body
         )
+
+    async def replace(
+        self,
+        entries: AsyncItems[types.Submission],
+        *,
+        force: bool = False,
+        idempotency_key: str | None = None,
+    ) -> int:
+        """Replaces all entries of one open period atomically, and returns the number of given entries.
+
+        The client first collects them in a temporary file, up to 16 GiB. A concurrent write fails the call,
+        unless `force` discards that write.
+        """
+        info = await self.info()
+        fields = [f"score{at}" for at in range(len(info["rules"]["columns"]))]
+        path = f"/import/{segment(self.name)}"
+        query = {"as": "board", **self._query(replace=True, force=force, score=",".join(fields))}
+        with tempfile.TemporaryFile() as file:
+            seconds = await write_ranking(file, entries, fields) * IMPORT_SECONDS_PER_BYTE
+            reply = await self._transport.write(
+                types.Imported, "POST", path, idempotency_key, query, content=file, extra_time=seconds
+            )
+        return reply["records"]
 
     async def set_data(self, member: str, data: Data, *, idempotency_key: str | None = None) -> list[str]:
         """Replaces a member's data in the selected period or in all, and returns those periods."""

@@ -106,15 +106,16 @@ class AsyncTransport:
         content: bytes | IO[bytes] = b"",
         headers: dict[str, str] | None = None,
         parse: Callable[[httpx.Response], Any] = decode,
+        extra_time: float = 0,
     ) -> T:
-        """Writes, with the same idempotency key in each attempt."""
+        """Writes, with the same idempotency key in each attempt. `extra_time` extends the timeout."""
         key = uuid.uuid4().hex if key is None else key
         headers = {**(headers or {}), "Idempotency-Key": key_header(key)}
         if json is not None:
             content, headers["Content-Type"] = to_json(json), "application/json"
         body = content if isinstance(content, bytes) else AsyncUpload(content)
         retry = Retry(self._nodes, key, repeatable=method != "POST" or path == "/erase-all")
-        return cast(T, await self._call(retry, method, path, query, headers, body, parse))
+        return cast(T, await self._call(retry, method, path, query, headers, body, parse, extra_time))
 
     async def delete(self, path: str, key: str | None, query: Query = NO_QUERY) -> bool:
         """Deletes an item, and returns whether it existed."""
@@ -188,10 +189,11 @@ class AsyncTransport:
         headers: dict[str, str],
         body: bytes | AsyncUpload | None,
         parse: Callable[[httpx.Response], Any],
+        extra_time: float = 0,
     ) -> Any:
         while True:
             try:
-                response = await self._open(retry.node, method, path, query, headers, body)
+                response = await self._open(retry.node, method, path, query, headers, body, extra_time)
                 async with aclosing(response):
                     await response.aread()
                 return parse(response)
@@ -206,6 +208,7 @@ class AsyncTransport:
         query: Query,
         headers: dict[str, str],
         body: bytes | AsyncUpload | None = None,
+        extra_time: float = 0,
     ) -> httpx.Response:
         """Makes one attempt, and returns a successful response with an unread body."""
         if self._http.is_closed:
@@ -217,6 +220,7 @@ class AsyncTransport:
             request = self._http.build_request(
                 method, node + path, params=params, headers=headers, content=body
             )
+            request.extensions["timeout"]["read"] += extra_time
             response = await self._http.send(request, stream=True)
         except (httpx.InvalidURL, UnicodeError) as error:
             raise InvalidError(f"the request can't be sent: {error}") from None

@@ -105,15 +105,16 @@ class Transport:
         content: bytes | IO[bytes] = b"",
         headers: dict[str, str] | None = None,
         parse: Callable[[httpx.Response], Any] = decode,
+        extra_time: float = 0,
     ) -> T:
-        """Writes, with the same idempotency key in each attempt."""
+        """Writes, with the same idempotency key in each attempt. `extra_time` extends the timeout."""
         key = uuid.uuid4().hex if key is None else key
         headers = {**(headers or {}), "Idempotency-Key": key_header(key)}
         if json is not None:
             content, headers["Content-Type"] = to_json(json), "application/json"
         body = content if isinstance(content, bytes) else Upload(content)
         retry = Retry(self._nodes, key, repeatable=method != "POST" or path == "/erase-all")
-        return cast(T, self._call(retry, method, path, query, headers, body, parse))
+        return cast(T, self._call(retry, method, path, query, headers, body, parse, extra_time))
 
     def delete(self, path: str, key: str | None, query: Query = NO_QUERY) -> bool:
         """Deletes an item, and returns whether it existed."""
@@ -187,10 +188,11 @@ class Transport:
         headers: dict[str, str],
         body: bytes | Upload | None,
         parse: Callable[[httpx.Response], Any],
+        extra_time: float = 0,
     ) -> Any:
         while True:
             try:
-                response = self._open(retry.node, method, path, query, headers, body)
+                response = self._open(retry.node, method, path, query, headers, body, extra_time)
                 with closing(response):
                     response.read()
                 return parse(response)
@@ -205,6 +207,7 @@ class Transport:
         query: Query,
         headers: dict[str, str],
         body: bytes | Upload | None = None,
+        extra_time: float = 0,
     ) -> httpx.Response:
         """Makes one attempt, and returns a successful response with an unread body."""
         if self._http.is_closed:
@@ -216,6 +219,7 @@ class Transport:
             request = self._http.build_request(
                 method, node + path, params=params, headers=headers, content=body
             )
+            request.extensions["timeout"]["read"] += extra_time
             response = self._http.send(request, stream=True)
         except (httpx.InvalidURL, UnicodeError) as error:
             raise InvalidError(f"the request can't be sent: {error}") from None
