@@ -285,3 +285,22 @@ def test_replace_from_an_asynchronous_iterator(urls: list[str], board: Board) ->
 
     asyncio.run(run())
     assert field(board.entries(), "score") == [[2]]
+
+
+def test_a_call_on_many_boards_is_split(kvs: Kvs, name: str) -> None:
+    ends = [kvs.board(f"{name}/{it}") for it in "az"]
+    for board in ends:
+        board.declare(columns=[{"name": "points", "type": "i64"}])
+    names = ["z", "a", *(f"m{n}" for n in range(10_000)), "z"]
+    entries: list[Any] = [
+        {"board": f"{name}/{it}", "member": str(n), "score": 1} for n, it in enumerate(names)
+    ]
+    with pytest.raises(InvalidError, match="may have been applied") as caught:
+        kvs.boards().submit_many("add", [*entries, entries[0] | {"score": {}}])
+    reply = kvs.boards().submit_many("add", entries, idempotency_key=caught.value.idempotency_key)
+    assert (reply["complete"], len(reply["boards"])) == (False, 10_002)
+    assert reply["boards"][-1]["changed"] == [True, True]
+    assert [board.count(max=1) for board in ends] == [1, 2]
+
+    large = [it | {"data": "\x01" * 4000} for it in entries[2:802]]
+    assert len(kvs.boards().correct_many("add", large, periods="all")["boards"]) == 800

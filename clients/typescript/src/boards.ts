@@ -1,7 +1,8 @@
 import type { Attempt } from "./attempt.js";
+import { batches } from "./batches.js";
 import type { CorrectOptions, Mode } from "./board.js";
-import { decodeName } from "./encoding.js";
-import { KvsError } from "./error.js";
+import { decodeName, randomId } from "./encoding.js";
+import { KvsError, messageOf } from "./error.js";
 import type { Transport } from "./transport.js";
 import type { CallOptions, Schemas, WriteOptions } from "./types.js";
 
@@ -19,11 +20,9 @@ export class Boards {
     entries: Schemas["BoardSubmission"][],
     options: WriteOptions & { period?: string | undefined } = {},
   ): Promise<Schemas["BoardOutcomes"]> {
-    return this.#transport.send(
-      "submit_many",
-      { query: { period: options.period }, json: { mode, entries } },
-      options,
-      finalOutcomes,
+    const query = { period: options.period };
+    return inBatches(entries, options, (entries, keyed) =>
+      this.#transport.send("submit_many", { query, json: { mode, entries } }, keyed, finalOutcomes),
     );
   }
 
@@ -34,7 +33,9 @@ export class Boards {
     options: CorrectOptions,
   ): Promise<Schemas["BoardOutcomes"]> {
     const json = { mode, entries, periods: options.periods, create: options.create ?? false };
-    return this.#transport.send("correct_many", { json }, options, finalOutcomes);
+    return inBatches(entries, options, (entries, keyed) =>
+      this.#transport.send("correct_many", { json: { ...json, entries } }, keyed, finalOutcomes),
+    );
   }
 
   /** Returns the boards under a prefix that have the member. */
@@ -46,6 +47,28 @@ export class Boards {
   eraseAll(prefix: string, member: string, options?: WriteOptions): Promise<Schemas["Memberships"]> {
     return this.#transport.call("erase_all", { json: { prefix, member } }, options).then(decodeNames);
   }
+}
+
+/** Sends one batch at a time. All have the same idempotency key, because each board remembers its own keys. */
+async function inBatches(
+  entries: Schemas["BoardSubmission"][],
+  options: WriteOptions,
+  send: (batch: Schemas["BoardSubmission"][], options: WriteOptions) => Promise<Schemas["BoardOutcomes"]>,
+): Promise<Schemas["BoardOutcomes"]> {
+  const keyed = { ...options, idempotencyKey: options.idempotencyKey ?? randomId() };
+  const boards: Schemas["BoardOutcome"][] = [];
+  try {
+    for (const batch of batches(entries)) boards.push(...(await send(batch, keyed)).boards);
+  } catch (cause) {
+    if (!(cause instanceof KvsError) || boards.every((it) => it.status !== "applied")) throw cause;
+    const problem = `only some boards have applied their entries, so repeat the call with this error's idempotencyKey`;
+    throw new KvsError(cause.code, `${messageOf(cause.cause ?? cause)}; ${problem}`, {
+      ...cause,
+      outcome: "unknown",
+      cause,
+    });
+  }
+  return { complete: boards.every((it) => it.status === "applied"), boards };
 }
 
 function decodeNames({ boards, denied }: Schemas["Memberships"]): Schemas["Memberships"] {

@@ -1,5 +1,18 @@
 import { test } from "node:test";
-import { becomes, client, cluster, declared, type Fault, fails, faulty, kvs, same, serve, values } from "./fixture.js";
+import {
+  becomes,
+  client,
+  cluster,
+  declared,
+  type Fault,
+  fails,
+  faulty,
+  kvs,
+  proxy,
+  same,
+  serve,
+  values,
+} from "./fixture.js";
 
 const lose: Fault = (_, to) => to.destroy();
 const status =
@@ -121,4 +134,21 @@ test("a redirect has changed nothing", async (t) => {
       .add("a"),
     1,
   );
+});
+
+test("a call on many boards is split, and counts once if it is repeated after a failed part", async (t) => {
+  const ends = [await declared("split/a"), await declared("split/z")];
+  const names = ["z", "a", ...Array.from({ length: 10_000 }, (_, n) => `m${n}`), "z"];
+  const entries = names.map((name, n) => ({ board: `split/${name}`, member: `${n}`, score: 1 }));
+  let responses = 0;
+  const url = await proxy(t, (from, to) => (responses++ ? status(403, '{"error":"no"}')(from, to) : from.pipe(to)));
+  const flaky = client({ nodes: [url], attemptTimeoutMs: 120_000 }).boards();
+  const { idempotencyKey } = await fails(flaky.submitMany("add", entries), "forbidden", "unknown");
+  const { complete, boards } = await kvs.boards().submitMany("add", entries, { idempotencyKey });
+  same([complete, boards.length, boards[0]?.changed, boards.at(-1)?.changed], [false, 10_002, [true], [true, true]]);
+  same(await Promise.all(ends.map((it) => it.count({ max: 1 }))), [1, 2]);
+
+  const data = "\u0001".repeat(4_000);
+  const large = entries.slice(2, 802).map((it) => ({ ...it, data }));
+  same((await kvs.boards().correctMany("add", large, { periods: ["all"] })).boards.length, 800);
 });

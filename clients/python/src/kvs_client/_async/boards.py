@@ -2,17 +2,19 @@
 
 import copy
 import tempfile
+import uuid
 from collections.abc import AsyncIterator, Iterable, Sequence
 from typing import Any, Self, Unpack
 
 import httpx
 
 from .. import types
+from .._batches import batches
 from .._events import LiveBoardEntry
 from .._runtime import AsyncItems
 from .._topics import Topic
 from .._wire import Query, decode, decode_name, names, segment
-from ..errors import UnavailableError
+from ..errors import KvsError, UnavailableError
 from .handle import AsyncHandle
 from .live import AsyncLiveBoard
 from .ranking import write_ranking
@@ -321,9 +323,7 @@ class AsyncBoards:
     ) -> types.BoardOutcomes:
         """Retries until each board has applied or refused its entries. Check `complete` for refusals."""
         query, body = {"period": period}, {"mode": mode, "entries": list(entries)}
-        return await self._transport.write(
-            types.BoardOutcomes, "POST", "/submit-many", idempotency_key, query, json=body, parse=_outcomes
-        )
+        return await self._in_batches("/submit-many", idempotency_key, query, body)
 
     async def correct_many(
         self,
@@ -336,9 +336,7 @@ class AsyncBoards:
     ) -> types.BoardOutcomes:
         """Like `submit_many`, for corrections. Name the periods by their ids."""
         body = {"mode": mode, "entries": list(entries), "periods": names(periods), "create": create}
-        return await self._transport.write(
-            types.BoardOutcomes, "POST", "/correct-many", idempotency_key, json=body, parse=_outcomes
-        )
+        return await self._in_batches("/correct-many", idempotency_key, {}, body)
 
     async def memberships(self, prefix: str, member: str) -> types.Memberships:
         """Lists the boards under a prefix that have a member."""
@@ -353,6 +351,25 @@ class AsyncBoards:
         return _decode_names(
             await self._transport.write(types.Memberships, "POST", "/erase-all", idempotency_key, json=body)
         )
+
+    async def _in_batches(
+        self, path: str, key: str | None, query: Query, body: dict[str, Any]
+    ) -> types.BoardOutcomes:
+        """Sends one batch at a time. All have the same key, because each board remembers its own keys."""
+        key = uuid.uuid4().hex if key is None else key
+        boards: list[types.BoardOutcome] = []
+        for batch in batches(body["entries"]):
+            part = {**body, "entries": batch}
+            try:
+                reply = await self._transport.write(
+                    types.BoardOutcomes, "POST", path, key, query, json=part, parse=_outcomes
+                )
+            except KvsError as error:
+                if any(it["status"] == "applied" for it in boards):
+                    error.outcome = "unknown"
+                raise
+            boards += reply["boards"]
+        return {"complete": all(it["status"] == "applied" for it in boards), "boards": boards}
 
 
 def _decode_names(reply: types.Memberships) -> types.Memberships:

@@ -3,17 +3,19 @@
 
 import copy
 import tempfile
+import uuid
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Self, Unpack
 
 import httpx
 
 from .. import types
+from .._batches import batches
 from .._events import LiveBoardEntry
 from .._runtime import Items
 from .._topics import Topic
 from .._wire import Query, decode, decode_name, names, segment
-from ..errors import UnavailableError
+from ..errors import KvsError, UnavailableError
 from .handle import Handle
 from .live import LiveBoard
 from .ranking import write_ranking
@@ -318,9 +320,7 @@ class Boards:
     ) -> types.BoardOutcomes:
         """Retries until each board has applied or refused its entries. Check `complete` for refusals."""
         query, body = {"period": period}, {"mode": mode, "entries": list(entries)}
-        return self._transport.write(
-            types.BoardOutcomes, "POST", "/submit-many", idempotency_key, query, json=body, parse=_outcomes
-        )
+        return self._in_batches("/submit-many", idempotency_key, query, body)
 
     def correct_many(
         self,
@@ -333,9 +333,7 @@ class Boards:
     ) -> types.BoardOutcomes:
         """Like `submit_many`, for corrections. Name the periods by their ids."""
         body = {"mode": mode, "entries": list(entries), "periods": names(periods), "create": create}
-        return self._transport.write(
-            types.BoardOutcomes, "POST", "/correct-many", idempotency_key, json=body, parse=_outcomes
-        )
+        return self._in_batches("/correct-many", idempotency_key, {}, body)
 
     def memberships(self, prefix: str, member: str) -> types.Memberships:
         """Lists the boards under a prefix that have a member."""
@@ -348,6 +346,25 @@ class Boards:
         return _decode_names(
             self._transport.write(types.Memberships, "POST", "/erase-all", idempotency_key, json=body)
         )
+
+    def _in_batches(
+        self, path: str, key: str | None, query: Query, body: dict[str, Any]
+    ) -> types.BoardOutcomes:
+        """Sends one batch at a time. All have the same key, because each board remembers its own keys."""
+        key = uuid.uuid4().hex if key is None else key
+        boards: list[types.BoardOutcome] = []
+        for batch in batches(body["entries"]):
+            part = {**body, "entries": batch}
+            try:
+                reply = self._transport.write(
+                    types.BoardOutcomes, "POST", path, key, query, json=part, parse=_outcomes
+                )
+            except KvsError as error:
+                if any(it["status"] == "applied" for it in boards):
+                    error.outcome = "unknown"
+                raise
+            boards += reply["boards"]
+        return {"complete": all(it["status"] == "applied" for it in boards), "boards": boards}
 
 
 def _decode_names(reply: types.Memberships) -> types.Memberships:
