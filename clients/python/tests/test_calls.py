@@ -20,7 +20,7 @@ from kvs_client import (
     issue_token,
 )
 
-from .nodes import PASSWORD, TOKEN_KEY
+from .nodes import PASSWORD, TOKEN_KEY, wait_until
 
 
 def field(items: Any, name: str) -> list[Any]:
@@ -304,3 +304,34 @@ def test_a_call_on_many_boards_is_split(kvs: Kvs, name: str) -> None:
 
     large = [it | {"data": "\x01" * 4000} for it in entries[2:802]]
     assert len(kvs.boards().correct_many("add", large, periods="all")["boards"]) == 800
+
+
+def test_strings_counters_and_hashes(kvs: Kvs) -> None:
+    odd = '\ufeffë "\\x41\n'
+    text, counter, fields = kvs.string(f"s{odd}"), kvs.counter(f"c{odd}"), kvs.hash(f"h{odd}")
+    assert (text.get(), text.set("", replace=False), text.get()) == (None, True, "")
+    assert (text.set("x", replace=False), text.set(odd), text.get()) == (False, True, odd)
+    assert (counter.get(), counter.add(-1), counter.add(2**62), counter.get()) == (
+        0,
+        -1,
+        2**62 - 1,
+        2**62 - 1,
+    )
+    assert (fields.put_all({"a": "1", "b": ""}), fields.put("a", "2"), fields.add(odd, 5)) == (2, False, 5)
+    assert (fields.get(odd), fields.remove("b"), fields.get("b")) == ("5", True, None)
+    assert dict(fields.entries(page_size=1)) == {"a": "2", odd: "5"}
+    cases: list[tuple[type[KvsError], Callable[[], object]]] = [
+        (ConflictError, kvs.counter(text.name).add),
+        (ConflictError, kvs.counter(text.name).get),
+        (ConflictError, kvs.counter(fields.name).add),
+        (ConflictError, lambda: counter.add(2**63 - 1)),
+        (InvalidError, lambda: counter.add(2**63)),
+        (InvalidError, lambda: fields.put_all({"": "1"})),
+        (InvalidError, lambda: fields.add(".")),
+        (InvalidError, lambda: kvs.counter("..")),
+    ]
+    for kind, call in cases:
+        with pytest.raises(kind, match="nothing changed"):
+            call()
+    text.set("x", ttl=0.001)
+    wait_until(lambda: text.get() is None)

@@ -29,6 +29,7 @@ def test_both_clients_survive_a_kill(own_cluster: list[Node]) -> None:
     async def in_task(kvs: AsyncKvs, name: str) -> None:
         for n in range(rounds):
             await kvs.board(name).add("ann", 1)
+            await kvs.counter(f"{name}/count").add()
             await kvs.feed("f").add(f"{name}/{n}")
 
     async def run(blocking: Kvs) -> None:
@@ -54,6 +55,7 @@ def test_both_clients_survive_a_kill(own_cluster: list[Node]) -> None:
             kvs.board(name).declare(columns=[{"name": "points", "type": "i64"}])
         asyncio.run(run(kvs))
         assert [kvs.board(name).top()["entries"][0]["score"] for name in boards] == [[2 * rounds]] * 8
+        assert [kvs.counter(f"{name}/count").get() for name in boards] == [rounds] * 8
         entries = list(kvs.feed("f").entries())
         assert len(entries) == len({entry["value"] for entry in entries}) == 9 * rounds
         wait_until(lambda: live.entries == entries)

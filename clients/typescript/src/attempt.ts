@@ -77,13 +77,19 @@ export class Attempt {
 
   /** Reads a JSON body. Status 204 gives null. */
   async json(response: Response): Promise<unknown> {
-    const decoder = new TextDecoder();
+    const text = await this.text(response);
+    return response.status === 204 ? null : parseJson(text);
+  }
+
+  /** Reads a body as text. Bytes that are not UTF-8 become U+FFFD. */
+  async text(response: Response): Promise<string> {
+    const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
     let text = "";
     for await (const chunk of this.chunks(response)) {
       text += decoder.decode(chunk, { stream: true });
       if (text.length > TEXT_LENGTH_MAX) throw new KvsError("too_large", "the response exceeds 256 MiB");
     }
-    return response.status === 204 ? null : parseJson(text);
+    return text + decoder.decode();
   }
 
   /** Reads an error response, which may come from a proxy. */
@@ -111,6 +117,9 @@ export class Redirect extends KvsError {
     super("unavailable", `${node} responded with a redirect; put the final address in \`nodes\``, { status });
   }
 }
+
+/** The error reply of a Redis command. It comes with status 200, and has an outcome of its own. */
+export class CommandError extends KvsError {}
 
 /** An error response. */
 export class Refusal extends KvsError {

@@ -233,6 +233,20 @@ export interface components {
             rank: number | null;
             tier: number;
         };
+        /** @description The reply to a command. */
+        CommandOutput: {
+            /** @description Whether it is an error reply. */
+            is_error: boolean;
+            /** @description Whether the output has only the start of the reply. */
+            is_truncated: boolean;
+            /** @description The reply, as `redis-cli` prints it. */
+            output: string;
+        };
+        /** @description A command to run. */
+        CommandRequest: {
+            /** @description The command and its arguments, quoted as in `redis-cli`. */
+            command: string;
+        };
         /** @description A correction of one board. */
         Correct: {
             /** @description Whether a member gets an entry where it has none. */
@@ -358,6 +372,25 @@ export interface components {
         /** @description The feeds that a timeline follows. */
         Following: {
             feeds: components["schemas"]["TextOrBytes"][];
+        };
+        /** @description A field of a hash. */
+        HashField: {
+            field: string;
+            /** @description Null if it is not UTF-8. */
+            value: string | null;
+        };
+        /** @description A page of a hash. */
+        HashPage: {
+            fields: components["schemas"]["HashField"][];
+            /**
+             * Format: int64
+             * @description The `from` of the next page.
+             */
+            next: number | null;
+        };
+        /** @description The values to set, by field. */
+        HashValues: {
+            [key: string]: string;
         };
         /** @description The result of an import. */
         Imported: {
@@ -540,6 +573,11 @@ export interface components {
                 query: Record<string, never>;
                 response: null;
             };
+            delete_hash_field: {
+                json: null;
+                query: Record<string, never>;
+                response: null;
+            };
             delete_table_record: {
                 json: null;
                 query: Record<string, never>;
@@ -649,6 +687,11 @@ export interface components {
                 query: Record<string, never>;
                 response: null;
             };
+            get_hash_field: {
+                json: null;
+                query: Record<string, never>;
+                response: null;
+            };
             get_index: {
                 json: null;
                 query: Record<string, never>;
@@ -661,6 +704,11 @@ export interface components {
                     strings: boolean;
                 };
                 response: components["schemas"]["CohortView"];
+            };
+            get_register: {
+                json: null;
+                query: Record<string, never>;
+                response: null;
             };
             get_table: {
                 json: null;
@@ -737,6 +785,14 @@ export interface components {
                 query: Record<string, never>;
                 response: components["schemas"]["Following"];
             };
+            list_hash_fields: {
+                json: null;
+                query: {
+                    from: number;
+                    limit: number;
+                };
+                response: components["schemas"]["HashPage"];
+            };
             list_league_results: {
                 json: null;
                 query: {
@@ -803,6 +859,24 @@ export interface components {
                 };
                 response: components["schemas"]["Uploaded"];
             };
+            put_hash_field: {
+                json: null;
+                query: Record<string, never>;
+                response: components["schemas"]["AddedOne"];
+            };
+            put_hash_fields: {
+                json: components["schemas"]["HashValues"];
+                query: Record<string, never>;
+                response: components["schemas"]["AddedCount"];
+            };
+            put_register: {
+                json: null;
+                query: {
+                    for: string;
+                    keep_expiry: boolean;
+                };
+                response: null;
+            };
             put_table_record: {
                 json: components["schemas"]["JsonObject"];
                 query: Record<string, never>;
@@ -843,6 +917,11 @@ export interface components {
                 json: null;
                 query: Record<string, never>;
                 response: null;
+            };
+            run_command: {
+                json: components["schemas"]["CommandRequest"];
+                query: Record<string, never>;
+                response: components["schemas"]["CommandOutput"];
             };
             search_index: {
                 json: null;
@@ -1135,6 +1214,7 @@ export const routes = {
     close_season: {"method":"POST","path":"/v1/boards/{board}/seasons/{season}/close","isWrite":true,"isCacheable":false,"takesToken":false},
     get_board_top: {"method":"GET","path":"/v1/boards/{board}/top","isWrite":false,"isCacheable":true,"takesToken":true},
     submit_unranked: {"method":"POST","path":"/v1/boards/{board}/unranked","isWrite":true,"isCacheable":false,"takesToken":false},
+    run_command: {"method":"POST","path":"/v1/commands","isWrite":true,"isCacheable":false,"takesToken":false},
     correct_many: {"method":"POST","path":"/v1/correct-many","isWrite":true,"isCacheable":false,"takesToken":false},
     erase_all: {"method":"POST","path":"/v1/erase-all","isWrite":true,"isCacheable":false,"takesToken":false},
     stream_events: {"method":"GET","path":"/v1/events","isWrite":false,"isCacheable":false,"takesToken":true},
@@ -1153,6 +1233,11 @@ export const routes = {
     get_file: {"method":"GET","path":"/v1/files/{directory}/{file}","isWrite":false,"isCacheable":false,"takesToken":true},
     append_file: {"method":"POST","path":"/v1/files/{directory}/{file}","isWrite":true,"isCacheable":false,"takesToken":false},
     put_file: {"method":"PUT","path":"/v1/files/{directory}/{file}","isWrite":true,"isCacheable":false,"takesToken":false},
+    list_hash_fields: {"method":"GET","path":"/v1/hashes/{hash}","isWrite":false,"isCacheable":true,"takesToken":true},
+    put_hash_fields: {"method":"POST","path":"/v1/hashes/{hash}","isWrite":true,"isCacheable":false,"takesToken":false},
+    delete_hash_field: {"method":"DELETE","path":"/v1/hashes/{hash}/{field}","isWrite":true,"isCacheable":false,"takesToken":false},
+    get_hash_field: {"method":"GET","path":"/v1/hashes/{hash}/{field}","isWrite":false,"isCacheable":true,"takesToken":true},
+    put_hash_field: {"method":"PUT","path":"/v1/hashes/{hash}/{field}","isWrite":true,"isCacheable":false,"takesToken":false},
     import_entity: {"method":"POST","path":"/v1/import/{name}","isWrite":true,"isCacheable":false,"takesToken":false},
     get_index: {"method":"GET","path":"/v1/indexes/{index}","isWrite":false,"isCacheable":false,"takesToken":false},
     create_index: {"method":"PUT","path":"/v1/indexes/{index}","isWrite":true,"isCacheable":false,"takesToken":false},
@@ -1164,6 +1249,8 @@ export const routes = {
     list_names: {"method":"GET","path":"/v1/names","isWrite":false,"isCacheable":false,"takesToken":false},
     delete_entity: {"method":"DELETE","path":"/v1/names/{name}","isWrite":true,"isCacheable":false,"takesToken":false},
     set_ttl: {"method":"PUT","path":"/v1/names/{name}/ttl","isWrite":true,"isCacheable":false,"takesToken":false},
+    get_register: {"method":"GET","path":"/v1/registers/{register}","isWrite":false,"isCacheable":true,"takesToken":true},
+    put_register: {"method":"PUT","path":"/v1/registers/{register}","isWrite":true,"isCacheable":false,"takesToken":false},
     submit_many: {"method":"POST","path":"/v1/submit-many","isWrite":true,"isCacheable":false,"takesToken":false},
     get_table: {"method":"GET","path":"/v1/tables/{table}","isWrite":false,"isCacheable":true,"takesToken":true},
     create_table: {"method":"PUT","path":"/v1/tables/{table}","isWrite":true,"isCacheable":false,"takesToken":false},

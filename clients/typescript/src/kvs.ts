@@ -3,9 +3,11 @@ import { Boards } from "./boards.js";
 import { textCodec } from "./encoding.js";
 import { Feed } from "./feed.js";
 import { Files } from "./files.js";
+import { Hash } from "./hash.js";
 import { KeyFields } from "./keys.js";
 import { type Pages, pages } from "./pages.js";
 import { Index } from "./search.js";
+import { Counter, StringKey } from "./strings.js";
 import { Table } from "./table.js";
 import { Merge, Timeline } from "./timeline.js";
 import { Transport } from "./transport.js";
@@ -66,6 +68,21 @@ export class Kvs {
   /** Returns a directory of files. */
   files(directory: string): Files {
     return new Files(this.#transport, directory);
+  }
+
+  /** Returns a string key. */
+  string(name: string): StringKey {
+    return new StringKey(this.#transport, name);
+  }
+
+  /** Returns a counter, which starts at 0. */
+  counter(name: string): Counter {
+    return new Counter(this.#transport, name);
+  }
+
+  /** Returns a hash. */
+  hash(name: string): Hash {
+    return new Hash(this.#transport, name);
   }
 
   /** Lists names and their types. */

@@ -82,7 +82,7 @@ export function fitsPath(name: string): boolean {
 }
 
 /** Encodes a name for a path. */
-function segment(role: string, name: string | number | undefined): string {
+export function segment(role: string, name: string | number | undefined): string {
   if (
     !["string", "number", "bigint"].includes(typeof name) ||
     !fitsPath(String(name)) ||

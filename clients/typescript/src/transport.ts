@@ -1,6 +1,6 @@
 // Failover and retries.
 
-import { Attempt, Redirect, Refusal } from "./attempt.js";
+import { Attempt, CommandError, Redirect, Refusal } from "./attempt.js";
 import { Credentials } from "./credentials.js";
 import { invalid, KvsError } from "./error.js";
 import { routes } from "./generated.js";
@@ -37,13 +37,13 @@ export class Transport {
   }
 
   /** Like `call`, but returns undefined if the item doesn't exist. */
-  async find<Id extends OperationId>(id: Id, args: Arguments<Id>, options?: Options): Promise<Reply<Id> | undefined> {
-    try {
-      return await this.call(id, args, options);
-    } catch (error) {
-      if (error instanceof KvsError && error.cause instanceof Refusal && error.cause.isAbsent) return undefined;
-      throw error;
-    }
+  find<Id extends OperationId>(id: Id, args: Arguments<Id>, options?: Options): Promise<Reply<Id> | undefined> {
+    return this.call(id, args, options).catch(ignoreAbsent);
+  }
+
+  /** Like `find`, for a response that is text. */
+  findText<Id extends OperationId>(id: Id, args: Arguments<Id>, options: Options = {}): Promise<string | undefined> {
+    return this.send(id, args, options, (attempt, response) => attempt.text(response)).catch(ignoreAbsent);
   }
 
   /** Runs a delete, and returns whether the item existed. */
@@ -79,14 +79,15 @@ export class Transport {
     for (let failures = 1; !signal?.aborted; failures++) {
       const node = this.#nodes[this.#current] as string;
       const attempt = new Attempt(node, () => Math.min(attemptMs * 2 ** rounds(timeouts), leftMs()), signal);
+      let isAccepted = false;
       try {
         const response = await this.#fetch(attempt, request);
-        mayHaveChanged = true;
+        isAccepted = true;
         return await read(attempt, response);
       } catch (error) {
         attempt.close();
         if (!(error instanceof KvsError)) throw error;
-        mayHaveChanged ||= error.outcome === "unknown";
+        mayHaveChanged ||= error.outcome === "unknown" || (isAccepted && !(error instanceof CommandError));
         if (signal?.aborted) break;
         if (error.status === 401 && !hasRenewed && this.credentials.renew()) {
           hasRenewed = true;
@@ -129,6 +130,11 @@ export class Transport {
     if (!response.ok) throw await attempt.refusal(response);
     return response;
   }
+}
+
+function ignoreAbsent(error: unknown): undefined {
+  if (error instanceof KvsError && error.cause instanceof Refusal && error.cause.isAbsent) return undefined;
+  throw error;
 }
 
 /** Returns the error of a whole call, whose last attempt failed with `cause`. */

@@ -241,3 +241,29 @@ test("a ranking is replaced from an iterator, atomically", async () => {
   same([await all.len(), await board.len()], [2505, 1]);
   for (const count of [1, 0]) same([await all.replace(odd.slice(0, count)), await all.len()], [count, count]);
 });
+
+test("strings, counters and hashes", async () => {
+  const odd = '\ufeffë "\\x41\n';
+  const [text, counter, hash] = [kvs.string(`s${odd}`), kvs.counter(`c${odd}`), kvs.hash(`h${odd}`)];
+  same([await text.get(), await text.set("", { ifAbsent: true }), await text.get()], [undefined, true, ""]);
+  same([await text.set("x", { ifAbsent: true }), await text.set(odd), await text.get()], [false, true, odd]);
+  await fails(kvs.counter(text.name).add(1), "conflict");
+  await fails(kvs.counter(text.name).get(), "conflict");
+  await text.set("x", { ttlMs: 1 });
+  await becomes(() => text.get(), undefined);
+
+  same([await counter.get(), await counter.add(-1), await counter.add(2n ** 62n)], [0, -1, 2n ** 62n - 1n]);
+  same([await counter.get(), await client({ db: 1 }).counter(counter.name).add()], [2n ** 62n - 1n, 1]);
+  await fails(counter.add(2n ** 63n - 1n), "conflict");
+  for (const amount of [0.5, 2 ** 60, 2n ** 63n, "1 2" as never]) await fails(counter.add(amount), "invalid");
+
+  same([await hash.putAll({ a: "1", b: "" }), await hash.put("a", "2"), await hash.add(odd, 5)], [2, false, 5]);
+  same([await hash.get(odd), await hash.remove("b"), await hash.get("b")], ["5", true, undefined]);
+  same(Object.fromEntries(await hash.entries({ pageSize: 1 }).toArray()), { a: "2", [odd]: "5" });
+  await fails(kvs.counter(hash.name).add(), "conflict");
+  for (const name of ["", ".", ".."]) {
+    await fails(hash.putAll({ [name]: "1" }), "invalid");
+    await fails(hash.add(name), "invalid");
+    await fails(kvs.counter(name).add(), "invalid");
+  }
+});

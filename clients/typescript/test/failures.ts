@@ -40,6 +40,9 @@ test("a write counts once although its responses are lost", async (t) => {
     [async () => (await flaky.board("lost").add("a", 1)).score, [1]],
     [() => flaky.board("lost").remove("a"), true],
     [() => flaky.feed("lost-feed").add("a"), 1],
+    [() => flaky.counter("lost-counter").add(2), 2],
+    [() => flaky.hash("lost-hash").add("a", 2), 2],
+    [() => flaky.string("lost-string").set("a", { ifAbsent: true }), true],
     [() => flaky.files("lost-files").append("f", "abc"), 3],
   ] as const) {
     faults.push(lose, status(502, "<h1>Bad Gateway</h1>"));
@@ -87,12 +90,13 @@ test("writes and live objects survive the kill of their node", async ({ signal }
   same((await changes.next()).value?.event, "ready");
   const started = Promise.all([changes.next(), changes.next()]);
   const writers = Array.from({ length: 8 }, async () => {
-    for (let n = 0; n < 25; n++) await Promise.all([board.add("a", 1), feed.add("x")]);
+    for (let n = 0; n < 25; n++) await Promise.all([board.add("a", 1), feed.add("x"), kvs.counter("kills").add()]);
   });
   await started;
   const victim = top.node ?? "";
   await cluster.without(victim, "SIGKILL", async () => {
     await Promise.all(writers);
+    same(await kvs.counter("kills").get(), 200);
     await becomes(() => [top.entries[0]?.score, newest.entries.length, top.status], [[200], 200, "live"]);
     same([(await board.get("a"))?.score, await feed.entries().toArray()], [[200], newest.entries]);
     for (let eid = 3; eid <= 200; eid++) same(((await changes.next()).value as { eid: number }).eid, eid);
@@ -151,4 +155,11 @@ test("a call on many boards is split, and counts once if it is repeated after a 
   const data = "\u0001".repeat(4_000);
   const large = entries.slice(2, 802).map((it) => ({ ...it, data }));
   same((await kvs.boards().correctMany("add", large, { periods: ["all"] })).boards.length, 800);
+});
+
+test("counters classify the errors of their commands", async (t) => {
+  const reply = (text: string): Fault => status(200, JSON.stringify({ output: `(error) ${text} x`, is_error: true }));
+  const counter = (await faulty(t, ["UNAVAILABLE", "NOPERM", "UNKNOWN", "NOPERM"].map(reply))).counter("errors");
+  await fails(counter.add(), "forbidden");
+  await fails(counter.add(), "forbidden", "unknown");
 });

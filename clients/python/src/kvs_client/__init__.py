@@ -12,8 +12,10 @@ from ._async.boards import AsyncBoard, AsyncBoards
 from ._async.client import AsyncKvs
 from ._async.feeds import AsyncFeed, AsyncTimeline
 from ._async.files import AsyncFiles
+from ._async.hashes import AsyncHash
 from ._async.live import AsyncLive, AsyncLiveBoard
 from ._async.search import AsyncIndex
+from ._async.strings import AsyncCounter, AsyncStringKey
 from ._async.tables import AsyncTable
 from ._events import Event, LiveBoardEntry, LiveTimelineEntry
 from ._records import Row
@@ -21,8 +23,10 @@ from ._sync.boards import Board, Boards
 from ._sync.client import Kvs
 from ._sync.feeds import Feed, Timeline
 from ._sync.files import Files
+from ._sync.hashes import Hash
 from ._sync.live import Live, LiveBoard
 from ._sync.search import Index
+from ._sync.strings import Counter, StringKey
 from ._sync.tables import Table
 from .errors import AuthError, ConflictError, InvalidError, KvsError, NotFoundError, Outcome, UnavailableError
 from .tokens import MemberView, issue_token
@@ -30,21 +34,26 @@ from .tokens import MemberView, issue_token
 __all__ = [
     "AsyncBoard",
     "AsyncBoards",
+    "AsyncCounter",
     "AsyncFeed",
     "AsyncFiles",
+    "AsyncHash",
     "AsyncIndex",
     "AsyncKvs",
     "AsyncLive",
     "AsyncLiveBoard",
+    "AsyncStringKey",
     "AsyncTable",
     "AsyncTimeline",
     "AuthError",
     "Board",
     "Boards",
     "ConflictError",
+    "Counter",
     "Event",
     "Feed",
     "Files",
+    "Hash",
     "Index",
     "InvalidError",
     "Kvs",
@@ -57,6 +66,7 @@ __all__ = [
     "NotFoundError",
     "Outcome",
     "Row",
+    "StringKey",
     "Table",
     "Timeline",
     "UnavailableError",

@@ -69,6 +69,13 @@ def segment(name: str) -> str:
     return quote(utf8(name), safe="").replace(".", "%2E")
 
 
+def portable(name: str) -> str:
+    """Refuses a name that the TypeScript client couldn't read, because `fetch` drops it from a path."""
+    if name in ("", ".", ".."):
+        raise InvalidError('a name or a field must not be "", "." or ".."')
+    return name
+
+
 def key_header(key: str) -> str:
     """Escapes an idempotency key, because a header can't hold every character. The node strips the quotes."""
     escaped = quote(utf8(key), safe=string.punctuation.replace("%", " "))

@@ -10,12 +10,14 @@ from .. import types
 from .._records import R
 from .._retry import Nodes
 from .._runtime import AsyncTokenSource
-from .._wire import names, node_url, segment
+from .._wire import names, node_url, portable, segment
 from ..errors import InvalidError
 from .boards import AsyncBoard, AsyncBoards
 from .feeds import AsyncFeed, AsyncTimeline
 from .files import AsyncFiles
+from .hashes import AsyncHash
 from .search import AsyncIndex
+from .strings import AsyncCounter, AsyncStringKey
 from .tables import AsyncTable
 from .transport import AsyncTransport
 
@@ -88,6 +90,18 @@ class AsyncKvs:
     def files(self, directory: str) -> AsyncFiles:
         """Returns a directory of files."""
         return AsyncFiles(self._transport, directory)
+
+    def string(self, name: str) -> AsyncStringKey:
+        """Returns a string key."""
+        return AsyncStringKey(self._transport, portable(name))
+
+    def counter(self, name: str) -> AsyncCounter:
+        """Returns a counter, which starts at 0."""
+        return AsyncCounter(self._transport, portable(name))
+
+    def hash(self, name: str) -> AsyncHash:
+        """Returns a hash."""
+        return AsyncHash(self._transport, portable(name))
 
     def merge(
         self, feeds: Iterable[str], *, cursor: str | None = None, page_size: int = 100

@@ -80,6 +80,13 @@ class AsyncTransport:
         except NoItemError:
             return None
 
+    async def find_text(self, path: str) -> str | None:
+        """Like `find`, for a response that is text. Bytes that are not UTF-8 become U+FFFD."""
+        try:
+            return str(await self._call(Retry(self._nodes), "GET", path, {}, {}, None, lambda it: it.text))
+        except NoItemError:
+            return None
+
     async def items(self, path: str, query: Query, field: str, cursor: str) -> AsyncIterator[Any]:
         """Yields the items in `field` of each page, passing a page's `next` as the parameter `cursor`."""
         check_page_size(query["limit"])

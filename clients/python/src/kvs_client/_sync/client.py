@@ -11,12 +11,14 @@ from .. import types
 from .._records import R
 from .._retry import Nodes
 from .._runtime import TokenSource
-from .._wire import names, node_url, segment
+from .._wire import names, node_url, portable, segment
 from ..errors import InvalidError
 from .boards import Board, Boards
 from .feeds import Feed, Timeline
 from .files import Files
+from .hashes import Hash
 from .search import Index
+from .strings import Counter, StringKey
 from .tables import Table
 from .transport import Transport
 
@@ -89,6 +91,18 @@ class Kvs:
     def files(self, directory: str) -> Files:
         """Returns a directory of files."""
         return Files(self._transport, directory)
+
+    def string(self, name: str) -> StringKey:
+        """Returns a string key."""
+        return StringKey(self._transport, portable(name))
+
+    def counter(self, name: str) -> Counter:
+        """Returns a counter, which starts at 0."""
+        return Counter(self._transport, portable(name))
+
+    def hash(self, name: str) -> Hash:
+        """Returns a hash."""
+        return Hash(self._transport, portable(name))
 
     def merge(
         self, feeds: Iterable[str], *, cursor: str | None = None, page_size: int = 100

@@ -1,0 +1,59 @@
+# Generated from _async/strings.py by `./check generate`. Do not edit.
+"""The string keys of the Redis port."""
+
+import re
+
+import httpx
+
+from .._wire import utf8
+from ..errors import ConflictError
+from .handle import Handle
+from .increment import increment
+
+
+class StringKey(Handle):
+    """A string key."""
+
+    _route = "registers"
+
+    def get(self) -> str | None:
+        """Returns the value."""
+        return self._transport.find_text(self._path)
+
+    def set(
+        self,
+        value: str,
+        *,
+        ttl: float | None = None,
+        replace: bool = True,
+        idempotency_key: str | None = None,
+    ) -> bool:
+        """Sets the value and the TTL in seconds. Without `replace`, returns false if the key exists."""
+        query = {"for": None if ttl is None else f"{ttl * 1000:.0f}ms"}
+        headers = None if replace else {"If-None-Match": "*"}
+        try:
+            self._transport.write(
+                object, "PUT", self._path, idempotency_key, query, content=utf8(value), headers=headers
+            )
+        except ConflictError as error:
+            if error.status != httpx.codes.PRECONDITION_FAILED:
+                raise
+            return False
+        return True
+
+
+class Counter(Handle):
+    """A string key that holds a 64-bit integer."""
+
+    _route = "registers"
+
+    def get(self) -> int:
+        """Returns the value, which is 0 for a missing key."""
+        text = self._transport.find_text(self._path)
+        if text is not None and not re.fullmatch(r"0|-?[1-9][0-9]{0,18}", text):
+            raise ConflictError(f"{self.name!r} holds no integer")
+        return int(text or 0)
+
+    def add(self, amount: int = 1, *, idempotency_key: str | None = None) -> int:
+        """Adds an amount, which may be negative, and returns the new value."""
+        return increment(self._transport, "INCRBY", [self.name], amount, idempotency_key)

@@ -1,0 +1,61 @@
+import { parseJson } from "./encoding.js";
+import { KvsError } from "./error.js";
+import { increment } from "./increment.js";
+import type { Transport } from "./transport.js";
+import type { Optional, ReadOptions, WriteOptions } from "./types.js";
+
+/** A string key of the Redis port. */
+export class StringKey {
+  readonly name: string;
+  readonly #transport: Transport;
+
+  constructor(transport: Transport, name: string) {
+    this.name = name;
+    this.#transport = transport;
+  }
+
+  /** Returns the value, if the key exists. */
+  get(options?: ReadOptions): Promise<string | undefined> {
+    return this.#transport.findText("get_register", { path: [this.name] }, options);
+  }
+
+  /** Replaces the value and the TTL. With `ifAbsent`, it keeps an existing key, and returns false. */
+  async set(
+    value: string,
+    options: WriteOptions & Optional<{ ttlMs: number; ifAbsent: boolean }> = {},
+  ): Promise<boolean> {
+    const query = { for: options.ttlMs === undefined ? undefined : `${options.ttlMs}ms` };
+    const headers = { "if-none-match": options.ifAbsent ? "*" : undefined };
+    try {
+      await this.#transport.call("put_register", { path: [this.name], query, headers, content: value }, options);
+      return true;
+    } catch (error) {
+      if (error instanceof KvsError && error.code === "precondition_failed") return false;
+      throw error;
+    }
+  }
+}
+
+/** A string key that holds a 64-bit integer. Values beyond 2^53 are bigints. */
+export class Counter {
+  readonly name: string;
+  readonly #transport: Transport;
+
+  constructor(transport: Transport, name: string) {
+    this.name = name;
+    this.#transport = transport;
+  }
+
+  /** Returns the value, which is 0 for a missing key. */
+  async get(options?: ReadOptions): Promise<number | bigint> {
+    const text = (await this.#transport.findText("get_register", { path: [this.name] }, options)) ?? "0";
+    if (!/^(0|-?[1-9]\d{0,18})$/.test(text))
+      throw new KvsError("conflict", `${JSON.stringify(this.name)} holds no integer`);
+    return parseJson(text) as number | bigint;
+  }
+
+  /** Adds an amount, which may be negative, and returns the new value. */
+  add(amount: number | bigint = 1, options?: WriteOptions): Promise<number | bigint> {
+    return increment(this.#transport, "INCRBY", [this.name], amount, options);
+  }
+}
