@@ -335,3 +335,13 @@ def test_strings_counters_and_hashes(kvs: Kvs) -> None:
             call()
     text.set("x", ttl=0.001)
     wait_until(lambda: text.get() is None)
+
+
+def test_a_user_who_may_only_write(kvs: Kvs, urls: list[str], name: str) -> None:
+    command = f"ACL SETUSER writer on >a-password-for-the-writer +@all %W~{name}"
+    httpx.post(f"{urls[0]}/v1/commands", json={"command": command}, auth=("", PASSWORD), timeout=60)
+    kvs.table(name).create(key=["id"])
+    with Kvs(urls[0], user="writer", password="a-password-for-the-writer") as writer:
+        assert writer.table(name).put(1, {"id": 1})
+        with pytest.raises(AuthError):
+            writer.counter("other").add()

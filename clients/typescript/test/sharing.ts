@@ -30,10 +30,7 @@ test("shared views get only their own events, and resume together", async (t) =>
   await board.set("old", 9);
   await board.closeSeason(1);
   const [season, all] = [reader.board(board.name).period("season"), reader.board(board.name).period("all")];
-  const feeds = [
-    await reader.feed("share/1").live({ signal }).ready(),
-    await reader.merge(["share/1", "share/2"]).live({ signal }).ready(),
-  ];
+  const feeds = [reader.feed("share/1").live({ signal }), reader.merge(["share/1", "share/2"]).live({ signal })];
   const boards = [
     season.liveAmong("a", ["old"], { signal }),
     all.liveAround("a", 0, { signal }),
