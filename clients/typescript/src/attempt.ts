@@ -6,6 +6,8 @@ import type { Schemas } from "./types.js";
 
 /** The limit for a JSON response or an event, in characters. */
 export const TEXT_LENGTH_MAX = 256 << 20;
+/** The largest request body that `fetch` may copy. */
+const COPIED_BYTES_MAX = 1 << 20;
 /** `setTimeout` fires at once for a longer delay. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 /** Node's codes for failures that precede the request. Browsers don't report the reason. */
@@ -57,8 +59,10 @@ export class Attempt {
     }
   }
 
-  fetch(target: string, init: RequestInit): Promise<Response> {
-    return this.wait(fetch(this.node + target, { ...init, redirect: "manual", signal: this.#controller.signal }));
+  fetch(target: string, init: RequestInit & { body: Blob | null }): Promise<Response> {
+    // A browser reports a redirect only with "manual", but then Node keeps a copy of the whole body in memory.
+    const redirect = (init.body?.size ?? 0) > COPIED_BYTES_MAX ? "error" : "manual";
+    return this.wait(fetch(this.node + target, { ...init, redirect, signal: this.#controller.signal }));
   }
 
   /** Reads a body, and then closes the attempt. The time that the consumer takes doesn't count as silence. */
@@ -103,6 +107,7 @@ export class Attempt {
 
   #networkError(cause: unknown): KvsError {
     const reason = ((cause as Error | undefined)?.cause ?? cause) as { code?: string; syscall?: string } | undefined;
+    if (messageOf(reason) === "unexpected redirect") return new Redirect(this.node, 0);
     const isUnsent = reason?.syscall === "connect" || NOT_SENT.test(reason?.code ?? "");
     return new KvsError("unavailable", `no response from ${this.node}: ${messageOf(reason) || reason?.code}`, {
       outcome: isUnsent ? "not_applied" : "unknown",
@@ -111,7 +116,7 @@ export class Attempt {
   }
 }
 
-/** A proxy's redirect, which no node has seen. Browsers give it the status 0. */
+/** A proxy's redirect, which no node has seen. The status is 0 if `fetch` hides it. */
 export class Redirect extends KvsError {
   constructor(node: string, status: number) {
     super("unavailable", `${node} responded with a redirect; put the final address in \`nodes\``, { status });

@@ -6,6 +6,7 @@ import "./data.js";
 import "./live.js";
 import "./sharing.js";
 import "./failures.js";
+import "./uploads.js";
 import "./browser.js";
 
 test("the cluster stops", () => cluster.stop());
