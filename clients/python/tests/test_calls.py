@@ -240,10 +240,11 @@ def test_any_text_is_a_member(board: Board) -> None:
 def test_key_fields_must_agree_with_the_key(kvs: Kvs, urls: list[str], name: str) -> None:
     table = kvs.table(name)
     table.create(key=["id"])
-    for value in (8, "1", True, None):
+    for value in (8, "8", True, None):
         with pytest.raises(InvalidError, match="key field"):
             table.put(1, {"id": value})
     assert (table.put(7, {"id": 7.0}), table.put(8, {})) == (True, True)
+    assert (table.put("9", {"id": 9}), table.put(10, {"id": "10"})) == (True, True)
 
     with Kvs(urls, password=PASSWORD) as other:
         other.delete(name)

@@ -55,8 +55,9 @@ function child(parent: unknown, name: string): unknown {
   return Object.hasOwn(parent ?? {}, name) ? (parent as Record<string, unknown>)[name] : undefined;
 }
 
+/** Compares as text, because a key often comes from a URL: `"7"` agrees with `7`. */
 function differ(a: unknown, b: unknown, type: string | undefined): boolean {
-  const texts = [a, b].map((it) => (type && typeof it === "string" ? it : stringifyJson(it)));
+  const texts = [a, b].map((it) => stringifyJson(it).replace(/^"|"$/g, ""));
   const areComparable = !type || type === "string" || CANONICAL.some((form) => texts.every((it) => form.test(it)));
   return areComparable && texts[0] !== texts[1];
 }

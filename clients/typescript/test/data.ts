@@ -204,8 +204,9 @@ test("any text is a member that can be submitted, read and erased", async () => 
 test("a record's key fields must agree with its key", async () => {
   const table = kvs.table("keyed");
   await table.create({ key: ["id"] });
-  for (const id of [8, "7", null]) await fails(table.put(7, { id }), "invalid");
+  for (const id of [8, "8", null]) await fails(table.put(7, { id }), "invalid");
   same([await table.put(7, { id: 7n }), await table.put(8, {})], [true, true]);
+  same([await table.put("9", { id: 9 }), await table.put(10, { id: "10" })], [true, true]);
 
   await kvs.delete("keyed");
   await client({})

@@ -45,6 +45,7 @@ def contradiction(table: TableInfo, key: object, record: Mapping[str, Any]) -> s
 
 
 def _differ(a: object, b: object, kind: str | None) -> bool:
-    texts = {it if kind and isinstance(it, str) else to_json(it).decode().removesuffix(".0") for it in (a, b)}
+    """Compares as text, because a key often comes from a URL: `"7"` agrees with `7`."""
+    texts = {it if isinstance(it, str) else to_json(it).decode().removesuffix(".0") for it in (a, b)}
     are_canonical = any(all(re.fullmatch(form, it) for it in texts) for form in CANONICAL)
     return len(texts) > 1 and (kind in (None, "string") or are_canonical)
