@@ -111,3 +111,8 @@ def test_a_slow_view_reloads(kvs: Kvs, reader: Kvs, name: str, monkeypatch: pyte
     assert len(slow._inbox._events) <= 3
     gate.set()
     wait_until(lambda: slow.entries == fast.entries)
+
+
+def test_a_view_without_a_member_does_not_show_another_one(reader: Kvs, name: str) -> None:
+    with reader.board(name).live_around("a"), pytest.raises(InvalidError):
+        reader.board(name).live_cohort(None).start()  # type: ignore[arg-type]

@@ -35,6 +35,8 @@ export function checkTopic(topic: Topic): void {
   const names = isBoard(topic) ? [topic.board] : (topic.feed ?? [topic.timeline]);
   if (names.length === 0 || names.some((it) => it === undefined || /\p{Surrogate}/u.test(it)))
     throw invalid("a live view needs a name that is valid Unicode text");
+  if (isBoard(topic) && topic.kind !== "top" && topic.member === undefined)
+    throw invalid("this live view needs a member");
   if (isBoard(topic) && topic.kind === "top" && !/^[1-9]\d*$/.test(String(topic.size)))
     throw invalid(`\`top\` must be a positive integer, not ${topic.size}`);
 }

@@ -82,6 +82,12 @@ test("shared views outlive a refused one", async (t) => {
   await becomes(() => [members(first), members(second), streams.size], [["a"], ["a"], 1]);
 });
 
+test("a view without a member doesn't show another view's member", async ({ signal }) => {
+  const board = kvs.board("share/members");
+  await board.liveAround("a", 0, { signal }).ready();
+  await fails(board.liveCohort(undefined as never, { signal }).ready(), "invalid");
+});
+
 test("shared views that don't fit one stream open another", async (t) => {
   const [{ reader, streams }, { signal }] = [await observed(t), t];
   setMaxListeners(200, signal);

@@ -36,6 +36,8 @@ class Topic:
 
     def check(self) -> None:
         """Refuses the mistakes that a node wouldn't notice among other topics."""
+        if self.is_board and self.kind != "top" and self.member is None:
+            raise InvalidError("this live view needs a member")
         if self.kind == "top" and not re.fullmatch(r"[1-9]\d*", str(self.size)):
             raise InvalidError(f"top={self.size}: must be a positive integer")
 
