@@ -1,3 +1,4 @@
+import asyncio
 import sys
 import threading
 from collections.abc import Callable
@@ -5,7 +6,7 @@ from itertools import islice
 
 import pytest
 
-from kvs_client import AuthError, Board, Kvs, issue_token
+from kvs_client import AsyncKvs, AuthError, Board, Kvs, issue_token
 
 from .nodes import PASSWORD, TOKEN_KEY, wait_until
 from .proxy import Proxy
@@ -87,3 +88,20 @@ def test_an_expired_token_is_renewed_or_reported(urls: list[str], board: Board) 
         wait_until(lambda: len(issued) > 1)
         board.add("ann", 1)
         wait_until(lambda: live.entries)
+
+
+def test_closing_a_client_sends_no_request(urls: list[str], name: str) -> None:
+    tokens: list[str] = []
+
+    async def token() -> str:
+        tokens.append(issue_token(TOKEN_KEY, name))
+        return tokens[-1]
+
+    async def run() -> None:
+        async with AsyncKvs(urls, token=token) as kvs:
+            for n in range(3):
+                await kvs.board(f"{name}/{n}").live().start()
+            tokens.clear()
+
+    asyncio.run(run())
+    assert not tokens

@@ -53,6 +53,13 @@ class AsyncStreams:
         if replaced:
             await replaced.stop()
 
+    def close_inboxes(self) -> None:
+        """Closes all inboxes at once, so that removing one doesn't reconnect for the others."""
+        with self.lock:
+            for stream in self.all:
+                for inbox in stream.inboxes:
+                    inbox.close()
+
 
 class AsyncStream:
     """One connection at a time. It is in `streams` for as long as it has views."""

@@ -64,6 +64,7 @@ class AsyncTransport:
 
     async def aclose(self) -> None:
         """Closes the live views and the connections."""
+        self.streams.close_inboxes()
         for view in list(self.views):
             await view.aclose()
         await self._http.aclose()

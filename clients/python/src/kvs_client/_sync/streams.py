@@ -54,6 +54,13 @@ class Streams:
         if replaced:
             replaced.stop()
 
+    def close_inboxes(self) -> None:
+        """Closes all inboxes at once, so that removing one doesn't reconnect for the others."""
+        with self.lock:
+            for stream in self.all:
+                for inbox in stream.inboxes:
+                    inbox.close()
+
 
 class Stream:
     """One connection at a time. It is in `streams` for as long as it has views."""

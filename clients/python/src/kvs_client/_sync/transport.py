@@ -63,6 +63,7 @@ class Transport:
 
     def close(self) -> None:
         """Closes the live views and the connections."""
+        self.streams.close_inboxes()
         for view in list(self.views):
             view.close()
         self._http.close()
