@@ -40,8 +40,8 @@ def own_cluster(tmp_path: Path) -> Iterator[list[Node]]:
 
 @pytest.fixture(scope="session")
 def kvs(urls: list[str]) -> Iterator[Kvs]:
-    # A password file usually ends with a line break.
-    with Kvs(urls, password=f"{PASSWORD}\n") as client:
+    # A password file usually ends with a line break. An unoptimized node is slow on 10,000 boards.
+    with Kvs(urls, password=f"{PASSWORD}\n", timeout=120) as client:
         yield client
 
 

@@ -148,13 +148,14 @@ test("a call on many boards is split, and counts once if it is repeated after a 
   const url = await proxy(t, (from, to) => (responses++ ? status(403, '{"error":"no"}')(from, to) : from.pipe(to)));
   const flaky = client({ nodes: [url], attemptTimeoutMs: 120_000 }).boards();
   const { idempotencyKey } = await fails(flaky.submitMany("add", entries), "forbidden", "unknown");
-  const { complete, boards } = await kvs.boards().submitMany("add", entries, { idempotencyKey });
+  const direct = client({ attemptTimeoutMs: 120_000 }).boards();
+  const { complete, boards } = await direct.submitMany("add", entries, { idempotencyKey });
   same([complete, boards.length, boards[0]?.changed, boards.at(-1)?.changed], [false, 10_002, [true], [true, true]]);
   same(await Promise.all(ends.map((it) => it.count({ max: 1 }))), [1, 2]);
 
   const data = "\u0001".repeat(4_000);
   const large = entries.slice(2, 802).map((it) => ({ ...it, data }));
-  same((await kvs.boards().correctMany("add", large, { periods: ["all"] })).boards.length, 800);
+  same((await direct.correctMany("add", large, { periods: ["all"] })).boards.length, 800);
 });
 
 test("counters classify the errors of their commands", async (t) => {
