@@ -223,16 +223,17 @@ async fn read_all(body: Body) -> Result<Bytes, ApiError> {
     let failed = |error| {
         ApiError::bad_request(format!("cannot read the request body: {error}; nothing was done"))
     };
-    let (mut chunks, mut all, mut bytes) = (body.into_data_stream(), Vec::new(), 0);
+    let (mut chunks, mut earlier, mut last) = (body.into_data_stream(), Vec::new(), Bytes::new());
     while let Some(chunk) = chunks.try_next().await.map_err(failed)? {
-        bytes += chunk.len();
-        if bytes > VALUE_BYTES_MAX {
+        if earlier.len() + last.len() + chunk.len() > VALUE_BYTES_MAX {
             let problem = format!("the body exceeds {VALUE_BYTES_MAX} bytes; nothing was done");
             return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, problem));
         }
-        all.push(chunk);
+        // A list of tiny chunks would take many times the body's size.
+        earlier.extend_from_slice(&last);
+        last = chunk;
     }
-    Ok(if all.len() == 1 { all.swap_remove(0) } else { all.concat().into() })
+    Ok(if earlier.is_empty() { last } else { [&earlier[..], &last[..]].concat().into() })
 }
 
 impl Describe for FullBody {
@@ -273,5 +274,26 @@ impl<T: DeserializeOwned> FromRequest<App> for JsonBody<T> {
 impl<T: ToSchema> Describe for JsonBody<T> {
     fn describe(operation: &mut Operation) {
         operation.body = Some(operation.json::<T>());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::sync::Arc;
+
+    use futures_util::stream;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_chunks_of_a_body_are_released_as_they_arrive() {
+        let content: Arc<[u8]> = (0..100).collect();
+        let chunks = (0..100).map(move |at| {
+            assert!(Arc::strong_count(&content) <= 2, "earlier chunks are still held");
+            Ok::<_, Infallible>(Bytes::from_owner(content.clone()).slice(at..=at))
+        });
+        let body = read_all(Body::from_stream(stream::iter(chunks))).await;
+        assert!(body.is_ok_and(|body| body.into_iter().eq(0..100)));
     }
 }
