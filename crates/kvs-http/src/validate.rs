@@ -32,10 +32,11 @@ fn check_parameters(accepts: &Accepts, uri: &Uri) -> Result<(), ApiError> {
             "unknown parameter {name:?} (this route takes {known}); nothing was done"
         )));
     }
-    let is_repeated = |known: &&str| given().filter(|name| name == known).count() > 1;
-    let single = accepts.parameters.iter().filter(|parameter| !parameter.is_repeatable);
-    match single.map(|parameter| parameter.name).chain([tokens::PARAMETER]).find(is_repeated) {
-        Some(name) => Err(ApiError::bad_request(format!(
+    let may_repeat =
+        |name: &str| accepts.parameters.iter().any(|it| it.is_repeatable && it.name == name);
+    let mut single = given().enumerate().filter(|(_, name)| !may_repeat(name));
+    match single.find(|(index, name)| given().take(*index).any(|earlier| earlier == *name)) {
+        Some((_, name)) => Err(ApiError::bad_request(format!(
             "the parameter {name:?} is given twice; nothing was done"
         ))),
         None => Ok(()),
