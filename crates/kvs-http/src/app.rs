@@ -25,7 +25,7 @@ use crate::telemetry::Telemetry;
 /// The state that all handlers share.
 pub(crate) type App = Arc<AppState>;
 
-/// The headers and bodies of successful responses, for reads with a [maximum age](super::max_age).
+/// The headers and bodies of successful responses, for reads that [share them](super::max_age).
 pub(super) type Responses = ReplyCache<(HeaderMap, Bytes)>;
 
 /// The content of an [`App`].

@@ -1,4 +1,5 @@
-//! Answers reads with `?max_age=…` from the node's cache, with the headers that other caches need (RFC 9111).
+//! Answers reads with `?max_age=…` from the node's cache, with the headers that other caches need (RFC 9111). Identical
+//! concurrent reads of a page share a response through the same cache.
 
 use std::time::Duration;
 
@@ -13,9 +14,8 @@ use kvs_frontend::parse::period::Period;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::app::Responses;
-use super::auth::Caller;
 use super::parameter::Parameter;
-use super::request::{Parameters, parameter};
+use super::request::{Parameters, parameter, query, user_database};
 use super::response::{ApiError, ApiResult};
 use super::tokens;
 
@@ -33,18 +33,23 @@ pub(super) async fn cache<F: Future<Output = Response>>(
     mut head: Parts,
     handle: impl FnOnce(Parts) -> F,
 ) -> ApiResult {
-    let (Caller(user), mut parameters) = (Caller::of(&head), Parameters::from_uri(&head.uri));
+    let mut parameters = Parameters::from_uri(&head.uri);
     let Some(Period(max_age)) = parameters.parse(Parameter::MAX_AGE.name)? else {
         return Ok(handle(head).await);
     };
-    let (database, token) =
-        (user.resolve(parameters.database()?), parameters.take(tokens::PARAMETER));
-    let key = format!("{} {} {parameters:?}", database.number(), head.uri.path());
+    let (key, token) = (key(&head)?, parameters.take(tokens::PARAMETER));
     let control = cache_control(max_age, head.extensions.get().filter(|_| token.is_some()));
     let known: Option<IfNoneMatch> = head.headers.typed_get();
     // The cached response needs its body.
     head.method = Method::GET;
-    let cached = responses.get(key.as_bytes(), max_age, || fetch(handle(head))).await;
+    let tagged = || async {
+        let ((mut headers, body), bytes) = fetch(handle(head)).await?;
+        // The tag depends only on the body, so all nodes agree on it.
+        let tag = HeaderValue::from_str(&format!("\"{:032x}\"", xxh3_128(&body)));
+        headers.extend(tag.map(|tag| (ETAG, tag)));
+        Ok(((headers, body), bytes))
+    };
+    let cached = responses.get(&key, max_age, tagged).await;
     let ((mut headers, body), age) = match cached {
         Ok(cached) => cached,
         Err(response) => return Ok(response),
@@ -64,6 +69,43 @@ pub(super) async fn cache<F: Future<Output = Response>>(
     Ok((headers, Body::from(body)).into_response())
 }
 
+/// Returns the response of `handle`, or of an identical request whose handler started after this call. Either is linearizable.
+/// It runs after the permission check.
+pub(super) async fn share<F: Future<Output = Response>>(
+    responses: &Responses,
+    mut head: Parts,
+    handle: impl FnOnce(Parts) -> F,
+) -> ApiResult {
+    let key = key(&head)?;
+    head.method = Method::GET;
+    let copied = || async {
+        let ((headers, body), bytes) = fetch(handle(head)).await?;
+        // The original would count against the budget for replies for as long as it is cached.
+        Ok(((headers, Bytes::copy_from_slice(&body)), bytes))
+    };
+    Ok(match responses.get(&key, Duration::ZERO, copied).await {
+        Ok(((headers, body), _)) => {
+            let mut response = Response::new(Body::from(body));
+            *response.headers_mut() = headers;
+            response
+        }
+        Err(response) => response,
+    })
+}
+
+/// Returns all that a cached response depends on. Only a response with a maximum age has an ETag.
+fn key(head: &Parts) -> ApiResult<Vec<u8>> {
+    let mut key = Vec::with_capacity(128);
+    key.extend([user_database(head)?.number(), u8::from(is_given(head))]);
+    let ignored = [Parameter::DATABASE.name, Parameter::MAX_AGE.name, tokens::PARAMETER];
+    let parameters = query(&head.uri).filter(|(name, _)| !ignored.contains(&&**name));
+    for part in parameters.flat_map(|(name, value)| [name, value]).chain([head.uri.path().into()]) {
+        key.extend(part.len().to_le_bytes());
+        key.extend(part.as_bytes());
+    }
+    Ok(key)
+}
+
 /// A shared cache may store a response only if the URL has the token, and only until that expires.
 fn cache_control(max_age: Duration, in_url: Option<&Grant>) -> CacheControl {
     let whole =
@@ -74,7 +116,7 @@ fn cache_control(max_age: Duration, in_url: Option<&Grant>) -> CacheControl {
     }
 }
 
-/// Runs the handler, and returns what to cache and its size. The tag depends only on the body, so all nodes agree on it.
+/// Runs the handler, and returns what to cache and its size.
 async fn fetch(
     handling: impl Future<Output = Response>,
 ) -> Result<((HeaderMap, Bytes), usize), Response> {
@@ -82,13 +124,11 @@ async fn fetch(
     if response.status() != StatusCode::OK {
         return Err(response);
     }
-    let (mut head, body) = response.into_parts();
+    let (head, body) = response.into_parts();
     let failed = |error: axum::Error| {
         ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response()
     };
     let body = to_bytes(body, usize::MAX).await.map_err(failed)?;
-    let tag = HeaderValue::from_str(&format!("\"{:032x}\"", xxh3_128(&body)));
-    head.headers.extend(tag.map(|tag| (ETAG, tag)));
     let bytes = HEADERS_BYTES + body.len();
     Ok(((head.headers, body), bytes))
 }

@@ -10,7 +10,7 @@
 //! | check the user's rights, and sample the key | [`rights`], [`request_metrics`] | routes |
 //! | claim the idempotency key | [`idempotency`] | writes of several steps |
 //! | reserve memory | [`memory_budget`](super::memory_budget) | routes other than transfers |
-//! | answer from the cache | [`max_age`] | reads of one entity |
+//! | answer from the cache, or share a response | [`max_age`] | reads of one entity |
 //!
 //! They are plain calls in one future. A layer for each would box a future and clone the layers inside it for every request.
 
@@ -155,12 +155,16 @@ impl Endpoint {
         }
         let (budget, cost) = (&self.app.budget, Cost::of(steps.response_bound, &head.uri, &body));
         let reservation = budget.reserve(cost).await?;
-        let response = match steps.is_cacheable && max_age::is_given(&head) {
-            true => {
-                let handle = |head| self.handle(head, body);
-                Box::pin(max_age::cache(&self.app.responses, head, handle)).await.into_response()
-            }
-            false => self.handle(head, body).await,
+        let (responses, handle) = (&self.app.responses, |head| self.handle(head, body));
+        // A short response costs less to build again, and one without a bound may not fit in the cache.
+        let is_page =
+            matches!(cost, Cost::Small(_)) && (steps.response_bound)(&head.uri) != Some(0);
+        let response = if steps.is_cacheable && max_age::is_given(&head) {
+            Box::pin(max_age::cache(responses, head, handle)).await.into_response()
+        } else if steps.is_cacheable && is_page {
+            Box::pin(max_age::share(responses, head, handle)).await.into_response()
+        } else {
+            handle(head).await
         };
         budget.charge(response, reservation).await
     }

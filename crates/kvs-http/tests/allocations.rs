@@ -18,7 +18,7 @@ const LIMITS: [(&str, u64); 4] = [
     ("GET /healthz", 18),
     ("POST /v1/feeds/feed entry", 100),
     (r#"POST /v1/boards/board/members/player:# {"mode":"add","score":7,"data":null}"#, 275),
-    ("GET /v1/boards/board/top?limit=10", 172),
+    ("GET /v1/boards/board/top?limit=10", 180),
 ];
 /// Enough members for a ranking to have stored counts.
 const MEMBERS: usize = 1_200;

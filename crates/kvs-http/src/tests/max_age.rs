@@ -1,12 +1,20 @@
 //! Responses with a maximum age, also behind a caching proxy.
 
+use std::cell::Cell;
 use std::fs;
 use std::process::Command;
 
+use axum::body::to_bytes;
+use axum::http::Request;
+use axum::response::IntoResponse;
+use futures_util::future::join_all;
 use kvs_testkit::{Need, eventually, skip};
 use tokio::net::UnixStream;
+use tokio::time::sleep;
 
 use super::*;
+use crate::app::Responses;
+use crate::max_age::share;
 
 const TOP: &str = "/v1/leaderboards/cup?max_age=1h";
 const PASSWORD: &str = "Authorization: Bearer secret\r\n";
@@ -38,6 +46,41 @@ async fn a_response_is_cached_for_those_who_may_read_it() {
         expect(&at, ("get", other, PASSWORD, ""), 200, "[]").await;
     }
     expect(&at, ("get", "/v1/leaderboards/cup?max_age=soon", PASSWORD, ""), 400, "duration").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_identical_reads_share_a_response_and_only_a_later_one() {
+    let (responses, runs) = (Responses::default(), Cell::new(0));
+    let read = async |url: &str| {
+        let (head, ()) = Request::get(url).body(()).unwrap().into_parts();
+        let handle = async |_| {
+            let run = runs.replace(runs.get() + 1);
+            sleep(Duration::from_millis(1)).await;
+            run.to_string().into_response()
+        };
+        let response = share(&responses, head, handle).await.into_response();
+        to_bytes(response.into_body(), usize::MAX).await.unwrap()
+    };
+    let urls = ["/a", "/b", "/a?db=1", "/a?limit=1", "/a", "/a?db=0", "/a?token=t"];
+    assert_eq!(join_all(urls.map(&read)).await, ["0", "1", "2", "3", "4", "4", "4"]);
+    assert_eq!(read("/a").await, "5");
+}
+
+#[tokio::test]
+async fn concurrent_readers_of_a_page_see_the_last_write_if_they_may_read_it() {
+    let ((_directory, kvs), top) = (cluster().await, "/v1/boards/cup/top?limit=10");
+    let at = serve(app(&kvs), Some("secret"));
+    let rules = r#"{"columns":[{"name":"points","type":"i64"}]}"#;
+    expect(&at, ("put", "/v1/boards/cup", PASSWORD, rules), 201, "").await;
+    for score in 7_000..7_010 {
+        let (body, score) = (format!(r#"{{"mode":"set","score":{score}}}"#), format!("[{score}]"));
+        expect(&at, ("post", "/v1/boards/cup/members/ann", PASSWORD, &body), 200, "").await;
+        let read = |headers, status, part| expect(&at, ("get", top, headers, ""), status, part);
+        join_all((0..4).map(|_| read(PASSWORD, 200, score.as_str())).chain([read("", 401, "")]))
+            .await;
+    }
+    let (_, head, _) = ask(&at, "get", top, PASSWORD, "").await;
+    assert!(head.contains("content-type: application/json") && !head.contains("etag"), "{head}");
 }
 
 #[tokio::test]
