@@ -321,6 +321,7 @@ fn pinned_seed(rule: Rule) -> Option<u64> {
         Rule::SteadyTime => Some(110),
         Rule::LogReserve => Some(29),
         Rule::AbandonedPops => Some(1659),
+        Rule::FreshSharedReads | Rule::LostWatches => Some(2),
         _ => None,
     }
 }

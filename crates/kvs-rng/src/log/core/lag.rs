@@ -1,7 +1,10 @@
 //! How far replicas lag, and whether they are catching up.
 
+use std::time::Duration;
+
 use super::peer::Peer;
 use super::{Core, Role};
+use crate::identity::NodeId;
 use crate::log::entry::{Epoch, Payload};
 
 impl<P: Payload> Core<P> {
@@ -31,6 +34,24 @@ impl<P: Payload> Core<P> {
     pub(crate) fn has_lagging_voter(&self) -> bool {
         let is_behind = |peer: &Peer| peer.snapshot.is_some() || peer.next <= self.log.floor.seq;
         self.voting_peers().any(|peer| peer.is_silent || is_behind(peer))
+    }
+
+    /// Returns whether the next entries for the replica `node` may wait, because faster replicas that are up to date form
+    /// a majority. A replica that is already behind, or that has to confirm a read, gets them at once.
+    pub(crate) fn may_lag(&self, node: NodeId, round_trip: impl Fn(NodeId) -> Duration) -> bool {
+        let Role::Owner(owner) = &self.role else { return false };
+        let is_current = |node| {
+            self.reached(owner, node) >= self.log.commit
+                && owner.peers.get(&node).is_none_or(|peer| !peer.is_silent)
+        };
+        let is_faster = |other| {
+            other == self.me
+                || other != node && (round_trip(other), other) < (round_trip(node), node)
+        };
+        owner.is_serving
+            && is_current(node)
+            && owner.peers.get(&node).is_some_and(|peer| peer.round >= peer.wanted_round)
+            && self.is_majority(|other| is_current(other) && is_faster(other))
     }
 
     /// Returns whether this replica has everything up to `commit`, the commit index of the owner of `epoch`.

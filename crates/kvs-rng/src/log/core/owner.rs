@@ -229,7 +229,7 @@ impl<P: Payload> Core<P> {
     }
 
     /// Returns the seq up to which the log of `node` is known to match the owner's.
-    fn reached(&self, owner: &Owner, node: NodeId) -> u64 {
+    pub(super) fn reached(&self, owner: &Owner, node: NodeId) -> u64 {
         if node != self.me {
             return owner.peers.get(&node).map_or(0, |peer| peer.matched);
         }

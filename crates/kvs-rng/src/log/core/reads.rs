@@ -46,7 +46,7 @@ impl<P: Payload> Core<P> {
                 && let Some(peer) = owner.peers.get_mut(&node)
             {
                 peer.wanted_round = owner.round;
-                slowest = Some(time);
+                slowest = slowest.max(Some(time));
             }
             self.send_all(actions);
         }
@@ -69,7 +69,9 @@ impl<P: Payload> Core<P> {
         let ranks = voters.map(|(node, peer)| {
             // Such a replica isn't sent the round until it has caught up.
             let lags = peer.is_silent || peer.snapshot.is_some();
-            (lags, round_trip(*node), *node)
+            // The round would wait behind the replica's missing entries, which may be deferred.
+            let is_behind = peer.matched < self.log.commit;
+            ((lags, is_behind), round_trip(*node), *node)
         });
         ranks.min().map(|(_, time, node)| (time, node))
     }

@@ -11,6 +11,7 @@ use crate::log::bucket::{BucketLog, Checkpoint, Completion, Role, State};
 use crate::log::core::{self, Action, Message};
 use crate::log::disk::Changes;
 use crate::log::disk::writes::Writes;
+use crate::log::network::{Item, Urgency};
 
 impl Driver {
     pub(crate) fn execute(
@@ -22,16 +23,20 @@ impl Driver {
     ) {
         match action {
             Action::Send { to, mut message } => {
+                let (now, mut urgency) = (Instant::now(), Urgency::Immediate);
                 if let Message::Append { floor, .. } = &mut message {
                     *floor = state.shared_floor();
+                    if state.core.may_lag(to, |node| self.outbox.round_trip(bucket.id, node, now)) {
+                        urgency = Urgency::Deferrable;
+                    }
                 }
                 if let Message::Lease { .. } = message {
                     // A lease request must not extend the timeout of an earlier request.
-                    state.asked.entry(to).or_insert_with(Instant::now);
+                    state.asked.entry(to).or_insert(now);
                 } else if message.is_request() {
-                    state.asked.insert(to, Instant::now());
+                    state.asked.insert(to, now);
                 }
-                self.send(bucket, to, message, Vec::new());
+                self.send_item(to, Item::new(bucket.id, message, Vec::new()), urgency);
             }
             Action::Persist { number, changes, sync } => {
                 let rows =

@@ -13,22 +13,37 @@ use tokio::task::yield_now;
 
 use super::Driver;
 
+/// One command queues fewer writes and messages than this.
+const BUSY_ITEMS: usize = 8;
+
 pub(super) struct Dispatch {
     /// The number of [batches](Driver::batch) in progress.
     batches: AtomicUsize,
-    /// Whether each lane has a task that has yet to take its work.
-    is_scheduled: Box<[AtomicBool]>,
+    lanes: Box<[Lane]>,
+}
+
+#[derive(Default)]
+struct Lane {
+    /// Whether a task has yet to take the lane's work.
+    is_scheduled: AtomicBool,
+    /// The number of tasks that have a request or a write in flight.
+    running: AtomicUsize,
+    /// The number of writes and messages that were queued for the next task, and for the previous one.
+    queued: AtomicUsize,
+    taken: AtomicUsize,
 }
 
 impl Dispatch {
     pub(super) fn new(lanes: usize) -> Self {
-        let is_scheduled = (0..lanes.max(1)).map(|_| AtomicBool::new(false)).collect();
-        Self { batches: AtomicUsize::new(0), is_scheduled }
+        let lanes = (0..lanes.max(1)).map(|_| Lane::default()).collect();
+        Self { batches: AtomicUsize::new(0), lanes }
     }
+}
 
-    /// Records whether a lane has a task, and returns whether it had one.
-    fn set_scheduled(&self, lane: usize, is_scheduled: bool) -> bool {
-        self.is_scheduled.get(lane).is_some_and(|it| it.swap(is_scheduled, Ordering::SeqCst))
+impl Lane {
+    /// Returns whether other commands are likely to queue work soon.
+    fn is_busy(&self) -> bool {
+        self.running.load(Ordering::Relaxed) > 0 || self.taken.load(Ordering::Relaxed) >= BUSY_ITEMS
     }
 }
 
@@ -42,24 +57,44 @@ impl Driver {
 
     /// Starts the work that was just queued in `lane`, unless the end of a batch will.
     pub(super) fn dispatch(self: &Arc<Self>, lane: usize) {
+        if let Some(state) = self.dispatch.lanes.get(lane) {
+            state.queued.fetch_add(1, Ordering::Relaxed);
+        }
         if self.dispatch.batches.load(Ordering::SeqCst) == 0 {
             self.schedule_lane(lane);
         }
     }
 
     fn schedule_lane(self: &Arc<Self>, lane: usize) {
+        let Some(state) = self.dispatch.lanes.get(lane) else { return };
         let is_ready = self.writer.queue.is_ready(lane) || self.outbox.is_ready(lane);
-        if !is_ready || self.dispatch.set_scheduled(lane, true) {
-            return;
+        if is_ready && !state.is_scheduled.swap(true, Ordering::SeqCst) {
+            spawn(self.clone().run_lane(lane));
         }
-        let driver = self.clone();
-        spawn(async move {
-            // Let other ready tasks queue their work first, which is cheaper than another write or request.
+    }
+
+    async fn run_lane(self: Arc<Self>, lane: usize) {
+        let Some(state) = self.dispatch.lanes.get(lane) else { return };
+        // Let other ready tasks queue their work first, which is cheaper than another sync, write or request. A lone command
+        // skips that, because tokio wakes a second thread after a yield.
+        if self.syncs || state.is_busy() {
             yield_now().await;
-            driver.dispatch.set_scheduled(lane, false);
-            let requests = driver.outbox.take(lane).into_iter().map(|it| driver.send_request(it));
-            join(join_all(requests), driver.write_next(lane)).await;
-        });
+        }
+        state.is_scheduled.store(false, Ordering::SeqCst);
+        state.taken.store(state.queued.swap(0, Ordering::Relaxed), Ordering::Relaxed);
+        let ready = async {
+            state.running.fetch_add(1, Ordering::Relaxed);
+            let requests = self.outbox.take(lane).into_iter().map(|it| self.send_request(it));
+            join(join_all(requests), self.write_next(lane)).await;
+            state.running.fetch_sub(1, Ordering::Relaxed);
+        };
+        let deferred = async {
+            if self.outbox.wait_for_deferred(lane).await {
+                self.dispatch(lane);
+            }
+        };
+        // The timer starts first, or the end of the write would start another task for it.
+        join(deferred, ready).await;
     }
 }
 
@@ -70,6 +105,6 @@ impl Drop for BatchGuard<'_> {
     fn drop(&mut self) {
         let Self(driver) = self;
         driver.dispatch.batches.fetch_sub(1, Ordering::SeqCst);
-        (0..driver.dispatch.is_scheduled.len()).for_each(|lane| driver.schedule_lane(lane));
+        (0..driver.dispatch.lanes.len()).for_each(|lane| driver.schedule_lane(lane));
     }
 }

@@ -13,7 +13,7 @@ use crate::log::core::{Event, Message};
 use crate::log::disk::writes::Writes;
 use crate::log::disk::{format, rows};
 use crate::log::error;
-use crate::log::network::{CALL_TIMEOUT, Item, MESSAGES, Request, Sent};
+use crate::log::network::{CALL_TIMEOUT, Item, MESSAGES, Request, Sent, Urgency};
 
 impl Driver {
     /// Queues a message, with the rows of a snapshot page if it has any.
@@ -24,11 +24,11 @@ impl Driver {
         message: Message<Writes>,
         rows: Vec<StoredRow>,
     ) {
-        self.send_item(to, Item::new(bucket.id, message, rows));
+        self.send_item(to, Item::new(bucket.id, message, rows), Urgency::Immediate);
     }
 
-    fn send_item(self: &Arc<Self>, to: NodeId, item: Item) {
-        if let Some(lane) = self.outbox.push(to, item) {
+    pub(super) fn send_item(self: &Arc<Self>, to: NodeId, item: Item, urgency: Urgency) {
+        if let Some(lane) = self.outbox.push(to, item, urgency) {
             self.dispatch(lane);
         }
     }
@@ -191,7 +191,7 @@ impl<'a> Serving<'a> {
 impl Drop for Serving<'_> {
     fn drop(&mut self) {
         for item in self.driver.outbox.served(self.from) {
-            self.driver.send_item(self.from, item);
+            self.driver.send_item(self.from, item, Urgency::Immediate);
         }
     }
 }

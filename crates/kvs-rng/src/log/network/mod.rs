@@ -8,4 +8,4 @@ mod slow_owner;
 
 pub(crate) use health::{OWNER_QUESTION, PeerHealth};
 pub(crate) use item::{Item, WHAT as MESSAGES};
-pub(crate) use outbox::{CALL_TIMEOUT, Outbox, Request, Sent};
+pub(crate) use outbox::{CALL_TIMEOUT, Outbox, Request, Sent, Urgency};

@@ -4,6 +4,9 @@
 //! request from that node that is being handled, or else goes in a request of its own. Messages may be reordered or
 //! lost, which the protocol tolerates.
 //!
+//! A commit needs only a majority, so the entries for the slower replicas are [deferrable](Urgency::Deferrable). Under load,
+//! those replicas get fewer and larger requests.
+//!
 //! A large machine divides the buckets among several *lanes*. Each has its own lock and requests, and a share of the limits.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -14,7 +17,7 @@ use std::time::Duration;
 use kvs_core::internal::Shards;
 use kvs_core::memory::Pool;
 use parking_lot::MutexGuard;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::health::PeerHealth;
 use super::item::{Item, WHAT};
@@ -45,6 +48,28 @@ const STEPS_PER_MIB: u32 = (1 << 20) / STEP_BYTES as u32;
 const BACKLOG_MAX: Duration = Duration::from_secs(10);
 /// The maximum number of messages in a request.
 const ITEMS_MAX: usize = 65_536;
+/// The longest time for which a message is deferred. A write can take this much longer if the fastest replica stalls.
+const DEFERRAL: Duration = Duration::from_millis(5);
+/// A queue of this size is sent at once.
+const DEFERRED_BYTES_MAX: usize = 64 << 10;
+
+/// How soon a message has to be sent.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Urgency {
+    Immediate,
+    /// If its node was just sent a request, the message waits briefly for others.
+    Deferrable,
+}
+
+/// When a queue's messages are sent.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Due {
+    #[default]
+    Now,
+    /// After a timer that has yet to be [started](Outbox::wait_for_deferred).
+    NeedsTimer,
+    AfterTimer,
+}
 
 /// Sends the messages of all buckets of a node.
 pub(crate) struct Outbox {
@@ -66,6 +91,9 @@ pub(crate) struct Request {
 struct PeerQueue {
     items: VecDeque<Item>,
     bytes: usize,
+    due: Due,
+    /// When the last request started.
+    requested: Option<Instant>,
     /// The number of requests in flight.
     calls: usize,
     /// The total size of the requests. They share one link, so each may have to wait for the others.
@@ -112,7 +140,7 @@ impl Outbox {
 
     /// Queues a message. Returns the lane that has to [take](Self::take) it, and `None` if it was dropped or will ride on
     /// a response.
-    pub(crate) fn push(&self, to: NodeId, item: Item) -> Option<usize> {
+    pub(crate) fn push(&self, to: NodeId, item: Item, urgency: Urgency) -> Option<usize> {
         if self.is_closed() {
             return None;
         }
@@ -135,17 +163,44 @@ impl Outbox {
         }
         let peer = waiting.entry(to).or_default();
         peer.bytes += size;
+        if urgency == Urgency::Immediate || peer.bytes >= DEFERRED_BYTES_MAX {
+            peer.due = Due::Now;
+        } else if peer.items.is_empty() && peer.requested.is_some_and(|at| at.elapsed() < DEFERRAL)
+        {
+            peer.due = Due::NeedsTimer;
+        }
         peer.items.push_back(item);
         Some(lane)
     }
 
-    /// Returns whether a lane could send a request now.
+    /// Returns whether a lane could send a request now, or needs a timer for deferred messages.
     pub(crate) fn is_ready(&self, lane: usize) -> bool {
-        self.lanes.lock_at(lane).values().any(|peer| self.can_send(peer))
+        self.lanes
+            .lock_at(lane)
+            .values()
+            .any(|peer| peer.due == Due::NeedsTimer || self.can_send(peer))
+    }
+
+    /// Waits until the lane's newly deferred messages are due. Returns `false` at once if there are none.
+    pub(crate) async fn wait_for_deferred(&self, lane: usize) -> bool {
+        let advance = |from, to| {
+            let mut has_changed = false;
+            for peer in self.lanes.lock_at(lane).values_mut().filter(|peer| peer.due == from) {
+                (peer.due, has_changed) = (to, true);
+            }
+            has_changed
+        };
+        if !advance(Due::NeedsTimer, Due::AfterTimer) {
+            return false;
+        }
+        sleep(DEFERRAL).await;
+        advance(Due::AfterTimer, Due::Now)
     }
 
     fn can_send(&self, peer: &PeerQueue) -> bool {
-        !peer.items.is_empty() && peer.calls < self.share(CALLS_MAX).max(LANE_CALLS_MIN)
+        peer.due == Due::Now
+            && !peer.items.is_empty()
+            && peer.calls < self.share(CALLS_MAX).max(LANE_CALLS_MIN)
     }
 
     /// Dequeues the messages of a lane, for as many requests as it may start.
@@ -156,6 +211,7 @@ impl Outbox {
                 let mut frame = Frame::default();
                 frame.fill(&mut peer.items, self.share(FRAME_BYTES));
                 peer.calls += 1;
+                peer.requested = Some(Instant::now());
                 peer.bytes = peer.bytes.saturating_sub(frame.bytes);
                 peer.sending += frame.bytes;
                 requests.push(Request { to, lane, frame });
@@ -289,6 +345,7 @@ impl Frame {
 
 #[cfg(test)]
 mod tests {
+    use super::Urgency::{Deferrable, Immediate};
     use super::*;
     use crate::bytes::Bytes;
     use crate::identity::Incarnation;
@@ -312,7 +369,10 @@ mod tests {
     async fn queued_messages_share_a_request() {
         let (outbox, to, epoch) = outbox(1);
         assert!(!outbox.is_ready(0), "the queue is empty");
-        assert_eq!([1, 2].map(|bucket| outbox.push(to, ask(bucket, epoch))), [Some(0); 2]);
+        assert_eq!(
+            [1, 2].map(|bucket| outbox.push(to, ask(bucket, epoch), Immediate)),
+            [Some(0); 2]
+        );
         assert!(outbox.is_ready(0));
         let sent = outbox.send(outbox.take(0).remove(0)).await;
         assert_eq!(sent.asked, [Bucket(1), Bucket(2)]);
@@ -326,12 +386,29 @@ mod tests {
         let (outbox, to, epoch) = outbox(1);
         let mut requests = Vec::new();
         for bucket in 0..10 {
-            outbox.push(to, ask(bucket, epoch));
+            outbox.push(to, ask(bucket, epoch), Immediate);
             requests.extend(outbox.take(0));
         }
         assert!(requests.len() == CALLS_MAX && !outbox.is_ready(0));
         outbox.send(requests.remove(0)).await;
         assert_eq!(outbox.send(outbox.take(0).remove(0)).await.asked.len(), 10 - CALLS_MAX);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_deferred_message_waits_for_the_timer_an_urgent_message_or_a_large_queue() {
+        let (outbox, to, epoch) = outbox(1);
+        let push = |item, urgency| {
+            outbox.push(to, item, urgency);
+            outbox.take(0).iter().map(|it| it.frame.items.len()).sum::<usize>()
+        };
+        let rows = vec![(Bytes(vec![]), Bytes(vec![0; DEFERRED_BYTES_MAX]))];
+        assert_eq!(push(ask(0, epoch), Deferrable), 1, "the node had no recent request");
+        assert_eq!([push(ask(1, epoch), Deferrable), push(ask(2, epoch), Immediate)], [0, 2]);
+        assert_eq!(push(ask(3, epoch), Deferrable), 0);
+        assert_eq!(push(Item { rows, ..ask(4, epoch) }, Deferrable), 2);
+        assert_eq!(push(ask(5, epoch), Deferrable), 0);
+        assert!(outbox.is_ready(0) && outbox.wait_for_deferred(0).await);
+        assert_eq!(outbox.take(0).len(), 1);
     }
 
     #[test]
@@ -346,7 +423,7 @@ mod tests {
     async fn each_lane_has_its_own_requests() {
         let (outbox, to, epoch) = outbox(2);
         for bucket in 0..4 {
-            outbox.push(to, ask(bucket, epoch));
+            outbox.push(to, ask(bucket, epoch), Immediate);
         }
         let mut asked = Vec::new();
         for request in (0..2).flat_map(|lane| outbox.take(lane)) {
@@ -360,8 +437,11 @@ mod tests {
         let (outbox, to, epoch) = outbox(8);
         let half = WAITING_BYTES_MAX.min(Pool::Replication.bytes()) / 2;
         let large = || Item { rows: vec![(Bytes(vec![]), Bytes(vec![0; half]))], ..ask(0, epoch) };
-        assert!(outbox.push(to, large()).is_some() && outbox.push(to, ask(8, epoch)).is_some());
-        assert!(outbox.push(to, large()).is_none());
+        assert!(
+            outbox.push(to, large(), Immediate).is_some()
+                && outbox.push(to, ask(8, epoch), Immediate).is_some()
+        );
+        assert!(outbox.push(to, large(), Immediate).is_none());
     }
 
     #[tokio::test]
@@ -370,10 +450,10 @@ mod tests {
         let refused = Message::Refused { epoch, promised: epoch, layout: 1 };
         let answer = || Item::new(Bucket(1), refused.clone(), vec![]);
         outbox.serve(to);
-        assert!(outbox.push(to, answer()).is_none(), "the reply waits for the response");
+        assert!(outbox.push(to, answer(), Immediate).is_none(), "the reply waits for the response");
         assert_eq!(outbox.answers(to), [answer()]);
-        outbox.push(to, answer());
+        outbox.push(to, answer(), Immediate);
         assert_eq!(outbox.served(to), [answer()], "the reply missed the response");
-        assert!(outbox.push(to, answer()).is_some(), "the reply needs its own request");
+        assert!(outbox.push(to, answer(), Immediate).is_some(), "the reply needs its own request");
     }
 }

@@ -5,7 +5,7 @@ use futures_util::FutureExt;
 use super::*;
 
 /// Creates a ring on which all nodes replicate the counter `a`. Returns it with the counter's owner, once it is idle.
-async fn idle_cluster(nodes: u8, quorum: &str) -> (Arc<Cluster>, Logs) {
+pub(super) async fn idle_cluster(nodes: u8, quorum: &str) -> (Arc<Cluster>, Logs) {
     let cluster = Cluster::new(nodes, quorum).await;
     let owner = cluster.logs(cluster.replicas("a")[0]).unwrap();
     add_at(&owner, "a", &CallOptions::default()).await.unwrap();
