@@ -11,6 +11,7 @@ use std::time::Duration;
 use kvs_core::memory::Pool;
 use kvs_core::store::StoredRows;
 use kvs_core::{Range, Result};
+use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
 use super::changes::Changes;
@@ -94,6 +95,8 @@ impl Snapshots {
             let key = rows::key(bucket, changes.head.generation, entity, clustering);
             let inner = rows::inner(&key).to_vec();
             if self.wants(bucket, &inner) {
+                // A large change takes thousands of reads, during which the node must keep answering its peers.
+                consume_budget().await;
                 let before = self.rows.get(key).await?;
                 self.save_row(bucket, &inner, before.as_ref());
             }
