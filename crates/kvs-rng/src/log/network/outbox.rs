@@ -48,7 +48,7 @@ const STEPS_PER_MIB: u32 = (1 << 20) / STEP_BYTES as u32;
 const BACKLOG_MAX: Duration = Duration::from_secs(10);
 /// The maximum number of messages in a request.
 const ITEMS_MAX: usize = 65_536;
-/// The longest time for which a message is deferred. A write can take this much longer if the fastest replica stalls.
+/// The longest time for which a message is deferred. If the fastest replica stalls, a write can wait for two such messages.
 const DEFERRAL: Duration = Duration::from_millis(5);
 /// A queue of this size is sent at once.
 const DEFERRED_BYTES_MAX: usize = 64 << 10;
