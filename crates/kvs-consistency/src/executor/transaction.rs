@@ -101,6 +101,12 @@ impl Transaction {
         self.entities.put_in_place(from.as_ref(), to, false).await
     }
 
+    /// Discards the writes so far, and keeps the locks. Unlike dropping the transaction, this lets a commit confirm its reads.
+    #[doc(hidden)]
+    pub async fn discard_writes(&self) -> Result<()> {
+        self.open.discard_writes().await
+    }
+
     /// Applies all commands atomically. A command that was refused, for example because of a wrong type, has written
     /// nothing and doesn't prevent the commit.
     ///

@@ -144,6 +144,11 @@ impl OpenTransaction for Remote {
         Ok(true)
     }
 
+    async fn discard_writes(&self) -> Result<()> {
+        self.state.lock().await.sent.commands.clear();
+        Ok(())
+    }
+
     async fn commit(&self) -> Result<()> {
         let mut state = self.state.lock().await;
         if let Some(error) = state.failed.replace(refused("the transaction has ended")) {

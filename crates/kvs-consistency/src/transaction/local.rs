@@ -114,6 +114,13 @@ impl OpenTransaction for Local {
         });
     }
 
+    async fn discard_writes(&self) -> Result<()> {
+        if let State::Open(open) = &mut *self.state.lock().await {
+            open.clear();
+        }
+        Ok(())
+    }
+
     async fn commit(&self) -> Result<()> {
         let state = std::mem::replace(&mut *self.state.lock().await, State::Ended);
         match state {

@@ -42,6 +42,11 @@ pub trait OpenTransaction: Send + Sync + 'static {
     /// Makes all later commands see the current time, if they run in this process.
     async fn freeze_time(&self) {}
 
+    /// Discards the writes so far, and keeps the transaction open.
+    async fn discard_writes(&self) -> Result<()> {
+        Err(refused("this transaction can't discard its writes"))
+    }
+
     /// Applies the writes of all commands atomically.
     async fn commit(&self) -> Result<()>;
 

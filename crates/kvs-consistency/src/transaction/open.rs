@@ -260,6 +260,13 @@ impl Open {
         Ok(true)
     }
 
+    /// Discards the writes, and keeps the locks.
+    pub(super) fn clear(&mut self) {
+        self.scopes.values_mut().for_each(|scope| *scope = None);
+        self.logged.clear();
+        (self.ops, self.bytes, self.growth, self.unfences) = (0, 0, Growth::default(), None);
+    }
+
     /// Discards the writes and returns the locks.
     pub(super) fn into_turn(self) -> Turn {
         self.turn
