@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use kvs::entities::{Bytes, Executor, LockSet, Unchanged};
 use kvs::env::Backoff;
-use kvs::{CallOptions, Database, DbaError, Outcome};
+use kvs::{CallOptions, Database, DbaError};
 use kvs_frontend::access::users::User;
+use kvs_frontend::port::owners::{may_retry, should_reroute};
 use tokio::time::{Instant, timeout_at};
 
 use super::result::BatchResult;
@@ -277,26 +278,6 @@ fn conclude(mut reply: Reply, committed: Committed) -> BatchResult {
     committed??;
     reply.check()?;
     Ok(reply.finish())
-}
-
-/// Returns whether a transaction that has failed with `error` should run again.
-fn may_retry(error: &DbaError) -> bool {
-    error.outcome() == Outcome::NotApplied
-        && error.is_retryable()
-        && !matches!(error, DbaError::WritesBlocked { .. } | DbaError::Restoring { .. })
-}
-
-/// Returns whether `error` has changed nothing, and may be due to a change of the owner. A conflict is, because only a
-/// transaction that runs away from the owner has one.
-fn should_reroute(error: &DbaError) -> bool {
-    may_retry(error)
-        && matches!(
-            error,
-            DbaError::NotOwner { .. }
-                | DbaError::Ring { .. }
-                | DbaError::Changed { .. }
-                | DbaError::Fenced
-        )
 }
 
 /// Executes the commands of a batch in `transaction`, and writes the array of their replies.

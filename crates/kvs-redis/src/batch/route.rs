@@ -1,10 +1,4 @@
-//! Takes a batch to the node that owns its keys.
-//!
-//! A client may be connected to any node. To avoid a round trip per command, the whole transaction is forwarded as one
-//! [`Batch`], through a sharding region that every Redis server in the cluster joins.
-//!
-//! A node embedded in an application owns keys but has no Redis server. A transaction on its keys runs on the node that
-//! the client is connected to, with one round trip per command.
+//! Takes a [`Batch`] to the Redis port of the node that [owns](kvs_frontend::port::owners) its keys.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -16,8 +10,7 @@ use kvs::entities::{Bytes, Command, Entities as _};
 use kvs::env::uncancelled;
 use kvs::internal::FenceWait;
 use kvs::{CallOptions, Consistency, DbaError, Outcome, Raw};
-use parking_lot::Mutex;
-use tokio::time::Instant;
+use kvs_frontend::port::owners::reroute;
 
 use super::execute::{COMMIT_TIME, NO_KEY};
 use super::result::{BatchResult, decode, into_response};
@@ -28,8 +21,6 @@ use crate::wire::{Detail, ErrorReply, Response};
 const TARGET: &str = "kvs::resp::exec";
 /// The name of the sharding region.
 const REGION: &str = "redis";
-/// How long to remember that a node has no Redis server. Finding that out takes a second.
-const NO_SERVER_TTL: Duration = Duration::from_secs(60);
 
 /// [`run`], as a server's [`run_batch`](Server::run_batch).
 pub(crate) fn run_for_handler<'a>(
@@ -105,32 +96,17 @@ async fn forward(
     if let Some(pending) = &options.pending {
         pending.forward()?;
     }
-    let (owner, retry_for) = (owners.region.other_owner(first), owners.region.deadline(options));
-    let has_no_server =
-        |node| owners.no_server.lock().get(&node).is_some_and(|until| *until > Instant::now());
-    if owner.is_some_and(has_no_server) {
-        return batch.execute_on_remote_keys(server, options, retry_for).await;
-    }
+    let retry_for = owners.region.deadline(options);
     let mut within = CallOptions::default().deadline(retry_for);
     within.fails_if_fenced = options.fails_if_fenced;
-    let error = match owners
-        .region
-        .send_with(first, batch.clone(), &within)
-        .await
-        .map(|Raw(it)| decode(it))
-    {
+    let reply = owners.forward(first, batch.clone(), &within).await;
+    let error = match reply.map(|reply| reply.and_then(|Raw(it)| decode(it))) {
         Ok(None) => return batch.execute_on_remote_keys(server, options, retry_for).await,
         Ok(Some(Err(error))) => return Err(error),
         Ok(Some(Ok(replies))) => match advance_session(first, server, options).await {
             Ok(()) => return Ok(replies),
             Err(error) => ErrorReply::with_outcome(&error, Outcome::Unknown, true),
         },
-        Err(SendError { cause: Cause::UnknownRegion { .. }, .. }) => {
-            if let Some(owner) = owner {
-                owners.no_server.lock().insert(owner, Instant::now() + NO_SERVER_TTL);
-            }
-            return batch.execute_on_remote_keys(server, options, retry_for).await;
-        }
         Err(error @ SendError { cause: Cause::Limit { .. }, .. }) => {
             ErrorReply::from(DbaError::from(error)).with_detail(Detail::TooLarge)
         }
@@ -158,7 +134,7 @@ async fn advance_session(
 pub(crate) fn serve_peers(server: &Arc<Server>) {
     let Some(sharding) = server.kvs.sharding() else { return };
     match sharding.start(REGION, Receiver(Arc::downgrade(server))) {
-        Ok(region) => drop(server.peers.owners.set(Owners { region, no_server: Mutex::default() })),
+        Ok(region) => drop(server.peers.owners.set(Owners::new(region))),
         // Another server on this node has already joined the region.
         Err(error) => {
             tracing::debug!(target: TARGET, %error, "this server will not receive forwarded transactions")
@@ -186,12 +162,7 @@ impl sharding::Handler for Receiver {
         let options = sent.options();
         let execute = async move {
             let result = batch.execute(&server, &options).await;
-            result.map(|result| Raw(into_response(result).into_bytes())).map_err(
-                |error| match error {
-                    DbaError::Fenced => sharding::Failure::Fenced,
-                    error => sharding::Failure::NotApplied { reason: error.to_string() },
-                },
-            )
+            result.map(|result| Raw(into_response(result).into_bytes())).map_err(reroute)
         };
         Handled::Later(Box::pin(uncancelled(execute)))
     }

@@ -1,16 +1,13 @@
 //! A transaction as a message to the owner of its keys. The [`batch`](crate::batch) layer runs it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvs::cluster::sharding::Region;
 use kvs::entities::{Bytes, IdempotentRequest, Watched};
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs::{Database, Raw};
 use kvs_frontend::access::users::User;
-use parking_lot::Mutex;
+use kvs_frontend::port::owners;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
 
 use super::context::Call;
 use crate::wire::{ErrorReply, Protocol, Request, Response};
@@ -109,20 +106,8 @@ impl Call {
     }
 }
 
-/// The way to the other nodes' servers.
-pub(crate) struct Owners {
-    /// Forwards each batch to the owner of its smallest key.
-    pub(crate) region: Region<Batch, Raw>,
-    /// The nodes without a Redis server, by id, with the time at which to try them again.
-    pub(crate) no_server: Mutex<BTreeMap<[u8; 16], Instant>>,
-}
-
-impl Owners {
-    /// Returns whether an owner was recently found to have no Redis server.
-    pub(crate) fn has_embedded(&self) -> bool {
-        self.no_server.lock().values().any(|until| *until > Instant::now())
-    }
-}
+/// Forwards each batch to the owner of its smallest key.
+pub(crate) type Owners = owners::Owners<Batch, Raw>;
 
 /// Fails if a transaction's replies so far, which have this many `bytes`, are too large.
 pub(crate) fn check_replies(bytes: usize) -> Result<(), ErrorReply> {
