@@ -8,7 +8,7 @@ use kvs::Outcome;
 use kvs_frontend::port::reply_buffer::{Overflow, ReplyBuffer};
 use serde::Serialize;
 
-use super::response::ApiError;
+use super::error::ApiError;
 
 /// The initial size of a body's buffer, which most responses fit.
 const INITIAL_BYTES: usize = 1 << 10;

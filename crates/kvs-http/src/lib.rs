@@ -35,7 +35,7 @@
 //!
 //! If a password is set, every path except the three health checks requires it, as basic authentication or
 //! as `Authorization: Bearer <password>`. A read token allows some reads without it ([`Security::token_keys`]). Errors are JSON:
-//! `{"error": "…"}`.
+//! `{"error": "…", "code": "…"}`.
 //!
 //! Administration and refusals are logged with `tracing`. To log data writes too, enable the target `kvs::audit::writes` at the
 //! level `debug`.
@@ -47,12 +47,12 @@
 //! - `console`: the web console. `console_api`: its own routes. `origin`: refuses requests from other sites.
 //! - `route_table`: the `route`s of `/v1`. `api`: their handlers. `openapi`: the document generated from them.
 //! - `operation`: what a handler's signature says about its route. `parameter`: query parameters.
-//! - `request`: extractors. `response`: responses and errors. `cursor`: pagination.
+//! - `request`: extractors. `response`: responses. `error`: errors and their codes. `cursor`: pagination.
 //! - `memory_budget`: limits on buffered requests. `transfer`: streamed uploads and downloads.
 //! - `events`: server-sent events.
 //! - `jobs`: background backup, restore and compaction. `archive_dir`: the directory of backups.
 //! - `validate`: rejects input that a route would ignore. `preconditions`: conditional requests.
-//! - `idempotency`: applies a retried write once.
+//! - `idempotency`: applies a retried write once. `stored_response`: what the retry gets.
 //! - `listener`: accepts and limits connections. `connection`: serves one, with timeouts.
 //! - `request_metrics`: counts and times requests.
 
@@ -65,6 +65,7 @@ mod connection;
 mod console;
 mod console_api;
 mod cursor;
+mod error;
 mod events;
 mod idempotency;
 mod jobs;

@@ -36,7 +36,7 @@ async fn health_checks_report_readiness() {
     assert_eq!(get(&listening, "/healthz", "").await, (200, "ok\n".into()));
     assert_eq!(get(&listening, "/readyz", "").await, (200, "ready\n".into()));
     node.ready.store(false, Ordering::SeqCst);
-    let unready = (503, r#"{"error":"no majority"}"#.into());
+    let unready = (503, r#"{"error":"no majority","code":"unavailable"}"#.into());
     assert_eq!(get(&listening, "/readyz", "").await, unready);
     assert_eq!(get(&listening, "/healthz", "").await.0, 200);
     let ring = (200, r#"{"state":"effective"}"#.into());
