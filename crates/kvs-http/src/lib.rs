@@ -87,6 +87,7 @@ mod rights;
 mod route;
 mod route_table;
 mod router;
+mod stored_response;
 #[doc(hidden)]
 pub mod telemetry;
 #[cfg(test)]

@@ -17,9 +17,9 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::app::AppState;
+use crate::app::{App, AppState};
 use crate::events::{STREAMS_DEFAULT, Streams};
-use crate::jobs::Jobs;
+use crate::idempotency::attempts;
 use crate::{listener, router};
 
 /// The log target, which operators' filters may name.
@@ -64,7 +64,7 @@ pub struct Listening {
     address: SocketAddr,
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
-    jobs: Jobs,
+    app: App,
     /// Further tasks that run for as long as the port is open.
     tasks: Vec<Background>,
 }
@@ -84,8 +84,9 @@ pub async fn serve(
 ) -> Result<Listening, ServeError> {
     let shared = Shared::new(security, &[address], None).await?;
     let tasks = [shared.follow_users(&kvs).await?, shared.run_diagnostics(&kvs)];
-    shared.node.set_member(Member::without_schedule(kvs));
+    shared.node.set_member(Member::without_schedule(kvs.clone()));
     let mut listening = serve_shared(address, &shared, options, None)?;
+    listening.serve_peers(&kvs);
     listening.tasks.extend(tasks);
     Ok(listening)
 }
@@ -139,15 +140,22 @@ pub(crate) fn listen(
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
     let (stop, stopping) = watch::channel(false);
-    let (jobs, router) = (app.jobs.clone(), router::router(&Arc::new(app)));
+    let app = Arc::new(app);
+    let router = router::router(&app);
     let task = env::spawn(listener::serve(listener, router, tls, connections_max, stopping));
-    Ok(Listening { address, stop, task, jobs, tasks: Vec::new() })
+    Ok(Listening { address, stop, task, app, tasks: Vec::new() })
 }
 
 impl Listening {
     /// Returns the bound address.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Connects the port to those of the other nodes. Call this after [`serve_shared`], once the store is open.
+    #[doc(hidden)]
+    pub fn serve_peers(&self, kvs: &Kvs) {
+        attempts::serve_peers(kvs);
     }
 
     /// Closes the port, and waits up to five seconds for the requests in progress. A running job is cancelled.
@@ -161,6 +169,6 @@ impl Listening {
 impl Drop for Listening {
     fn drop(&mut self) {
         self.task.abort();
-        self.jobs.cancel();
+        self.app.jobs.cancel();
     }
 }

@@ -144,7 +144,7 @@ impl Starting {
 
     /// Starts the parts that need the store. The status of backups calls this node `node_name`.
     pub(crate) async fn serve(mut self, kvs: Kvs, node_name: String) -> Result<Server, ServeError> {
-        let http = self.http.take();
+        let http = self.http.take().inspect(|port| port.serve_peers(&kvs));
         match self.start_parts(kvs, node_name).await {
             Ok(server) => Ok(Server { http, ..server }),
             Err(error) => {

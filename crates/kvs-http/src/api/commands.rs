@@ -18,11 +18,12 @@ use utoipa::ToSchema;
 use crate::app::App;
 use crate::auth::Caller;
 use crate::connection::Peer;
-use crate::idempotency::claim::{Claim, End, NO_NAME, Stored};
+use crate::idempotency::claim::{Claim, End, NO_NAME};
 use crate::idempotency::{self, RequestKey};
 use crate::request::{JsonBody, Parameters};
 use crate::response::{ApiError, ApiResult, Json};
 use crate::route::{Needs, Route};
+use crate::stored_response::StoredResponse;
 
 /// A command to run.
 #[derive(Deserialize, ToSchema)]
@@ -109,7 +110,7 @@ impl Call {
             // Any other error is a first reply too, because a script may fail after it has written.
             Ok(it) => {
                 let body = Bytes(serde_json::to_vec(it).unwrap_or_default());
-                End::Done(Stored { status: 200, body, request_digest: None })
+                End::Done(StoredResponse { status: 200, body, request_digest: None })
             }
             Err(error) if error.may_have_changed() => End::Unknown,
             Err(_) => End::NotApplied,

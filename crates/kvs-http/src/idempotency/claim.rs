@@ -7,33 +7,26 @@
 use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
-use kvs::entities::{Bytes, Executor, IdempotentRequest};
+use kvs::entities::IdempotentRequest;
 use kvs::env::Env;
 use kvs::{CallOptions, CommandId, DbaError, Kvs, Outcome, Value};
 use serde::{Deserialize, Serialize};
 
+use super::attempts::{self, Attempt};
 use super::memory::Slot;
+use crate::error::ErrorCode;
 use crate::response::{ApiError, ApiResult};
+use crate::stored_response::StoredResponse;
 
 /// The name that remembers the keys of requests without a name. An entity may have it too, because keys aren't data.
 pub(crate) const NO_NAME: &str = "/v1";
-/// A repeatable request takes over a claim of this age, because the node that made it may have failed.
+/// A repeatable request takes over a claim of this age, even if its attempt is not known to have died.
 const ABANDONED_AFTER_MS: u64 = 60_000;
-
-/// A response, as a retry gets it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Stored {
-    pub(crate) status: u16,
-    /// JSON, or nothing.
-    pub(crate) body: Bytes,
-    /// The digest of the request's body, if the key's own digest doesn't cover it and the handler has read it.
-    pub(crate) request_digest: Option<u64>,
-}
 
 /// How a request ended.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum End {
-    Done(Stored),
+    Done(StoredResponse),
     NotApplied,
     /// It failed, and may have changed something.
     Unknown,
@@ -49,14 +42,14 @@ pub(super) enum State {
 
 /// Where the state of a key is stored.
 enum Storage {
-    Entity { entities: Executor, names: BTreeSet<Vec<u8>>, request: IdempotentRequest },
+    Entity { kvs: Box<Kvs>, names: BTreeSet<Vec<u8>>, request: IdempotentRequest },
     Memory(Slot),
 }
 
 /// One attempt's claim to an idempotency key.
 pub(crate) struct Claim {
     storage: Storage,
-    attempt: CommandId,
+    attempt: Attempt,
     /// Whether running the request twice in a row does the same as running it once.
     is_repeatable: bool,
 }
@@ -69,14 +62,14 @@ impl Claim {
         request: IdempotentRequest,
         is_repeatable: bool,
     ) -> Self {
-        let (entities, names) = (kvs.entities().clone(), BTreeSet::from([name.into()]));
-        let storage = Storage::Entity { entities, names, request };
-        Self { storage, attempt: kvs.command_id(), is_repeatable }
+        let names = BTreeSet::from([name.into()]);
+        let storage = Storage::Entity { kvs: Box::new(kvs.clone()), names, request };
+        Self { storage, attempt: Attempt::begin(kvs.command_id()), is_repeatable }
     }
 
     /// Prepares a claim that only this node knows.
     pub(crate) fn in_memory(slot: Slot, is_repeatable: bool) -> Self {
-        let attempt = CommandId::new(&Env::system());
+        let attempt = Attempt::begin(CommandId::new(&Env::system()));
         Self { storage: Storage::Memory(slot), attempt, is_repeatable }
     }
 
@@ -85,18 +78,18 @@ impl Claim {
     ///
     /// # Errors
     /// Fails with 409 if an earlier attempt is running, or has an unknown outcome and must not be repeated.
-    pub(crate) async fn take(&self) -> ApiResult<Option<Stored>> {
+    pub(crate) async fn take(&self) -> ApiResult<Option<StoredResponse>> {
         let conflict = |problem: &str, may_retry| {
             ApiError::from_outcome(&problem, Outcome::Unknown, may_retry)
                 .with_status(StatusCode::CONFLICT)
         };
-        match self.store_if(Self::may_follow, self.running()).await {
+        match self.try_take().await {
             Ok(None) => Ok(None),
             Ok(Some(State::Ended(End::Done(first)))) => Ok(Some(first)),
             Ok(Some(State::Running(_))) => Err(conflict(
                 "a request with this Idempotency-Key is in progress, or its node has failed; retry later",
                 true,
-            )),
+            ).with_code(ErrorCode::InProgress)),
             Ok(Some(State::Ended(_))) => Err(conflict(
                 "a request with this Idempotency-Key failed, and may have been applied in part; check the data, and use a \
                  new key",
@@ -113,18 +106,31 @@ impl Claim {
 
     /// Records how the request ended. If that fails, retries find the claim and don't run it again.
     pub(crate) async fn end(&self, end: End) {
-        if let Err(error) = self.store_if(Self::is_own, State::Ended(end)).await {
+        if let Err(error) =
+            self.store_if(&|state| *state == self.running(), State::Ended(end)).await
+        {
             let error = error.message();
             tracing::warn!(target: "kvs::http::idempotency::claim", error, "cannot store the response to a request with an idempotency key");
         }
     }
 
     fn running(&self) -> State {
-        State::Running(*self.attempt.as_bytes())
+        State::Running(*self.attempt.id().as_bytes())
     }
 
-    fn is_own(&self, state: &State) -> bool {
-        *state == self.running()
+    /// Claims the key, or returns the state that prevents it.
+    async fn try_take(&self) -> ApiResult<Option<State>> {
+        let found = self.store_if(&|state| self.may_follow(state), self.running()).await?;
+        if let (Some(dead @ State::Running(other)), Storage::Entity { kvs, .. }) =
+            (&found, &self.storage)
+            && self.is_repeatable
+            && attempts::has_died(kvs, other).await
+        {
+            return self
+                .store_if(&|state| state == dead || self.may_follow(state), self.running())
+                .await;
+        }
+        Ok(found)
     }
 
     /// Returns whether this attempt may run after the one that has left `state`.
@@ -134,8 +140,11 @@ impl Claim {
             State::Ended(End::NotApplied) => true,
             State::Ended(End::Unknown) => self.is_repeatable,
             State::Running(other) => {
-                let age_ms =
-                    self.attempt.made_ms().saturating_sub(CommandId::from_bytes(*other).made_ms());
+                let age_ms = self
+                    .attempt
+                    .id()
+                    .made_ms()
+                    .saturating_sub(CommandId::from_bytes(*other).made_ms());
                 self.is_repeatable && age_ms >= ABANDONED_AFTER_MS
             }
         }
@@ -144,18 +153,18 @@ impl Claim {
     /// Stores `new`, unless the key has a state that `may_replace` rejects. Returns that state.
     async fn store_if(
         &self,
-        may_replace: fn(&Self, &State) -> bool,
+        may_replace: &(dyn Fn(&State) -> bool + Sync),
         new: State,
     ) -> ApiResult<Option<State>> {
         let (entities, names, request) = match &self.storage {
-            Storage::Entity { entities, names, request } => (entities, names, request),
-            Storage::Memory(slot) => return slot.store_if(|state| may_replace(self, state), new),
+            Storage::Entity { kvs, names, request } => (kvs.entities(), names, request),
+            Storage::Memory(slot) => return slot.store_if(may_replace, new),
         };
         let (options, env, new) = (CallOptions::default(), Env::system(), &new.to_bytes()?);
         let stored = entities.transact(names.clone(), &options, &env, |step| async move {
             let found = step.stored_reply(names, request).await?;
             match found.map(|bytes| State::from_bytes(&bytes)).transpose()? {
-                Some(state) if !may_replace(self, &state) => Ok(Some(state)),
+                Some(state) if !may_replace(&state) => Ok(Some(state)),
                 _ => step.store_reply(names, request, new.clone()).await.map(|()| None),
             }
         });
@@ -166,13 +175,13 @@ impl Claim {
 
 #[cfg(test)]
 mod tests {
-    use axum::response::IntoResponse;
     use kvs::IdempotencyKey;
+    use kvs::entities::Bytes;
 
     use super::*;
 
-    fn done() -> Stored {
-        Stored { status: 200, body: Bytes(b"{}".to_vec()), request_digest: Some(7) }
+    fn done() -> StoredResponse {
+        StoredResponse { status: 200, body: Bytes(b"{}".to_vec()), request_digest: Some(7) }
     }
 
     #[test]
@@ -184,6 +193,19 @@ mod tests {
             (State::Ended(End::Unknown), vec![1, 2]),
         ] {
             assert_eq!(state.to_bytes().unwrap(), [&[1, 1][..], &bytes].concat());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_repeatable_request_takes_over_from_a_dead_attempt() {
+        for is_repeatable in [true, false] {
+            let (kvs, request) = (Kvs::memory(), IdempotencyKey::new("k").unwrap().request(b""));
+            let [first, retry] =
+                [(); 2].map(|()| Claim::new(&kvs, "name", request.clone(), is_repeatable));
+            assert_eq!(first.take().await.unwrap(), None);
+            assert!(retry.take().await.is_err());
+            drop(first);
+            assert_eq!(retry.take().await.is_ok(), is_repeatable);
         }
     }
 
@@ -200,14 +222,14 @@ mod tests {
         ] {
             let (kvs, request) = (Kvs::memory(), IdempotencyKey::new("k").unwrap().request(b""));
             let [first, retry] = [1_000, 1_000 + delay_ms].map(|now_ms| Claim {
-                attempt: CommandId::new(&Env::manual(now_ms, now_ms).0),
+                attempt: Attempt::begin(CommandId::new(&Env::manual(now_ms, now_ms).0)),
                 ..Claim::new(&kvs, "name", request.clone(), is_repeatable)
             });
             assert_eq!(first.take().await.unwrap(), None);
             if let Some(end) = end.clone() {
                 first.end(end).await;
             }
-            let found = retry.take().await.map_err(|error| error.into_response().status().as_u16());
+            let found = retry.take().await.map_err(|error| error.status().as_u16());
             assert_eq!(found, expected, "{end:?}, {is_repeatable}, {delay_ms}");
         }
     }

@@ -120,8 +120,8 @@ mod tests {
     use kvs::entities::Bytes;
     use tokio::time::advance;
 
-    use super::super::claim::Stored;
     use super::*;
+    use crate::stored_response::StoredResponse;
 
     const WINDOW: Duration = Duration::from_secs(60);
 
@@ -138,7 +138,7 @@ mod tests {
         for slot in &slots {
             advance(Duration::from_secs(1)).await;
             let body = Bytes(vec![0; BYTES_MAX / 3]);
-            let done = End::Done(Stored { status: 200, body, request_digest: None });
+            let done = End::Done(StoredResponse { status: 200, body, request_digest: None });
             assert_eq!(slot.store_if(|_| false, State::Ended(done)).unwrap(), None);
         }
         assert_eq!(slots.each_ref().map(is_stored), [false, true, true]);

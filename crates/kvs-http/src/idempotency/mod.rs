@@ -6,8 +6,9 @@
 //!
 //! The keys of administrative requests stay in the node's [`memory`].
 //!
-//! [`digest`] tells whether a retry has the same body as the first request.
+//! [`digest`] tells whether a retry has the same body as the first request, and [`attempts`] whether that request is still running.
 
+pub(super) mod attempts;
 pub(super) mod claim;
 mod digest;
 pub(super) mod memory;
@@ -15,7 +16,6 @@ pub(super) mod memory;
 use axum::body::{Body, to_bytes};
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use kvs::entities::Bytes;
@@ -25,11 +25,12 @@ use kvs_frontend::access::idempotency_text;
 
 use super::app::App;
 use super::auth::Caller;
-use super::operation::{Content, Describe, Operation};
+use super::operation::{Describe, Operation};
 use super::request::{Store, parameter, path_name};
 use super::response::{ApiError, ApiResult};
 use super::route::{Needs, Route};
-use claim::{Claim, End, NO_NAME, Stored};
+use super::stored_response::StoredResponse;
+use claim::{Claim, End, NO_NAME};
 use memory::Slot;
 
 const HEADER: &str = "idempotency-key";
@@ -158,7 +159,7 @@ pub(super) fn once<F: Future<Output = Response> + Send>(
             _ if is_unknown => End::Unknown,
             (Ok(body), status) if status.is_success() || DEPEND_ON_DATA.contains(&status) => {
                 let (status, body) = (status.as_u16(), Bytes(body.to_vec()));
-                End::Done(Stored { status, body, request_digest: digest.get() })
+                End::Done(StoredResponse { status, body, request_digest: digest.get() })
             }
             _ => End::NotApplied,
         };
@@ -172,17 +173,13 @@ pub(super) fn once<F: Future<Output = Response> + Send>(
 const DEPEND_ON_DATA: [StatusCode; 2] = [StatusCode::NOT_FOUND, StatusCode::PRECONDITION_FAILED];
 
 /// Repeats the `first` response, if the retry has the same `body` as the first request.
-async fn replay(first: Stored, body: Body) -> ApiResult {
+async fn replay(first: StoredResponse, body: Body) -> ApiResult {
     if let Some(expected) = first.request_digest
         && digest::read(body).await? != expected
     {
         return Err(reused());
     }
-    let status = StatusCode::from_u16(first.status).unwrap_or(StatusCode::OK);
-    Ok(match first.body.0 {
-        body if body.is_empty() => status.into_response(),
-        body => (status, [(CONTENT_TYPE, Content::JSON)], body).into_response(),
-    })
+    Ok(first.into_response())
 }
 
 /// Returns the response to a request whose key belongs to another one.

@@ -2,6 +2,7 @@
 
 use super::api::has_runnable_example;
 use super::*;
+use crate::idempotency::attempts;
 use crate::route::{Needs, Route, resource};
 use crate::route_table::routes;
 
@@ -16,6 +17,7 @@ fn other_request(route: &Route) -> String {
         _ if route.needs == Needs::Admin => return "/v1/jobs/999".to_owned(),
         "keys" => return format!("/v1/keys/entry?db=0&{}", url.split(['?', '&']).nth(1).unwrap()),
         "submit-many" | "correct-many" => "race",
+        "transactions" => "wallet",
         "erase-all" => "%2Fv1",
         _ => url.split(['/', '?']).nth(3).unwrap(),
     };
@@ -94,4 +96,15 @@ async fn a_request_with_a_key_is_applied_once() {
     ] {
         expect(&at, ("post", url, &headers, body), status, expected).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_attempt_has_died_once_every_node_denies_it_or_is_down() {
+    let (_directory, nodes) = ring().await;
+    let has_died = async || attempts::has_died(&nodes[0], &[7; 16]).await;
+    // The third node can't answer, like one of an earlier release.
+    attempts::serve_peers(&nodes[1]);
+    assert!(!has_died().await);
+    nodes[2].shutdown().await;
+    kvs_testkit::eventually(has_died).await;
 }

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt};
+use kvs::cluster::{Hashing, Quorum};
 use kvs::{ClusterConfig, Database, Kvs};
 use kvs_frontend::access::auth::Passwords;
 use kvs_frontend::access::tls::Tls;
@@ -127,6 +128,29 @@ async fn cluster() -> (TempDir, Kvs) {
     let directory = tempfile::tempdir().unwrap();
     let config = ClusterConfig::new(directory.path().join("data"), "127.0.0.1:0".parse().unwrap());
     (directory, Kvs::cluster(config).await.unwrap())
+}
+
+/// Starts a cluster of three nodes.
+async fn ring() -> (TempDir, Vec<Kvs>) {
+    let (directory, mut nodes) = (tempfile::tempdir().unwrap(), Vec::<Kvs>::new());
+    for name in ["a", "b", "c"] {
+        let address = "127.0.0.1:0".parse().unwrap();
+        let mut config = ClusterConfig::new(directory.path().join(name), address);
+        config.node.name = name.to_owned();
+        config.node.quorum = Some(Quorum { n: 3, w: 2, r: 2 });
+        config.node.hashing = Some(Hashing::new(32, 16).unwrap());
+        config.node.join.extend(nodes.first().map(|it| it.node().unwrap().address().to_string()));
+        nodes.push(Kvs::cluster(config).await.unwrap());
+    }
+    for node in nodes.iter().filter_map(Kvs::node) {
+        kvs_testkit::eventually(async || {
+            let status = node.status().await.unwrap();
+            let up = status.members.iter().filter(|member| member.state.is_some()).count();
+            up == 3 && status.moving.is_none() && node.ready().await.is_ok()
+        })
+        .await;
+    }
+    (directory, nodes)
 }
 
 /// Serves a cluster of one node, without a password.
