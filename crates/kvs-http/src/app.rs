@@ -1,7 +1,7 @@
 //! The state of the HTTP port.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use axum::body::Bytes;
 use axum::http::HeaderMap;
@@ -20,6 +20,7 @@ use super::events::{STREAMS_DEFAULT, Streams};
 use super::idempotency::memory::MemoryKeys;
 use super::jobs::Jobs;
 use super::memory_budget::{MemoryBudget, transfers_max};
+use super::transactions::forward::Forwarding;
 use crate::telemetry::Telemetry;
 
 /// The state that all handlers share.
@@ -48,6 +49,8 @@ pub(crate) struct AppState {
     pub(super) admin_keys: MemoryKeys,
     pub(super) streams: Arc<Streams>,
     pub(super) command_line: CommandLineSlot,
+    /// Set once the node has joined a ring.
+    pub(super) transactions: OnceLock<Forwarding>,
     pub(super) token_keys: TokenKeys,
     pub(super) users: Users,
 }
@@ -69,6 +72,7 @@ impl AppState {
             admin_keys: MemoryKeys::default(),
             streams: Arc::new(Streams::new(STREAMS_DEFAULT as usize)),
             command_line: CommandLineSlot::default(),
+            transactions: OnceLock::new(),
             token_keys: TokenKeys::default(),
             users: Passwords::default().into(),
         }

@@ -50,6 +50,7 @@
 //! - `request`: extractors. `response`: responses. `error`: errors and their codes. `cursor`: pagination.
 //! - `memory_budget`: limits on buffered requests. `transfer`: streamed uploads and downloads.
 //! - `events`: server-sent events.
+//! - `transactions`: atomic lists of steps. `table_records`: what they share with the routes of tables.
 //! - `jobs`: background backup, restore and compaction. `archive_dir`: the directory of backups.
 //! - `validate`: rejects input that a route would ignore. `preconditions`: conditional requests.
 //! - `idempotency`: applies a retried write once. `stored_response`: what the retry gets.
@@ -88,11 +89,13 @@ mod route;
 mod route_table;
 mod router;
 mod stored_response;
+mod table_records;
 #[doc(hidden)]
 pub mod telemetry;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod transactions;
 mod transfer;
 mod validate;
 

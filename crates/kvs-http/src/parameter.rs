@@ -4,6 +4,8 @@ use serde_json::{Value, json};
 
 /// The largest page size that a client may request.
 pub(super) const LIMIT_MAX: usize = 10_000;
+/// The largest TTL or expiry time, so that Redis clients can read it as a signed 64-bit integer.
+pub(super) const TIME_MS_MAX: u128 = 1 << 62;
 
 /// A query parameter. Its handler parses the value and checks the range.
 #[derive(Clone, Copy)]

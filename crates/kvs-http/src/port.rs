@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use crate::app::{App, AppState};
 use crate::events::{STREAMS_DEFAULT, Streams};
 use crate::idempotency::attempts;
+use crate::transactions::forward::Forwarding;
 use crate::{listener, router};
 
 /// The log target, which operators' filters may name.
@@ -156,6 +157,9 @@ impl Listening {
     #[doc(hidden)]
     pub fn serve_peers(&self, kvs: &Kvs) {
         attempts::serve_peers(kvs);
+        if let Some(forwarding) = Forwarding::start(kvs) {
+            self.app.transactions.get_or_init(|| forwarding);
+        }
     }
 
     /// Closes the port, and waits up to five seconds for the requests in progress. A running job is cancelled.

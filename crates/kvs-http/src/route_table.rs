@@ -36,6 +36,7 @@ const ROWS: &[Row] = &[
     (Some("board"), Some(Ranking), api::boards::league::routes),
     (Some("board"), Some(Ranking), api::boards::amend::routes),
     (None, None, api::boards::many::routes),
+    (None, None, api::transactions::routes),
     (None, None, events::routes),
     // The handlers also check the followed feeds.
     (Some("timeline"), Some(Entity), api::timelines::routes),

@@ -30,5 +30,6 @@ pub(super) mod sorted;
 pub(super) mod streams;
 pub(super) mod tables;
 pub(super) mod timelines;
+pub(super) mod transactions;
 pub(super) mod users;
 pub(super) mod zsets;

@@ -9,14 +9,13 @@ use utoipa::ToSchema;
 
 use crate::auth::Caller;
 use crate::cursor::Cursor;
+use crate::parameter::TIME_MS_MAX;
 use crate::request::{Parameters, Path, Store, WriteOptions};
 use crate::response::{ApiError, ApiResult, Json, NoContent};
 use crate::route::{Needs, Parameter, Route};
 
 /// The number of names per read from the store.
 const PAGE: u32 = 1_024;
-/// The largest TTL or expiry time, so that Redis clients can read it as a signed 64-bit integer.
-pub(super) const TIME_MS_MAX: u128 = 1 << 62;
 
 /// The name and type of an entity.
 #[derive(Serialize, ToSchema)]

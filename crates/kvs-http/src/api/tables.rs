@@ -7,13 +7,12 @@ use std::collections::BTreeMap;
 
 use axum::extract::{FromRequest, Request};
 use kvs::env::uncancelled;
-use kvs::{Columns, Indexes, JsonRecord, Kvs, Table};
+use kvs::{Indexes, JsonRecord, Kvs, Table};
 use kvs_frontend::parse::json::value;
 use kvs_transfer::columns;
-use kvs_transfer::columns::query::{self, Words};
+use kvs_transfer::columns::query::Words;
 use kvs_transfer::table::describe;
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
@@ -25,6 +24,7 @@ use crate::operation::{Describe, Operation};
 use crate::request::{FullBody, JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::response::{ApiError, ApiResult, Json, JsonObject, NoContent, Upserted};
 use crate::route::{Parameter, Route};
+use crate::table_records::{columns, damaged, read, remove, write};
 
 /// A page of a table.
 #[derive(Serialize, ToSchema)]
@@ -68,10 +68,6 @@ impl Describe for RecordBody {
 
 fn table(kvs: &Kvs, name: &str) -> Table<Value, JsonRecord> {
     kvs.entities().existing_table(name)
-}
-
-async fn columns(table: &Table<Value, JsonRecord>) -> Result<Columns, ApiError> {
-    Ok(table.columns().await?.unwrap_or_default())
 }
 
 /// The body of a create request: the key fields, the indexes and the declared column types.
@@ -149,35 +145,23 @@ async fn find(
     Ok(Json(TablePage { more: next.is_some(), next: next.map(Cursor), records, warning }))
 }
 
-fn damaged(problem: serde_json::Error) -> ApiError {
-    kvs::DbaError::Decode { what: "record of a table", detail: problem.to_string() }.into()
-}
-
 /// Returns a record.
 async fn get(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
 ) -> ApiResult<Json<JsonObject>> {
-    let table = table(&kvs, &name);
-    match table.get(&query::key(&columns(&table).await?, &key, value)).await? {
-        Some(record) => Ok(Json(JsonObject(RawValue::from_string(record.text).map_err(damaged)?))),
-        None => Err(missing(&name, &key)),
-    }
+    let record = read(&table(&kvs, &name), &key).await?;
+    Ok(Json(JsonObject(record.ok_or_else(|| missing(&name, &key))?)))
 }
 
-/// Writes a record with the table's newest schema version.
+/// Writes a record.
 async fn put(
     Store(kvs): Store,
     WriteOptions(options): WriteOptions,
     Path((name, key)): Path<(String, String)>,
     RecordBody(body): RecordBody,
 ) -> ApiResult<Upserted<AddedOne>> {
-    let table = table(&kvs, &name).with(options);
-    let version = table.info().await?.newest_version();
-    let columns = columns(&table).await?;
-    let text = query::record(&columns, body.text("a record")?).map_err(ApiError::bad_request)?;
-    let added =
-        table.put(&query::key(&columns, &key, value), &JsonRecord { version, text }).await?;
+    let added = write(&table(&kvs, &name).with(options), &key, body.text("a record")?).await?;
     Ok(Upserted { is_created: added, body: AddedOne { added } })
 }
 
@@ -187,8 +171,7 @@ async fn delete(
     WriteOptions(options): WriteOptions,
     Path((name, key)): Path<(String, String)>,
 ) -> ApiResult<NoContent> {
-    let table = table(&kvs, &name).with(options);
-    match table.delete(&query::key(&columns(&table).await?, &key, value)).await? {
+    match remove(&table(&kvs, &name).with(options), &key).await? {
         true => Ok(NoContent),
         false => Err(missing(&name, &key)),
     }

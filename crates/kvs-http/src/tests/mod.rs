@@ -17,6 +17,7 @@ mod shapes;
 mod tables;
 mod timelines;
 mod tokens;
+mod transactions;
 mod users;
 
 use std::net::SocketAddr;

@@ -90,7 +90,8 @@ async fn every_route_refuses_a_user_without_its_keys_or_its_right() {
     users.set_for_test("reader", "on >pw ~* +@read");
     users.set_for_test("narrow", "on >pw ~* +get +set");
     users.set_for_test("elsewhere", "on >pw ~* +@all db=7");
-    for route in route_table::routes() {
+    // A multiplexed stream refuses each view in an event, which `events` tests.
+    for route in route_table::routes().into_iter().filter(|route| route.id != "stream_views") {
         let name = format!("{} {}", route.method, route.example.url);
         let is_open = FOR_EVERY_USER.contains(&route.path);
         let (status, body) = run_example(&at, "stranger", &route).await;
@@ -128,6 +129,29 @@ async fn every_route_on_keys_works_in_the_home_database() {
     let names = page.unwrap().names;
     assert!(!names.is_empty() && names.iter().all(|found| Database::of(&found.name).number() == 3));
     assert_eq!(send(&at, "app", "get", "/v1/names?db=4", "").await.0, 403);
+}
+
+#[tokio::test]
+async fn every_step_of_a_transaction_needs_its_right() {
+    let (users, at) = serve(&Kvs::memory(), Passwords::default());
+    users.set_for_test("app", "on >pw ~both %R~read %W~write home=3 +@read +@write");
+    users.set_for_test("reader", "on >pw ~* home=3 +@read");
+    for (user, step, status) in [
+        ("app", r#"{"set":{"key":"write","value":"1"}}"#, 200),
+        ("app", r#"{"check":{"key":"read","exists":false}}"#, 200),
+        ("app", r#"{"check":{"key":"write","at_least":2}}"#, 403),
+        ("app", r#"{"increment":{"key":"write","by":0}}"#, 403),
+        ("app", r#"{"delete":{"key":"read"}}"#, 403),
+        ("app", r#"{"get":{"key":"other"}}"#, 403),
+        ("reader", r#"{"delete":{"key":"write"}}"#, 403),
+        ("reader", r#"{"check":{"key":"write","equals":"1"}}"#, 200),
+    ] {
+        let body = format!(r#"{{"steps":[{{"get":{{"key":"both"}}}},{step}]}}"#);
+        let (found, response) = send(&at, user, "post", "/v1/transactions", &body).await;
+        assert_eq!(found, status, "{user}: {step}: {response}");
+        assert_eq!(response.contains(r#""step":1"#), status == 403, "{response}");
+        assert_eq!(send(&at, user, "post", "/v1/transactions?db=4", &body).await.0, 403);
+    }
 }
 
 #[tokio::test]

@@ -110,7 +110,7 @@ impl From<JsonData> for Vec<u8> {
 }
 
 /// Text, or an array of bytes if it is not UTF-8.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema), schema(as = TextOrBytes))]
 #[serde(untagged, expecting = "data must be a string or an array of bytes")]
 pub enum JsonData {
@@ -120,6 +120,7 @@ pub enum JsonData {
 
 /// A score in JSON: a number, or an array with one per column. A number may be quoted, for languages whose JSON
 /// libraries round large integers.
+#[derive(Clone)]
 pub struct JsonScore(Score);
 
 impl<'de> Deserialize<'de> for JsonScore {

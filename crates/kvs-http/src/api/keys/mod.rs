@@ -23,6 +23,7 @@ use utoipa::ToSchema;
 use super::{names, records};
 use crate::auth::Caller;
 use crate::cursor::Cursor;
+use crate::parameter::TIME_MS_MAX;
 use crate::request::{Parameters, Store};
 use crate::response::{ApiError, ApiResult, Json, NoContent};
 use crate::rights::forbidden;
@@ -247,7 +248,7 @@ async fn expire(
 ) -> ApiResult<NoContent> {
     let target = write_target(&kvs, &user, &mut parameters)?;
     match parameters.parse("for")? {
-        Some(Period(ttl)) if ttl.as_millis() <= names::TIME_MS_MAX => {
+        Some(Period(ttl)) if ttl.as_millis() <= TIME_MS_MAX => {
             set_ttl(&kvs, target, Some(ttl)).await
         }
         _ => Err(ApiError::bad_request("for: the TTL is missing or too long; nothing was done")),

@@ -1,0 +1,251 @@
+//! `/v1/transactions`.
+
+use futures_util::future::join_all;
+use kvs::CallOptions;
+use kvs::cluster::Owner;
+use kvs::entities::{Command, Entities as _};
+use kvs::internal::WholeCommand;
+
+use super::schema::assert_documented;
+use super::*;
+use crate::{openapi, route_table};
+
+const PATH: &str = "/v1/transactions";
+/// Database 1 needs no hash tags.
+const URL: &str = "/v1/transactions?db=1";
+
+fn body(steps: &str) -> String {
+    format!(r#"{{"steps":[{steps}]}}"#)
+}
+
+async fn run(at: &Listening, steps: &str) -> (u16, Value) {
+    ask_json(at, "post", URL, &body(steps)).await
+}
+
+/// Serves a store with a key of each type.
+async fn shop() -> Listening {
+    let at = serve(app(&Kvs::memory()), None);
+    let rules = r#"{"columns":[{"name":"xp","type":"i64"}]}"#;
+    expect(&at, ("put", "/v1/boards/xp?db=1", "", rules), 201, "").await;
+    expect(&at, ("put", "/v1/tables/cars?db=1", "", r#"{"unique":[["name"]]}"#), 204, "").await;
+    let steps = r#"
+        {"set":{"key":"coins","value":"100"}},
+        {"set_fields":{"key":"user","fields":{"name":"Ann","id":"9007199254740992"}}},
+        {"add_member":{"key":"items","member":"hat"}},
+        {"put_record":{"key":"cars","record":7,"value":{"name":"Mini","fuel":2.0,"owner":null}}},
+        {"put_entry":{"key":"ledger","entry":"gift","value":"+100"}}"#;
+    expect(&at, ("post", URL, "", &body(steps)), 200, "").await;
+    at
+}
+
+#[tokio::test]
+async fn each_step_has_its_documented_result() {
+    let (at, document) = (shop().await, openapi::document(&route_table::routes()));
+    for (step, expected) in [
+        (r#"{"increment":{"key":"coins","by":-30}}"#, r#"{"sum":70}"#),
+        (r#"{"get":{"key":"coins"}}"#, r#""value":"70""#),
+        (r#"{"increment":{"key":"user","field":"id","by":1}}"#, r#"{"sum":9007199254740993}"#),
+        (r#"{"get":{"key":"user"}}"#, r#"{"id":"9007199254740993","name":"Ann"}"#),
+        (r#"{"add_member":{"key":"items","member":"cap"}}"#, r#"{"count":1}"#),
+        (r#"{"get":{"key":"items"}}"#, r#"["cap","hat"]"#),
+        (r#"{"get":{"key":"cars","record":7,"field":"name"}}"#, r#""value":"Mini""#),
+        (r#"{"put_record":{"key":"cars","record":7,"value":{"name":"Fiat"}}}"#, r#"{"count":0}"#),
+        (r#"{"get":{"key":"cars","record":7}}"#, r#""value":{"name":"Fiat"}"#),
+        (r#"{"put_entry":{"key":"ledger","value":"-30"}}"#, r#"{"eid":2,"revision":1}"#),
+        (r#"{"put_entry":{"key":"ledger","entry":"gift","value":"+9"}}"#, r#""revision":2"#),
+        (r#"{"get":{"key":"ledger","entry":"gift"}}"#, r#""value":"+9""#),
+        (r#"{"submit":{"key":"xp","member":"ann","mode":"add","score":5}}"#, r#""rank":1"#),
+        (r#"{"remove_score":{"key":"xp","member":"ann"}}"#, r#"{"count":1}"#),
+        (r#"{"remove":{"key":"user","field":"id"}}"#, r#"{"count":1}"#),
+        (r#"{"remove":{"key":"items","member":"cap"}}"#, r#"{"count":1}"#),
+        (r#"{"remove":{"key":"cars","record":7}}"#, r#"{"count":1}"#),
+        (r#"{"remove":{"key":"ledger","entry":"gift"}}"#, r#"{"count":1}"#),
+        (r#"{"delete":{"key":"user"}}"#, r#"{"count":1}"#),
+        (r#"{"get":{"key":"user","field":"name"}}"#, r#""value":null"#),
+        (r#"{"expire":{"key":"coins","ttl_ms":86400000}}"#, r#"{"count":1}"#),
+        (r#"{"set":{"key":"boost","value":"on","ttl_ms":86400000}}"#, "[null]"),
+    ] {
+        let response = ask(&at, "post", URL, "", &body(step)).await;
+        assert!(response.0 == 200 && response.2.contains(expected), "{step}: {response:?}");
+        assert_documented(&document, ("post", PATH), &response);
+    }
+    for key in ["coins", "boost"] {
+        let (_, head, _) = ask(&at, "get", &format!("/v1/registers/{key}?db=1"), "", "").await;
+        assert!(head.contains("kvs-expires-in"), "{head}");
+    }
+}
+
+#[tokio::test]
+async fn a_failed_condition_changes_nothing_and_reports_what_it_found() {
+    let (at, mut applied) = (shop().await, 0);
+    for (check, found) in [
+        (r#""key":"coins","at_least":100"#, None),
+        (r#""key":"coins","at_least":100.5"#, Some(json!("100"))),
+        (r#""key":"coins","equals":100"#, None),
+        (r#""key":"coins","equals":"99""#, Some(json!("100"))),
+        (r#""key":"coins","exists":false"#, Some(json!("100"))),
+        (r#""key":"none","at_least":0"#, None),
+        (r#""key":"none","at_least":1"#, Some(Value::Null)),
+        (r#""key":"none","exists":true"#, Some(Value::Null)),
+        (r#""key":"xp","exists":true"#, None),
+        (r#""key":"user","field":"name","at_least":0"#, Some(json!("Ann"))),
+        (
+            r#""key":"user","field":"id","at_least":9007199254740993"#,
+            Some(json!("9007199254740992")),
+        ),
+        (r#""key":"items","member":"hat","exists":false"#, Some(json!(true))),
+        (r#""key":"items","member":"cap","exists":false"#, None),
+        (r#""key":"cars","record":7,"equals":{"owner":null,"fuel":2,"name":"Mini"}"#, None),
+        (r#""key":"cars","record":7,"field":"owner","equals":null"#, None),
+        (r#""key":"cars","record":7,"field":"fuel","at_least":3"#, Some(json!(2.0))),
+        (r#""key":"cars","record":8,"exists":true"#, Some(Value::Null)),
+        (r#""key":"ledger","entry":"gift","exists":false"#, Some(json!("+100"))),
+        (r#""key":"ledger","entry":"prize","exists":false"#, None),
+    ] {
+        let steps =
+            format!(r#"{{"increment":{{"key":"applied","by":1}}}},{{"check":{{{check}}}}}"#);
+        let (status, response) = run(&at, &steps).await;
+        if let Some(found) = found {
+            let error = json!([status, response["code"], response["step"], response["found"]]);
+            assert_eq!(error, json!([412, "condition_failed", 1, found]), "{check}: {response}");
+        } else {
+            applied += 1;
+            assert_eq!(response["results"][0]["sum"], applied, "{check}: {response}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_version_holds_until_its_target_changes() {
+    let at = shop().await;
+    for (target, change) in [
+        (r#""key":"new""#, r#"{"set":{"key":"new","value":""}}"#),
+        (r#""key":"coins""#, r#"{"increment":{"key":"coins","by":1}}"#),
+        (r#""key":"user""#, r#"{"remove":{"key":"user","field":"id"}}"#),
+        (r#""key":"user","field":"name""#, r#"{"delete":{"key":"user"}}"#),
+        (r#""key":"items""#, r#"{"add_member":{"key":"items","member":"cap"}}"#),
+        (
+            r#""key":"cars","record":7"#,
+            r#"{"put_record":{"key":"cars","record":7,"value":{"name":"Fiat"}}}"#,
+        ),
+        (r#""key":"ledger""#, r#"{"put_entry":{"key":"ledger","entry":"gift","value":"+1"}}"#),
+    ] {
+        let (_, read) = run(&at, &format!(r#"{{"get":{{{target}}}}}"#)).await;
+        let version = &read["results"][0]["version"];
+        let steps = body(&format!(r#"{{"check":{{{target},"version":{version}}}}},{change}"#));
+        expect(&at, ("post", URL, "", &steps), 200, "").await;
+        expect(&at, ("post", URL, "", &steps), 412, "must be unchanged").await;
+    }
+}
+
+#[tokio::test]
+async fn a_refused_step_changes_nothing() {
+    let at = shop().await;
+    expect(&at, ("put", "/v1/registers/large?db=1", "", &"x".repeat(8 << 20)), 204, "").await;
+    let pay = r#"{"increment":{"key":"coins","by":-1}}"#;
+    for (step, status, code, advice) in [
+        (r#"{"buy":{"key":"a"}}"#, 400, "invalid", "expected one of `check`"),
+        (r#"{"check":{"key":"a"}}"#, 400, "invalid", "exactly one of"),
+        (r#"{"get":{"key":"a","field":"f","member":"m"}}"#, 400, "invalid", "only one of"),
+        (r#"{"get":{"key":""}}"#, 400, "invalid", "empty"),
+        (r#"{"get":{"key":"xp"}}"#, 400, "invalid", "is a board"),
+        (r#"{"get":{"key":"large"}}"#, 400, "too_large", "smaller values"),
+        (r#"{"remove":{"key":"user","field":null}}"#, 400, "invalid", "use delete"),
+        (r#"{"delete":{"key":"user","field":"id"}}"#, 400, "invalid", "unknown field"),
+        (r#"{"expire":{"key":"user","ttl_ms":0}}"#, 400, "invalid", "ttl_ms"),
+        (r#"{"increment":{"key":"user","by":1}}"#, 409, "wrong_type", "hash"),
+        (r#"{"increment":{"key":"user","field":"name","by":1}}"#, 400, "not_an_integer", ""),
+        (r#"{"increment":{"key":"coins","by":9223372036854775807}}"#, 400, "overflow", ""),
+        (
+            r#"{"put_record":{"key":"cars","record":8,"value":{"name":"Mini"}}}"#,
+            400,
+            "not_unique",
+            "",
+        ),
+        (
+            r#"{"submit":{"key":"a","member":"m","mode":"add","score":1}}"#,
+            404,
+            "not_found",
+            "declare",
+        ),
+    ] {
+        let (found, error) = run(&at, &format!("{pay},{step}")).await;
+        assert_eq!(
+            json!([found, error["code"], error["step"]]),
+            json!([status, code, 1]),
+            "{error}"
+        );
+        assert!(error["error"].as_str().unwrap().contains(advice), "{error}");
+    }
+    expect(&at, ("post", URL, "", &body(&[pay; 257].join(","))), 400, "Split it").await;
+    expect(&at, ("post", URL, "", &body("")), 400, "at least one step").await;
+    expect(&at, ("get", "/v1/registers/coins?db=1", "", ""), 200, "100").await;
+
+    let groups = body(r#"{"get":{"key":"{ann}/coins"}},{"get":{"key":"{bob}/coins"}}"#);
+    expect(&at, ("post", PATH, "", &groups), 400, "different_groups").await;
+    expect(&at, ("post", PATH, "", &groups.replace("bob}", "ann}2")), 200, "").await;
+}
+
+#[tokio::test]
+async fn a_key_that_is_being_restored_makes_the_client_retry() {
+    let kvs = Kvs::memory();
+    let at = serve(app(&kvs), None);
+    let load = Command::Whole(WholeCommand::Begin { load: None });
+    kvs.entities().run(&b"coins"[..].into(), load, &CallOptions::default()).await.unwrap();
+    for step in [
+        r#"{"increment":{"key":"coins","by":1}}"#,
+        r#"{"check":{"key":"coins","exists":true}}"#,
+        r#"{"get":{"key":"coins"}}"#,
+    ] {
+        expect(&at, ("post", PATH, "", &body(step)), 503, "being restored").await;
+    }
+}
+
+/// Each node owns one wallet. The last node has no HTTP port, so its wallet's transactions run away from their owner.
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_purchases_on_a_ring_apply_once_and_never_overdraw() {
+    let (_directory, nodes) = ring().await;
+    let ports = [&nodes[0], &nodes[1]].map(|kvs| {
+        let port = open_port(app(kvs), 64);
+        port.serve_peers(kvs);
+        port
+    });
+    for (index, kvs) in nodes.iter().enumerate() {
+        let owners = kvs.node().unwrap().owners();
+        let mut groups = (0..10_000).map(|number| format!("{{{index}/{number}}}"));
+        let group = groups.find(|it| owners.owner(it.as_bytes()) == Owner::Here).unwrap();
+        let (coins, ledger) = (format!("{group}/coins"), format!("{group}/ledger"));
+        let gift = json!({ "steps": [{ "increment": { "key": coins, "by": 100 } }] });
+        let purchase = json!({ "steps": [
+            { "put_entry": { "key": ledger, "value": "-30" } },
+            { "increment": { "key": coins, "by": -30 } },
+            { "check": { "key": coins, "at_least": 0 } },
+        ] });
+        let buy_at = |port| join_all((0..6).map(|order| retry(port, order, &purchase)));
+
+        assert_eq!(retry(&ports[0], 100, &gift).await.0, 200);
+        let (first, second) = tokio::join!(buy_at(&ports[0]), buy_at(&ports[1]));
+        assert_eq!(first, second);
+        let mut statuses: Vec<_> = first.iter().map(|(status, _)| *status).collect();
+        statuses.sort_unstable();
+        assert_eq!(statuses, [200, 200, 200, 412, 412, 412], "{first:?}");
+
+        // A late attempt of a refused purchase stays refused.
+        assert_eq!(retry(&ports[1], 101, &gift).await.1, r#"{"results":[{"sum":110}]}"#);
+        assert_eq!(buy_at(&ports[0]).await, first);
+        assert_eq!(kvs.feed::<String>(&*ledger).len().await.unwrap(), 3);
+        assert_eq!(retry(&ports[0], 0, &gift).await.0, 422);
+    }
+}
+
+/// Sends a transaction with the idempotency key `key` until its response is final.
+async fn retry(at: &Listening, key: u32, request: &Value) -> (u16, String) {
+    let (header, request) = (format!("Idempotency-Key: {key}\r\n"), request.to_string());
+    for _ in 0..100 {
+        let (status, _, body) = ask(at, "post", PATH, &header, &request).await;
+        if status < 500 {
+            return (status, body);
+        }
+    }
+    panic!("{request} keeps failing");
+}

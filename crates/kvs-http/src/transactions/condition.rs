@@ -1,0 +1,130 @@
+//! Evaluates the conditions of a transaction.
+
+use std::cmp::Ordering;
+
+use axum::http::StatusCode;
+use kvs_frontend::parse::json;
+use serde_json::value::RawValue;
+use serde_json::{Number, Value};
+
+use super::read::{Found, Reader, version};
+use super::steps::{CheckStep, Condition, Part};
+use crate::error::ErrorCode;
+use crate::response::{ApiError, ApiResult};
+
+/// An error includes the value that was found, up to this size.
+const FOUND_BYTES_MAX: usize = 16 << 10;
+/// The most characters of a value that a message quotes.
+const QUOTED_CHARS_MAX: usize = 100;
+
+/// Fails with 412 unless the condition holds.
+pub(super) async fn check(reader: &mut Reader, step: &CheckStep) -> ApiResult<()> {
+    let (key, part, condition) = (&step.key, step.part()?, step.condition()?);
+    // This works for keys of any type and size.
+    if let (Part::Key, Condition::Exists(is_expected)) = (part, condition) {
+        match reader.type_of(key).await? {
+            kind if kind.is_some() == is_expected => return Ok(()),
+            Some(kind) if kind != "register" => {
+                return Err(failed(key, part, condition, &format!("a {kind}")));
+            }
+            _ => {}
+        }
+    }
+    let found = reader.read(key, part).await?;
+    if holds(condition, part, &found) {
+        return Ok(());
+    }
+    let description = match (&found, part) {
+        (None, _) => "absent".to_owned(),
+        (Some(_), Part::Member(_)) => "present".to_owned(),
+        (Some(found), _) => shorten(found.get()),
+    };
+    let error = failed(key, part, condition, &description);
+    Err(match found.unwrap_or_else(|| RawValue::NULL.to_owned()) {
+        found if found.get().len() <= FOUND_BYTES_MAX => error.with_found(found),
+        _ => error,
+    })
+}
+
+fn holds(condition: Condition<'_>, part: Part<'_>, found: &Found) -> bool {
+    let parse = |value: &RawValue| json::read(value.get()).ok();
+    match (condition, found) {
+        (Condition::Exists(is_expected), _) => found.is_some() == is_expected,
+        (Condition::Version(expected), _) => version(found) == expected,
+        (Condition::Equals(_), None) => false,
+        (Condition::Equals(expected), Some(found)) => match (parse(found), parse(expected)) {
+            // Outside records, numbers are stored as strings.
+            (Some(found), Some(Value::Number(expected)))
+                if !matches!(part, Part::RecordField(..)) =>
+            {
+                to_number(found).is_some_and(|found| compare(&found, &expected).is_eq())
+            }
+            (Some(found), Some(expected)) => is_equal(&found, &expected),
+            _ => false,
+        },
+        (Condition::AtLeast(lowest), None) => compare(&0.into(), lowest).is_ge(),
+        (Condition::AtLeast(lowest), Some(found)) => {
+            parse(found).and_then(to_number).is_some_and(|found| compare(&found, lowest).is_ge())
+        }
+    }
+}
+
+fn to_number(value: Value) -> Option<Number> {
+    match value {
+        Value::Number(number) => Some(number),
+        Value::String(text) => text.parse().ok(),
+        _ => None,
+    }
+}
+
+/// Compares two integers exactly, and other numbers as floats.
+fn compare(one: &Number, other: &Number) -> Ordering {
+    match (one.as_i128(), other.as_i128()) {
+        (Some(one), Some(other)) => one.cmp(&other),
+        // JSON has no NaN.
+        _ => one.as_f64().partial_cmp(&other.as_f64()).unwrap_or(Ordering::Less),
+    }
+}
+
+/// Unlike `==`, this treats `1` and `1.0` as equal, because JavaScript can't tell them apart.
+fn is_equal(one: &Value, other: &Value) -> bool {
+    match (one, other) {
+        (Value::Number(one), Value::Number(other)) => compare(one, other).is_eq(),
+        (Value::Array(one), Value::Array(other)) => {
+            one.len() == other.len() && one.iter().zip(other).all(|(a, b)| is_equal(a, b))
+        }
+        (Value::Object(one), Value::Object(other)) => {
+            one.len() == other.len()
+                && one.iter().all(|(name, a)| other.get(name).is_some_and(|b| is_equal(a, b)))
+        }
+        _ => one == other,
+    }
+}
+
+fn failed(key: &str, part: Part<'_>, condition: Condition<'_>, found: &str) -> ApiError {
+    let part = match part {
+        Part::Key => String::new(),
+        Part::Field(field) => format!("the field {:?} of ", shorten(field)),
+        Part::Member(member) => format!("the member {:?} of ", shorten(member)),
+        Part::Record(record) => format!("the record {} of ", shorten(record)),
+        Part::RecordField(record, field) => {
+            format!("the field {:?} in the record {} of ", shorten(field), shorten(record))
+        }
+        Part::Entry(entry) => format!("the entry {:?} of ", shorten(entry)),
+    };
+    let expected = match condition {
+        Condition::Exists(true) => "exist".to_owned(),
+        Condition::Exists(false) => "be absent".to_owned(),
+        Condition::Equals(value) => format!("equal {}", shorten(value.get())),
+        Condition::Version(_) => "be unchanged".to_owned(),
+        Condition::AtLeast(lowest) => format!("be at least {lowest}"),
+    };
+    let problem = format!("{part}{key:?} must {expected}, but is {found}; nothing was changed");
+    ApiError::new(StatusCode::PRECONDITION_FAILED, problem).with_code(ErrorCode::ConditionFailed)
+}
+
+fn shorten(text: &str) -> String {
+    let mut chars = text.chars();
+    let start: String = chars.by_ref().take(QUOTED_CHARS_MAX).collect();
+    if chars.next().is_some() { start + "…" } else { start }
+}
