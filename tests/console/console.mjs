@@ -320,9 +320,10 @@ const index = `${address}v1/indexes/games`;
 const made = await fetch(index, { method: "PUT", body: JSON.stringify({ text: ["title"] }) });
 await go("Search");
 if (made.ok) {
-  await fetch(`${index}/documents/1`, { method: "PUT", body: JSON.stringify({ title: "Salzburg" }) });
+  await fetch(`${index}/documents/1`, { method: "PUT", body: '{"title":"Salzburg","id":76561198000000001}' });
   await page.getByLabel("Query").fill("salzbrug:");
   await page.getByText("1 found").waitFor();
+  await page.getByText('"id": 76561198000000001').waitFor();
   await page.getByLabel("Use search syntax").check();
   await page.getByLabel("Query").fill("title:[");
   await page.keyboard.press("Enter");

@@ -60,11 +60,21 @@ async function send(method, path, read, { body, timeout = TIMEOUT } = {}) {
   throw responseError(method, response.status, text);
 }
 
+/** Parses JSON. A number that JavaScript would alter, such as an integer above 2^53, keeps its text. */
+export const parseExact = (text) => JSON.parse(text, (_, value, context) => {
+  if (typeof value !== "number") return value;
+  if (context) return String(value) === context.source ? value : JSON.rawJSON(context.source);
+  if (Math.abs(value) > Number.MAX_SAFE_INTEGER) throw new Error("This browser would round a large number. Update the browser, or use the command line.");
+  return value;
+});
+
 const json = (response) => response.json();
 const nothing = () => {};
 
 export const get = (path, options) => send("GET", path, json, options);
 export const getText = (path, options) => send("GET", path, (response) => response.text(), options);
+/** Like `get`, for a response with stored JSON, whose numbers must keep every digit. */
+export const getExact = (path) => getText(path).then(parseExact);
 export const put = (path, body = "") => send("PUT", path, nothing, { body });
 export const post = (path, body, options) => send("POST", path, json, { body, ...options });
 export const remove = (path) => send("DELETE", path, nothing);

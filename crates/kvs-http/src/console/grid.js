@@ -1,19 +1,11 @@
 // The view of a table: a grid with a column for each field, and an editor for one record.
 
-import { get, getText, orNull, path, put, remove } from "./api.js";
+import { get, getExact, getText, orNull, parseExact, path, put, remove } from "./api.js";
 import { button, count, field, form, make, option, quiet, removeButton, short } from "./dom.js";
 import { pages } from "./pages.js";
 
 /** The maximum number of columns. The editor shows all fields. */
 const COLUMNS_MAX = 50;
-
-/** Parses JSON. A number that JavaScript would alter, such as an integer above 2^53, keeps its text. */
-const parse = (text) => JSON.parse(text, (_, value, context) => {
-  if (typeof value !== "number") return value;
-  if (context) return String(value) === context.source ? value : JSON.rawJSON(context.source);
-  if (Math.abs(value) > Number.MAX_SAFE_INTEGER) throw new Error("This browser would round a large number. Update the browser, or use the command line.");
-  return value;
-});
 
 const isNumber = (value) => typeof value === "number" || JSON.isRawJSON?.(value);
 const own = (record, name) => record != null && Object.hasOwn(record, name) ? record[name] : undefined;
@@ -38,7 +30,7 @@ export async function grid(name) {
     text.value = JSON.stringify(record, null, 2);
     const key = make("input", { name: "record-key", required: true, value: opened });
     editor.replaceChildren(form(async () => {
-      const edited = keyOf(parse(text.value), info.key);
+      const edited = keyOf(parseExact(text.value), info.key);
       // A stored key may differ from the record's key fields, so it stays unless they were edited.
       const target = edited === keyOf(record, info.key) ? key.value : edited;
       if (!target) throw new Error(`The record needs its key: ${info.key.join(", ")}. Nothing was changed.`);
@@ -52,12 +44,12 @@ export async function grid(name) {
   }
 
   const actions = (key) => make("div", { class: "actions" },
-    button("Edit", async () => edit(parse(await getText(url(key))), key), { "aria-label": `Edit record ${key}` }),
+    button("Edit", async () => edit(await getExact(url(key)), key), { "aria-label": `Edit record ${key}` }),
     removeButton(`record ${key}`, () => remove(url(key)), list.reload));
 
   let [fields, selection] = [[], ""];
   const list = pages([], async (query) => {
-    const [{ versions }, { records, next }] = await Promise.all([get(path("tables", name)), getText(`${path("tables", name, "records")}${query}${selection}`).then(parse)]);
+    const [{ versions }, { records, next }] = await Promise.all([get(path("tables", name)), getExact(`${path("tables", name, "records")}${query}${selection}`)]);
     const all = [...new Set([...info.key.filter((it) => !it.includes(".")), ...records.flatMap(({ record }) => Object.keys(record))])];
     fields = all.slice(0, COLUMNS_MAX);
     const total = Object.values(versions).reduce((sum, it) => sum + it, 0);

@@ -1,6 +1,6 @@
 // Paginated views of feeds, timelines, leaderboards, sorted sets, hashes and directories.
 
-import { get, path, post, remove } from "./api.js";
+import { get, getExact, path, post, remove } from "./api.js";
 import { button, bytes, duration, make, removeButton, short, table, time, update } from "./dom.js";
 import { live } from "./live.js";
 import { PAGE, pages } from "./pages.js";
@@ -20,7 +20,7 @@ export async function feed(name) {
   const url = (...rest) => path("feeds", name, ...rest);
   const summary = make("span", { class: "quiet" });
   const list = pages(["#ID", "#Time", "Key", "#Revision", "Entry", ""], async (query) => {
-    const [info, { entries, next }] = await Promise.all([get(url("info")), get(url("entries") + query)]);
+    const [info, { entries, next }] = await Promise.all([get(url("info")), getExact(url("entries") + query)]);
     summary.textContent = describeFeed(info);
     return { items: entries, next: from(next) };
   }, ({ eid, time_ms, key, revision, value, readable }) => [
@@ -37,7 +37,7 @@ export async function timeline(name) {
   const feedName = (feed) => Array.isArray(feed) ? binaryPreview() : feed;
   const summary = make("span", { class: "quiet" });
   const list = pages(["#Time", "Feed", "#ID", "Entry"], async (query) => {
-    const [{ entries, next }, { unread, capped }] = await Promise.all([get(url() + query), get(url("unread"))]);
+    const [{ entries, next }, { unread, capped }] = await Promise.all([getExact(url() + query), get(url("unread"))]);
     summary.textContent = `${unread.toLocaleString()}${capped ? " or more" : ""} unread.`;
     return { items: entries, next: next && `&cursor=${next}` };
   }, ({ feed, eid, time_ms, value, readable }) => [time_ms === null ? "" : time(time_ms, "medium"), feedName(feed), String(eid),

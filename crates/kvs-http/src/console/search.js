@@ -1,6 +1,6 @@
 // The Search view: a search box, or queries in the query language.
 
-import { get, orNull, path } from "./api.js";
+import { get, getExact, orNull, path } from "./api.js";
 import { field, form, make, panel, short, table } from "./dom.js";
 import { loader } from "./loader.js";
 
@@ -20,7 +20,7 @@ export function show(view) {
   } });
 
   const results = loader("The search results", async (name, parameters) => {
-    const { total, hits } = await get(`${path("indexes", name, "documents")}?highlight&limit=20&${new URLSearchParams(parameters)}`);
+    const { total, hits } = await getExact(`${path("indexes", name, "documents")}?highlight&limit=20&${new URLSearchParams(parameters)}`);
     return [make("p", {}, `${total.toLocaleString()} found`), hits.length ? table(["Key", "Document"], hits.map((hit) => [
       hit.key,
       make("div", {}, Object.entries(hit.highlights).map(([name, part]) => make("p", {}, `${name}: `, marked(part))),
