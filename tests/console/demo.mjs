@@ -17,6 +17,10 @@ await page.waitForFunction(() => {
 await page.getByRole("heading", { name: "English Premier League" }).waitFor();
 await page.getByText("Season 2015/16").waitFor();
 
+const badges = Object.fromEntries(await page.locator("td.team").evaluateAll((cells) => cells.map((it) => [it.textContent, it.dataset.initials])));
+assert.deepEqual([badges.Arsenal, badges["Manchester City"], badges["Manchester United"]], ["ARS", "MCI", "MUN"]);
+assert.equal(new Set(Object.values(badges)).size, 20);
+
 // The table and the matches share the first screen: side by side on a laptop, and stacked on a phone.
 for (const [width, height] of [[1280, 720], [390, 844]]) {
   await page.setViewportSize({ width, height });
