@@ -30,7 +30,7 @@ pub struct Counts {
     /// The records that replaced an earlier record of the file, or stored data.
     #[serde(skip_serializing_if = "is_zero")]
     pub replaced: u64,
-    /// The records that were left out, because their key was taken.
+    /// The records that were left out, because their key was taken or they were invalid.
     #[serde(skip_serializing_if = "is_zero")]
     pub skipped: u64,
 }
@@ -44,6 +44,11 @@ impl Counts {
             OnRepeat::Skip => Self { skipped: taken, ..all },
             OnRepeat::Merge => Self { merged: taken, ..all },
         }
+    }
+
+    /// Adds the `invalid` records, which were skipped.
+    pub(crate) fn with_invalid(self, invalid: u64) -> Self {
+        Self { records: self.records + invalid, skipped: self.skipped + invalid, ..self }
     }
 }
 

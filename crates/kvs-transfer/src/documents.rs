@@ -10,10 +10,15 @@ use kvs::Column;
 use kvs_frontend::error::{Failure, Result};
 use serde_json::{Map, Value};
 
-use crate::columns::{Known, Misfit, Plan, ReadOptions, Survey, number, untyped, visit};
-use crate::counts::Repeats;
+use crate::columns::{
+    Known, Misfit, Plan, ReadOptions, RowOptions, Survey, number, untyped, visit,
+};
+use crate::counts::{Counts, OnRepeat, Repeats};
 use crate::coverage::{Coverage, Indexed};
+use crate::invalid::{InvalidRow, InvalidRows};
 use crate::records::{Keyed, Position, Record, RecordFile, Source, Totals, is_same_name, kind};
+
+const UNCHANGED: &str = "; nothing was changed";
 
 /// The documents of a file.
 pub struct Documents {
@@ -22,7 +27,10 @@ pub struct Documents {
     plan: Plan,
     key: Vec<String>,
     has_untyped_keys: bool,
-    /// The number of documents.
+    skip_invalid: bool,
+    /// The number of invalid records that [`check`](Self::check) has found.
+    invalid: u64,
+    /// The number of documents, without those invalid records.
     pub count: usize,
     /// Notes for the user on the column types, and on how ambiguous input was interpreted.
     pub notes: Vec<String>,
@@ -41,12 +49,17 @@ impl Documents {
     ///
     /// # Errors
     /// Fails if the file is unreadable or malformed.
-    pub fn read(source: Source, known: Known, options: ReadOptions) -> Result<Self> {
+    pub fn read(
+        source: Source,
+        known: Known,
+        options: ReadOptions,
+        rows: RowOptions,
+    ) -> Result<Self> {
         let (name, key) = (source.name().to_owned(), known.key.clone());
         let refused = |problem| Failure::Refused(format!("{name}: {problem}"));
         let spec = Keyed::new(&key).at(options.records.clone());
         let mut file = spec.open(source).map_err(refused)?;
-        let mut survey = Survey::new(known, options, file.delimiter());
+        let mut survey = Survey::new(known, options, file.delimiter()).with_units(rows.durations);
         let (mut count, mut totals, mut renamed) = (0, Totals::default(), BTreeSet::new());
         for record in file.records() {
             let mut record = record.map_err(refused)?;
@@ -62,8 +75,18 @@ impl Documents {
             )
         }));
         notes.extend(totals.note());
-        let plan = survey.finish(&mut notes).map_err(refused)?;
-        Ok(Self { name, file, plan, key, has_untyped_keys: false, count, notes })
+        let plan = survey.finish(&mut notes).map_err(|problem| refused(problem + UNCHANGED))?;
+        Ok(Self {
+            name,
+            file,
+            plan,
+            key,
+            has_untyped_keys: false,
+            skip_invalid: rows.skip_invalid,
+            invalid: 0,
+            count,
+            notes,
+        })
     }
 
     /// Makes keys independent of the column types, for a search index, which doesn't remember them.
@@ -77,25 +100,36 @@ impl Documents {
         &self.plan.types
     }
 
+    /// Returns what became of the file's records, of which `added` had a new key.
+    pub fn counts(&self, added: u64) -> Counts {
+        Counts::new(self.count as u64, added, OnRepeat::Replace).with_invalid(self.invalid)
+    }
+
     /// Reads the documents from the start of the file.
     pub fn iter(&self) -> impl Iterator<Item = Result<Document>> + Send {
-        self.file.records().map(|record| {
-            record
-                .and_then(|record| self.document(record))
-                .map_err(|problem| self.refused(&problem))
+        self.file.records().filter_map(|record| match record.map(|record| self.document(record)) {
+            Ok(Ok(document)) => Some(Ok(document)),
+            Ok(Err(_)) if self.skip_invalid => None,
+            Ok(Err(row)) => Some(Err(self.refused(&row.to_string()))),
+            Err(problem) => Some(Err(self.refused(&problem))),
         })
     }
 
-    fn document(&self, Record { position, mut fields }: Record) -> Result<Document, String> {
+    fn document(&self, Record { position, mut fields }: Record) -> Result<Document, InvalidRow> {
         respell_key(&mut fields, &self.key);
         let key = |fields: &mut Map<String, Value>| {
             let parts = self.key.iter().map(|name| key_part(fields, name));
-            parts.collect::<Result<Vec<_>, _>>().map_err(|problem| format!("{position} {problem}"))
+            parts.collect::<Result<Vec<_>, _>>().map_err(|problem| InvalidRow {
+                position,
+                problem: format!("the record {problem}"),
+            })
         };
         let written = self.has_untyped_keys.then(|| key(&mut fields)).transpose()?;
         let misfits = self.plan.convert(position, &mut fields);
-        if let Some(Misfit { problem, .. }) = misfits.iter().find(|misfit| misfit.is_declared) {
-            return Err(format!("{problem}; if it marks a missing value, pass it to --null"));
+        if let Some(Misfit { row, .. }) = misfits.iter().find(|misfit| misfit.is_declared) {
+            let problem =
+                format!("{}; if it marks a missing value, pass it to --null", row.problem);
+            return Err(InvalidRow { position, problem });
         }
         let converted = key(&mut fields)?;
         let key = match written {
@@ -118,21 +152,34 @@ impl Documents {
         mut each: impl FnMut(&mut Document) -> Result<(), String>,
     ) -> Result {
         let mut repeats = Repeats::default();
-        let mut misfits = BTreeMap::<String, (String, usize)>::new();
+        let mut misfits = BTreeMap::<String, (InvalidRow, u64)>::new();
         let mut coverage = Coverage::new(indexes);
-        for document in self.iter() {
-            let mut document = document?;
+        let mut invalid = InvalidRows::default();
+        for record in self.file.records() {
+            let record = record.map_err(|problem| self.refused(&problem))?;
+            let mut document = match self.document(record) {
+                Ok(document) => document,
+                Err(row) => {
+                    invalid.add(row);
+                    continue;
+                }
+            };
             each(&mut document)
                 .map_err(|problem| self.refused(&format!("{}: {problem}", document.position)))?;
             repeats.add(document.position, digest(&document.key));
             coverage.add(&mut document.fields, &document.position);
-            for Misfit { column, problem, .. } in document.misfits {
-                misfits.entry(column).or_insert((problem, 0)).1 += 1;
+            for Misfit { column, row, .. } in document.misfits {
+                misfits.entry(column).or_insert((row, 0)).1 += 1;
             }
         }
-        self.notes.extend(misfits.into_values().map(|(problem, count)| {
-            let more = if count > 1 { format!(" (and {} more like this)", count - 1) } else { String::new() };
-            format!("{problem}{more}; it is kept as it is, and range queries skip it; --null drops such values")
+        self.invalid = invalid.count;
+        self.count = self.count.saturating_sub(invalid.count as usize);
+        let skipped = invalid.check(self.count as u64, self.skip_invalid);
+        let skipped = skipped.map_err(|problem| self.refused(&(problem + UNCHANGED)))?;
+        self.notes.extend(skipped);
+        self.notes.extend(misfits.into_values().map(|(row, count)| {
+            let problem = row.summary(count);
+            format!("{problem}; it is kept as it is, and range queries skip it; --null drops such values")
         }));
         self.notes.extend(coverage.notes());
         let effect = "documents are replaced by a later one with the same key";

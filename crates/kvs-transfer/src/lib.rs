@@ -19,8 +19,10 @@ pub mod coverage;
 #[doc(hidden)]
 pub mod documents;
 pub mod export;
+mod gzip;
 #[doc(hidden)]
 pub mod hyperloglog;
+mod invalid;
 #[doc(hidden)]
 pub mod location;
 #[doc(hidden)]

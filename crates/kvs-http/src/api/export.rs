@@ -1,6 +1,7 @@
 //! `/v1/export` and `/v1/import`: an entity as a CSV or JSON Lines file.
 
-use std::io::{Seek, Write};
+use std::fs::File;
+use std::io::Write;
 use std::sync::{Arc, LazyLock};
 
 use axum::body::Body;
@@ -8,11 +9,11 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::env::blocking;
-use kvs::{Database, Kvs};
+use kvs::{Database, Kvs, ReserveGuard};
 use kvs_frontend::access::check_key;
 use kvs_frontend::access::users::{Right, User};
 use kvs_frontend::error::Failure;
-use kvs_transfer::columns::{self, ReadOptions};
+use kvs_transfer::columns::{self, ReadOptions, RowOptions};
 use kvs_transfer::counts::{Counts, is_zero};
 use kvs_transfer::export::{self, Format, ImportOptions, KeyRights, Selection};
 use kvs_transfer::progress::Progress;
@@ -29,7 +30,7 @@ use crate::route::{Needs, Parameter, PathKey, Route};
 use crate::tokens::Scope;
 use crate::transfer::Transfer;
 
-/// The largest body of an import.
+/// The largest body of an import, before and after decompression.
 const BODY_BYTES_MAX: u64 = 16 << 30;
 
 /// Limits the imports that parse and write at the same time, each of which holds a batch and its largest record.
@@ -48,7 +49,7 @@ struct Imported {
     /// The records that replaced an earlier record of the file or stored data, if any.
     #[serde(default, skip_serializing_if = "is_zero")]
     replaced: u64,
-    /// The records that were left out because their key was taken, if any.
+    /// The records that were left out because their key was taken or they were invalid, if any.
     #[serde(default, skip_serializing_if = "is_zero")]
     skipped: u64,
     /// The type of the entity.
@@ -92,7 +93,7 @@ static TYPE_HELP: LazyLock<String> = LazyLock::new(|| {
 /// Returns the routes, in the order in which their examples run.
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        Route::post("/v1/import/{name}", "import_entity", "Imports the body: an export, or any CSV, JSON or JSON Lines file", import)
+        Route::post("/v1/import/{name}", "import_entity", "Imports the body: an export, or any CSV, JSON or JSON Lines file, which may be compressed with gzip", import)
             .keyed(PathKey::Entity)
             .with(&[
                 Parameter::string("as", TYPE_HELP.as_str()),
@@ -107,6 +108,8 @@ pub(crate) fn routes() -> Vec<Route> {
                 Parameter::string("type", "declares a column's type, e.g. zip=string").repeatable(),
                 Parameter::string("date_order", "dmy, mdy or ymd; inferred by default").one_of(&["dmy", "mdy", "ymd"]),
                 Parameter::string("decimal", "point or comma; inferred by default").one_of(&["point", "comma"]),
+                Parameter::string("durations", "whether a duration such as 1:30 is minutes and seconds, or hours and minutes").one_of(&["m:s", "h:m"]),
+                Parameter::flag("skip_invalid", "skips and counts rows without a member, score or key, or with a value such as DNF that doesn't fit a declared type"),
                 Parameter::string("null", "text that marks a missing value"),
                 Parameter::string("records", "where a JSON object has its records, e.g. data.players"),
                 Parameter::flag("replace", "replaces all entries of a leaderboard, a zset or a board's period in one step"),
@@ -201,6 +204,9 @@ async fn import(
     let list = |names: Option<String>| {
         names.iter().flat_map(|it| it.split(',')).map(str::to_owned).collect()
     };
+    let mut rows = RowOptions::default();
+    rows.durations = parameters.parse("durations")?;
+    rows.skip_invalid = parameters.flag("skip_invalid")?;
     let options = ImportOptions {
         kind: parameters.take("as"),
         member: parameters.take("member"),
@@ -215,11 +221,18 @@ async fn import(
         period: parameters.parse("period")?,
         allow_future: parameters.flag("allow_future")?,
         read: read_options(&mut parameters).map_err(ApiError::bad_request)?,
+        rows,
         rights: Some(Arc::new(UserRights(user, kvs.selected_database()))),
     };
-    let source = spool(&kvs, &transfer, body).await.map_err(ApiError::from_failure)?;
+    let guard = kvs.reserve_guard().await?;
+    let file = spool(guard, &transfer, body).await.map_err(ApiError::from_failure)?;
     // The semaphore is never closed.
-    let _running = IMPORTS.acquire().await.ok();
+    let running = IMPORTS.acquire().await.ok();
+    // The thread holds the permit, because it continues to decompress if the client disconnects.
+    let open =
+        move || (Source::open_within("the body", file, BODY_BYTES_MAX, Some(guard)), running);
+    let (source, _running) = blocking(open).await;
+    let source = source.map_err(ApiError::from_failure)?;
     let imported = export::import(&kvs, &name, source, options, Progress::default()).await;
     let imported = imported.map_err(ApiError::from_failure)?;
     let kind = imported.kind.to_owned();
@@ -241,11 +254,11 @@ fn read_options(parameters: &mut Parameters) -> Result<ReadOptions, String> {
 }
 
 /// Copies the body to a temporary file, because an import reads it more than once.
-async fn spool(kvs: &Kvs, transfer: &Transfer, body: Body) -> Result<Source, Failure> {
+async fn spool(guard: ReserveGuard, transfer: &Transfer, body: Body) -> Result<File, Failure> {
     let failed = |source| Failure::input("cannot receive the body; nothing was done", source);
     let (mut chunks, mut bytes) = (transfer.receive(body), 0);
     let file = blocking(tempfile::tempfile).await.map_err(failed)?;
-    let mut file = kvs.reserve_guard().await?.guard(file);
+    let mut file = guard.guard(file);
     while let Some(chunk) = chunks.try_next().await.map_err(failed)? {
         bytes += chunk.len() as u64;
         if bytes > BODY_BYTES_MAX {
@@ -256,6 +269,5 @@ async fn spool(kvs: &Kvs, transfer: &Transfer, body: Body) -> Result<Source, Fai
         }
         file = blocking(move || file.write_all(&chunk).map(|()| file)).await.map_err(failed)?;
     }
-    file.rewind().map_err(failed)?;
-    blocking(move || Source::open("the body", file.into_inner())).await
+    Ok(file.into_inner())
 }

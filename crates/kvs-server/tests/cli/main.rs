@@ -27,6 +27,7 @@ mod output;
 mod parity;
 mod rdb;
 mod record;
+mod results;
 mod search;
 mod serve;
 mod sorted;

@@ -68,7 +68,7 @@ fn a_file_of_redis_moves_into_a_server() {
 }
 
 /// Returns a file without a checksum.
-fn file(body: &[u8]) -> Vec<u8> {
+pub(crate) fn file(body: &[u8]) -> Vec<u8> {
     [&b"VALKEY080"[..], body, b"\xFF\0\0\0\0\0\0\0\0"].concat()
 }
 
@@ -104,7 +104,8 @@ fn other_files_are_identified() {
     let store = Store::new();
     let valid = file(b"\0\x01k\x01v");
     for (bytes, code, error) in [
-        (&b"\x1F\x8B\x08"[..], 1, "gzip -dc"),
+        (&b"\x1F\x8B\x08"[..], 1, "the gzip file is truncated or damaged"),
+        (b"BZh9", 1, "bzip2 -dc"),
         (b"*2\r\n$6\r\nSELECT\r\n", 1, "append-only file"),
         (b"REDIS0099\xFF", 1, "unknown RDB version 99"),
         (

@@ -90,7 +90,7 @@ fn check_first(store: &Store) {
     };
     store.kvs("table create t --key id --unique name").done();
     for (odd, problem) in [
-        (",Ann", "odd.csv: line 502 has no field \"id\""),
+        (",Ann", "odd.csv: line 502: the record has no field \"id\""),
         ("501,Player 7", "odd.csv: line 502: line 8 has the same name"),
     ] {
         store.write("odd.csv", rows(odd));

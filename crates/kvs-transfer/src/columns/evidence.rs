@@ -1,19 +1,20 @@
 //! Sums up the values of one column, in constant space.
 
+use std::cmp::Ordering;
+
 use kvs::{ColumnType, DateOrder, DecimalMark};
 use kvs_frontend::parse::date::{ORDERS, Spelled};
 use kvs_frontend::parse::is_digits;
 use serde_json::Value;
 
-use super::{is_marker, number};
+use super::duration_evidence::DurationEvidence;
+use super::number::{self, MARKS};
+use super::{example, is_marker};
 use crate::records::Position;
 
-const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 /// Words in the name of a column whose values identify something.
 const IDENTIFIER_WORDS: [&str; 8] =
     ["build", "code", "id", "patch", "release", "section", "ver", "version"];
-/// The number of characters of a value that a note quotes.
-const EXAMPLE_CHARS_MAX: usize = 60;
 
 /// What the values of a column could be.
 #[derive(Default)]
@@ -36,6 +37,7 @@ pub(super) struct Evidence {
     pub(super) has_months: bool,
     pub(super) fraction_digits: u8,
     pub(super) has_identifiers: bool,
+    pub(super) durations: DurationEvidence,
     versions: Versions,
     /// The first value whose meaning depends on the decimal mark, and on the date order.
     pub(super) ambiguous_number: Option<String>,
@@ -70,6 +72,7 @@ impl Evidence {
     }
 
     fn add_text(&mut self, position: Position, text: &str) {
+        self.durations.add(position, text);
         if number::is_identifier(text) {
             self.has_identifiers = true;
         } else if ["true", "false"].iter().any(|word| word.eq_ignore_ascii_case(text)) {
@@ -122,6 +125,24 @@ impl Evidence {
     /// Returns the decimal marks under which the most values are numbers.
     pub(super) fn marks(&self) -> Vec<DecimalMark> {
         self.best(MARKS, self.numbers)
+    }
+
+    /// Like [`marks`](Self::marks), for a column that is numeric however few of its values are numbers.
+    pub(super) fn numeric_marks(&self) -> Vec<DecimalMark> {
+        let [by_point, by_comma] = self.numbers;
+        match by_point.cmp(&by_comma) {
+            Ordering::Greater => vec![DecimalMark::Point],
+            Ordering::Less => vec![DecimalMark::Comma],
+            Ordering::Equal => self.durations.mark.map_or(MARKS.to_vec(), |mark| vec![mark]),
+        }
+    }
+
+    /// Returns whether most values are durations or seconds. Times such as `15:00` count only if durations `are_expected`.
+    pub(super) fn suggests_durations(&self, are_expected: bool) -> bool {
+        let numbers = self.numbers.into_iter().max().unwrap_or_default();
+        self.durations.count > 0
+            && (self.durations.count + numbers) * 2 > self.values
+            && (are_expected || numbers > 0 || self.durations.is_unlike_clock)
     }
 
     /// Returns the orders under which the most values are dates.
@@ -197,9 +218,4 @@ impl Versions {
             self.example.get_or_insert_with(|| example(text));
         }
     }
-}
-
-/// Shortens a value for a note.
-pub(super) fn example(text: &str) -> String {
-    text.chars().take(EXAMPLE_CHARS_MAX).collect()
 }

@@ -1,10 +1,12 @@
 //! Column types: inferring them from a file, and converting values to them.
 //!
-//! - [`number`] and [`date`] parse the spellings of values.
-//! - `evidence` sums up the values of a column, and `plan` decides on the types of a file.
+//! - [`number`], `duration` and [`date`] parse the spellings of values.
+//! - `evidence` and `duration_evidence` sum up the values of a column, and `plan` decides on the types of a file.
 //! - [`untyped`] reads CSV for tables that have records but no types.
 //! - [`query`] converts the values in queries, and `range_warning` detects ranges that are compared as strings.
 
+mod duration;
+mod duration_evidence;
 mod evidence;
 pub mod number;
 mod plan;
@@ -18,8 +20,11 @@ use kvs::{Column, ColumnType, DateOrder, DecimalMark};
 use kvs_frontend::parse::date;
 use serde_json::{Map, Value};
 
-pub use plan::{Known, Misfit, Plan, ReadOptions, Survey};
+pub use duration::DurationUnits;
+pub use plan::{Known, Misfit, Plan, ReadOptions, RowOptions, Survey};
 
+/// The number of characters of a value that a note quotes.
+const EXAMPLE_CHARS_MAX: usize = 60;
 /// Markers for a missing value.
 const MISSING_MARKERS: [&str; 10] =
     ["", "-", "–", "NA", "N/A", "n/a", "#N/A", "NaN", "null", "NULL"];
@@ -53,14 +58,14 @@ pub fn declared(text: &str) -> Result<Column, String> {
     let (kind, notation) = text.split_once(':').unwrap_or((&text, ""));
     let mut column = Column::declared(match kind {
         "integer" | "int" => ColumnType::Integer,
-        "number" | "float" => ColumnType::Number,
+        "number" | "float" | "duration" => ColumnType::Number,
         "boolean" | "bool" => ColumnType::Boolean,
         "date" => ColumnType::Date,
         "datetime" | "date-time" => ColumnType::DateTime,
         "string" | "text" => ColumnType::String,
         _ => {
             return Err(format!(
-                "unknown type {kind:?}; the types are integer, number, boolean, date, datetime and string"
+                "unknown type {kind:?}; the types are integer, number, duration, boolean, date, datetime and string"
             ));
         }
     });
@@ -111,7 +116,10 @@ pub fn convert(column: &Column, value: &Value) -> Option<Value> {
 fn parse(column: &Column, text: &str) -> Option<Value> {
     let number = || {
         let number = number::parse(text, column.decimal_mark.unwrap_or(DecimalMark::Point));
-        number.filter(|_| column.is_declared || !number::is_identifier(text))
+        match column.is_declared {
+            true => number.or_else(|| duration::seconds(text, None)),
+            false => number.filter(|_| !number::is_identifier(text)),
+        }
     };
     let date = || date::parse(text, column.date_order);
     Some(match column.kind {
@@ -122,6 +130,11 @@ fn parse(column: &Column, text: &str) -> Option<Value> {
         ColumnType::DateTime => date()?.date_time(column).into(),
         _ => text.into(),
     })
+}
+
+/// Returns whether a column holds only numbers. Such a column reads durations as seconds.
+fn is_declared_numeric(column: &Column) -> bool {
+    column.is_declared && column.kind.is_numeric()
 }
 
 fn boolean(text: &str) -> Option<bool> {
@@ -135,6 +148,11 @@ fn boolean(text: &str) -> Option<bool> {
 /// Names a type in a sentence, as in "is not a date".
 fn described(kind: ColumnType) -> String {
     format!("{} {kind}", if kind == ColumnType::Integer { "an" } else { "a" })
+}
+
+/// Shortens a value for a note.
+fn example(text: &str) -> String {
+    text.chars().take(EXAMPLE_CHARS_MAX).collect()
 }
 
 /// Calls `each` for the values at `path`, which is a member's name or a dotted path through objects and lists.

@@ -4,6 +4,7 @@ use kvs::DecimalMark;
 use kvs_frontend::parse::is_digits;
 use serde_json::Number;
 
+pub(super) const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 /// 2^53. Integers below this are exact as `f64`.
 const EXACT_INTEGER_MAX: f64 = 9_007_199_254_740_992.0;
 /// The hyphen, the minus sign and the en dash.
@@ -17,10 +18,7 @@ pub fn parse(text: &str, mark: DecimalMark) -> Option<Number> {
     if let Ok(integer) = text.parse::<i64>() {
         return Some(integer.into());
     }
-    let (sign, text) = match text.strip_prefix(MINUS_SIGNS) {
-        Some(rest) => ("-", rest),
-        None => ("", text.strip_prefix('+').unwrap_or(text)),
-    };
+    let (sign, text) = split_sign(text);
     let (decimal, group) = match mark {
         DecimalMark::Point => ('.', ','),
         DecimalMark::Comma => (',', '.'),
@@ -44,6 +42,14 @@ pub fn parse(text: &str, mark: DecimalMark) -> Option<Number> {
             .ok();
     }
     Number::from_f64(format!("{sign}0{whole}.{fraction}0{exponent}").parse().ok()?)
+}
+
+/// Returns `-` or an empty string, and the text after its sign.
+pub(super) fn split_sign(text: &str) -> (&'static str, &str) {
+    match text.strip_prefix(MINUS_SIGNS) {
+        Some(rest) => ("-", rest),
+        None => ("", text.strip_prefix('+').unwrap_or(text)),
+    }
 }
 
 /// Removes the thousands separators from digits in groups of three.

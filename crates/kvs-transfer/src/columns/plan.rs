@@ -11,9 +11,11 @@ use kvs_frontend::parse::date;
 use kvs_frontend::parse::date::ORDERS;
 use serde_json::{Map, Value};
 
-use super::evidence::{Evidence, example};
+use super::duration::{self, DurationUnits};
+use super::evidence::Evidence;
 use super::untyped::Untyped;
-use super::{convert, described, is_marker, number, visit};
+use super::{convert, described, example, is_declared_numeric, is_marker, number, visit};
+use crate::invalid::InvalidRow;
 use crate::records::{Position, Record};
 
 /// The maximum number of columns whose types are inferred. Further ones keep their values as they are.
@@ -34,13 +36,25 @@ pub struct ReadOptions {
     pub records: Option<String>,
 }
 
-/// What the table or search index that receives a file knows about its columns.
+/// The user's choices on rows that would otherwise stop an import.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RowOptions {
+    /// How to read a duration such as `1:30` in a numeric column.
+    pub durations: Option<DurationUnits>,
+    /// Whether to skip and count the rows that lack a member, a score or a key, or that don't fit a declared type.
+    pub skip_invalid: bool,
+}
+
+/// What the table, ranking or search index that receives a file knows about its columns.
 #[derive(Clone, Default)]
 pub struct Known {
     pub types: BTreeMap<String, Column>,
     pub key: Vec<String>,
     /// The fields of all indexes.
     pub indexed: BTreeSet<String>,
+    /// The columns of a score, which are numeric whatever the file holds.
+    pub scores: Vec<String>,
     /// Whether columns without a known type are read cell by cell, instead of getting a type.
     pub is_untyped: bool,
     /// Whether stored records fix the format of date-times.
@@ -69,6 +83,14 @@ impl Survey {
             empty: BTreeSet::new(),
             untyped: delimiter.filter(|_| known.is_untyped).map(Untyped::new),
             nested,
+            durations: BTreeSet::new(),
+            units: None,
+            scores: known
+                .scores
+                .iter()
+                .filter(|name| !options.types.contains_key(*name))
+                .cloned()
+                .collect(),
             nulls: options.nulls.clone(),
             is_csv: delimiter.is_some(),
         };
@@ -76,6 +98,12 @@ impl Survey {
         let usual_mark =
             if delimiter == Some(b';') { DecimalMark::Comma } else { DecimalMark::Point };
         Self { plan, known, options, usual_mark, evidence: BTreeMap::new() }
+    }
+
+    /// Sets the units of ambiguous durations.
+    pub fn with_units(mut self, units: Option<DurationUnits>) -> Self {
+        self.plan.units = units;
+        self
     }
 
     pub fn add(&mut self, Record { position, mut fields }: Record) {
@@ -103,6 +131,7 @@ impl Survey {
     ///
     /// # Errors
     /// Fails if the order of dates in a key is ambiguous, because a second import couldn't replace the records.
+    /// Also fails if a duration in a numeric column would be misread.
     pub fn finish(mut self, notes: &mut Vec<String>) -> Result<Plan, String> {
         let all = || self.evidence.values();
         let file = Notation {
@@ -117,6 +146,9 @@ impl Survey {
                     inferred.extend(
                         (known != Some(column.kind)).then(|| format!("{name}: {}", column.kind)),
                     );
+                    if self.reads_durations(name, evidence, &column, &mut warnings)? {
+                        self.plan.durations.insert(name.clone());
+                    }
                     self.plan.types.insert(name.clone(), column);
                 }
                 None if self.plan.is_csv && evidence.markers > 0 => {
@@ -151,7 +183,10 @@ impl Survey {
         let (declared, known) = (self.options.types.get(name), self.known.types.get(name));
         let chosen = declared.and_then(|column| column.decimal_mark).or(self.options.decimal_mark);
         let hints = hints(known, |column| column.decimal_mark, file.mark);
-        let mark = chosen.or(pick(&evidence.marks(), hints));
+        let is_score = self.plan.scores.contains(name);
+        let is_numeric = is_score || declared.or(known).is_some_and(is_declared_numeric);
+        let marks = if is_numeric { evidence.numeric_marks() } else { evidence.marks() };
+        let mark = chosen.or(pick(&marks, hints));
         let read_mark = mark.unwrap_or(self.usual_mark);
         let mut column = match declared.or(known) {
             Some(column) if column.is_declared => *column,
@@ -160,6 +195,15 @@ impl Survey {
                 ColumnType::Date if evidence.has_time => ColumnType::DateTime,
                 kind => kind,
             }),
+            None if is_score => {
+                let has_fractions =
+                    evidence.has_fractions(read_mark) || evidence.durations.mark.is_some();
+                Column::declared(if has_fractions {
+                    ColumnType::Number
+                } else {
+                    ColumnType::Integer
+                })
+            }
             None => match self.infer(name, evidence, read_mark, notes) {
                 Some(kind) => Column::inferred(kind),
                 None => return Ok(None),
@@ -202,6 +246,33 @@ impl Survey {
             };
         }
         Ok(Some(column))
+    }
+
+    /// Returns whether a column has durations to convert. They are never inferred, because `2:10:30` may be a time of day.
+    fn reads_durations(
+        &self,
+        name: &str,
+        evidence: &Evidence,
+        column: &Column,
+        notes: &mut Vec<String>,
+    ) -> Result<bool, String> {
+        if is_declared_numeric(column) {
+            evidence.durations.check(name, column.kind, self.plan.units)?;
+            let has_durations = evidence.durations.count > 0;
+            notes.extend(
+                has_durations.then(|| format!("{name} has durations, which are stored as seconds")),
+            );
+            return Ok(has_durations);
+        }
+        let are_expected = self.plan.units.is_some();
+        let is_open =
+            are_expected || column.kind.is_numeric() || !self.known.types.contains_key(name);
+        if is_open && !column.is_declared && evidence.suggests_durations(are_expected) {
+            notes.push(format!(
+                "{name} has times, which are kept as strings; to store durations as seconds, pass --type {name:?}=duration"
+            ));
+        }
+        Ok(false)
     }
 
     /// Returns the order of a column's dates, or `None` if it doesn't matter.
@@ -272,6 +343,10 @@ impl Survey {
         if count == evidence.values || !is_key && self.known.indexed.contains(name) {
             return Some(kind);
         }
+        // A duration doesn't mark a missing value, so it gets another note.
+        if evidence.durations.count > 0 && kind.is_numeric() {
+            return Some(ColumnType::String);
+        }
         notes.push(match &evidence.first_string {
             Some((position, text)) => format!(
                 "{position}: {text:?} is not {}, so {name} holds strings; if it marks a missing value, pass \
@@ -327,6 +402,11 @@ pub struct Plan {
     pub types: BTreeMap<String, Column>,
     /// The CSV columns that have only markers for missing values.
     empty: BTreeSet<String>,
+    /// The columns whose durations become seconds.
+    durations: BTreeSet<String>,
+    units: Option<DurationUnits>,
+    /// The scores without a declared type. They have no misfits, because a ranking may accept more, such as `inf`.
+    scores: BTreeSet<String>,
     untyped: Option<Untyped>,
     /// The dotted names of the nested fields that get a type.
     nested: BTreeSet<String>,
@@ -338,8 +418,8 @@ pub struct Plan {
 pub struct Misfit {
     pub column: String,
     pub(crate) is_declared: bool,
-    /// A sentence that names the position, the value and the type.
-    pub problem: String,
+    /// Names the position, the value and the type.
+    pub(crate) row: InvalidRow,
 }
 
 impl Plan {
@@ -358,21 +438,25 @@ impl Plan {
                 if self.is_csv && text.trim().len() < text.len() {
                     *text = text.trim().to_owned();
                 }
+                if self.durations.contains(name)
+                    && let Some(seconds) = duration::seconds(text, self.units)
+                {
+                    *value = seconds.into();
+                }
             }
             match (self.types.get(name), &self.untyped) {
                 (Some(column), _) if column.kind == ColumnType::String && value.is_string() => {}
                 (Some(column), _) => match convert(column, value) {
                     Some(converted) => *value = converted,
+                    None if self.scores.contains(name) => {}
                     None => {
                         let text = value.as_str().map_or_else(|| value.to_string(), example);
-                        let problem = format!(
-                            "{position}: {text:?} in {name} is not {}",
-                            described(column.kind)
-                        );
+                        let problem =
+                            format!("{text:?} in {name} is not {}", described(column.kind));
                         misfits.push(Misfit {
                             column: name.to_owned(),
                             is_declared: column.is_declared,
-                            problem,
+                            row: InvalidRow { position, problem },
                         });
                     }
                 },

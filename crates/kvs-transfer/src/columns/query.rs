@@ -10,7 +10,7 @@ use kvs_frontend::parse::date::{self, ORDERS, Parsed, Spelled};
 use kvs_frontend::parse::is_digits;
 use serde_json::Value;
 
-use super::{boolean, convert, described, number};
+use super::{boolean, convert, described, duration, is_declared_numeric, number};
 
 /// Reads a word for a column without a type.
 pub type Plain = fn(&str) -> Value;
@@ -134,7 +134,7 @@ impl Field<'_> {
             },
             _ if quoted(word).is_some() => None,
             _ if number::is_identifier(word) && !self.column.is_declared => None,
-            _ => self.literal(word),
+            _ => self.duration(word)?.or_else(|| self.literal(word)),
         };
         Ok(value.unwrap_or(Value::String(text)))
     }
@@ -159,8 +159,11 @@ impl Field<'_> {
                 let is_string = kind == ColumnType::String
                     || quoted(word).is_some()
                     || kind.is_temporal() && is_iso_like(word);
-                let value =
-                    if is_string { Some(unquoted(word).into()) } else { self.literal(word) };
+                let value = if is_string {
+                    Some(unquoted(word).into())
+                } else {
+                    self.duration(word)?.or_else(|| self.literal(word))
+                };
                 value.map(Some).ok_or_else(|| self.misfit(word))
             }
         };
@@ -169,6 +172,20 @@ impl Field<'_> {
         let period = to.filter(|word| kind.is_temporal() && is_iso_like(word));
         let end = end.or_else(|| period.map(|word| format!("{word}~")));
         Ok([bound(from, start)?, bound(to, end)?])
+    }
+
+    /// Reads a duration as seconds, if the column is declared as numeric.
+    fn duration(&self, word: &str) -> Result<Option<Value>, String> {
+        if !is_declared_numeric(&self.column) {
+            return Ok(None);
+        }
+        if duration::is_ambiguous(word) {
+            return Err(format!(
+                "{word:?} is ambiguous for {}; write {word}.0 for minutes and seconds, or {word}:00 for hours and minutes",
+                self.name
+            ));
+        }
+        Ok(duration::seconds(word, None).map(Value::Number))
     }
 
     /// Reads a number or a boolean, if the column holds those.

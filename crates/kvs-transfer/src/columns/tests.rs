@@ -21,7 +21,9 @@ pub(super) fn convert_column(
     records().for_each(|record| survey.add(record));
     let plan = survey.finish(&mut notes).unwrap();
     let converted = records().map(|Record { position, mut fields }| {
-        notes.extend(plan.convert(position, &mut fields).into_iter().map(|misfit| misfit.problem));
+        notes.extend(
+            plan.convert(position, &mut fields).into_iter().map(|misfit| misfit.row.to_string()),
+        );
         fields.remove("x").unwrap_or_default()
     });
     (converted.collect(), notes)

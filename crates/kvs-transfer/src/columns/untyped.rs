@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Number, Value};
 
-use super::evidence::example;
+use super::example;
 use super::is_missing_value;
 use crate::records::Position;
 

@@ -14,11 +14,13 @@ use serde::de::DeserializeOwned;
 use super::future::Horizon;
 use super::input::Input;
 use super::key_rights::KeyRights;
+use super::ranking::RankingColumns;
 use super::reader::{self, Records};
 use super::row::Row;
 use super::types;
-use crate::columns::ReadOptions;
+use crate::columns::{ReadOptions, RowOptions};
 use crate::counts::{Counts, OnRepeat, Repeats};
+use crate::invalid::InvalidRows;
 use crate::progress::{Progress, Update};
 use crate::records::{Position, Source, Totals};
 
@@ -54,6 +56,8 @@ pub struct ImportOptions {
     pub allow_future: bool,
     /// How to read the numbers and dates of a file that is not an export.
     pub read: ReadOptions,
+    /// How to treat the ambiguous durations and invalid rows of such a file.
+    pub rows: RowOptions,
     /// `None` if the store checks the rights itself.
     #[doc(hidden)]
     pub rights: Option<Arc<dyn KeyRights>>,
@@ -102,17 +106,26 @@ pub async fn import(
 ) -> Result<Imported> {
     let mut input = blocking(move || Input::open(source)).await?;
     let data_type = types::for_import(kvs, name, &input, &options).await?;
-    if input.description.is_some() && options.read != ReadOptions::default() {
-        let note = "the file is an export, so the options for types and notations were ignored";
+    let has_choices =
+        options.read != ReadOptions::default() || options.rows != RowOptions::default();
+    if input.description.is_some() && has_choices {
+        let note = "the file is an export, so the options for types, notations and invalid rows were ignored";
         input.notes.push(note.to_owned());
     }
     if input.description.is_none() && !data_type.reads_files_itself() {
         let options = options.clone();
-        input = blocking(move || input.find_records(&options).map(|()| input)).await?;
+        input = blocking(move || {
+            input.find_records(&options)?;
+            if data_type.options().contains(&"score") {
+                input.find_more_columns();
+            }
+            Ok::<_, Failure>(input)
+        })
+        .await?;
     }
     let (kvs, name) = (kvs.clone(), name.to_owned());
     let mut job = Job { kvs, name, options, input, progress };
-    let counts = data_type.import(&mut job).await?;
+    let counts = data_type.import(&mut job).await?.with_invalid(job.input.skipped);
     Ok(Imported { kind: data_type.name(), counts, notes: job.input.notes })
 }
 
@@ -144,6 +157,11 @@ pub(super) trait Importer: Clone + Send + Sync + 'static {
     /// keep their text.
     fn is_typed(&self, _column: &str) -> bool {
         false
+    }
+
+    /// Returns the columns of the member and the score, if the entity is a ranking.
+    fn ranking(&self) -> Option<RankingColumns> {
+        None
     }
 
     /// Parses the next row. The validation pass uses a clone of the importer.
@@ -201,9 +219,9 @@ impl Job {
         &mut self,
         importer: impl Importer,
     ) -> Result<(u64, Repeats, Records)> {
-        let (input, options) = (self.input.clone(), self.options.read.clone());
+        let (input, options) = (self.input.clone(), self.options.clone());
         let Validated { input, total, repeats, rows } =
-            blocking(move || validate(input, options, importer)).await?;
+            blocking(move || validate(input, &options, importer)).await?;
         self.input = input;
         self.progress.report(Update::Total(total));
         Ok((total, repeats, rows))
@@ -301,21 +319,34 @@ struct Validated {
 /// Parses the whole file.
 fn validate<I: Importer>(
     mut input: Input,
-    options: ReadOptions,
+    options: &ImportOptions,
     mut importer: I,
 ) -> Result<Validated> {
     let columns = importer.clone();
-    input.infer(options, Arc::new(move |column| columns.is_typed(column)))?;
+    input.infer(options, Arc::new(move |column| columns.is_typed(column)), importer.ranking())?;
     let (mut total, mut repeats, mut totals) = (0, Repeats::default(), Totals::default());
-    for row in input.rows().map_err(|problem| input.refused(problem))? {
-        if let (Ok((position, row)), None) = (&row, &input.description) {
-            totals.add(*position, row.strings());
+    let mut invalid = InvalidRows::default();
+    for row in input.checked_rows().map_err(|problem| input.refused(problem))? {
+        let (position, row) = match row.map_err(|problem| input.refused(problem))? {
+            Ok(row) => row,
+            Err(row) => {
+                invalid.add(row);
+                continue;
+            }
+        };
+        if input.description.is_none() {
+            totals.add(position, row.strings());
         }
         let (position, item) =
-            parse(&mut importer, row).map_err(|problem| input.refused(problem))?;
+            parse(&mut importer, Ok((position, row))).map_err(|problem| input.refused(problem))?;
         I::key(&item).into_iter().for_each(|key| repeats.add(position, key));
         total += 1;
     }
+    let note = invalid
+        .check(total, options.rows.skip_invalid)
+        .map_err(|problem| input.refused(problem))?;
+    input.skipped = invalid.count;
+    input.notes.extend(note);
     input.notes.extend(totals.note());
     let rows = input.rows().map_err(|problem| input.refused(problem))?;
     Ok(Validated { input, total, repeats, rows })

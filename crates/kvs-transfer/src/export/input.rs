@@ -1,5 +1,6 @@
 //! [`Input`]: the rows of an export, or of any other file of records.
 
+use std::collections::HashSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -8,10 +9,16 @@ use serde_json::{Map, Value};
 
 use super::description::Description;
 use super::import::ImportOptions;
+use super::ranking::RankingColumns;
 use super::reader::{self, Records};
 use super::row::{BASE64, Row};
-use crate::columns::{Known, Plan, ReadOptions, Survey};
-use crate::records::{Keyed, Record, RecordFile, Source, is_same_name};
+use crate::columns::{Known, Plan, Survey};
+use crate::invalid::InvalidRow;
+use crate::records::{Keyed, Position, Record, RecordFile, Source, is_same_name};
+
+/// The search for columns that the first record lacks ends after this many records, or bytes of names.
+const SAMPLE_RECORDS: usize = 1_000;
+const SAMPLE_BYTES: usize = 1 << 20;
 
 /// A column that a type needs: its default name, and the option that names another.
 #[derive(Clone, Copy)]
@@ -26,6 +33,10 @@ impl Role {
 /// Selects the CSV columns whose types are inferred.
 type IsTyped = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 
+/// The rows of a file, each of which may be invalid. Stop at the first outer error.
+type CheckedRows =
+    Box<dyn Iterator<Item = Result<Result<(Position, Row), InvalidRow>, String>> + Send>;
+
 /// A file to import. Its methods block.
 #[derive(Clone)]
 pub(super) struct Input {
@@ -34,9 +45,12 @@ pub(super) struct Input {
     pub(super) description: Option<Description>,
     /// `None` for an export, and before [`find_records`](Self::find_records).
     file: Option<Arc<RecordFile>>,
-    /// The field names of the first record, if there is one.
+    /// The field names of the first record, if there is one. For a ranking, also those of the next records.
     names: Option<Vec<String>>,
     types: Option<(Arc<Plan>, IsTyped)>,
+    ranking: Option<RankingColumns>,
+    /// The number of invalid rows that the validation has decided to skip.
+    pub(super) skipped: u64,
     pub(super) notes: Vec<String>,
 }
 
@@ -49,6 +63,8 @@ impl Input {
             file: None,
             names: None,
             types: None,
+            ranking: None,
+            skipped: 0,
             notes: Vec::new(),
         };
         let export = reader::open(&this.source).map_err(|problem| this.refused(problem))?;
@@ -77,15 +93,48 @@ impl Input {
         Ok(())
     }
 
-    /// Infers the types of some columns of a file that is not an export. The others keep their text.
-    pub(super) fn infer(&mut self, options: ReadOptions, is_typed: IsTyped) -> Result {
-        let Some(file) = self.file.as_ref().filter(|file| file.delimiter().is_some()) else {
+    /// Adds the columns that only later records have, because the first competitor may have no result.
+    pub(super) fn find_more_columns(&mut self) {
+        let (Some(file), Some(names)) = (&self.file, &mut self.names) else { return };
+        let (mut seen, mut bytes) = (names.iter().cloned().collect::<HashSet<_>>(), 0);
+        // The validation reports a malformed record.
+        let records = file.records().take(SAMPLE_RECORDS).map_while(Result::ok);
+        for (name, _) in records.flat_map(|record| record.fields) {
+            bytes += name.len();
+            if bytes > SAMPLE_BYTES {
+                break;
+            }
+            if seen.insert(name.clone()) {
+                names.push(name);
+            }
+        }
+    }
+
+    /// Infers the types of some columns of a file that is not an export. The others keep their text. In JSON, only scores that
+    /// are strings need a type.
+    pub(super) fn infer(
+        &mut self,
+        options: &ImportOptions,
+        is_typed: IsTyped,
+        ranking: Option<RankingColumns>,
+    ) -> Result {
+        let Some(file) =
+            self.file.as_ref().filter(|file| file.delimiter().is_some() || ranking.is_some())
+        else {
             return Ok(());
         };
-        let mut survey = Survey::new(Known::default(), options, file.delimiter());
+        let scores = ranking.iter().flat_map(|it| it.scores.clone()).collect();
+        self.ranking = ranking;
+        let mut read = options.read.clone();
+        if file.delimiter().is_none() {
+            read.types.clear();
+        }
+        let known = Known { scores, ..Known::default() };
+        let mut survey =
+            Survey::new(known, read, file.delimiter()).with_units(options.rows.durations);
         for record in file.records() {
             let mut record = record.map_err(|problem| self.refused(problem))?;
-            record.fields.retain(|name, _| is_typed(name));
+            record.fields.retain(|name, value| is_typed(name) && value.is_string());
             survey.add(record);
         }
         let plan = survey.finish(&mut self.notes).map_err(|problem| self.refused(problem))?;
@@ -93,25 +142,44 @@ impl Input {
         Ok(())
     }
 
-    /// Reads the rows from the start.
+    /// Reads the rows from the start, without the skipped ones.
     pub(super) fn rows(&self) -> Result<Records, String> {
+        let skips = self.skipped > 0;
+        let rows = self.checked_rows()?.filter(move |row| !(skips && matches!(row, Ok(Err(_)))));
+        Ok(Box::new(rows.map(|row| row?.map_err(|invalid| invalid.to_string()))))
+    }
+
+    /// Reads all rows from the start. Only a ranking can have invalid ones, and not in an export.
+    pub(super) fn checked_rows(&self) -> Result<CheckedRows, String> {
         let Some(file) = &self.file else {
-            return Ok(reader::open(&self.source)?.ok_or("the file changed during the import")?.1);
+            let (_, rows) =
+                reader::open(&self.source)?.ok_or("the file changed during the import")?;
+            return Ok(Box::new(rows.map(|row| row.map(Ok))));
         };
-        let types = self.types.clone();
+        let (types, ranking) = (self.types.clone(), self.ranking.clone());
+        let is_csv = file.delimiter().is_some();
         Ok(Box::new(file.records().map(move |record| {
             let Record { position, mut fields } = record?;
             if let Some((plan, is_typed)) = &types {
                 let (mut typed, text): (Map<_, _>, Map<_, _>) =
                     fields.into_iter().partition(|(name, _)| is_typed(name));
                 if let Some(misfit) = plan.convert(position, &mut typed).pop() {
-                    return Err(misfit.problem);
+                    return match ranking {
+                        Some(_) => Ok(Err(misfit.row)),
+                        None => Err(misfit.row.to_string()),
+                    };
                 }
                 fields = typed;
-                fields.extend(text.into_iter().filter(|(_, cell)| cell.as_str() != Some("")));
+                fields.extend(
+                    text.into_iter().filter(|(_, cell)| !is_csv || cell.as_str() != Some("")),
+                );
             }
             let row = |row: Row, (name, value): (String, Value)| row.with(name, value);
-            Ok((position, fields.into_iter().fold(Row::default(), row)))
+            let row = fields.into_iter().fold(Row::default(), row);
+            Ok(match ranking.as_ref().map(|ranking| ranking.check(&row)) {
+                Some(Err(problem)) => Err(InvalidRow { position, problem }),
+                _ => Ok((position, row)),
+            })
         })))
     }
 

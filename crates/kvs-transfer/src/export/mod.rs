@@ -25,7 +25,7 @@
 // - `writer` and `reader`: CSV and JSON Lines. `description`: the type and declaration in a file.
 // - `columns` and `cell`: rows as CSV.
 // - `import`: validates a file, then writes it in batches. `input`: an export or any other file, as rows.
-// - `replace`: replaces a whole ranking with a file.
+// - `replace`: replaces a whole ranking with a file. `ranking`: finds the rows without a member or a score.
 // - `future`: refuses times that haven't come yet.
 // - `key_rights`: what a restricted user may do with the other keys that an entity refers to.
 
@@ -36,6 +36,7 @@ mod future;
 mod import;
 mod input;
 mod key_rights;
+mod ranking;
 mod reader;
 mod replace;
 mod row;
@@ -52,7 +53,7 @@ pub use writer::{Chunk, Format, export};
 pub use {key_rights::KeyRights, types::type_choices};
 
 #[doc(inline)]
-pub use crate::columns::ReadOptions;
+pub use crate::columns::{DurationUnits, ReadOptions, RowOptions};
 #[doc(inline)]
 pub use crate::counts::Counts;
 #[doc(inline)]

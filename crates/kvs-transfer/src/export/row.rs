@@ -96,7 +96,7 @@ impl Row {
         match score::from_client(text.trim()) {
             Ok(score) if !score.is_nan() => Ok(score),
             Err(rounded) if text.parse::<f64>().is_ok() => Err(invalid(name, rounded)),
-            _ => Err(invalid(name, format_args!("\"{text:.40}\" is not a number"))),
+            _ => Err(not_a_number(name, &text)),
         }
     }
 
@@ -133,6 +133,11 @@ pub(super) fn string(value: &RawValue) -> Option<String> {
 /// Describes a missing field.
 pub(super) fn missing(name: &str) -> String {
     format!("the field {name:?} is missing")
+}
+
+/// Describes a score that is not a number.
+pub(super) fn not_a_number(name: &str, text: &str) -> String {
+    invalid(name, format_args!("\"{text:.40}\" is not a number"))
 }
 
 /// Describes a malformed field.

@@ -136,6 +136,11 @@ impl Values {
         }
     }
 
+    /// Returns whether `null` is a member, as it is for an `Option`.
+    pub(super) fn has_null_member(&self) -> bool {
+        self.declared.shapes.is_some() && self.encode_member(&Value::Null).is_ok()
+    }
+
     fn encode_value(&self, version: Option<u32>, json: &Value) -> Result<Vec<u8>, DbaError> {
         match &self.declared.shapes {
             Some(shapes) => shapes.value_from_json(version, json),

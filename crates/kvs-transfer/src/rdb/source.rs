@@ -15,6 +15,7 @@ use super::error::RdbError;
 use super::file::{self, HEADER_BYTES, Preamble};
 use super::input::Input;
 use super::record::Record;
+use crate::gzip;
 use crate::progress::Progress;
 
 /// A batch ends at this number of records, or once its elements reach either of the next two limits.
@@ -39,7 +40,7 @@ pub fn is_rdb_file(path: &Path) -> bool {
 }
 
 impl Source {
-    /// Opens a file, or stdin for `-`. A pipe is copied to a temporary file.
+    /// Opens a file, or stdin for `-`. A pipe or a gzip file is copied to a temporary file.
     ///
     /// # Errors
     /// If it isn't an RDB file, the error says what it seems to be.
@@ -54,11 +55,7 @@ impl Source {
         }
         let file = match is_stdin {
             true => spool(&name, io::stdin())?,
-            false if path.is_file() => {
-                let mut file = File::open(path).map_err(failed)?;
-                header(&name, &mut file)?;
-                file
-            }
+            false if is_rdb_file(path) => File::open(path).map_err(failed)?,
             false => spool(&name, File::open(path).map_err(failed)?)?,
         };
         let bytes = file.metadata().map_err(failed)?.len();
@@ -154,9 +151,10 @@ fn header(name: &str, input: &mut dyn Read) -> Result<Vec<u8>> {
     if file::version(&start).is_some() { Ok(start) } else { Err(other_format(name, &start)) }
 }
 
-fn spool(name: &str, mut input: impl Read) -> Result<File> {
-    let start = header(name, &mut input)?;
+fn spool(name: &str, input: impl Read) -> Result<File> {
     let failed = |error| Failure::input(format!("cannot copy {name} to a temporary file"), error);
+    let (_, mut input) = gzip::open(input).map_err(failed)?;
+    let start = header(name, &mut input)?;
     let mut copy = tempfile::tempfile().map_err(failed)?;
     io::copy(&mut start.as_slice().chain(input), &mut copy).map_err(failed)?;
     Ok(copy)

@@ -1,19 +1,24 @@
 //! Input that can be read several times, as UTF-8.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, SeekFrom};
+use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::sync::Arc;
 
+use kvs::ReserveGuard;
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::parse::encoding::{Encoding, UTF_8_BOM};
 use parking_lot::Mutex;
 use tempfile::SpooledTempFile;
 
+use crate::gzip;
 use crate::progress::{Progress, Update};
 
 /// Copies up to this size stay in memory. Larger ones go to a temporary file.
 const MEMORY_BYTES_MAX: usize = 16 << 20;
 const BUFFER_BYTES: usize = 64 << 10;
+/// A tar archive has these bytes at this offset.
+const TAR_MAGICS: [&str; 2] = ["ustar\0", "ustar  \0"];
+const TAR_MAGIC_OFFSET: u64 = 257;
 
 trait Data: Read + Seek + Send {}
 
@@ -32,9 +37,21 @@ pub struct Source {
 }
 
 impl Source {
-    /// Uses a regular file in place, unless it has to be converted to UTF-8. `name` is for messages.
+    /// Uses a regular file in place, unless it has to be decompressed from gzip or converted to UTF-8. `name` is for messages.
     pub fn open(name: &str, file: File) -> Result<Self> {
-        Self::decoded(name, file).map_err(|error| failure(name, error))
+        Self::open_within(name, file, u64::MAX, None)
+    }
+
+    /// Like [`open`](Self::open), but `data` may decompress to at most `bytes_max`, and `guard` limits temporary files.
+    #[doc(hidden)]
+    pub fn open_within(
+        name: &str,
+        data: impl Read + Seek + Send + 'static,
+        bytes_max: u64,
+        guard: Option<ReserveGuard>,
+    ) -> Result<Self> {
+        let open = || Self::new(name, data)?.decompressed(bytes_max, guard)?.decoded(guard);
+        open().map_err(|error| failure(name, error))
     }
 
     /// Copies a stream that can be read only once, such as stdin.
@@ -43,22 +60,54 @@ impl Source {
         io::copy(&mut input, &mut copy).map_err(|error| {
             Failure::input(format!("cannot copy {name} to a temporary file"), error)
         })?;
-        Self::decoded(name, copy).map_err(|error| failure(name, error))
+        Self::open_within(name, copy, u64::MAX, None)
     }
 
-    fn decoded(name: &str, data: impl Data + 'static) -> io::Result<Self> {
-        let mut source = Self::new(name, data)?;
-        let encoding = Encoding::of(source.reader())?;
+    fn decompressed(self, bytes_max: u64, guard: Option<ReserveGuard>) -> io::Result<Self> {
+        let (true, contents) = gzip::open(self.reader())? else { return Ok(self) };
+        let mut contents = contents.take(bytes_max.saturating_add(1));
+        let source = self.rewritten(guard, |copy| io::copy(&mut contents, copy).map(drop))?;
+        let problem = if source.end > bytes_max {
+            format!("the file decompresses to more than {} MiB; split it", bytes_max >> 20)
+        } else if source.is_tar() {
+            "the file is a tar archive; unpack it first".to_owned()
+        } else {
+            return Ok(source);
+        };
+        Err(io::Error::new(io::ErrorKind::InvalidData, problem + "; nothing was changed"))
+    }
+
+    fn is_tar(&self) -> bool {
+        let found = Self { start: TAR_MAGIC_OFFSET.min(self.end), ..self.clone() }.start(8);
+        TAR_MAGICS.iter().any(|magic| found.starts_with(magic))
+    }
+
+    fn decoded(mut self, guard: Option<ReserveGuard>) -> io::Result<Self> {
+        let encoding = Encoding::of(self.reader())?;
         if !matches!(encoding, Encoding::Utf8) {
-            let mut copy = SpooledTempFile::new(MEMORY_BYTES_MAX);
-            encoding.convert(source.reader(), &mut copy)?;
-            source = Self::new(name, copy)?;
+            self = self.rewritten(guard, |mut copy| encoding.convert(self.reader(), &mut copy))?;
         }
-        source.is_windows_1252 = matches!(encoding, Encoding::Windows1252);
-        if source.start(UTF_8_BOM.len() as u64).as_bytes() == UTF_8_BOM {
-            source.start = UTF_8_BOM.len() as u64;
+        self.is_windows_1252 = matches!(encoding, Encoding::Windows1252);
+        if self.start(UTF_8_BOM.len() as u64).as_bytes() == UTF_8_BOM {
+            self.start = UTF_8_BOM.len() as u64;
         }
-        Ok(source)
+        Ok(self)
+    }
+
+    /// Returns a temporary source with the same name, and the contents that `write` produces.
+    fn rewritten(
+        &self,
+        guard: Option<ReserveGuard>,
+        write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> io::Result<Self> {
+        if let Some(guard) = guard {
+            let mut copy = guard.guard(tempfile::tempfile()?);
+            write(&mut copy)?;
+            return Self::new(&self.name, copy.into_inner());
+        }
+        let mut copy = SpooledTempFile::new(MEMORY_BYTES_MAX);
+        write(&mut copy)?;
+        Self::new(&self.name, copy)
     }
 
     fn new(name: &str, mut data: impl Data + 'static) -> io::Result<Self> {

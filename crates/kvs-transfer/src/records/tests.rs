@@ -1,3 +1,7 @@
+use std::io::{Cursor, Write};
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use serde_json::json;
 
 use super::*;
@@ -95,6 +99,33 @@ fn errors_give_the_position() {
         let found = read(text).unwrap_err();
         assert!(found.contains(problem), "{text}: {found}");
     }
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
+}
+
+#[test]
+fn gzip_is_read_completely_or_refused() {
+    let read = |bytes: &[u8]| read_at(bytes, &["id"], None);
+    let file = gzip(b"id,name\n7,Jos\xe9\n");
+    let (records, _) = read(&[file.clone(), gzip(b"8,Ann\n")].concat()).unwrap();
+    assert_eq!(records, json!([{ "id": "7", "name": "José" }, { "id": "8", "name": "Ann" }]));
+    for length in 2..file.len() {
+        assert!(read(&file[..length]).unwrap_err().contains("truncated or damaged"), "{length}");
+    }
+    let tar = gzip(&[&[0; 257][..], b"ustar  \0"].concat());
+    assert!(read(&tar).unwrap_err().contains("tar archive"));
+}
+
+#[test]
+fn decompression_stops_at_its_limit() {
+    let open =
+        |bytes_max| Source::open_within("f", Cursor::new(gzip(&[b'a'; 100])), bytes_max, None);
+    assert!(open(100).is_ok());
+    assert!(open(99).is_err_and(|error| error.to_string().contains("decompresses to more")));
 }
 
 proptest::proptest! {

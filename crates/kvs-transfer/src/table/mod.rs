@@ -13,8 +13,8 @@ use kvs_macros::boxed;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::columns::{Known, ReadOptions};
-use crate::counts::{Counts, KEYS_TRACKED_MAX, OnRepeat};
+use crate::columns::{Known, ReadOptions, RowOptions};
+use crate::counts::{Counts, KEYS_TRACKED_MAX};
 use crate::coverage::Indexed;
 use crate::documents::{self, Document, Documents, canonical, digest};
 use crate::progress::{Progress, Update};
@@ -43,6 +43,7 @@ impl Load {
         source: Source,
         key: Option<Vec<String>>,
         options: ReadOptions,
+        rows: RowOptions,
         progress: Progress,
     ) -> Result<Self> {
         let table: Table<Value, JsonRecord> = kvs.entities().existing_table(name);
@@ -64,13 +65,14 @@ impl Load {
             indexed: indexes.iter().flat_map(Indexed::ranged).collect(),
             is_untyped: !is_typed,
             has_records: !info.is_empty(),
+            ..Known::default()
         };
         // The records are assumed to have the table's newest schema version.
         let version = info.newest_version();
         let (source, checking, before) =
             (source.with_progress(progress.clone()), progress.clone(), known.clone());
         let mut documents = blocking(move || {
-            let mut documents = Documents::read(source, known, options)?;
+            let mut documents = Documents::read(source, known, options, rows)?;
             checking.report(Update::Checking);
             check(&mut documents, &indexes, &info)?;
             Ok::<_, Failure>(documents)
@@ -92,7 +94,7 @@ impl Load {
         }
         let rows = documents.iter().map(move |document| row(document, version));
         let added = Import::new(&table, rows, documents.count).put().await?;
-        Ok(Counts::new(documents.count as u64, added, OnRepeat::Replace))
+        Ok(documents.counts(added))
     }
 }
 

@@ -2,15 +2,15 @@
 
 use clap::Args;
 use kvs::{Column, DateOrder, DecimalMark};
-use kvs_transfer::columns::{self, ReadOptions};
+use kvs_transfer::columns::{self, DurationUnits, ReadOptions, RowOptions};
 
 /// Declared column types.
 #[derive(Debug, Args)]
 pub(crate) struct TypeArgs {
     /// Declare a column's type, e.g. zip=string; repeatable
     ///
-    /// The types are integer, number, boolean, date, datetime and string. A date can specify its order, as in
-    /// born=date:mdy, and a number its decimal mark, as in fee=number:comma.
+    /// The types are integer, number, duration (a number of seconds), boolean, date, datetime and string. A date can
+    /// specify its order, as in born=date:mdy, and a number its decimal mark, as in fee=number:comma.
     #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = columns::declaration)]
     pub(crate) types: Vec<(String, Column)>,
 }
@@ -26,6 +26,12 @@ pub(crate) struct ReadArgs {
     /// The decimal mark: point (1,234.5) or comma (1.234,5) [default: inferred]
     #[arg(long, value_name = "MARK", value_parser = columns::decimal_mark)]
     decimal: Option<DecimalMark>,
+    /// How to read a duration such as 1:30: m:s (minutes and seconds) or h:m (hours and minutes)
+    #[arg(long, value_name = "UNITS")]
+    durations: Option<DurationUnits>,
+    /// Skip and count rows without a member, score or key, or with a value such as DNF that doesn't fit a declared type
+    #[arg(long)]
+    skip_invalid: bool,
     /// Treat this text as a missing value, in all columns; repeatable
     #[arg(long = "null", value_name = "TEXT", allow_hyphen_values = true)]
     nulls: Vec<String>,
@@ -35,9 +41,12 @@ pub(crate) struct ReadArgs {
     records: Option<String>,
 }
 
-impl From<ReadArgs> for ReadOptions {
-    fn from(ReadArgs { types, date_order, decimal, nulls, records }: ReadArgs) -> Self {
+impl From<ReadArgs> for (ReadOptions, RowOptions) {
+    fn from(args: ReadArgs) -> Self {
+        let ReadArgs { types, date_order, decimal, durations, skip_invalid, nulls, records } = args;
         let types = types.types.into_iter().collect();
-        Self { types, date_order, decimal_mark: decimal, nulls, records }
+        let mut rows = RowOptions::default();
+        (rows.durations, rows.skip_invalid) = (durations, skip_invalid);
+        (ReadOptions { types, date_order, decimal_mark: decimal, nulls, records }, rows)
     }
 }

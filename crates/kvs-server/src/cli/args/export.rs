@@ -47,14 +47,14 @@ pub(crate) struct ExportArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("of_records").multiple(true).requires("path").args([
     "kind", "member", "score", "key", "value", "time", "append", "mode", "allow_future",
-    "types", "date_order", "decimal", "nulls", "records",
+    "types", "date_order", "decimal", "durations", "skip_invalid", "nulls", "records",
 ]))]
 pub(crate) struct ImportArgs {
     /// With PATH: the entity to import into, which is created if necessary. Without PATH: an RDB file, - for an RDB
     /// file on stdin, or the URL of a running Redis, as in `redis://HOST:PORT`
     #[arg(value_name = "NAME|RDB_FILE|URL", required_unless_present = "finish")]
     pub(crate) name: Option<String>,
-    /// An export, or any CSV, JSON or JSON Lines file; - for stdin
+    /// An export, or any CSV, JSON or JSON Lines file, which may be compressed with gzip; - for stdin
     #[arg(value_parser = paths::parser())]
     pub(crate) path: Option<PathBuf>,
     #[arg(long = "as", value_name = "TYPE", help = type_help())]

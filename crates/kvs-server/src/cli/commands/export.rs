@@ -125,6 +125,7 @@ pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) 
             "{path} is an RDB file, whose keys have their own names; run `kvs import {path}`"
         )));
     }
+    let (read, rows) = args.read.into();
     let options = ImportOptions {
         kind: args.kind,
         member: args.member,
@@ -138,7 +139,8 @@ pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) 
         force: args.force,
         period: args.period,
         allow_future: args.allow_future,
-        read: args.read.into(),
+        read,
+        rows,
         rights: None,
     };
     let source = input::source(&path)?;

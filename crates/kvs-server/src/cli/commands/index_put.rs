@@ -11,12 +11,12 @@ use kvs_frontend::types::codec::to_text;
 use kvs_frontend::types::search_request::fresh_len;
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
-use kvs_transfer::columns::{Known, ReadOptions};
-use kvs_transfer::counts::{Counts, KEYS_TRACKED_MAX, OnRepeat};
+use kvs_transfer::columns::{Known, ReadOptions, RowOptions};
+use kvs_transfer::counts::{Counts, KEYS_TRACKED_MAX};
 use kvs_transfer::coverage::Indexed;
 use kvs_transfer::documents::{Document, Documents, digest};
+use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
-use serde_json::{Value, json};
 
 use super::index::existing;
 use crate::cli::import_progress;
@@ -38,7 +38,7 @@ pub(super) async fn run(
     path: &Path,
     key: Vec<String>,
     replace: bool,
-    options: ReadOptions,
+    (read, rows): (ReadOptions, RowOptions),
     target: &Target,
     out: &mut Output,
 ) -> Result {
@@ -48,7 +48,8 @@ pub(super) async fn run(
     let fields = index.fields().await.map_err(kvs::Error::from)?;
     let bar = progress::bar(out.is_json(), "reading", Unit::Bytes, Some(0));
     let source = source.with_progress(import_progress::callback(bar.clone()));
-    let mut documents = Documents::read(source, known(&fields, key), options)?.with_untyped_keys();
+    let mut documents =
+        Documents::read(source, known(&fields, key), read, rows)?.with_untyped_keys();
     bar.set_message("checking");
     check(&mut documents, name, &fields)?;
     bar.suspend(|| documents.notes.iter().for_each(|note| message::note(note, out.is_json())));
@@ -74,10 +75,10 @@ pub(super) async fn run(
     let added = lengths.map_or(total, |(before, after)| after.saturating_sub(before));
     kvs.shutdown().await;
     bar.finish_and_clear();
-    match Counts::new(total, added, OnRepeat::Replace).replaced {
-        0 => out.line(total, &json!({ "documents": total })),
-        replaced => out.line(total, &json!({ "documents": total, "replaced": replaced })),
-    }
+    let Counts { records, replaced, skipped, .. } = documents.counts(added);
+    let others =
+        [("replaced", replaced), ("skipped", skipped)].into_iter().filter(|(_, count)| *count > 0);
+    out.line(records, &Value::from_iter([("documents", records)].into_iter().chain(others)))
 }
 
 /// Derives column types from the index's fields. Those of keywords are inferred, so that dates among them sort.

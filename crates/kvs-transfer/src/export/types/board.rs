@@ -18,6 +18,7 @@ use crate::counts::{Counts, OnRepeat, hash};
 use crate::export::description::MARKER;
 use crate::export::import::{Importer, Job};
 use crate::export::input::Role;
+use crate::export::ranking::RankingColumns;
 use crate::export::row::{self, Row};
 use crate::export::values::Values;
 
@@ -52,7 +53,7 @@ impl DataType for Boards {
     }
 
     fn options(&self) -> &'static [&'static str] {
-        &["member", "score", "mode", "replace", "period"]
+        &["member", "score", "mode", "replace", "skip_invalid", "period"]
     }
 
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {
@@ -300,6 +301,14 @@ impl Importer for Entries {
         self.fields.iter().any(|field| field == column)
     }
 
+    fn ranking(&self) -> Option<RankingColumns> {
+        Some(RankingColumns {
+            member: self.member.clone(),
+            has_null_member: self.values.has_null_member(),
+            scores: self.fields.clone(),
+        })
+    }
+
     fn parse(&mut self, mut row: Row) -> Result<Entry, String> {
         if self.is_restore
             && let Some(tier) = row.parse(league::CURRENT_TIER)?
@@ -410,7 +419,12 @@ fn number(row: &mut Row, field: &str, column: &Column) -> Result<Number, String>
     match parse::number(&row.required(field)?).map_err(|problem| row::invalid(field, problem))? {
         Number::Float(float) if !float.is_finite() => Err(row::invalid(field, "it must be finite")),
         Number::Float(float) if column.kind == ColumnType::Int && float.fract() != 0.0 => {
-            Err(row::invalid(field, format_args!("{float} is not an integer")))
+            Err(row::invalid(
+                field,
+                format_args!(
+                    "{float} is not an integer; fractions need a board whose column is f64"
+                ),
+            ))
         }
         number => Ok(number),
     }

@@ -20,7 +20,7 @@ impl DataType for Leaderboards {
     }
 
     fn options(&self) -> &'static [&'static str] {
-        &["member", "score", "mode", "replace"]
+        &["member", "score", "mode", "replace", "skip_invalid"]
     }
 
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {

@@ -155,6 +155,7 @@ pub(super) async fn for_import(
         options.mode.map(|_| "mode"),
         options.replace.then_some("replace"),
         options.period.map(|_| "period"),
+        options.rows.skip_invalid.then_some("skip_invalid"),
     ];
     for option in given.map(|(option, _)| option).chain(others.into_iter().flatten()) {
         if !data_type.options().contains(&option) {

@@ -12,6 +12,7 @@ use kvs_frontend::error::Result;
 use crate::counts::{Counts, OnRepeat, hash};
 use crate::export::import::{Importer, Job};
 use crate::export::input::Role;
+use crate::export::ranking::RankingColumns;
 use crate::export::row::{self, Row};
 use crate::export::values::Values;
 
@@ -114,6 +115,14 @@ impl Importer for Scores {
 
     fn is_typed(&self, column: &str) -> bool {
         column == self.score
+    }
+
+    fn ranking(&self) -> Option<RankingColumns> {
+        Some(RankingColumns {
+            member: self.member.clone(),
+            has_null_member: matches!(&self.kind, Kind::Leaderboard(it) if it.has_null_member()),
+            scores: vec![self.score.clone()],
+        })
     }
 
     fn parse(&mut self, mut row: Row) -> Result<Item, String> {

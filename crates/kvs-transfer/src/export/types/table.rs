@@ -53,7 +53,7 @@ impl DataType for Tables {
     }
 
     fn options(&self) -> &'static [&'static str] {
-        &["key"]
+        &["key", "skip_invalid"]
     }
 
     fn reads_files_itself(&self) -> bool {
@@ -109,7 +109,9 @@ async fn load(job: &mut Job) -> Result<Counts> {
         kvs.table::<Value, JsonRecord>(name.as_str(), &indexes).await?;
     }
     let (source, read) = (input.source.clone(), options.read.clone());
-    let mut load = match Load::check(kvs, name, source, key, read, progress.clone()).await {
+    let mut load = match Load::check(kvs, name, source, key, read, options.rows, progress.clone())
+        .await
+    {
         Err(failure) if is_new => {
             if kvs.entities().existing_table::<Value, JsonRecord>(name.as_str()).is_empty().await? {
                 kvs.entities().remove(name.as_str(), &CallOptions::default()).await?;

@@ -19,7 +19,7 @@ impl DataType for ZSets {
     }
 
     fn options(&self) -> &'static [&'static str] {
-        &["member", "score", "mode", "replace"]
+        &["member", "score", "mode", "replace", "skip_invalid"]
     }
 
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {

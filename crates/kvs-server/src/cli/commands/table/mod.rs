@@ -15,8 +15,8 @@ use kvs_frontend::message;
 use kvs_terminal::Alignment::{Left, Right};
 use kvs_terminal::Output;
 use kvs_terminal::progress::{self, Unit};
-use kvs_transfer::columns::ReadOptions;
 use kvs_transfer::columns::query::{Plain, Words, key_part};
+use kvs_transfer::columns::{ReadOptions, RowOptions};
 use kvs_transfer::counts::Counts;
 use kvs_transfer::coverage::{Coverage, Indexed};
 use kvs_transfer::export::{self, ImportOptions};
@@ -194,13 +194,13 @@ async fn put(
     name: &str,
     path: &Path,
     key: Option<FieldNames>,
-    options: ReadOptions,
+    (read, rows): (ReadOptions, RowOptions),
     is_json: bool,
 ) -> Result<Counts> {
     let (source, key) = (input::source(path)?, key.map(|FieldNames(key)| key));
     if export::is_export(&source) {
         let (kind, key) = (Some(Records::TYPE.to_owned()), key.unwrap_or_default());
-        let options = ImportOptions { kind, key, read: options, ..ImportOptions::default() };
+        let options = ImportOptions { kind, key, read, rows, ..ImportOptions::default() };
         let bar = progress::bar(is_json, "importing", Unit::Records, None);
         let imported =
             export::import(kvs, name, source, options, import_progress::callback(bar)).await?;
@@ -208,8 +208,9 @@ async fn put(
         return Ok(imported.counts);
     }
     let bar = progress::bar(is_json, "reading", Unit::Bytes, Some(0));
-    let load = Load::check(kvs, name, source, key, options, import_progress::callback(bar.clone()))
-        .await?;
+    let load =
+        Load::check(kvs, name, source, key, read, rows, import_progress::callback(bar.clone()))
+            .await?;
     bar.suspend(|| load.notes.iter().for_each(|note| message::note(note, is_json)));
     load.write().await
 }

@@ -17,6 +17,7 @@ mod tests;
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::io::Cursor;
 
 use csv::StringRecord;
 use kvs_demo::{Match, Matches, warnings};
@@ -30,7 +31,7 @@ pub(super) const BYTES_MAX: u64 = 64 << 20;
 
 /// Parses the contents of a file. `name` is used in error messages.
 pub(crate) fn read(bytes: &[u8], name: &str) -> Result<Matches> {
-    let source = Source::spool(name, bytes)?;
+    let source = Source::open_within(name, Cursor::new(bytes.to_vec()), BYTES_MAX, None)?;
     let note = source.note();
     let read = || {
         let file = RecordFile::new(source, MatchRecords)?;

@@ -217,7 +217,10 @@ fn common_encodings_are_decoded() {
             &b"PK\x03\x04\xFF"[..],
             "m.json: the file is a zip archive, possibly a spreadsheet; export it as CSV",
         ),
-        (b"\x1F\x8B\x08\xFF", "m.json: the file is compressed; decompress it first"),
+        (
+            b"\x1F\x8B\x08\xFF",
+            "m.json: the gzip file is truncated or damaged; download or compress it again; nothing was changed",
+        ),
         (
             b"Caf\xC3\xA9 Caf\xE9",
             "m.json: the file is not valid UTF-8 (at byte 9); save it as UTF-8",

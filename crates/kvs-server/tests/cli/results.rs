@@ -1,0 +1,120 @@
+//! Imports of results as sports publish them: durations, rows without a result, and gzip.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+use crate::serve::Node;
+use crate::store::Store;
+
+const RACE: &str = "member,time\ndi\nann,1:23.456\nbob,59.900\ned,DNF\ncy,2:08:37\nflo,DNF\n,1\n";
+const RANKING: &str = "rank,member,time\n1,bob,59.9\n2,ann,83.456\n3,cy,7717.0\n";
+
+fn with_board() -> Store {
+    let store = Store::new();
+    store.kvs("board declare race --columns time:f64:low").done();
+    store
+}
+
+fn gzip(bytes: impl AsRef<[u8]>) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(bytes.as_ref()).unwrap();
+    encoder.finish().unwrap()
+}
+
+#[test]
+fn durations_become_seconds_and_invalid_rows_are_counted() {
+    let store = with_board();
+    let json = r#"[{"member":"di"}, {"member":"ann","time":"1:23.456"}, {"member":"bob","time":59.9},
+        {"member":"ed","time":"DNF"}, {"member":"cy","time":"2:08:37"}, {"member":"flo","time":"DNF"}, {"time":1}]"#;
+    let semicolons = RACE.replace(',', ";");
+    let tabs = RACE.replace(',', "\t").replace('.', ",");
+    for file in [gzip(RACE), json.into(), semicolons.into(), tabs.into()] {
+        store.write("f", file);
+        store.kvs("import race f").failed(1, "(4 of 7), pass --skip-invalid");
+        let imported = store.kvs("import race f --replace --skip-invalid --json");
+        let imported = imported.noted("skipped 4 of 7 rows").noted("(and 1 more like this)");
+        assert_eq!(imported.json()[0]["skipped"], 4);
+        store.kvs("export race --format csv --bare").prints(RANKING);
+    }
+}
+
+#[test]
+fn a_result_is_neither_guessed_nor_skipped() {
+    let store = with_board();
+    store.kvs("board declare whole --columns time").done();
+    for (board, [ann, bob], problem) in [
+        (
+            "race",
+            ["59.9", "1:30"],
+            "line 3: \"1:30\" in time is ambiguous; decide with --durations",
+        ),
+        ("race", ["1:31:44.742", "+22.457"], "is a gap"),
+        ("race", ["2:00:35 WR", "2:04:02"], "is not a duration"),
+        ("race", ["DNF", ""], "no row is valid"),
+        ("whole", ["1:30.031", "1:31.000"], "whose column is f64"),
+    ] {
+        store.write("f", format!("member,time\nann,{ann}\nbob,{bob}\n"));
+        let refused = store.kvs(&format!("import {board} f --replace --skip-invalid"));
+        refused.failed(1, problem).failed(1, "nothing was changed");
+    }
+}
+
+#[test]
+fn numbers_keep_their_notation_among_invalid_rows() {
+    let store = Store::new();
+    store.write("f", "member\tscore\na\t1.234,5\nb\tDNF\nc\tDNS\nd\tinf\n");
+    store.kvs("import z f --as zset --skip-invalid").noted("skipped 2 of 4");
+    store.kvs("export z --format csv --bare").prints("member,score\na,1234.5\nd,inf\n");
+    store.kvs("import s f --as set --skip-invalid").failed(2, "does not apply");
+}
+
+#[test]
+fn a_table_remembers_a_column_of_durations() {
+    let store = Store::new();
+    store.write("f", "id,start,time\n1,15:00,1:30.031\n2,15:05,DNF\n3,15:10,1:29\n");
+    let plain = store.kvs("import plain f --as table --key id").noted("--type \"time\"=duration");
+    assert!(!plain.err.contains("start"), "{plain:?}");
+    store.kvs("table create t --key id --index time --type time=duration").done();
+    store.kvs("table put t f").failed(1, "--durations m:s");
+    store.kvs("table put t f --durations m:s").failed(1, "(1 of 3), pass --skip-invalid");
+    let put =
+        store.kvs("table put t f --durations m:s --skip-invalid --json").noted("skipped 1 of 3");
+    assert_eq!(put.text(), "{\"records\":3,\"skipped\":1}\n");
+    store.kvs("export t --format csv --bare").prints("id,start,time\n1,15:00,90.031\n3,15:10,89\n");
+    for condition in ["time=1:30.031", "time=1:30.0..2:00:00"] {
+        assert_eq!(store.kvs(&format!("table query t {condition} --json")).done().json().len(), 1);
+    }
+    assert!(store.kvs("table query t time=1:29").err.contains("write 1:29.0"));
+}
+
+#[test]
+fn an_rdb_file_may_be_compressed() {
+    let store = Store::new();
+    store.write("dump.rdb.gz", gzip(crate::rdb::file(b"\0\x01k\x01v")));
+    assert!(store.kvs("import dump.rdb.gz").done().text().starts_with("imported 1 key"));
+}
+
+#[test]
+fn http_takes_the_same_files_and_options() {
+    let (store, node) = Node::with_client();
+    let file = gzip("member,score\nann,1:30\nbob,DNF\n");
+    for (query, body, expected) in [
+        ("", &file[..20], "400 Bad Request"),
+        ("", &file[..], "is ambiguous"),
+        ("&durations=h:m", &file[..], "skip_invalid over HTTP"),
+        ("&durations=h:m&skip_invalid", &file[..], r#""records":2,"skipped":1"#),
+    ] {
+        let head = format!(
+            "POST /v1/import/z?as=zset{query} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
+            body.len()
+        );
+        let (mut socket, mut response) = (TcpStream::connect(&node.http).unwrap(), String::new());
+        socket.write_all(&[head.as_bytes(), body].concat()).unwrap();
+        socket.read_to_string(&mut response).unwrap();
+        assert!(response.contains(expected), "{response}");
+    }
+    store.kvs("export z --format csv --bare").prints("member,score\nann,5400.0\n");
+}

@@ -1,0 +1,29 @@
+//! Finds the rows of a file that can't be ranked, because they have no member or no score.
+
+use super::row::{self, BASE64, Row};
+
+/// The columns that each row needs for a board, a leaderboard or a zset.
+#[derive(Clone)]
+pub(super) struct RankingColumns {
+    pub(super) member: String,
+    /// Whether `null` is a value of the members' type.
+    pub(super) has_null_member: bool,
+    pub(super) scores: Vec<String>,
+}
+
+impl RankingColumns {
+    /// Checks that `row` has a member and numbers. A number that the ranking can't hold passes, so that it stops the import
+    /// later and is never skipped.
+    pub(super) fn check(&self, row: &Row) -> Result<(), String> {
+        let get = |name: &str| row.get(name).filter(|value| value.get() != "null");
+        for name in &self.scores {
+            let text = row::text(get(name).ok_or_else(|| row::missing(name))?);
+            if text.trim().parse::<f64>().is_err() {
+                return Err(row::not_a_number(name, &text));
+            }
+        }
+        let member = if self.has_null_member { row.get(&self.member) } else { get(&self.member) };
+        let member = member.or_else(|| get(&format!("{}{BASE64}", self.member)));
+        member.map(drop).ok_or_else(|| row::missing(&self.member))
+    }
+}
