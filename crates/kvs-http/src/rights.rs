@@ -97,7 +97,8 @@ pub(super) fn check(guard: Guard, head: &mut Parts) -> Result<(), ApiError> {
     if user.is_unrestricted() || head.extensions.get::<Grant>().is_some() {
         return Ok(());
     }
-    if user.is_read_only_password() && !guard.is_get && guard.needs != Needs::Login {
+    let is_read = guard.is_get || matches!(guard.needs, Needs::Login | Needs::Read);
+    if user.is_read_only_password() && !is_read {
         let refused = "this password is read-only; nothing was done";
         return Err(ApiError::new(StatusCode::FORBIDDEN, refused));
     }

@@ -148,7 +148,7 @@ impl Route {
 
     /// Returns whether the route may change something. A `POST` that needs only the right to read doesn't.
     pub(super) fn is_write(&self) -> bool {
-        self.method != "get" && self.needs != Needs::Key(Right::Read)
+        self.method != "get" && !matches!(self.needs, Needs::Read | Needs::Key(Right::Read))
     }
 
     /// Declares what a user needs. By default that is an admin, or the right to the route's [key](Self::keyed).

@@ -43,9 +43,13 @@ pub(super) const USER: &str = "(token)";
 /// The paths whose handlers check the names that they read, with [`Scope`].
 const CHECKED_BY_HANDLER: &[&str] = &["/v1/events", "/v1/merge"];
 
+/// The only path on which a token allows a `POST`. Its body lists what to read.
+const READ_BY_POST: &str = "/v1/events";
+
 /// Returns whether a token can allow a request to `route`.
 pub(super) fn allows(route: &Route) -> bool {
-    route.method == "get" && (route.key.is_some() || CHECKED_BY_HANDLER.contains(&route.path))
+    is_read(route.method.to_uppercase().as_bytes(), route.path)
+        && (route.key.is_some() || CHECKED_BY_HANDLER.contains(&route.path))
 }
 
 /// The resources under `/v1` that have a `GET` route with a key in its path.
@@ -68,7 +72,9 @@ impl Readable {
 
 /// Refuses a request that no token can allow.
 pub(super) fn check_is_read(readable: &Readable, head: &Parts) -> Result<(), ApiError> {
-    if is_read(head.method.as_str().as_bytes()) && readable.contains(head.uri.path()) {
+    if is_read(head.method.as_str().as_bytes(), head.uri.path())
+        && readable.contains(head.uri.path())
+    {
         return Ok(());
     }
     let problem = "a read token allows only reads of the names that it covers; nothing was done";
@@ -102,7 +108,7 @@ pub(super) fn preflight(keys: &TokenKeys, readable: &Readable, head: &Parts) -> 
     let is_allowed = head.method == Method::OPTIONS
         && !keys.is_empty()
         && readable.contains(head.uri.path())
-        && is_read(head.headers.get(ACCESS_CONTROL_REQUEST_METHOD)?.as_bytes());
+        && is_read(head.headers.get(ACCESS_CONTROL_REQUEST_METHOD)?.as_bytes(), head.uri.path());
     if !is_allowed {
         return None;
     }
@@ -110,17 +116,18 @@ pub(super) fn preflight(keys: &TokenKeys, readable: &Readable, head: &Parts) -> 
     let asked = asked.into_iter().flat_map(|names| names.split(',')).map(str::trim);
     let allowed = asked.filter(|name| *name != "*" && !name.eq_ignore_ascii_case(CONSOLE_HEADER));
     let allowed = allowed.collect::<Vec<_>>().join(", ");
+    let methods = if head.uri.path() == READ_BY_POST { "GET, HEAD, POST" } else { "GET, HEAD" };
     let headers = [
         (ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
-        (ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD"),
+        (ACCESS_CONTROL_ALLOW_METHODS, methods),
         (ACCESS_CONTROL_ALLOW_HEADERS, allowed.as_str()),
         (ACCESS_CONTROL_MAX_AGE, "7200"),
     ];
     Some((StatusCode::NO_CONTENT, headers).into_response())
 }
 
-fn is_read(method: &[u8]) -> bool {
-    matches!(method, b"GET" | b"HEAD")
+fn is_read(method: &[u8], path: &str) -> bool {
+    matches!(method, b"GET" | b"HEAD") || (method == b"POST" && path == READ_BY_POST)
 }
 
 /// Returns the token in the query string, or else a bearer credential that has the form of a JWT.
@@ -193,6 +200,7 @@ fn refusal(status: StatusCode, problem: String) -> ApiError {
 }
 
 /// Extracts the names that a request may read: those of its token, or else those of its user.
+#[derive(Clone)]
 pub(super) struct Scope {
     pub(super) grant: Option<Grant>,
     pub(super) user: Arc<User>,

@@ -54,28 +54,48 @@ impl AsRef<[u8]> for SharedLines {
     }
 }
 
+/// How a resumed subscription begins.
+#[derive(Clone, Copy)]
+pub(super) enum Resumption {
+    /// With the reader's own id, and no event.
+    Silent,
+    /// With the event `resumed`, whose id also covers the feeds that the reader has added.
+    Announced,
+}
+
 /// Subscribes, and returns the messages for the reader. The first one gives it an id.
 pub(super) async fn open(
     hub: &Hub<FeedEncoder>,
     source: Source,
     start: Start,
     scope: Scope,
+    resumption: Resumption,
 ) -> Result<impl Stream<Item = Result<Message, ApiError>> + use<>, ApiError> {
-    let resumed = match &start {
-        Start::After(id) => Some(Message::new(Bytes::new(), id)),
+    let is_timeline = matches!(source, Source::Timeline(_));
+    let after = match &start {
+        Start::After(id) => Some(id.clone()),
         _ => None,
     };
     let subscription = hub.subscribe_where(source, start, scope.feed_filter()).await;
     let subscription = subscription.map_err(ApiError::streaming)?;
     let reader = Box::new(Reader { subscription, scope });
     let ready = reader.list_feeds("ready")?;
+    let first = match (after, resumption) {
+        (None, _) => ready,
+        (Some(id), Resumption::Silent) => Message::new(Bytes::new(), id),
+        (Some(id), Resumption::Announced) => {
+            // A timeline's new feeds enter its id with `following`, so that a disconnect can't lose that event.
+            let id = if is_timeline { id } else { reader.subscription.id() };
+            Message::new(sse::fields("resumed", json!({})), id)
+        }
+    };
     let rest = stream::unfold(Some(reader), |reader| async {
         let mut reader = reader?;
         let message = reader.next().await;
         let reader = message.is_ok().then_some(reader);
         Some((message, reader))
     });
-    Ok(stream::iter([Ok(resumed.unwrap_or(ready))]).chain(rest))
+    Ok(stream::iter([Ok(first)]).chain(rest))
 }
 
 struct Reader {

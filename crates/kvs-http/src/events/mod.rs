@@ -1,17 +1,23 @@
-//! `GET /v1/events`: server-sent events for feeds, timelines and leaderboards.
+//! `/v1/events`: server-sent events for feeds, timelines and leaderboards.
 //!
 //! The id of an event holds the reader's position in each feed. A node keeps no state for a reader that has left, so
 //! any node can resume the stream. Views of boards have no positions.
 //!
+//! - [`query`]: what a request asks for. [`subscriber`] turns that into messages.
+//! - [`multiplex`]: `POST`, which runs many queries on one stream, each as an independent [`channel`].
 //! - [`feeds`]: the changes of feeds and timelines, from the node's [`Hub`].
 //! - [`views`]: the parts of boards that a stream can follow. [`boards`] keeps them current.
 //! - [`sse`]: the wire format, keep-alive comments and the end of a stream.
 //! - [`watchdog`]: detects that the node is cut off from its cluster.
 
 mod boards;
+mod channel;
 mod feeds;
+mod multiplex;
+mod query;
 mod renderers;
 mod sse;
+mod subscriber;
 mod views;
 mod watchdog;
 
@@ -20,15 +26,11 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use futures_util::future::try_join_all;
-use futures_util::stream::{self, BoxStream};
-use futures_util::{StreamExt, TryStreamExt};
-use kvs::live::{Hub, Source, Start};
+use futures_util::StreamExt;
+use kvs::live::Hub;
 use kvs::{Database, Kvs};
-use kvs_frontend::access::token::BoardView;
 use metrics::{counter, gauge};
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
 
 use super::app::App;
 use super::connection::Streaming;
@@ -38,17 +40,15 @@ use super::response::{ApiError, ApiResult, Streamed};
 use super::route::{Needs, Parameter, Route};
 use super::tokens::Scope;
 use boards::Boards;
-use feeds::FeedEncoder;
+use feeds::{FeedEncoder, Resumption};
+use query::Query;
 use renderers::Renderers;
-use sse::Message;
+use sse::Messages;
+use subscriber::Subscriber;
 use watchdog::Watchdog;
 
 /// The default limit of concurrent streams.
 pub(crate) const STREAMS_DEFAULT: u32 = 50_000;
-/// The id of all events in a stream without feeds. It has no meaning, but makes a browser send `Last-Event-ID` when it reconnects.
-const BOARDS_ID: &str = "top";
-/// How long the reads that start a stream may take.
-const START_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The streams of a node.
 pub(super) struct Streams {
@@ -82,7 +82,14 @@ impl Streams {
         gauge!("kvs_http_stream_buffer_bytes").set(hubs.first().map_or(0, Hub::event_bytes) as f64);
     }
 
-    async fn open(&self, app: &App, kvs: Kvs, scope: Scope, query: Query) -> ApiResult {
+    /// Admits a stream, and responds with the messages that `subscribe` returns.
+    async fn open<F: Future<Output = ApiResult<Messages>>>(
+        &self,
+        app: &App,
+        kvs: Kvs,
+        scope: Scope,
+        subscribe: impl FnOnce(Subscriber) -> F,
+    ) -> ApiResult {
         let Ok(permit) = self.permits.clone().try_acquire_owned() else {
             counter!("kvs_http_streams_refused_total").increment(1);
             let limit = self.limit;
@@ -102,11 +109,9 @@ impl Streams {
         let revoked = app.users.clone().revoked(scope.user.clone(), scope.credentials.clone());
         let revoked = scope.grant.is_none().then_some(revoked);
         let ttl = scope.grant.as_ref().map_or(Duration::MAX, |grant| grant.ttl);
-        let messages = self.messages(&hub, &kvs, scope, query);
         let expiry = Box::pin(tokio::time::sleep(ttl));
-        let messages = timeout(START_TIMEOUT, messages).await;
-        let messages =
-            messages.map_err(|_elapsed| unavailable("the store is not responding"))??;
+        let boards = self.boards.clone();
+        let messages = subscribe(Subscriber { hub: hub.clone(), boards, kvs, scope }).await?;
         // The reader reconnects, and is then checked against its new rights.
         let messages = match revoked {
             Some(revoked) => messages.take_until(revoked).boxed(),
@@ -115,30 +120,6 @@ impl Streams {
         let mut response = sse::response(messages, expiry, watchdog.is_cut_off.clone(), permit);
         response.extensions_mut().insert(Streaming(Arc::new(move || hub.is_low_on_memory())));
         Ok(response)
-    }
-
-    async fn messages(
-        &self,
-        hub: &Hub<FeedEncoder>,
-        kvs: &Kvs,
-        scope: Scope,
-        Query { feeds, views }: Query,
-    ) -> ApiResult<BoxStream<'static, ApiResult<Message>>> {
-        let views = try_join_all(
-            views.into_iter().map(|(source, view)| self.boards.open(kvs, source, view)),
-        )
-        .await?;
-        let views = stream::select_all(views.into_iter().map(StreamExt::boxed));
-        let Some((source, start)) = feeds else {
-            return Ok(views.map_ok(|lines| Message::new(lines, BOARDS_ID)).boxed());
-        };
-        let feeds = feeds::open(hub, source, start, scope).await?;
-        // The feeds' first message comes first, and the reader keeps the id of their last one.
-        Ok(if views.is_empty() {
-            feeds.boxed()
-        } else {
-            stream::select(feeds, views.map_ok(Message::without_id)).boxed()
-        })
     }
 }
 
@@ -152,67 +133,22 @@ fn unavailable(problem: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::SERVICE_UNAVAILABLE, problem)
 }
 
-/// What a request asks for.
-struct Query {
-    feeds: Option<(Source, Start)>,
-    views: Vec<(views::Source, BoardView)>,
-}
-
-impl Query {
-    /// Parses a request, and checks the names in it against its token or its user.
-    fn new(
-        mut parameters: Parameters,
-        id: Option<String>,
-        scope: &Scope,
-    ) -> Result<Self, ApiError> {
-        parameters.database()?;
-        let (feeds, timeline, views) = (
-            parameters.take_all("feed"),
-            parameters.take("timeline"),
-            views::parse(&mut parameters)?,
-        );
-        feeds.iter().chain(&timeline).try_for_each(|name| scope.require(name))?;
-        views.iter().try_for_each(|(source, view)| scope.require_view(&source.board, view))?;
-        let id = id.or(parameters.take("last_event_id")).filter(|id| !id.is_empty());
-        let feeds = match (feeds.is_empty(), timeline) {
-            (false, None) => Some((Source::feeds(feeds), start(&mut parameters, id)?)),
-            (true, Some(name)) => Some((Source::timeline(name), start(&mut parameters, id)?)),
-            (true, None) if !views.is_empty() => None,
-            (true, None) => {
-                return Err(ApiError::bad_request(
-                    "give feed, timeline, board, around, among or cohort",
-                ));
-            }
-            (false, Some(_)) => return Err(ApiError::bad_request("give either feed or timeline")),
-        };
-        match parameters.names().find(|name| *name != super::tokens::PARAMETER) {
-            Some(name) => Err(ApiError::bad_request(format!(
-                "the parameter {name:?} doesn't apply to this kind of stream"
-            ))),
-            None => Ok(Self { feeds, views }),
-        }
-    }
-}
-
-/// An id overrides `last`, because a browser reconnects with the same URL.
-fn start(parameters: &mut Parameters, id: Option<String>) -> Result<Start, ApiError> {
-    let last = parameters.parse("last")?;
-    match id.map(|id| id.parse()) {
-        None => Ok(last.map_or(Start::Now, Start::Newest)),
-        Some(Ok(id)) => Ok(Start::After(id)),
-        Some(Err(_)) => Err(ApiError::bad_request(
-            "invalid Last-Event-ID; send the id of the last event unchanged, or none to start again",
-        )),
-    }
-}
-
 /// A stream of server-sent events.
 struct Events;
 
 impl Describe for Events {
     fn describe(operation: &mut Operation) {
-        operation.headers.push(("Last-Event-ID", "resumes after this event"));
         operation.respond(StatusCode::OK, &[Content::text("text/event-stream")], &[]);
+    }
+}
+
+/// A stream that one id resumes.
+struct ResumableEvents;
+
+impl Describe for ResumableEvents {
+    fn describe(operation: &mut Operation) {
+        operation.headers.push(("Last-Event-ID", "resumes after this event"));
+        Events::describe(operation);
     }
 }
 
@@ -223,12 +159,12 @@ async fn get(
     scope: Scope,
     headers: HeaderMap,
     parameters: Parameters,
-) -> ApiResult<Streamed<Events>> {
+) -> ApiResult<Streamed<ResumableEvents>> {
     let id = headers.get("last-event-id").filter(|id| !id.is_empty());
     let id = id.map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
     let opened = async {
         let query = Query::new(parameters, id.clone(), &scope)?;
-        app.streams.open(&app, store?.0, scope, query).await
+        app.streams.open(&app, store?.0, scope, |it| it.subscribe(query, Resumption::Silent)).await
     };
     match opened.await {
         // A browser never reconnects after an error status, so a temporary failure must not give it one.
@@ -239,7 +175,7 @@ async fn get(
     }
 }
 
-/// Returns the route of streams.
+/// Returns the routes of streams.
 pub(super) fn routes() -> Vec<Route> {
     let summary =
         "Streams the changes of feeds or a timeline, and views of boards, as server-sent events";
@@ -287,5 +223,6 @@ pub(super) fn routes() -> Vec<Route> {
                 Parameter::string("friend", "a friend of the member").repeatable(),
             ])
             .example_url("/v1/events?feed=match%2F7&last=20"),
+        multiplex::route(),
     ]
 }

@@ -41,7 +41,11 @@ pub(super) fn fields(name: &str, data: impl Serialize) -> String {
     format!("event: {name}\ndata: {data}\n")
 }
 
+/// The messages for a reader. An error is the last item.
+pub(super) type Messages = BoxStream<'static, Result<Message, ApiError>>;
+
 /// An event: lines that many readers may share, and then this reader's id and the blank line.
+#[derive(Debug, PartialEq)]
 pub(super) struct Message([Bytes; 2]);
 
 impl Message {
@@ -63,12 +67,23 @@ impl Message {
     pub(super) fn without_id(lines: impl Into<Bytes>) -> Self {
         Self([lines.into(), Bytes::from_static(b"\n")])
     }
+
+    pub(super) fn id(&self) -> Option<&str> {
+        let Self([_, end]) = self;
+        str::from_utf8(end).ok()?.trim_end().strip_prefix("id: ")
+    }
+
+    /// Prefixes the id with the index of a view in a multiplexed stream.
+    pub(super) fn in_view(self, index: usize) -> Self {
+        let Self([lines, _]) = &self;
+        Self::new(lines.clone(), format_args!("{index}:{}", self.id().unwrap_or_default()))
+    }
 }
 
 /// Sends `messages` until they end or fail, or `expiry` passes, with keep-alive comments between them. On a node that is cut off,
 /// the stream ends in place of its next keep-alive, so that the reader reconnects.
 pub(super) fn response(
-    messages: BoxStream<'static, Result<Message, ApiError>>,
+    messages: Messages,
     expiry: Pin<Box<Sleep>>,
     is_cut_off: Arc<AtomicBool>,
     permit: OwnedSemaphorePermit,

@@ -22,7 +22,7 @@ use crate::request::Parameters;
 use crate::response::{ApiError, ApiResult};
 
 /// The maximum number of views in a stream.
-const VIEWS_MAX: usize = 100;
+pub(super) const VIEWS_MAX: usize = 100;
 const TOP_DEFAULT: u32 = 10;
 
 /// A board and one of its periods.

@@ -38,6 +38,7 @@ pub(super) fn has_runnable_example(route: &Route) -> bool {
         ("delete", "/v1/ring/moving"),
         ("delete", "/v1/jobs/{id}"),
         ("get", "/v1/events"),
+        ("post", "/v1/events"),
     ];
     !others.contains(&(route.method, route.path))
 }

@@ -18,16 +18,27 @@ struct Reader {
 
 impl Reader {
     async fn open(at: &Listening, query: &str, id: &str) -> Self {
-        let mut stream = TcpStream::connect(at.address()).await.unwrap();
-        // HTTP/1.0 has no chunks.
         let request = format!("GET /v1/events?{query} HTTP/1.0\r\nLast-Event-ID: {id}\r\n\r\n");
+        Self { id: id.to_owned(), ..Self::send(at, &request).await }
+    }
+
+    /// Opens a multiplexed stream.
+    async fn views(at: &Listening, headers: &str, views: &[&str]) -> Self {
+        let body = json!({ "views": views }).to_string();
+        let headers = format!("{headers}Content-Length: {}\r\n", body.len());
+        Self::send(at, &format!("POST /v1/events HTTP/1.0\r\n{headers}\r\n{body}")).await
+    }
+
+    /// Sends a request in HTTP/1.0, which has no chunks.
+    async fn send(at: &Listening, request: &str) -> Self {
+        let mut stream = TcpStream::connect(at.address()).await.unwrap();
         stream.write_all(request.as_bytes()).await.unwrap();
         let (mut lines, mut head) = (BufReader::new(stream).lines(), String::new());
         while let Some(line) = lines.next_line().await.unwrap().filter(|line| !line.is_empty()) {
             head += &line;
         }
-        assert!(head.contains(" 200 "), "{query}: {head} {:?}", lines.next_line().await);
-        Self { lines, head, id: id.to_owned() }
+        assert!(head.contains(" 200 "), "{request}: {head} {:?}", lines.next_line().await);
+        Self { lines, head, id: String::new() }
     }
 
     /// Returns the name and the data of the next event, or `None` at the end of the stream.
@@ -54,6 +65,24 @@ impl Reader {
             names.push(found);
         }
         names
+    }
+
+    /// Asserts the next events as view, name, JSON pointer and value. Views may interleave. Returns each event's position.
+    async fn expect_views(&mut self, expected: &[(usize, &str, &str, Value)]) -> Vec<String> {
+        let mut positions = vec![None; expected.len()];
+        while positions.contains(&None) {
+            let (found, data) = self.next().await.expect("the stream is closed");
+            if found == "waiting" {
+                continue;
+            }
+            let (view, position) = self.id.split_once(':').unwrap();
+            let mut slots = expected.iter().zip(&mut positions);
+            let next = slots.find(|(it, slot)| it.0.to_string() == view && slot.is_none());
+            let ((_, name, at, value), slot) = next.unwrap_or_else(|| panic!("{view}: {data}"));
+            assert_eq!((&*found, data.pointer(at)), (*name, Some(value)), "{view}: {data}");
+            *slot = Some(position.to_owned());
+        }
+        positions.into_iter().flatten().collect()
     }
 
     /// Asserts the name of the next event and some of its fields.
@@ -312,4 +341,107 @@ async fn a_failing_view_ends_only_its_own_stream() {
     assert_eq!(fixed.next().await, None);
     check(&at, "", &[("post boards/ids/members/7", r#"{"mode":"set","score":1}"#, 200, "")]).await;
     current.wait_for(&[("around", "/entries/0/member", json!(7))]).await;
+}
+
+#[tokio::test]
+async fn multiplexed_views_have_their_own_parameters_and_positions() {
+    let kvs = Kvs::memory();
+    let (at, home) = (league(&kvs).await, kvs.timeline::<String>("home"));
+    home.follow(["f"]).await.unwrap();
+    add(&kvs, "f", "old").await;
+    let views = [
+        "feed=f&last=1",
+        "timeline=home",
+        "among=xp&member=ann&period=all",
+        "among=xp&member=bob&period=all",
+    ];
+    let first = [
+        (0, "ready", "/feeds", json!(["f"])),
+        (1, "ready", "/feeds", json!(["f"])),
+        (0, "add", "/value", json!("old")),
+        (2, "among", "/entries/0/member", json!("ann")),
+        (3, "among", "/entries/0/member", json!("bob")),
+    ];
+    let ids = Reader::views(&at, "", &views).await.expect_views(&first).await;
+
+    home.follow(["g"]).await.unwrap();
+    let feeds = |id: &str| format!("feed=f&feed=g&last_event_id={id}");
+    let timeline = format!("timeline=home&last_event_id={}", ids[1]);
+    let mut reader = Reader::views(&at, "", &[&feeds(&ids[2]), &timeline, &feeds(&ids[0])]).await;
+    let resumed = [
+        (0, "resumed", "", json!({})),
+        (1, "resumed", "", json!({})),
+        (1, "following", "/feeds", json!(["f", "g"])),
+        (2, "resumed", "", json!({})),
+        (2, "add", "/value", json!("old")),
+    ];
+    let fresh = reader.expect_views(&resumed).await;
+    assert_eq!(fresh[1], ids[1], "only `following` may add a feed to a timeline's id");
+
+    add(&kvs, "g", "missed").await;
+    let missed = [(0, "resumed", "", json!({})), (0, "add", "/value", json!("missed"))];
+    Reader::views(&at, "", &[&feeds(&fresh[0])]).await.expect_views(&missed).await;
+}
+
+#[tokio::test]
+async fn a_multiplexed_view_fails_without_the_others() {
+    let kvs = Kvs::memory();
+    let (at, token) = (serve(app(&kvs), Some("secret")), token(&["f", "home"], LATER_S));
+    add(&kvs, "f", "old").await;
+    let (mut views, long) = (vec!["feed=f", "timeline=home"], "feed=f&".repeat(10_000));
+    let mut first = vec![(0, "ready", "/feeds", json!(["f"])), (1, "ready", "/feeds", json!([]))];
+    for (view, status) in [
+        ("feed=private", 403),
+        ("cohort=private&member=ann", 403),
+        ("board=f", 409),
+        ("", 400),
+        ("feed=f&board=f/b", 400),
+        ("feed=f&db=1", 400),
+        ("feed=f&token=x", 400),
+        ("feed=f&typo", 400),
+        ("feed=f#g", 400),
+        ("feed=f&last_event_id=7", 400),
+        (&long, 400),
+    ] {
+        first.push((views.len(), "failed", "/status", json!(status)));
+        views.push(view);
+    }
+    let headers = format!("Origin: https://example.org\r\nAuthorization: Bearer {token}\r\n");
+    let mut reader = Reader::views(&at, &headers, &views).await;
+    assert!(reader.head.contains("access-control-allow-origin: *"));
+    reader.expect_views(&first).await;
+    kvs.timeline::<String>("home").follow(["private"]).await.unwrap();
+    reader.expect_views(&[(1, "failed", "/status", json!(403))]).await;
+    add(&kvs, "f", "goal").await;
+    reader.expect_views(&[(0, "add", "/value", json!("goal"))]).await;
+}
+
+#[tokio::test]
+async fn a_multiplexed_stream_checks_its_user_and_its_limits() {
+    let users = Users::from(Passwords { full: Some("all".into()), read_only: Some("read".into()) });
+    let at = open_port(AppState { users: users.clone(), ..app(&Kvs::memory()) }, CONNECTIONS_MAX);
+    // The second is `app:pw`.
+    let (read_only, user) = ("Authorization: Bearer read\r\n", "Authorization: Basic YXBwOnB3\r\n");
+    let first = [(0, "ready", "/feeds", json!(["f"])), (1, "failed", "/status", json!(403))];
+    Reader::views(&at, read_only, &["feed=f"]).await.expect_views(&first[..1]).await;
+
+    users.set_for_test("app", "on >pw ~f +@read");
+    let mut reader = Reader::views(&at, user, &["feed=f", "feed=g"]).await;
+    reader.expect_views(&first).await;
+    assert_eq!(users.refusals().newest(9).len(), 1);
+    users.set_for_test("app", "on >pw ~f -@all");
+    assert_eq!(reader.next().await, None);
+
+    // The views are invalid, so an accepted stream ends at once.
+    let views = |count| json!({ "views": vec![""; count] }).to_string();
+    for (headers, body, status) in [
+        ("", views(1), 401),
+        (user, views(1), 403),
+        (read_only, views(100), 200),
+        (read_only, views(0), 400),
+        (read_only, views(101), 400),
+        (read_only, " ".repeat((1 << 20) + 1), 413),
+    ] {
+        expect(&at, ("post", "/v1/events", headers, &body), status, "").await;
+    }
 }

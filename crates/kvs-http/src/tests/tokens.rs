@@ -48,9 +48,14 @@ async fn a_token_allows_only_reads_of_its_names() {
 #[tokio::test]
 async fn preflights_allow_only_reads() {
     let at = serve(app(&Kvs::memory()), Some("secret"));
-    for (method, path, is_allowed) in
-        [("GET", "/v1/feeds/a", true), ("POST", "/v1/feeds/a", false), ("GET", "/v1/ring", false)]
-    {
+    for (method, path, is_allowed) in [
+        ("GET", "/v1/feeds/a", true),
+        ("POST", "/v1/feeds/a", false),
+        ("GET", "/v1/ring", false),
+        ("POST", "/v1/events", true),
+        ("PUT", "/v1/events", false),
+        ("POST", "/v1/merge", false),
+    ] {
         let headers = format!("{ORIGIN}Access-Control-Request-Method: {method}\r\n");
         let (status, head, _) = ask(&at, "options", path, &headers, "").await;
         assert_eq!((status == 204, head.contains(ALLOWED)), (is_allowed, is_allowed), "{head}");
