@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use axum::body::Bytes;
 use futures_util::future::try_join_all;
-use kvs::board::{BoardError, ENTRIES_MAX, Page, Period};
+use kvs::board::{BoardError, BoardRefusal, ENTRIES_MAX, Page, Period};
 use kvs::collections::zset::ZRange;
 use kvs::internal::Query;
 use kvs::{Kvs, Order};
@@ -141,27 +141,51 @@ impl Source {
         kvs: Kvs,
         views: Vec<BoardView>,
     ) -> Result<Vec<Bytes>, kvs::Error> {
-        let (this, kvs, kind) = (&self, &kvs, kvs.type_of(&*self.board).await?);
-        let (kind, board) =
-            (kind.as_deref(), &query::board(kvs.entities(), &*self.board, self.period));
+        let kind = kvs.type_of(&*self.board).await?;
+        self.read_or_empty(&kvs, kind.as_deref(), views).await
+    }
+
+    /// The board may have been deleted since its `kind` was read.
+    async fn read_or_empty(
+        &self,
+        kvs: &Kvs,
+        kind: Option<&str>,
+        views: Vec<BoardView>,
+    ) -> Result<Vec<Bytes>, kvs::Error> {
+        match self.read_as(kvs, kind, &views).await {
+            Err(kvs::Error::Board(BoardError::Refused {
+                reason: BoardRefusal::NotDeclared,
+                ..
+            })) => Ok(views.iter().map(|view| self.empty(view)).collect()),
+            read => read,
+        }
+    }
+
+    async fn read_as(
+        &self,
+        kvs: &Kvs,
+        kind: Option<&str>,
+        views: &[BoardView],
+    ) -> Result<Vec<Bytes>, kvs::Error> {
+        let board = &query::board(kvs.entities(), &*self.board, self.period);
         let is_plain = kind != Some(kvs::board::TYPE) && self.period.is_none();
         let read_one = |view: BoardView| async move {
             Ok::<_, kvs::Error>(match &view {
                 BoardView::Cohort(member) if kind.is_some() => {
-                    this.event(&view, league::view(board.cohort(member).await?, false))
+                    self.event(&view, league::view(board.cohort(member).await?, false))
                 }
-                BoardView::Top(n) if kind.is_some() => this.event(
+                BoardView::Top(n) if kind.is_some() => self.event(
                     &view,
-                    json!({ "entries": this.plain_top(kvs, kind == Some("zset"), *n).await? }),
+                    json!({ "entries": self.plain_top(kvs, kind == Some("zset"), *n).await? }),
                 ),
-                _ => this.event(&view, json!({ "entries": [] })),
+                _ => self.empty(&view),
             })
         };
         match (kind, views.first(), is_plain) {
             (None, ..)
             | (_, Some(BoardView::Cohort(_)), _)
             | (_, Some(BoardView::Top(_)), true) => {
-                try_join_all(views.into_iter().map(read_one)).await
+                try_join_all(views.iter().cloned().map(read_one)).await
             }
             _ => {
                 let pages = board
@@ -174,6 +198,10 @@ impl Source {
                     .collect())
             }
         }
+    }
+
+    fn empty(&self, view: &BoardView) -> Bytes {
+        self.event(view, json!({ "entries": [] }))
     }
 
     fn event(&self, view: &BoardView, fields: impl Serialize) -> Bytes {
@@ -225,4 +253,19 @@ fn entries(page: Page<Value>) -> Entries {
         score: it.score.into_iter().map(ScoreColumn::Number).collect(),
     });
     Entries { entries: entries.collect(), period: reply::revised(&page.period, page.revision) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_board_that_is_deleted_during_a_read_is_empty() {
+        let (kvs, source) = (Kvs::memory(), Source { board: "cup".to_owned(), period: None });
+        for view in [BoardView::Top(1), BoardView::Cohort("ann".to_owned())] {
+            let expected = [source.empty(&view)];
+            let events = source.read_or_empty(&kvs, Some(kvs::board::TYPE), vec![view]).await;
+            assert_eq!(events.unwrap(), expected);
+        }
+    }
 }
