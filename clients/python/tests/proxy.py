@@ -14,7 +14,8 @@ class Proxy(ThreadingTCPServer):
     limit = sys.maxsize
     """Each connection is cut once the node has sent more bytes than this."""
     cuts = 0
-    url_bytes_max = sys.maxsize
+    can_multiplex = True
+    """False imitates a node of 0.1.1."""
 
     def __init__(self, node: str) -> None:
         super().__init__(("127.0.0.1", 0), BaseRequestHandler)
@@ -29,10 +30,9 @@ class Proxy(ThreadingTCPServer):
         with socket.create_connection(self._node) as node, suppress(OSError):
             while data := (source := select.select([request, node], [], [])[0][0]).recv(1 << 16):
                 if source is request:
-                    if data.startswith(b"GET /v1/events"):
-                        if data.index(b" HTTP/") > self.url_bytes_max:
-                            request.sendall(b"HTTP/1.1 414 Too Long\r\nConnection: close\r\n\r\n")
-                            return
+                    if not self.can_multiplex:
+                        data = data.replace(b"POST /v1/events", b"PUT /v1/events")
+                    if data.startswith((b"GET /v1/events", b"POST /v1/events")):
                         self.streams.add(request)
                     node.sendall(data)
                     continue

@@ -9,7 +9,18 @@ from typing import Any
 
 import pytest
 
-from kvs_client import AsyncKvs, AuthError, Board, ConflictError, InvalidError, Kvs, Live, issue_token
+from kvs_client import (
+    AsyncKvs,
+    AuthError,
+    Board,
+    ConflictError,
+    Event,
+    InvalidError,
+    Kvs,
+    Live,
+    UnavailableError,
+    issue_token,
+)
 
 from .nodes import PASSWORD, TOKEN_KEY, wait_until
 from .proxy import Proxy
@@ -70,15 +81,20 @@ def test_views_outlive_a_refused_one(kvs: Kvs, reader: Kvs, board: Board, name: 
     for top in (0, 1001):
         with pytest.raises(InvalidError):
             reader.board(board.name).live(top).start()
+    with pytest.raises(InvalidError):
+        reader.board(board.name).live_around("\ud800").start()
     second = reader.board(board.name).live().start()
+    wait_until(lambda: len(proxy.streams) == 1)
+    streams = set(proxy.streams)
     kvs.feed(name).add("not a board")
     with pytest.raises(ConflictError):
         list(late)
     board.set("a", 1)
-    wait_until(lambda: shown(first, second) == ["a", "a"] and len(proxy.streams) == 1)
+    wait_until(lambda: shown(first, second) == ["a", "a"])
+    assert proxy.streams == streams
 
 
-def test_views_that_do_not_fit_open_another_stream(board: Board, proxy: Proxy) -> None:
+def test_more_than_100_views_open_a_second_stream(board: Board, proxy: Proxy) -> None:
     board.submit_all("set", ({"member": it, "score": 1} for it in "ab"))
 
     async def run() -> None:
@@ -87,16 +103,66 @@ def test_views_that_do_not_fit_open_another_stream(board: Board, proxy: Proxy) -
             views += [kvs.board(board.name).live_around(it, 0) for it in "ab"]
             await asyncio.gather(*(view.start() for view in views))
             assert [it["member"] for view in views for it in view.entries] == ["a", "b"]
-            await asyncio.to_thread(wait_until, lambda: len(proxy.streams) == 3)
+            await asyncio.to_thread(wait_until, lambda: len(proxy.streams) == 2)
         assert len(asyncio.all_tasks()) == 1
 
     asyncio.run(run())
 
 
-def test_views_split_if_a_proxy_refuses_their_url(reader: Kvs, name: str, proxy: Proxy) -> None:
-    proxy.url_bytes_max = 700
-    views = [reader.board(f"{name}/{it * 200}").live().start() for it in "abc"]
-    wait_until(lambda: len(proxy.streams) == 2 and all(view.connected for view in views))
+def test_views_may_differ_in_every_parameter(
+    kvs: Kvs, reader: Kvs, board: Board, name: str, proxy: Proxy
+) -> None:
+    members, friends = ["a&b", "ë #"], [f"friend-{n}" for n in range(999)]
+    board.submit_all("set", ({"member": it, "score": 1} for it in members))
+    kvs.timeline(name).follow([f"{name}/1"])
+    boards = [reader.board(board.name).live_among(it, friends).start() for it in members]
+    home, feed = reader.timeline(name).live().start(), reader.feed(f"{name}/2").live().start()
+    for n in "12":
+        kvs.feed(f"{name}/{n}").add(n)
+    wait_until(lambda: shown(*boards, home, feed) == [*members, "1", "2"] and len(proxy.streams) == 1)
+
+
+def test_views_do_not_wait_for_an_unavailable_one(reader: Kvs, monkeypatch: pytest.MonkeyPatch) -> None:
+    down = {"board=b"}
+
+    def connect(_node: str, _query: object, _after: object, views: list[str]) -> Iterator[Event]:
+        while True:
+            for index, view in enumerate(views):
+                if down & set(view.split("&")):
+                    yield Event("waiting", {"status": 503, "error": "no quorum"}, f"{index}:")
+                else:
+                    yield Event("top", {"board": "", "entries": []}, f"{index}:top")
+
+    monkeypatch.setattr(reader._transport.streams, "connect", connect)
+    monkeypatch.setattr(reader._transport.streams, "_start_timeout", 0)
+    first = reader.board("a").live().start()
+    with pytest.raises(UnavailableError, match="no quorum"):
+        reader.board("b").live().start()
+    down.add("board=a")
+    wait_until(lambda: not first.connected)
+    assert reader.board("c").live().start().connected
+    down.clear()
+    wait_until(lambda: first.connected)
+
+
+def test_views_separate_until_their_node_is_upgraded(kvs: Kvs, reader: Kvs, name: str, proxy: Proxy) -> None:
+    proxy.can_multiplex = False
+    views = [reader.feed(name).live(last).start() for last in (1, 2)]
+    with pytest.raises(AuthError, match="secret"):
+        reader.feed("secret").live().start()
+    kvs.feed(name).add("a")
+    wait_until(lambda: shown(*views) == ["a", "a"] and len(proxy.streams) == 2)
+    proxy.can_multiplex = True
+    for stream in list(proxy.streams):
+        stream.shutdown(socket.SHUT_RDWR)
+    kvs.feed(name).add("b")
+    wait_until(lambda: shown(*views) == ["b", "b,a"] and len(proxy.streams) == 1)
+
+
+def test_views_prefer_an_upgraded_node(urls: list[str], name: str, proxy: Proxy) -> None:
+    proxy.can_multiplex = False
+    with Kvs([proxy.url, urls[1]], password=PASSWORD) as kvs, kvs.board(name).live():
+        assert not proxy.streams
 
 
 def test_a_slow_view_reloads(kvs: Kvs, reader: Kvs, name: str, monkeypatch: pytest.MonkeyPatch) -> None:

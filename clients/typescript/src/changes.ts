@@ -2,10 +2,9 @@
 
 import { type Codec, utf8 } from "./encoding.js";
 import { invalid, KvsError } from "./error.js";
-import { events, type ServerEvent } from "./events.js";
+import { events, type ServerEvent, type Topic } from "./events.js";
 import { Live, type LiveOptions, type Reducer } from "./live.js";
 import type { Pages } from "./pages.js";
-import type { FeedTopic } from "./topic.js";
 import { backoffMs, pause, type Transport } from "./transport.js";
 import type { PageOptions, Schemas, With } from "./types.js";
 
@@ -42,7 +41,7 @@ type Window<T> = { entries: readonly FeedEntry<T>[] };
 /** A feed, a timeline, or a merge of feeds. */
 export interface Source<T> {
   transport: Transport;
-  query: FeedTopic;
+  query: Pick<Topic, "feed" | "timeline">;
   codec: Codec<T>;
 }
 

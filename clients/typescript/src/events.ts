@@ -3,7 +3,7 @@
 import { TEXT_LENGTH_MAX } from "./attempt.js";
 import { parseJson } from "./encoding.js";
 import { KvsError } from "./error.js";
-import type { Query } from "./request.js";
+import type { Arguments, OperationId, Options, Query } from "./request.js";
 import { backoffMs, pause, type Transport } from "./transport.js";
 
 /** A node sends a keep-alive every 15 s. */
@@ -15,57 +15,88 @@ export interface ServerEvent {
   id: string | undefined;
 }
 
-export interface StreamOptions {
-  signal?: AbortSignal | undefined;
-  /** The id of the last event that the reader has seen. */
-  after?: string | undefined;
-  onConnect?: (node: string) => void;
-  /** Called when an attempt to connect has failed, and another follows. */
-  onRetry?: (error: KvsError) => void;
-  onDisconnect?: (error: KvsError) => void;
+/** What a stream or a live view follows. */
+export type Topic = Query<"stream_events">;
+
+/** An open stream. Its messages include keep-alives, which have no name, and always end with an error. */
+export interface Connection {
+  node: string;
+  messages: AsyncIterable<ServerEvent>;
 }
 
 /** Yields events until `signal` aborts or a node refuses the stream for good. Reads only as fast as the consumer. */
 export async function* events(
   transport: Transport,
-  query: Query<"stream_events">,
-  { signal, after, onConnect, onRetry, onDisconnect }: StreamOptions,
+  topic: Topic,
+  { signal, after }: { signal?: AbortSignal | undefined; after?: string | undefined },
 ): AsyncGenerator<ServerEvent, void> {
   let lastId = after;
   for (let failures = 0; !signal?.aborted; failures++) {
-    let node = "";
+    let connection: Connection | undefined;
     try {
-      const args = { query, headers: { "last-event-id": lastId } };
-      const chunks = await transport.send("stream_events", args, { signal, onRetry }, async (attempt, response) => {
-        node = attempt.node;
-        if (!response.headers.get("content-type")?.startsWith("text/event-stream"))
-          throw new KvsError("decode", `${node} sent no event stream; check the address`);
-        return attempt.chunks(response, SILENCE_MS_MAX);
-      });
-      for await (const message of parse(chunks)) {
-        if (signal?.aborted) return;
-        if (message.event === "failed") throw new KvsError("conflict", (message.data as { error: string }).error);
-        if (message.event === "expired")
-          throw new KvsError("unauthorized", "the read token has expired", {
-            retryable: transport.credentials.renew(),
-          });
+      connection = await connectSingle(transport, topic, lastId, { signal });
+      for await (const message of connection.messages) {
         lastId = message.id ?? lastId;
-        onConnect?.(node);
         if (message.event) {
           failures = 0;
           yield message;
         }
       }
-      throw new KvsError("unavailable", `${node} closed the stream`);
     } catch (error) {
       if (signal?.aborted) return;
       if (!(error instanceof KvsError && error.retryable)) throw error;
       // A stream that has never connected may have wrong addresses, so it fails like any other call.
-      if (!node && lastId === undefined) throw error;
-      transport.avoid(node);
-      onDisconnect?.(new KvsError(error.code, error.message, { retryable: true, status: error.status, cause: error }));
+      if (!connection && lastId === undefined) throw error;
       await pause(backoffMs(failures + 2), signal);
     }
+  }
+}
+
+/** Opens a stream of one topic, after the event `lastId`. */
+export function connectSingle(
+  transport: Transport,
+  query: Topic,
+  lastId: string | undefined,
+  options: Options,
+): Promise<Connection> {
+  return connect(transport, "stream_events", { query, headers: { "last-event-id": lastId } }, options);
+}
+
+/** Opens a stream at the first node that accepts it. */
+export function connect<Id extends OperationId>(
+  transport: Transport,
+  id: Id,
+  args: Arguments<Id>,
+  options: Options,
+): Promise<Connection> {
+  return transport.send(id, args, options, async (attempt, response) => {
+    const { node } = attempt;
+    if (!response.headers.get("content-type")?.startsWith("text/event-stream"))
+      throw new KvsError("decode", `${node} sent no event stream; check the address`);
+    return { node, messages: read(transport, node, attempt.chunks(response, SILENCE_MS_MAX), options) };
+  });
+}
+
+async function* read(
+  transport: Transport,
+  node: string,
+  chunks: AsyncIterable<Uint8Array>,
+  { signal }: Options,
+): AsyncGenerator<ServerEvent, never> {
+  try {
+    for await (const message of parse(chunks)) {
+      signal?.throwIfAborted();
+      // With an id, only one view has failed.
+      if (message.event === "failed" && message.id === undefined)
+        throw new KvsError("conflict", (message.data as { error: string }).error);
+      if (message.event === "expired")
+        throw new KvsError("unauthorized", "the read token has expired", { retryable: transport.credentials.renew() });
+      yield message;
+    }
+    throw new KvsError("unavailable", `${node} closed the stream`);
+  } catch (error) {
+    if (!signal?.aborted && error instanceof KvsError && error.retryable) transport.avoid(node);
+    throw error;
   }
 }
 

@@ -1,7 +1,5 @@
-import type { KvsError } from "./error.js";
-import type { ServerEvent } from "./events.js";
-import { isBoard, type Topic } from "./topic.js";
-import { pause } from "./transport.js";
+import { KvsError } from "./error.js";
+import type { ServerEvent, Topic } from "./events.js";
 
 /** A view of feeds that falls further behind reloads its entries instead. */
 const EVENTS_MAX = 1_000;
@@ -16,37 +14,58 @@ export interface Observer {
 /** The events that one view has yet to apply. A stream never waits for a view. */
 export class Inbox {
   readonly topic: Topic;
-  readonly observer: Observer;
-  /** Whether no event has arrived so far. */
-  isNew = true;
+  /** Aborts when the view closes. */
+  readonly signal: AbortSignal;
+  /** The id of the last event. */
+  position: string | undefined;
+  /** Whether a node has reported that it can't serve the view yet. */
+  isWaiting = false;
+  readonly #observer: Observer;
+  readonly #startDeadline: number;
   #events: ServerEvent[] = [];
-  #reloadDelayMs = 0;
   #wake = (): void => {};
 
-  constructor(topic: Topic, observer: Observer) {
+  constructor(topic: Topic, signal: AbortSignal, startTimeoutMs: number, observer: Observer) {
     this.topic = topic;
-    this.observer = observer;
+    this.signal = signal;
+    this.#observer = observer;
+    this.#startDeadline = performance.now() + startTimeoutMs;
+  }
+
+  /** Whether no event has arrived so far. */
+  get isNew(): boolean {
+    return this.position === undefined;
   }
 
   /** Queues an event. A board's state replaces the previous one, and a pending reload covers all changes of feeds. */
-  push(event: ServerEvent, reloadDelayMs: number): void {
-    if (isBoard(this.topic)) {
-      this.#events = [event];
-    } else if (this.#events[0] !== RELOAD) {
-      if (event.event === "ready" || this.#events.length >= EVENTS_MAX) this.#events = [RELOAD];
-      else this.#events.push(event);
-      this.#reloadDelayMs = this.isNew ? 0 : reloadDelayMs;
-    }
-    this.isNew = false;
+  push(event: ServerEvent, node: string): void {
+    this.position = event.id ?? this.position;
+    this.#observer.onConnection(node, undefined);
+    if (event.event === "" || event.event === "resumed") return;
+    if ("board" in (event.data as object)) this.#events = [event];
+    else if (this.#events.length >= EVENTS_MAX) this.#events = [RELOAD];
+    else if (this.#events[0] !== RELOAD) this.#events.push(event);
     this.#wake();
   }
 
-  /** Yields the events until `signal` aborts. */
-  async *read(signal: AbortSignal): AsyncGenerator<ServerEvent, void> {
-    signal.addEventListener("abort", () => this.#wake());
-    for (;;) {
-      if (this.#events[0] === RELOAD) await pause(this.#reloadDelayMs, signal);
-      if (signal.aborted) return;
+  /** Reports a disconnect. It closes the view if the error is permanent, or if the view hasn't started in time. */
+  interrupt(cause: KvsError): void {
+    const { code, message, retryable } = cause;
+    // A read has changed nothing, whatever the outcome of its attempt.
+    const error = retryable ? new KvsError(code, message, { ...cause, outcome: "not_applied", cause }) : cause;
+    if (!retryable || (this.isNew && performance.now() > this.#startDeadline)) this.fail(error);
+    else this.#observer.onConnection(undefined, error);
+  }
+
+  /** Closes the view. */
+  fail(error: KvsError): void {
+    this.#observer.onFailure(error);
+  }
+
+  /** Yields the events until the view closes. */
+  async *read(): AsyncGenerator<ServerEvent, void> {
+    this.signal.addEventListener("abort", () => this.#wake());
+    while (!this.signal.aborted) {
       const event = this.#events.shift();
       if (event) {
         yield event;

@@ -1,8 +1,7 @@
 import type { KvsError } from "./error.js";
-import type { ServerEvent } from "./events.js";
+import type { ServerEvent, Topic } from "./events.js";
 import { Inbox } from "./inbox.js";
 import { follow } from "./streams.js";
-import type { Topic } from "./topic.js";
 import type { Transport } from "./transport.js";
 
 export interface LiveOptions {
@@ -100,14 +99,14 @@ export class Live<State extends { entries: readonly unknown[] }> implements Asyn
 
   async #run(transport: Transport, topic: Topic, reduce: Reducer<State>): Promise<void> {
     const { signal } = this.#controller;
-    const inbox = new Inbox(topic, {
+    const inbox = new Inbox(topic, signal, transport.timeoutMs, {
       onConnection: (node, error) => {
         if (!signal.aborted && (error || node !== this.#node)) this.#setConnection(node, error);
       },
       onFailure: (error) => this.#finish(error),
     });
-    follow(transport, inbox, signal);
-    for await (const event of inbox.read(signal)) {
+    void follow(transport, inbox);
+    for await (const event of inbox.read()) {
       const state = await reduce(this.#state, event, signal);
       if (state === this.#state || signal.aborted) continue;
       this.#state = state;

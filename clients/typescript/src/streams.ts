@@ -1,43 +1,64 @@
 // The streams that a client's live views share.
 //
-// A stream's topics are fixed by its URL, so it reconnects when a view opens or closes. It resumes after its last
-// event, unless a view has joined: that event's id has no position for the new view, so the views of feeds reload.
+// A stream's views are fixed by its request, so it reconnects when a view opens or closes. Each view then resumes at
+// its own position. If no node can multiplex, each view gets a stream of its own, and later tries to share again.
 
+import { Refusal } from "./attempt.js";
 import type { KvsError } from "./error.js";
-import { events, type ServerEvent, type StreamOptions } from "./events.js";
+import { type Connection, connectSingle, type ServerEvent } from "./events.js";
 import type { Inbox } from "./inbox.js";
-import { checkTopic, fits, matches, type Origin, queryOf, type Topic } from "./topic.js";
-import { pause, type Transport } from "./transport.js";
+import { connectMultiplexed } from "./multiplex.js";
+import type { Options } from "./request.js";
+import { backoffMs, pause, type Transport } from "./transport.js";
 
-/** A reload waits this long for each view of its stream, which limits a stream to 100 reloads a second. */
-const RELOAD_MS_PER_VIEW = 10;
-const RETRY_PAUSE_MS = 250;
+/** A node's limit for the views in a stream. */
+const VIEWS_MAX = 100;
+/** How long a view keeps a stream of its own. A browser has only six connections to a node. */
+const SINGLE_MS = 60_000;
 
 const streamsByClient = new WeakMap<Transport, Set<Stream>>();
 
-/** Fills `inbox` from the first stream that fits its topic, until `signal` aborts. */
-export function follow(transport: Transport, inbox: Inbox, signal: AbortSignal): void {
-  if (signal.aborted) return;
-  checkTopic(inbox.topic);
+/** Fills `inbox` until its view closes. */
+export async function follow(transport: Transport, inbox: Inbox): Promise<void> {
   const streams = streamsByClient.get(transport) ?? new Set();
   streamsByClient.set(transport, streams);
-  ([...streams].find((it) => fits(inbox.topic, it.topics)) ?? new Stream(transport, streams)).add(inbox);
-  signal.addEventListener("abort", () => {
+  inbox.signal.addEventListener("abort", () => {
     for (const stream of streams) stream.remove(inbox);
   });
+  while (!inbox.signal.aborted) {
+    await ([...streams].find((it) => !it.isFull) ?? new Stream(transport, streams)).serve(inbox);
+    if (!inbox.signal.aborted) await followSingle(transport, inbox);
+  }
 }
 
-/** One connection at a time. It is in `streams` for as long as it has views. */
+/** Serves one view until its connection breaks, as it does when the node is upgraded, or for `SINGLE_MS`. */
+async function followSingle(transport: Transport, inbox: Inbox): Promise<void> {
+  const { topic, position, signal } = inbox;
+  const onRetry = (error: KvsError): void => inbox.interrupt(error);
+  const until = performance.now() + SINGLE_MS;
+  try {
+    const { node, messages } = await connectSingle(transport, topic, position, { signal, onRetry });
+    for await (const message of messages) {
+      inbox.push(message, node);
+      if (performance.now() > until) return;
+    }
+  } catch (error) {
+    inbox.interrupt(error as KvsError);
+    await pause(backoffMs(5), signal);
+  }
+}
+
+/** One multiplexed connection at a time. It is in `streams` for as long as it has views. */
 class Stream {
   readonly #transport: Transport;
   readonly #streams: Set<Stream>;
-  readonly #inboxes = new Set<Inbox>();
-  /** The views that await their first event from a new stream. Reconnecting before that could starve them. */
-  #waiting = new Set<Inbox>();
-  #connection = new AbortController();
-  #lastId: string | undefined;
-  #hasJoined = false;
+  /** The views, each with the function that resolves its `serve`. */
+  readonly #inboxes = new Map<Inbox, () => void>();
+  /** The views that await their first event, which a node sends within a second. An earlier reconnect could starve them. */
+  #starting = new Set<Inbox>();
+  #controller = new AbortController();
   #hasChanged = false;
+  #failures = 0;
 
   constructor(transport: Transport, streams: Set<Stream>) {
     this.#transport = transport;
@@ -46,105 +67,86 @@ class Stream {
     queueMicrotask(() => this.#run());
   }
 
-  get topics(): Topic[] {
-    return [...this.#inboxes].map((it) => it.topic);
+  get isFull(): boolean {
+    return this.#inboxes.size >= VIEWS_MAX;
   }
 
-  add(inbox: Inbox): void {
-    this.#inboxes.add(inbox);
-    this.#hasJoined = this.#hasChanged = true;
+  /** Adds a view, and resolves once it has closed or no node can multiplex. */
+  serve(inbox: Inbox): Promise<void> {
+    this.#hasChanged = true;
     this.#reconnectIfDue();
+    return new Promise((resolve) => this.#inboxes.set(inbox, resolve));
   }
 
   remove(inbox: Inbox): void {
-    if (!this.#inboxes.delete(inbox)) return;
-    if (this.#inboxes.size === 0) this.#streams.delete(this);
-    this.#waiting.delete(inbox);
+    if (!this.#inboxes.has(inbox)) return;
+    this.#release(inbox);
     this.#hasChanged = true;
     this.#reconnectIfDue();
   }
 
+  #release(inbox: Inbox): void {
+    this.#inboxes.get(inbox)?.();
+    this.#inboxes.delete(inbox);
+    this.#starting.delete(inbox);
+    if (this.#inboxes.size > 0) return;
+    this.#streams.delete(this);
+    this.#controller.abort();
+  }
+
   #reconnectIfDue(): void {
-    if (this.#hasChanged && this.#waiting.size === 0) this.#connection.abort();
+    if (this.#hasChanged && this.#starting.size === 0) this.#controller.abort();
   }
 
   async #run(): Promise<void> {
     while (this.#inboxes.size > 0) {
-      const inboxes = [...this.#inboxes];
-      if (this.#hasJoined) this.#lastId = undefined;
-      this.#hasJoined = this.#hasChanged = false;
-      this.#waiting = new Set(this.#lastId === undefined ? inboxes : []);
-      this.#connection = new AbortController();
+      const inboxes = [...this.#inboxes.keys()];
+      this.#hasChanged = false;
+      this.#starting = new Set(inboxes.filter((it) => !it.isWaiting));
+      this.#controller = new AbortController();
+      const { signal } = this.#controller;
+      let connection: Connection | undefined;
       try {
-        await this.#read(inboxes).catch((error: KvsError) => this.#isolate(inboxes, error));
-      } catch (cause) {
-        const error = cause as KvsError;
-        for (const { isNew, observer } of inboxes) {
-          // A view that has never connected may have wrong addresses, so it fails like any other call.
-          if (isNew || !error.retryable) observer.onFailure(error);
-          else observer.onConnection(undefined, error);
-        }
-        await pause(RETRY_PAUSE_MS, this.#connection.signal);
+        connection = await this.#connect(inboxes, { signal, onRetry: (error) => this.#interrupt(error) });
+        if (!connection) break;
+        for await (const message of connection.messages) this.#deliver(inboxes, message, connection.node);
+      } catch (error) {
+        if (signal.aborted) continue;
+        // A view that has never connected may have wrong addresses, so it fails like any other call.
+        for (const inbox of inboxes) if (inbox.isNew && !connection) inbox.fail(error as KvsError);
+        this.#interrupt(error as KvsError);
+        await pause(backoffMs(2 + this.#failures++), signal);
       }
     }
+    for (const inbox of this.#inboxes.keys()) this.#release(inbox);
   }
 
-  async #read(inboxes: Inbox[]): Promise<void> {
-    const report = (node?: string, error?: KvsError): void => {
-      for (const { observer } of inboxes) observer.onConnection(node, error);
-    };
-    const onRetry = (error: KvsError): void => report(undefined, error);
-    const onDisconnect = (error: KvsError): void => {
-      onRetry(error);
-      this.#waiting.clear();
-      this.#reconnectIfDue();
-    };
-    const declared = new Set<string | undefined>();
-    for await (const event of this.#open(inboxes, { after: this.#lastId, onConnect: report, onRetry, onDisconnect })) {
-      const { board, period } = event.data as Origin;
-      if (period) declared.add(board);
-      // A deleted board's event names no period, so it could overwrite the newer state of another period's view.
-      else if (declared.has(board)) return await pause(RETRY_PAUSE_MS, this.#connection.signal);
-      this.#lastId = event.id ?? this.#lastId;
-      for (const inbox of inboxes.filter((it) => matches(it.topic, event))) {
-        inbox.push(event, RELOAD_MS_PER_VIEW * inboxes.length);
-        this.#waiting.delete(inbox);
-      }
-      this.#reconnectIfDue();
+  #connect(inboxes: Inbox[], options: Options): Promise<Connection | undefined> {
+    const topics = inboxes.map((it) => ({ ...it.topic, last_event_id: it.position }));
+    return connectMultiplexed(this.#transport, topics, options);
+  }
+
+  #interrupt(error: KvsError): void {
+    for (const inbox of this.#inboxes.keys()) inbox.interrupt(error);
+  }
+
+  #deliver(inboxes: Inbox[], { event, data, id }: ServerEvent, node: string): void {
+    const [index, position] = id?.split(":") ?? [];
+    const inbox = inboxes[Number(index)];
+    if (!inbox) return;
+    const error = (): KvsError => new Refusal(node, (data as { status: number }).status, data as object);
+    this.#failures = 0;
+    this.#starting.delete(inbox);
+    inbox.isWaiting = event === "waiting";
+    if (event === "failed") {
+      // The node has already dropped the view, so the others keep the connection.
+      this.#release(inbox);
+      inbox.fail(error());
+    } else if (inbox.isWaiting) {
+      inbox.interrupt(error());
+    } else {
+      inbox.push({ event, data, id: position }, node);
     }
+    this.#reconnectIfDue();
   }
-
-  /** Closes the views that have caused `error`. If they are refused only together, half of them move to a new stream. */
-  async #isolate(inboxes: Inbox[], error: KvsError): Promise<void> {
-    this.#waiting = new Set(inboxes.filter((it) => this.#inboxes.has(it)));
-    await this.#closeRefused(inboxes, error);
-    if (this.#waiting.size < inboxes.length) return;
-    const other = new Stream(this.#transport, this.#streams);
-    for (const inbox of halves(inboxes)[1]) {
-      this.remove(inbox);
-      other.add(inbox);
-    }
-  }
-
-  /** A refusal doesn't name its view, so this bisects, with at most two requests per view. */
-  async #closeRefused(inboxes: Inbox[], error: KvsError): Promise<void> {
-    if (error.retryable || error.code === "unauthorized") throw error;
-    if (inboxes.length === 1) return inboxes[0]?.observer.onFailure(error);
-    for (const half of halves(inboxes)) {
-      try {
-        for await (const _ of this.#open(half)) break;
-      } catch (refusal) {
-        await this.#closeRefused(half, refusal as KvsError);
-      }
-    }
-  }
-
-  #open(inboxes: Inbox[], options: StreamOptions = {}): AsyncGenerator<ServerEvent, void> {
-    const query = queryOf(inboxes.map((it) => it.topic));
-    return events(this.#transport, query, { ...options, signal: this.#connection.signal });
-  }
-}
-
-function halves<T>(items: T[]): [T[], T[]] {
-  return [items.slice(0, items.length >> 1), items.slice(items.length >> 1)];
 }

@@ -60,7 +60,10 @@ test("shared views leave a browser's connections free for reads", async (t) => {
     const kvs = new (await import("kvs-client")).Kvs(options);
     const views: { entries: readonly unknown[] }[] = [];
     for (let n = 0; n < 10; n++) {
-      views.push(await kvs.board(`page/board/${n}`).live().ready(), await kvs.feed(`page/feed/${n}`).live().ready());
+      views.push(
+        await kvs.board(`page/board/${n}`).liveAmong(`fan-${n}`, ["a"]).ready(),
+        await kvs.feed(`page/feed/${n}`).live().ready(),
+      );
     }
     return async () => [views.map((it) => it.entries.length), await kvs.board("page/board/0").rank("a")];
   }, session);

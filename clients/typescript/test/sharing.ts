@@ -5,15 +5,19 @@ import type { ServerResponse } from "node:http";
 import { type TestContext, test } from "node:test";
 import { issueToken, type KvsOptions } from "kvs-client";
 import { TOKEN_KEY } from "./cluster.js";
-import { becomes, client, declared, fails, kvs, members, proxy, same, values } from "./fixture.js";
+import { becomes, client, declared, fails, kvs, members, proxy, same, serve, values } from "./fixture.js";
 
 /** Returns a client, its open streams, and the means to observe and to hinder its requests. */
 async function observed(t: TestContext, options: Partial<KvsOptions> = {}) {
   const streams = new Set<ServerResponse>();
-  const wire = { reads: 0, gate: Promise.resolve(), urlLengthMax: Infinity };
+  const wire = {
+    reads: 0,
+    gate: Promise.resolve(),
+    refusePost: undefined as ((to: ServerResponse) => unknown) | undefined,
+  };
   const url = await proxy(t, async (from, to) => {
+    if (wire.refusePost && to.req.method === "POST") return wire.refusePost(to);
     if (from.headers["content-type"]?.startsWith("text/event-stream")) {
-      if (String(to.req.url).length > wire.urlLengthMax) return to.writeHead(414).end();
       streams.add(to.on("close", () => streams.delete(to)));
     } else {
       wire.reads++;
@@ -21,7 +25,7 @@ async function observed(t: TestContext, options: Partial<KvsOptions> = {}) {
     }
     return from.pipe(to);
   });
-  return { reader: client({ nodes: [url], ...options }), streams, wire };
+  return { reader: client({ nodes: [url], ...options }), streams, wire, url };
 }
 
 test("shared views get only their own events, and resume together", async (t) => {
@@ -47,6 +51,7 @@ test("shared views get only their own events, and resume together", async (t) =>
 
   const [{ reads }, state] = [wire, boards[4]?.state];
   for (const stream of streams) stream.destroy();
+  (await all.liveAmong("nobody", [], { signal }).ready()).close();
   await kvs.feed("share/2").add("y");
   await becomes(shown, "a a a old old,a x x,y");
   same([wire.reads, boards[4]?.state === state], [reads, true]);
@@ -76,10 +81,13 @@ test("shared views outlive a refused one", async (t) => {
   await fails(secret.ready(), "forbidden");
   for (const view of [empty, huge]) await fails(view.ready(), "invalid");
   await second.ready();
+  await becomes(() => streams.size, 1);
+  const [stream] = streams;
   await kvs.feed("ok/late").add("not a board");
   await becomes(() => [late.status, late.error?.code], ["closed", "conflict"]);
   await (await declared("ok/board")).set("a", 1);
   await becomes(() => [members(first), members(second), streams.size], [["a"], ["a"], 1]);
+  same(stream?.closed, false);
 });
 
 test("a view without a member doesn't show another view's member", async ({ signal }) => {
@@ -88,7 +96,7 @@ test("a view without a member doesn't show another view's member", async ({ sign
   await fails(board.liveCohort(undefined as never, { signal }).ready(), "invalid");
 });
 
-test("shared views that don't fit one stream open another", async (t) => {
+test("shared views open a second stream above 100", async (t) => {
   const [{ reader, streams }, { signal }] = [await observed(t), t];
   setMaxListeners(200, signal);
   const tops = Array.from({ length: 120 }, (_, n) => reader.board(`fit/${n}`).live({ signal }));
@@ -97,15 +105,78 @@ test("shared views that don't fit one stream open another", async (t) => {
   await board.set("a", 2);
   await board.set("b", 1);
   await Promise.all(tops.map((it) => it.ready()));
-  await becomes(() => [tops.flatMap(members), around.map(members), streams.size], [["a", "b"], [["a"], ["b"]], 3]);
+  await becomes(() => [tops.flatMap(members), around.map(members), streams.size], [["a", "b"], [["a"], ["b"]], 2]);
 });
 
-test("shared views split if a proxy refuses their URL", async (t) => {
-  const { reader, streams, wire } = await observed(t);
-  wire.urlLengthMax = 600;
-  await Promise.all([..."abcd"].map((it) => reader.board(it.repeat(200)).live({ signal: t.signal }).ready()));
-  await becomes(() => streams.size, 2);
+test("shared views may differ in every parameter", async (t) => {
+  const [{ reader, streams }, { signal }] = [await observed(t), t];
+  const board = await declared("mix/board");
+  await board.set("a&b", 2);
+  await board.set("ë #", 1);
+  await kvs.timeline("mix/home").follow("mix/1");
+  const friends = Array.from({ length: 999 }, (_, n) => `friend-${n}`);
+  const boards = ["a&b", "ë #"].map((it) => reader.board(board.name).liveAmong(it, friends, { signal }));
+  const feeds = [reader.timeline("mix/home").live({ signal }), reader.feed("mix/2").live({ signal })];
+  await Promise.all([...boards, ...feeds].map((it) => it.ready()));
+  for (const n of "12") await kvs.feed(`mix/${n}`).add(n);
+  await becomes(
+    () => [...boards.map(members), ...feeds.map((it) => values(it.entries)), streams.size],
+    [["a&b"], ["ë #"], ["1"], ["2"], 1],
+  );
 });
+
+test("shared views don't wait for an unavailable one", async (t) => {
+  let stream: ServerResponse | undefined;
+  const url = await serve(t, (_, response) => {
+    stream = response.writeHead(200, { "content-type": "text/event-stream" });
+    stream.flushHeaders();
+  });
+  const wait = (view: number) =>
+    stream?.write(`event: waiting\ndata: {"status":503,"error":"no quorum"}\nid: ${view}:\n\n`);
+  const show = (view: number) => stream?.write(`event: top\ndata: {"board":"b","entries":[]}\nid: ${view}:top\n\n`);
+  const board = client({ nodes: [url], attemptTimeoutMs: 120_000 }).board("b");
+  const views = [1, 2, 3].map((top) => board.live({ top, signal: t.signal }));
+  const states = () => views.map((it) => `${it.status} ${it.error?.message ?? ""}`.trim());
+  await becomes(() => stream !== undefined, true);
+  wait(0);
+  show(1);
+  await becomes(states, ["connecting no quorum", "live", "connecting"]);
+  show(0);
+  await becomes(states, ["live", "live", "connecting"]);
+
+  // Only a view that has never started times out.
+  const later = performance.now() + 121_000;
+  t.mock.method(performance, "now", () => later);
+  wait(1);
+  wait(2);
+  await becomes(states, ["live", "connecting no quorum", "closed no quorum"]);
+});
+
+for (const [name, refuse] of Object.entries({
+  "a status": (to: ServerResponse) => to.writeHead(403).end(),
+  "a network failure, as in a browser": (to: ServerResponse) => to.destroy(),
+})) {
+  test(`shared views separate until the upgrade of a node that refuses with ${name}`, async (t) => {
+    const token = await issueToken(TOKEN_KEY, { prefixes: ["old/"] });
+    const [{ reader, streams, wire, url }, { signal }] = [await observed(t, { token }), t];
+    wire.refusePost = refuse;
+    const feed = kvs.feed(`old/${name}`);
+    const views = await Promise.all([1, 2].map((last) => reader.feed(feed.name).live({ last, signal }).ready()));
+    const shown = () => [...views.map((it) => values(it.entries).join()), streams.size];
+    await fails(reader.feed("secret").live().ready(), "forbidden");
+    await feed.add("a");
+    await becomes(shown, ["a", "a", 2]);
+
+    const upgraded = await observed(t);
+    const mixed = client({ nodes: [url, url, upgraded.url], token });
+    same((await mixed.board("old/board").live({ signal }).ready()).node, upgraded.url);
+
+    wire.refusePost = undefined;
+    for (const stream of streams) stream.destroy();
+    await feed.add("b");
+    await becomes(shown, ["b", "b,a", 1]);
+  });
+}
 
 test("shared views don't wait for a slow one, which reloads", async (t) => {
   const { reader, wire } = await observed(t, { attemptTimeoutMs: 120_000 });

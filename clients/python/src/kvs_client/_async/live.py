@@ -7,10 +7,10 @@ from typing import Any, Generic, Self, TypeVar
 from .._events import Event
 from .._retry import PAUSE_MAX
 from .._runtime import AsyncCondition, AsyncWorker
-from .._topics import Topic
+from .._wire import Query
 from ..errors import InvalidError, UnavailableError
 from ..types import BoardPeriod
-from .inbox import RELOAD, AsyncInbox
+from .inbox import AsyncInbox
 from .transport import AsyncTransport
 
 E = TypeVar("E")
@@ -25,7 +25,7 @@ class AsyncLive(ABC, Generic[E]):
     states, so nothing queues up. Once started, the view reconnects for as long as it is open.
     """
 
-    def __init__(self, transport: AsyncTransport, topic: Topic) -> None:
+    def __init__(self, transport: AsyncTransport, topic: Query) -> None:
         self._transport, self._topic, self._inbox = transport, topic, AsyncInbox(topic)
         self._entries: list[E] = []
         self._version = 0
@@ -104,7 +104,8 @@ class AsyncLive(ABC, Generic[E]):
             if not self._version:
                 raise
             self._is_stale = True
-            return self._inbox.push(RELOAD, PAUSE_MAX)
+            await AsyncWorker.sleep(PAUSE_MAX)
+            return self._inbox.reload()
         self._is_stale = False
         if entries is not None:
             async with self._changed:
@@ -130,10 +131,7 @@ class AsyncLiveBoard(AsyncLive[E]):
     """The member's tier, in a view of a cohort."""
 
     async def _apply(self, event: Event) -> list[E] | None:
-        # A shared stream may follow a longer top.
-        entries: list[E] = event.data["entries"][
-            : int(self._topic.size) if self._topic.kind == "top" else None
-        ]
+        entries: list[E] = event.data["entries"]
         before = self._entries, self.period, self.tier
         self.period, self.tier = event.data.get("period"), event.data.get("tier")
         return None if self._version and (entries, self.period, self.tier) == before else entries
@@ -145,7 +143,7 @@ class AsyncLiveWindow(AsyncLive[Any]):
     It reads a page after subscribing, so an event may be older than the page, but none is missed.
     """
 
-    def __init__(self, transport: AsyncTransport, topic: Topic, path: str, cursor: str, size: int) -> None:
+    def __init__(self, transport: AsyncTransport, topic: Query, path: str, cursor: str, size: int) -> None:
         if not 1 <= size <= WINDOW_MAX:
             raise InvalidError(f"last={size}: must be from 1 to {WINDOW_MAX}")
         super().__init__(transport, topic)
@@ -153,7 +151,7 @@ class AsyncLiveWindow(AsyncLive[Any]):
 
     async def _apply(self, event: Event) -> list[Any] | None:
         change, entries = dict(event.data), self._entries
-        if self._topic.kind == "feed":
+        if "feed" in self._topic:
             change.pop("feed", None)
         if event.type in ("add", "edit"):
             by_revision = sorted([*entries, change], key=lambda entry: entry["revision"])

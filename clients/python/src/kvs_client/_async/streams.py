@@ -1,45 +1,51 @@
 """The streams that a client's live views share.
 
-A stream's topics are fixed by its URL, so it reconnects when a view opens or closes. It resumes after its
-last event, unless a view has joined: that event's id has no position for the new view, so the views of feeds
-reload.
+A stream's views are fixed by its request, so it reconnects when a view opens or closes. Each view then
+resumes at its own position. If no node can multiplex, each view gets a stream of its own until that breaks,
+as it does when the node is upgraded.
 """
 
 import threading
+import time
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 
 import httpx
 
 from .._events import Event
+from .._retry import Nodes, Retry
 from .._runtime import AsyncWorker
-from .._topics import query_of
-from .._wire import Query
-from ..errors import AuthError, UnavailableError
+from .._wire import Query, parameters, response_error
+from ..errors import InvalidError, KvsError, UnavailableError
 from .inbox import AsyncInbox
 
-RELOAD_DELAY_PER_VIEW = 0.01
-"""A reload waits this long for each view of its stream, which limits a stream to 100 reloads a second."""
+VIEWS_MAX = 100
+"""A node's limit for the views in a stream."""
+REFUSALS = (403, 405, 413)
+"""A node of 0.1.1 refuses to multiplex with 405, or 403 for a token. With 413, the views are too large."""
 RETRY_PAUSE = 0.25
 
-AsyncEvents = Callable[[Query, str | None, Callable[[bool], None]], AsyncGenerator[Event, None]]
+AsyncConnect = Callable[[str, Query, str | None, list[str] | None], AsyncGenerator[Event, None]]
 
 
 class AsyncStreams:
     """Assigns views to streams. `lock` guards all streams, and is never held during I/O."""
 
-    def __init__(self, events: AsyncEvents) -> None:
-        self.events, self.lock = events, threading.Lock()
+    def __init__(self, connect: AsyncConnect, nodes: Nodes, start_timeout: float) -> None:
+        self.connect, self.nodes, self.lock = connect, nodes, threading.Lock()
         self.all: list[AsyncStream] = []
+        self._start_timeout = start_timeout
 
     async def add(self, inbox: AsyncInbox) -> None:
-        """Fills `inbox` from the first stream that fits its topic."""
-        inbox.topic.check()
+        """Fills `inbox` from the first multiplexed stream that isn't full."""
+        # A name that can't be encoded must fail here, and not in the request of all views.
+        _query_string(inbox)
+        inbox.start_deadline = time.monotonic() + self._start_timeout
         with self.lock:
             if inbox.closed:
                 return
-            fitting = (it for it in self.all if inbox.topic.fits([other.topic for other in it.inboxes]))
-            stream = next(fitting, None) or AsyncStream(self)
+            fitting = (it for it in self.all if it.is_multiplexed and len(it.inboxes) < VIEWS_MAX)
+            stream = next(fitting, None) or AsyncStream(self, is_multiplexed=True)
             replaced = stream.assign([*stream.inboxes, inbox])
         if replaced:
             await replaced.stop()
@@ -64,47 +70,57 @@ class AsyncStreams:
 class AsyncStream:
     """One connection at a time. It is in `streams` for as long as it has views."""
 
-    def __init__(self, streams: AsyncStreams) -> None:
+    def __init__(self, streams: AsyncStreams, *, is_multiplexed: bool) -> None:
         self.inboxes: list[AsyncInbox] = []
+        self.is_multiplexed = is_multiplexed
         self._streams = streams
         self._worker: AsyncWorker | None = None
         self._generation = 0
         """Identifies the current worker, because a stopped thread may still hold events."""
-        self._waiting: set[AsyncInbox] = set()
-        """The views that need a first event from a new stream. An earlier reconnect could starve them."""
-        self._last_id: str | None = None
-        self._has_joined = self._has_changed = False
+        self._starting: set[AsyncInbox] = set()
+        """The views whose first event is due within a second. An earlier reconnect could starve them."""
+        self._has_changed = False
+        self._refusals = 0
         streams.all.append(self)
 
     def assign(self, inboxes: list[AsyncInbox]) -> AsyncWorker | None:
         """Changes the views, under the lock. Returns a worker that the caller must stop."""
-        self._has_joined |= len(inboxes) > len(self.inboxes)
         self.inboxes, self._has_changed = inboxes, True
-        self._waiting &= set(inboxes)
-        if self._waiting:
+        self._starting &= set(inboxes)
+        if self._starting:
             return None
         replaced = self._worker
         generation = self._generation = self._generation + 1
         if inboxes:
-            self._waiting = set(inboxes)
+            self._starting = set(inboxes)
             self._worker = AsyncWorker(lambda: self._run(generation))
         else:
             self._streams.all.remove(self)
         return replaced
 
     async def _run(self, generation: int) -> None:
+        retry = Retry(self._streams.nodes)
         while inboxes := self._begin(generation):
+            has_connected = False
             try:
-                try:
-                    await self._read(generation, inboxes)
-                except Exception as error:
-                    await self._isolate(generation, inboxes, error)
+                async with aclosing(self._connect(retry.node, inboxes)) as events:
+                    async for event in events:
+                        retry.progressed()
+                        has_connected, self._refusals = True, 0
+                        if not self._deliver(generation, inboxes, event):
+                            break
             except Exception as error:
-                for inbox in inboxes:
-                    # A view that has never connected may have wrong addresses, so it fails like any call.
-                    if inbox.is_new or not isinstance(error, UnavailableError):
-                        inbox.close(error)
-                await AsyncWorker.sleep(RETRY_PAUSE)
+                with self._streams.lock:
+                    # A stopped worker has broken the connection itself, so the node is fine.
+                    if generation != self._generation:
+                        return
+                    pause = self._recover(retry, inboxes, error)
+                    must_share = has_connected and not self.is_multiplexed
+                    if must_share:
+                        self.assign([])
+                if must_share:
+                    return await self._streams.add(inboxes[0])
+                await AsyncWorker.sleep(pause)
 
     def _begin(self, generation: int) -> list[AsyncInbox]:
         """Returns the views of the next connection, or none if the worker must exit."""
@@ -112,73 +128,71 @@ class AsyncStream:
             if generation != self._generation:
                 return []
             inboxes = [it for it in self.inboxes if not it.closed]
-            if self._has_joined:
-                self._last_id = None
-            self._has_joined = self._has_changed = False
-            self._waiting = set() if self._last_id else set(inboxes)
+            self._has_changed = False
+            self._starting = {it for it in inboxes if not it.is_waiting}
             return inboxes
 
-    async def _read(self, generation: int, inboxes: list[AsyncInbox]) -> None:
-        def report(connected: bool) -> None:
-            with self._streams.lock:
-                if generation == self._generation:
-                    for inbox in inboxes:
-                        inbox.connected = connected
-
-        declared = set()
-        query = query_of([it.topic for it in inboxes])
-        async with aclosing(self._streams.events(query, self._last_id, report)) as events:
-            async for event in events:
-                if "period" in event.data:
-                    declared.add(event.data["board"])
-                elif event.data.get("board") in declared:
-                    # A deleted board's event names no period, so it could overwrite the newer state of
-                    # another period's view.
-                    return await AsyncWorker.sleep(RETRY_PAUSE)
-                if not self._deliver(generation, inboxes, event):
-                    return
+    def _connect(self, node: str, inboxes: list[AsyncInbox]) -> AsyncGenerator[Event, None]:
+        if self.is_multiplexed:
+            return self._streams.connect(node, {}, None, [_query_string(it) for it in inboxes])
+        return self._streams.connect(node, inboxes[0].topic, inboxes[0].position, None)
 
     def _deliver(self, generation: int, inboxes: list[AsyncInbox], event: Event) -> bool:
-        """Passes an event to its views, and returns whether to keep the connection."""
+        """Passes an event to its view, and returns whether to keep the connection."""
+        if not event.id:
+            return True
+        # Only a multiplexed stream prefixes its ids with the index of a view.
+        index, _, position = event.id.rpartition(":")
+        inbox = inboxes[int(index or 0)]
         with self._streams.lock:
             if generation != self._generation:
                 return False
-            self._last_id = event.id or self._last_id
-            for inbox in inboxes:
-                if inbox.topic.matches(event):
-                    inbox.push(event, RELOAD_DELAY_PER_VIEW * len(inboxes))
-                    self._waiting.discard(inbox)
-            return bool(self._waiting) or not self._has_changed
+            self._starting.discard(inbox)
+            if event.type == "waiting":
+                inbox.postpone(_view_error(event))
+            elif event.type == "failed":
+                inbox.close(_view_error(event))
+                others = [it for it in self.inboxes if it is not inbox]
+                if not others:
+                    return False
+                # The node has already dropped the view, so the others keep the connection.
+                self.inboxes = others
+            else:
+                inbox.push(Event(event.type, event.data, position))
+            return bool(self._starting) or not self._has_changed
 
-    async def _isolate(self, generation: int, inboxes: list[AsyncInbox], error: Exception) -> None:
-        """Closes the views that caused `error`. If they fail only together, half move to a new stream."""
-        with self._streams.lock:
-            if generation != self._generation:
-                return
-            self._waiting = set(inboxes) & set(self.inboxes)
-        await self._close_refused(inboxes, error)
-        with self._streams.lock:
-            if not any(it.closed for it in inboxes):
-                _, moved = _halves(inboxes)
-                self.assign([it for it in self.inboxes if it not in moved])
-                AsyncStream(self._streams).assign(moved)
-
-    async def _close_refused(self, inboxes: list[AsyncInbox], error: Exception) -> None:
-        """A refusal doesn't name its view, so this bisects, with at most two requests per view."""
-        is_logged_out = isinstance(error, AuthError) and error.status != httpx.codes.FORBIDDEN
-        if is_logged_out or isinstance(error, UnavailableError):
-            raise error
-        if len(inboxes) == 1:
-            return inboxes[0].close(error)
-        for half in _halves(inboxes):
-            query = query_of([it.topic for it in half])
+    def _recover(self, retry: Retry, inboxes: list[AsyncInbox], error: Exception) -> float:
+        """Handles a failed connection, under the lock. Returns the seconds to wait before the next one."""
+        for inbox in inboxes:
+            inbox.connected = False
+        if self.is_multiplexed and isinstance(error, KvsError) and error.status in REFUSALS:
+            retry.progressed()
+            retry.skip_node()
+            self._refusals += 1
+            if self._refusals >= len(self._streams.nodes.urls):
+                for inbox in self.inboxes:
+                    AsyncStream(self._streams, is_multiplexed=False).assign([inbox])
+                self.assign([])
+            return 0
+        if isinstance(error, KvsError | httpx.RequestError):
             try:
-                async with aclosing(self._streams.events(query, None, lambda _: None)) as events:
-                    async for _ in events:
-                        break
-            except Exception as refusal:
-                await self._close_refused(half, refusal)
+                return retry.failed(error)
+            except KvsError as final:
+                error = final
+        for inbox in inboxes:
+            # A view that has never connected may have wrong addresses, so it fails like any call.
+            if inbox.position is None or not isinstance(error, UnavailableError):
+                inbox.close(error)
+        retry.progressed()
+        return RETRY_PAUSE
 
 
-def _halves(inboxes: list[AsyncInbox]) -> tuple[list[AsyncInbox], list[AsyncInbox]]:
-    return inboxes[: len(inboxes) // 2], inboxes[len(inboxes) // 2 :]
+def _query_string(inbox: AsyncInbox) -> str:
+    try:
+        return str(httpx.QueryParams(parameters({**inbox.topic, "last_event_id": inbox.position})))
+    except UnicodeError as error:
+        raise InvalidError(f"the request can't be sent: {error}") from None
+
+
+def _view_error(event: Event) -> KvsError:
+    return response_error(httpx.Response(event.data["status"], json=event.data))

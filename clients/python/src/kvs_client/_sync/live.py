@@ -8,10 +8,10 @@ from typing import Any, Generic, Self, TypeVar
 from .._events import Event
 from .._retry import PAUSE_MAX
 from .._runtime import Condition, Worker
-from .._topics import Topic
+from .._wire import Query
 from ..errors import InvalidError, UnavailableError
 from ..types import BoardPeriod
-from .inbox import RELOAD, Inbox
+from .inbox import Inbox
 from .transport import Transport
 
 E = TypeVar("E")
@@ -26,7 +26,7 @@ class Live(ABC, Generic[E]):
     states, so nothing queues up. Once started, the view reconnects for as long as it is open.
     """
 
-    def __init__(self, transport: Transport, topic: Topic) -> None:
+    def __init__(self, transport: Transport, topic: Query) -> None:
         self._transport, self._topic, self._inbox = transport, topic, Inbox(topic)
         self._entries: list[E] = []
         self._version = 0
@@ -105,7 +105,8 @@ class Live(ABC, Generic[E]):
             if not self._version:
                 raise
             self._is_stale = True
-            return self._inbox.push(RELOAD, PAUSE_MAX)
+            Worker.sleep(PAUSE_MAX)
+            return self._inbox.reload()
         self._is_stale = False
         if entries is not None:
             with self._changed:
@@ -131,10 +132,7 @@ class LiveBoard(Live[E]):
     """The member's tier, in a view of a cohort."""
 
     def _apply(self, event: Event) -> list[E] | None:
-        # A shared stream may follow a longer top.
-        entries: list[E] = event.data["entries"][
-            : int(self._topic.size) if self._topic.kind == "top" else None
-        ]
+        entries: list[E] = event.data["entries"]
         before = self._entries, self.period, self.tier
         self.period, self.tier = event.data.get("period"), event.data.get("tier")
         return None if self._version and (entries, self.period, self.tier) == before else entries
@@ -146,7 +144,7 @@ class LiveWindow(Live[Any]):
     It reads a page after subscribing, so an event may be older than the page, but none is missed.
     """
 
-    def __init__(self, transport: Transport, topic: Topic, path: str, cursor: str, size: int) -> None:
+    def __init__(self, transport: Transport, topic: Query, path: str, cursor: str, size: int) -> None:
         if not 1 <= size <= WINDOW_MAX:
             raise InvalidError(f"last={size}: must be from 1 to {WINDOW_MAX}")
         super().__init__(transport, topic)
@@ -154,7 +152,7 @@ class LiveWindow(Live[Any]):
 
     def _apply(self, event: Event) -> list[Any] | None:
         change, entries = dict(event.data), self._entries
-        if self._topic.kind == "feed":
+        if "feed" in self._topic:
             change.pop("feed", None)
         if event.type in ("add", "edit"):
             by_revision = sorted([*entries, change], key=lambda entry: entry["revision"])
