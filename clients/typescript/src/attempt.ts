@@ -123,24 +123,30 @@ export class Redirect extends KvsError {
   }
 }
 
-/** The error reply of a Redis command. It comes with status 200, and has an outcome of its own. */
-export class CommandError extends KvsError {}
-
 /** An error response. */
 export class Refusal extends KvsError {
   /** Whether only the requested item is missing. A missing board, period or table is a store error, which has `changed`. */
   readonly isAbsent: boolean;
+  /** Whether no attempt of a transaction can be applied, because a node gives all of them the same refusal. */
+  readonly isFinal: boolean;
+  readonly found: unknown;
 
-  constructor(node: string, status: number, { error, changed, retry }: Partial<Schemas["ErrorResponse"]>) {
+  constructor(node: string, status: number, body: Partial<Schemas["ErrorResponse"]>) {
+    const { error, changed, retry, step } = body;
     const code = codeOf(status);
     const isFromNode = typeof error === "string" && status !== 502 && status !== 504;
     const isUnknown = changed ? changed === "unknown" : status === 500 || (status > 500 && !isFromNode);
     super(code, isFromNode ? error : `${node} responded with status ${status}`, {
       status,
+      step,
+      serverCode: isFromNode ? body.code : undefined,
       outcome: isUnknown ? "unknown" : "not_applied",
       // Status 500 may be one node's failed disk, and the idempotency key makes a retry safe.
       retryable: retry === true || status === 500 || code === "unavailable",
     });
+    this.found = body.found;
+    // A node checks the rights before it looks for an earlier attempt.
+    this.isFinal = step !== undefined && status < 500 && status !== 403 && !this.retryable;
     this.isAbsent = status === 404 && isFromNode && !changed && !error.startsWith("no such route");
   }
 }

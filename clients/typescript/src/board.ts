@@ -1,11 +1,13 @@
 import { decodeName, stringifyJson } from "./encoding.js";
 import { invalid } from "./error.js";
+import type { Topic } from "./events.js";
 import { Live, type LiveOptions, type Reducer } from "./live.js";
 import { type Pages, pages } from "./pages.js";
 import { type Ranking, rankingFile } from "./ranking.js";
 import { fitsPath, type Query } from "./request.js";
-import type { BoardTopic } from "./topic.js";
+import { runStep } from "./transaction.js";
 import type { Transport } from "./transport.js";
+import { tx } from "./tx.js";
 import type { Optional, PageOptions, ReadOptions, Schemas, With, WriteOptions } from "./types.js";
 
 /** `among` sends a longer list in the body, because proxies limit URLs. */
@@ -148,7 +150,9 @@ export class Board<M = string> {
   }
 
   /** Removes a member from the open periods, and returns whether it had an entry. */
-  remove(member: string, options?: WriteOptions): Promise<boolean> {
+  async remove(member: string, options?: WriteOptions): Promise<boolean> {
+    if (!fitsPath(member) && !this.#view.period)
+      return runStep(this.#transport, tx.board(this.name).remove(member), options);
     const args = { path: [this.name, member], query: { period: this.#view.period } };
     return this.#transport.remove("remove_board_member", args, options);
   }
@@ -266,35 +270,31 @@ export class Board<M = string> {
 
   /** Keeps the best entries current: 10 by default, and up to 1,000. */
   live(options: LiveOptions & { top?: number } = {}): LiveBoard<M> {
-    return this.#live({ kind: "top", size: options.top ?? 10 }, options);
+    return this.#live({ board: [this.name], top: [options.top ?? 10] }, options);
   }
 
   /** Keeps a member and its neighbours on each side current. */
   liveAround(member: string, neighbours: number = 2, options: LiveOptions = {}): LiveBoard<M> {
-    return this.#live({ kind: "around", member, size: neighbours }, options);
+    return this.#live({ around: [this.name], member, neighbours: [neighbours] }, options);
   }
 
   /** Keeps the ranking of a member and its friends current. */
   liveAmong(member: string, friends: string[], options: LiveOptions = {}): LiveBoard<M> {
-    return this.#live({ kind: "among", member, friends: [friends].flat() }, options);
+    return this.#live({ among: [this.name], member, friend: [friends].flat() }, options);
   }
 
   /** Keeps the member's cohort current. */
   liveCohort(member: string, options: LiveOptions = {}): LiveCohort<M> {
-    return this.#live({ kind: "cohort", member }, options);
+    return this.#live({ cohort: [this.name], member }, options);
   }
 
-  /** Each event of a board carries the view's whole state. A shared stream may repeat it, or follow a longer top. */
-  #live<State extends { entries: unknown[] }>(
-    part: Omit<BoardTopic, "board" | "period">,
-    options: LiveOptions,
-  ): Live<State> {
+  /** Each event of a board carries the view's whole state. A reconnect repeats it. */
+  #live<State extends { entries: unknown[] }>(part: Topic, options: LiveOptions): Live<State> {
     if (this.#view.shared) throw invalid("a live view has no shared ranks");
-    const topic = { ...part, board: this.name, period: this.#view.period };
+    const topic = { ...part, period: [this.#view.period ?? ""] };
     let shown = "";
     const reduce: Reducer<State> = (state, event) => {
-      const data = event.data as State;
-      const next = { ...data, entries: data.entries.slice(0, part.kind === "top" ? part.size : undefined) };
+      const next = event.data as State;
       const before = shown;
       shown = stringifyJson(next);
       return shown === before ? state : next;

@@ -1,3 +1,5 @@
+import type { Schemas } from "./types.js";
+
 /** Whether a failed call may have changed anything. A read is always `not_applied`. */
 export type Outcome = "not_applied" | "unknown";
 
@@ -25,10 +27,16 @@ export function codeOf(status: number): ErrorCode {
   return CODES[status as keyof typeof CODES] ?? (status < 500 ? "invalid" : "server");
 }
 
+type Details = Partial<Omit<KvsError, "code" | "name" | "message" | "stack">> & { found?: unknown };
+
 /** The error of every call. */
 export class KvsError extends Error {
   override readonly name = "KvsError";
   readonly code: ErrorCode;
+  /** The stable code in a node's response, which is more specific. Nodes of 0.1.1 send none, and later releases may add codes. */
+  readonly serverCode: Schemas["ErrorCode"] | undefined;
+  /** The index of the transaction's step that a node has refused, from 0. */
+  readonly step: number | undefined;
   /** Covers all attempts of the call: it is `unknown` if any of them may have been applied. */
   readonly outcome: Outcome;
   /** Whether the same call may succeed later. */
@@ -38,18 +46,37 @@ export class KvsError extends Error {
   /** The key of a write. Repeat the call with this key, and it still counts once. */
   readonly idempotencyKey: string | undefined;
 
-  constructor(
-    code: ErrorCode,
-    message: string,
-    details: Partial<Pick<KvsError, "outcome" | "retryable" | "status" | "idempotencyKey" | "cause">> = {},
-  ) {
+  constructor(code: ErrorCode, message: string, details: Details = {}) {
     super(message, details);
     this.code = code;
+    this.serverCode = details.serverCode;
+    this.step = details.step;
     this.outcome = details.outcome ?? "not_applied";
     this.retryable = details.retryable ?? code === "unavailable";
     this.status = details.status;
     this.idempotencyKey = details.idempotencyKey;
   }
+}
+
+/** A `check` or the condition of a `put` is false, so nothing has changed. */
+export class ConditionFailedError extends KvsError {
+  declare readonly step: number;
+  /** The stored value; a counter's is a string. It is null if absent, and undefined if too large to send. */
+  readonly found: unknown;
+
+  constructor(code: ErrorCode, message: string, details: Details = {}) {
+    super(code, message, details);
+    this.found = details.found;
+  }
+}
+
+/** Another record has this value in a unique index. */
+export class NotUniqueError extends KvsError {}
+
+/** Returns the class for a node's code. */
+export function classOf(serverCode: KvsError["serverCode"]): typeof KvsError {
+  if (serverCode === "condition_failed") return ConditionFailedError;
+  return serverCode === "not_unique" ? NotUniqueError : KvsError;
 }
 
 /** Returns the error for an argument that the client refuses. */

@@ -10,7 +10,10 @@ import {
 } from "./changes.js";
 import { type Codec, jsonCodec } from "./encoding.js";
 import { type Pages, pages } from "./pages.js";
+import { fitsPath } from "./request.js";
+import { runStep, transact } from "./transaction.js";
 import type { Transport } from "./transport.js";
+import { tx } from "./tx.js";
 import type { Optional, PageOptions, ReadOptions, Schemas, WriteOptions } from "./types.js";
 
 /** An entry's number, or its key. */
@@ -49,6 +52,8 @@ export class Feed<T = string> {
 
   /** Replaces the entry with this key, or adds it. */
   async put(key: string, value: T, options?: WriteOptions): Promise<Schemas["WrittenEntry"]> {
+    if (!fitsPath(key))
+      return runStep(this.#transport, tx.feed(this.name).put(key, this.#codec.encode(value)), options);
     return this.#transport.call(
       "put_feed_entry_by_key",
       { path: [this.name, key], content: this.#codec.encode(value) },
@@ -60,18 +65,30 @@ export class Feed<T = string> {
   async edit(id: EntryId, value: T, options?: WriteOptions): Promise<Schemas["WrittenEntry"]> {
     const args = { path: [this.name, id], content: this.#codec.encode(value) };
     if (typeof id === "number") return this.#transport.call("edit_feed_entry", args, options);
+    if (!fitsPath(id)) {
+      const feed = tx.feed(this.name);
+      return (
+        await transact(this.#transport, [feed.check(id, { exists: true }), feed.put(id, args.content)], options)
+      )[1];
+    }
     return this.#transport.call("put_feed_entry_by_key", { ...args, headers: { "if-match": "*" } }, options);
   }
 
-  /** Returns an entry, if it exists. */
+  /** Returns an entry, if it exists. A URL can't hold the keys "." and "..", so they take a scan of the feed. */
   async get(id: EntryId, options?: ReadOptions): Promise<FeedEntry<T> | undefined> {
+    if (id === "." || id === "..") {
+      for await (const entry of this.entries(options)) if (entry.key === id) return entry;
+      return undefined;
+    }
     const operation = typeof id === "number" ? "get_feed_entry" : "get_feed_entry_by_key";
     const entry = await this.#transport.find(operation, { path: [this.name, id] }, options);
     return entry && this.#decode(entry);
   }
 
   /** Removes an entry, and returns whether it existed. */
-  remove(id: EntryId, options?: WriteOptions): Promise<boolean> {
+  async remove(id: EntryId, options?: WriteOptions): Promise<boolean> {
+    if (typeof id === "string" && !fitsPath(id))
+      return runStep(this.#transport, tx.feed(this.name).remove(id), options);
     const operation = typeof id === "number" ? "remove_feed_entry" : "remove_feed_entry_by_key";
     return this.#transport.remove(operation, { path: [this.name, id] }, options);
   }

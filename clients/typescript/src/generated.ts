@@ -196,6 +196,25 @@ export interface components {
          * @enum {string}
          */
         Changed: "no" | "unknown";
+        /** @description A target, as `get` names it, and one condition. */
+        CheckStep: {
+            /**
+             * Format: double
+             * @description The lowest number that the target may hold. An absent target counts as 0.
+             */
+            at_least?: number | null;
+            entry?: string | null;
+            /** @description The value that the target must have. */
+            equals?: unknown;
+            /** @description Whether the target must exist or be absent. */
+            exists?: boolean | null;
+            field?: string | null;
+            key: string;
+            member?: string | null;
+            record?: unknown;
+            /** @description The version that `get` has returned for the target. */
+            version?: string | null;
+        };
         /** @description The result of removing all members. */
         Cleared: {
             removed: number;
@@ -232,20 +251,6 @@ export interface components {
             period: components["schemas"]["BoardPeriod"];
             rank: number | null;
             tier: number;
-        };
-        /** @description The reply to a command. */
-        CommandOutput: {
-            /** @description Whether it is an error reply. */
-            is_error: boolean;
-            /** @description Whether the output has only the start of the reply. */
-            is_truncated: boolean;
-            /** @description The reply, as `redis-cli` prints it. */
-            output: string;
-        };
-        /** @description A command to run. */
-        CommandRequest: {
-            /** @description The command and its arguments, quoted as in `redis-cli`. */
-            command: string;
         };
         /** @description A correction of one board. */
         Correct: {
@@ -297,13 +302,28 @@ export interface components {
             member: string;
             prefix: string;
         };
+        /**
+         * @description Why a request has failed. Unlike the message, a code never changes. Later releases may add codes.
+         * @enum {string}
+         */
+        ErrorCode: "condition_failed" | "conflict" | "different_groups" | "forbidden" | "in_progress" | "internal" | "invalid" | "key_reused" | "no_space" | "not_an_integer" | "not_found" | "not_unique" | "overflow" | "period_closed" | "precondition_failed" | "timeout" | "too_large" | "too_many_requests" | "unauthorized" | "unavailable" | "wrong_type";
         /** @description The body of an error response. Without `changed` and `retry`, nothing changed. */
         ErrorResponse: {
             changed?: components["schemas"]["Changed"];
+            code: components["schemas"]["ErrorCode"];
             /** @description What happened, and what to do. */
             error: string;
+            /** @description The value that a failed condition has found, unless it is large. Null if the target is absent. */
+            found?: unknown;
             /** @description Whether the same request may succeed later. */
             retry?: boolean;
+            /** @description The index of the transaction's step that has failed, starting at 0. */
+            step?: number;
+        };
+        /** @description A key of any type, and its TTL. */
+        ExpireStep: {
+            key: string;
+            ttl_ms: number;
         };
         /** @description An entry of a feed. */
         FeedEntry: {
@@ -413,11 +433,17 @@ export interface components {
             replaced?: number;
             /**
              * Format: int64
-             * @description The records that were left out because their key was taken, if any.
+             * @description The records that were left out because their key was taken or they were invalid, if any.
              */
             skipped?: number;
             /** @description The type of the entity. */
             type: string;
+        };
+        /** @description A string or the field of a hash, and the amount to add, which may be negative. */
+        IncrementStep: {
+            by: number;
+            field?: string | null;
+            key: string;
         };
         /** @description The body of a create request: the fields by type, and optionally a table to index. */
         IndexDeclaration: {
@@ -442,6 +468,10 @@ export interface components {
         };
         JsonObject: object;
         JsonScore: number | bigint | readonly (number | bigint)[];
+        /** @description A key of any type. */
+        KeyStep: {
+            key: string;
+        };
         /** @description A page of a period's cohorts. */
         LeagueResults: {
             cohorts: components["schemas"]["Cohort"][];
@@ -487,6 +517,11 @@ export interface components {
             boards: components["schemas"]["Membership"][];
             /** @description The boards that still have the member after an erasure, because the user may not write them. */
             denied: string[];
+        };
+        /** @description A member of a set or a board. */
+        MemberStep: {
+            key: string;
+            member: string;
         };
         Operations: {
             add_feed_entry: {
@@ -730,6 +765,8 @@ export interface components {
                     date_order: "dmy" | "mdy" | "ymd";
                     /** @enum {string} */
                     decimal: "point" | "comma";
+                    /** @enum {string} */
+                    durations: "m:s" | "h:m";
                     force: boolean;
                     key: string;
                     member: string;
@@ -740,6 +777,7 @@ export interface components {
                     records: string;
                     replace: boolean;
                     score: string;
+                    skip_invalid: boolean;
                     time: string;
                     type: string[];
                     value: string;
@@ -820,6 +858,14 @@ export interface components {
                 };
                 response: components["schemas"]["EntityPage"];
             };
+            list_set_members: {
+                json: null;
+                query: {
+                    from: number;
+                    limit: number;
+                };
+                response: components["schemas"]["SetPage"];
+            };
             list_timeline_entries: {
                 json: null;
                 query: {
@@ -868,6 +914,14 @@ export interface components {
                 json: components["schemas"]["HashValues"];
                 query: Record<string, never>;
                 response: components["schemas"]["AddedCount"];
+            };
+            put_record: {
+                json: null;
+                query: {
+                    for: string;
+                    typed: boolean;
+                };
+                response: null;
             };
             put_register: {
                 json: null;
@@ -918,10 +972,10 @@ export interface components {
                 query: Record<string, never>;
                 response: null;
             };
-            run_command: {
-                json: components["schemas"]["CommandRequest"];
+            run_transaction: {
+                json: components["schemas"]["TransactionRequest"];
                 query: Record<string, never>;
-                response: components["schemas"]["CommandOutput"];
+                response: components["schemas"]["TransactionResults"];
             };
             search_index: {
                 json: null;
@@ -983,6 +1037,11 @@ export interface components {
                 };
                 response: null;
             };
+            stream_views: {
+                json: components["schemas"]["StreamViews"];
+                query: Record<string, never>;
+                response: null;
+            };
             submit_many: {
                 json: components["schemas"]["SubmitMany"];
                 query: {
@@ -1021,6 +1080,20 @@ export interface components {
                 response: null;
             };
         };
+        /** @description A feed, and an entry for it. */
+        PutEntryStep: {
+            /** @description The key of the entry. */
+            entry?: string | null;
+            key: string;
+            value: string;
+        };
+        /** @description A table, and a record for it. */
+        PutRecordStep: {
+            key: string;
+            /** @description The key of the record. */
+            record: unknown;
+            value: components["schemas"]["JsonObject"];
+        };
         ScoreColumn: number | bigint;
         /** @description A matching document. */
         SearchHit: {
@@ -1040,6 +1113,63 @@ export interface components {
              * @description The number of matching documents.
              */
             total: number;
+        };
+        /** @description A hash, and values by field. */
+        SetFieldsStep: {
+            fields: {
+                [key: string]: string;
+            };
+            key: string;
+        };
+        /** @description A page of a set. */
+        SetPage: {
+            /** @description A member that is not UTF-8 is null. */
+            members: (string | null)[];
+            /**
+             * Format: int64
+             * @description The `from` of the next page.
+             */
+            next: number | null;
+        };
+        /** @description A string and its value. */
+        SetStep: {
+            key: string;
+            ttl_ms?: number | null;
+            value: string;
+        };
+        /** @description The number of items that a step has added or removed. */
+        StepCount: {
+            count: number;
+        };
+        /** @description The result of a step. */
+        StepResult: components["schemas"]["StepValue"] | components["schemas"]["StepCount"] | components["schemas"]["StepSum"] | components["schemas"]["WrittenEntry"] | components["schemas"]["SubmitResult"];
+        /** @description The result of `increment`. */
+        StepSum: {
+            sum: number;
+        };
+        /** @description A key, or one part of its value. */
+        StepTarget: {
+            /** @description The key of an entry in a feed. */
+            entry?: string | null;
+            /** @description A field of a hash, or of `record`. */
+            field?: string | null;
+            key: string;
+            /** @description A member of a set. */
+            member?: string | null;
+            /** @description The key of a record in a table. */
+            record?: unknown;
+        };
+        /** @description The result of `get`. */
+        StepValue: {
+            /** @description Null if the target is absent. A set's member is `true`, and a string that is not UTF-8 is an array of bytes. */
+            value: unknown;
+            /** @description A digest of the value, for a later `check`. An absent target has one too. */
+            version: string;
+        };
+        /** @description The views of a stream. */
+        StreamViews: {
+            /** @description From 1 to 100 query strings of `GET /v1/events`, each for feeds, a timeline, or one part of one board. */
+            views: string[];
         };
         /** @description A submission in JSON: `{"member": "ann", "score": [81, 32], "data": "Ann"}`. */
         Submission: {
@@ -1081,6 +1211,16 @@ export interface components {
         /** @description The results of several submits, in the order of the request. */
         SubmitResults: {
             results: components["schemas"]["SubmitResult"][];
+        };
+        /** @description A board, and a score for it. */
+        SubmitStep: {
+            data?: components["schemas"]["TextOrBytes"] | null;
+            key: string;
+            member: string;
+            mode: components["schemas"]["SubmitMode"];
+            /** @description A period that must be open. */
+            period?: string | null;
+            score: components["schemas"]["JsonScore"];
         };
         /** @description The body of a create request: the key fields, the indexes and the declared column types. */
         TableDeclaration: {
@@ -1151,6 +1291,56 @@ export interface components {
             /** @description The `cursor` of the next page. */
             next: string | null;
         };
+        /** @description A transaction. In database 0, its keys need the same hash tag. */
+        TransactionRequest: {
+            /** @description Each step sees the writes of the earlier ones. */
+            steps: components["schemas"]["TransactionStep"][];
+        };
+        /** @description The results of a transaction, in the order of its steps. */
+        TransactionResults: {
+            results: (components["schemas"]["StepResult"] | null)[];
+        };
+        /** @description A step: an object with one field, which names the operation. */
+        TransactionStep: {
+            /** @description Fails the transaction with status 412 unless a condition holds. The result is null. */
+            check: components["schemas"]["CheckStep"];
+        } | {
+            /** @description Reads a value and its version. */
+            get: components["schemas"]["StepTarget"];
+        } | {
+            /** @description Replaces a string and its TTL. The result is null. */
+            set: components["schemas"]["SetStep"];
+        } | {
+            /** @description Sets fields of a hash, and counts the new ones. */
+            set_fields: components["schemas"]["SetFieldsStep"];
+        } | {
+            /** @description Adds to an integer in a string or a hash, and returns the sum. */
+            increment: components["schemas"]["IncrementStep"];
+        } | {
+            /** @description Adds a member to a set. The count is 1 if it is new. */
+            add_member: components["schemas"]["MemberStep"];
+        } | {
+            /** @description Writes a record of a table. The count is 1 if its key is new. */
+            put_record: components["schemas"]["PutRecordStep"];
+        } | {
+            /** @description Appends an entry to a feed, or replaces the value of the entry with the given key. */
+            put_entry: components["schemas"]["PutEntryStep"];
+        } | {
+            /** @description Submits a score to a board. */
+            submit: components["schemas"]["SubmitStep"];
+        } | {
+            /** @description Removes a member from the open periods of a board. The count is 1 if it had a score. */
+            remove_score: components["schemas"]["MemberStep"];
+        } | {
+            /** @description Removes a field, a set's member, a record or an entry. The count is 1 if it existed. */
+            remove: components["schemas"]["StepTarget"];
+        } | {
+            /** @description Deletes a whole key. The count is 1 if it existed. */
+            delete: components["schemas"]["KeyStep"];
+        } | {
+            /** @description Sets the TTL of a key. The count is 1 if the key exists. */
+            expire: components["schemas"]["ExpireStep"];
+        };
         /** @description The result of setting a retention. */
         Trimmed: {
             /**
@@ -1214,10 +1404,10 @@ export const routes = {
     close_season: {"method":"POST","path":"/v1/boards/{board}/seasons/{season}/close","isWrite":true,"isCacheable":false,"takesToken":false},
     get_board_top: {"method":"GET","path":"/v1/boards/{board}/top","isWrite":false,"isCacheable":true,"takesToken":true},
     submit_unranked: {"method":"POST","path":"/v1/boards/{board}/unranked","isWrite":true,"isCacheable":false,"takesToken":false},
-    run_command: {"method":"POST","path":"/v1/commands","isWrite":true,"isCacheable":false,"takesToken":false},
     correct_many: {"method":"POST","path":"/v1/correct-many","isWrite":true,"isCacheable":false,"takesToken":false},
     erase_all: {"method":"POST","path":"/v1/erase-all","isWrite":true,"isCacheable":false,"takesToken":false},
     stream_events: {"method":"GET","path":"/v1/events","isWrite":false,"isCacheable":false,"takesToken":true},
+    stream_views: {"method":"POST","path":"/v1/events","isWrite":false,"isCacheable":false,"takesToken":true},
     add_feed_entry: {"method":"POST","path":"/v1/feeds/{feed}","isWrite":true,"isCacheable":false,"takesToken":false},
     list_feed_entries: {"method":"GET","path":"/v1/feeds/{feed}/entries","isWrite":false,"isCacheable":true,"takesToken":true},
     get_feed_entry: {"method":"GET","path":"/v1/feeds/{feed}/entries/{eid}","isWrite":false,"isCacheable":true,"takesToken":true},
@@ -1249,8 +1439,10 @@ export const routes = {
     list_names: {"method":"GET","path":"/v1/names","isWrite":false,"isCacheable":false,"takesToken":false},
     delete_entity: {"method":"DELETE","path":"/v1/names/{name}","isWrite":true,"isCacheable":false,"takesToken":false},
     set_ttl: {"method":"PUT","path":"/v1/names/{name}/ttl","isWrite":true,"isCacheable":false,"takesToken":false},
+    put_record: {"method":"PUT","path":"/v1/records/{key}","isWrite":true,"isCacheable":false,"takesToken":false},
     get_register: {"method":"GET","path":"/v1/registers/{register}","isWrite":false,"isCacheable":true,"takesToken":true},
     put_register: {"method":"PUT","path":"/v1/registers/{register}","isWrite":true,"isCacheable":false,"takesToken":false},
+    list_set_members: {"method":"GET","path":"/v1/sets/{set}","isWrite":false,"isCacheable":true,"takesToken":true},
     submit_many: {"method":"POST","path":"/v1/submit-many","isWrite":true,"isCacheable":false,"takesToken":false},
     get_table: {"method":"GET","path":"/v1/tables/{table}","isWrite":false,"isCacheable":true,"takesToken":true},
     create_table: {"method":"PUT","path":"/v1/tables/{table}","isWrite":true,"isCacheable":false,"takesToken":false},
@@ -1265,4 +1457,5 @@ export const routes = {
     mark_all_read: {"method":"POST","path":"/v1/timelines/{timeline}/mark-all","isWrite":true,"isCacheable":false,"takesToken":false},
     set_read_marker: {"method":"PUT","path":"/v1/timelines/{timeline}/marker","isWrite":true,"isCacheable":false,"takesToken":false},
     count_unread: {"method":"GET","path":"/v1/timelines/{timeline}/unread","isWrite":false,"isCacheable":false,"takesToken":true},
+    run_transaction: {"method":"POST","path":"/v1/transactions","isWrite":true,"isCacheable":false,"takesToken":false},
 };

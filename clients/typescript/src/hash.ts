@@ -1,7 +1,8 @@
-import { increment } from "./increment.js";
 import { type Pages, pages } from "./pages.js";
-import { segment } from "./request.js";
+import { pathName } from "./request.js";
+import { runStep } from "./transaction.js";
 import type { Transport } from "./transport.js";
+import { tx } from "./tx.js";
 import type { PageOptions, ReadOptions, WriteOptions } from "./types.js";
 
 /** A hash of the Redis port. The first write creates it. */
@@ -27,13 +28,13 @@ export class Hash {
   /** Sets fields atomically, and returns how many are new. */
   async putAll(fields: Record<string, string>, options?: WriteOptions): Promise<number> {
     // Refuses the fields that `get` couldn't read.
-    for (const field of Object.keys(fields)) segment("field", field);
+    for (const field of Object.keys(fields)) pathName("field", field);
     return (await this.#transport.call("put_hash_fields", { path: [this.name], json: fields }, options)).added;
   }
 
   /** Adds to a field's 64-bit integer, which starts at 0, and returns the new value. */
-  add(field: string, amount: number | bigint = 1, options?: WriteOptions): Promise<number | bigint> {
-    return increment(this.#transport, "HINCRBY", [this.name, field], amount, options);
+  async add(field: string, amount: number | bigint = 1, options?: WriteOptions): Promise<number | bigint> {
+    return runStep(this.#transport, tx.hash(this.name).add(field, amount), options);
   }
 
   /** Removes a field, and returns whether it existed. */

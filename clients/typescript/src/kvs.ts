@@ -1,15 +1,19 @@
 import { Board } from "./board.js";
 import { Boards } from "./boards.js";
 import { textCodec } from "./encoding.js";
+import { invalid } from "./error.js";
 import { Feed } from "./feed.js";
 import { Files } from "./files.js";
 import { Hash } from "./hash.js";
 import { KeyFields } from "./keys.js";
 import { type Pages, pages } from "./pages.js";
 import { Index } from "./search.js";
+import { SetKey } from "./set.js";
+import { type Results, Step } from "./step.js";
 import { Counter, StringKey } from "./strings.js";
 import { Table } from "./table.js";
 import { Merge, Timeline } from "./timeline.js";
+import { transact } from "./transaction.js";
 import { Transport } from "./transport.js";
 import type { KvsOptions, PageOptions, Schemas, WriteOptions } from "./types.js";
 
@@ -83,6 +87,25 @@ export class Kvs {
   /** Returns a hash. */
   hash(name: string): Hash {
     return new Hash(this.#transport, name);
+  }
+
+  /** Returns a set. */
+  set(name: string): SetKey {
+    return new SetKey(this.#transport, name);
+  }
+
+  /**
+   * Runs up to 256 steps from `tx` in order, applies all their writes or none, and returns each result. In database 0, all
+   * names need the same hash tag. A failed `check` throws `ConditionFailedError`.
+   */
+  async transact<const Steps extends readonly Step[]>(steps: Steps, options?: WriteOptions): Promise<Results<Steps>> {
+    if (!Array.isArray(steps) || !steps.every((step) => step instanceof Step))
+      throw invalid("a transaction takes an array of steps from `tx`");
+    // The caller may reuse its array during the call.
+    const copy: readonly Step[] = [...steps];
+    for (const { key, record, value } of copy.flatMap(({ json }) => ("put_record" in json ? [json.put_record] : [])))
+      await this.#keyFields.check(key, record, value, options);
+    return transact(this.#transport, copy as Steps, options);
   }
 
   /** Lists names and their types. */

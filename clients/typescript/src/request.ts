@@ -19,6 +19,8 @@ export interface Arguments<Id extends OperationId> {
   json?: Schemas["Operations"][Id]["json"];
   content?: Content;
   headers?: Record<string, string | undefined>;
+  /** Marks a request that only reads, although its route can write. */
+  isRead?: boolean;
 }
 
 export interface Request {
@@ -39,7 +41,7 @@ export function buildRequest<Id extends OperationId>(
 ): Request {
   const { method, path: template, isWrite, isCacheable } = routes[id];
   const names = [...(args.path ?? [])];
-  const path = template.replace(/\{(\w+)\}/g, (_, role: string) => segment(role, names.shift()));
+  const path = template.replace(/\{(\w+)\}/g, (_, role: string) => encodeURIComponent(pathName(role, names.shift())));
 
   // A listing would never advance over empty pages.
   if ((options.pageSize ?? 1) < 1) throw invalid(`\`pageSize\` must be at least 1, not ${options.pageSize}`);
@@ -47,7 +49,7 @@ export function buildRequest<Id extends OperationId>(
   const max_age = isCacheable && options.maxAgeMs ? `${options.maxAgeMs}ms` : undefined;
   const query = searchParams({ ...args.query, db, max_age });
 
-  const idempotencyKey = isWrite ? (options.idempotencyKey ?? randomId()) : undefined;
+  const idempotencyKey = isWrite && !args.isRead ? (options.idempotencyKey ?? randomId()) : undefined;
   const headers = new Headers(idempotencyKey === undefined ? {} : { "idempotency-key": keyHeader(idempotencyKey) });
   try {
     for (const [name, value] of Object.entries(args.headers ?? {})) if (value !== undefined) headers.set(name, value);
@@ -81,8 +83,8 @@ export function fitsPath(name: string): boolean {
   return !["", ".", ".."].includes(name);
 }
 
-/** Encodes a name for a path. */
-export function segment(role: string, name: string | number | undefined): string {
+/** Refuses a name that a path can't hold. */
+export function pathName(role: string, name: string | number | undefined): string {
   if (
     !["string", "number", "bigint"].includes(typeof name) ||
     !fitsPath(String(name)) ||
@@ -90,7 +92,7 @@ export function segment(role: string, name: string | number | undefined): string
   ) {
     throw invalid(`the ${role} must be valid Unicode text other than "", "." and ".."`);
   }
-  return encodeURIComponent(String(name));
+  return String(name);
 }
 
 function body(args: { json?: unknown; content?: Content }): Blob | null {

@@ -1,8 +1,9 @@
-import { parseJson } from "./encoding.js";
 import { KvsError } from "./error.js";
-import { increment } from "./increment.js";
+import { runStep } from "./transaction.js";
 import type { Transport } from "./transport.js";
+import { tx } from "./tx.js";
 import type { Optional, ReadOptions, WriteOptions } from "./types.js";
+import { decodeCounter } from "./values.js";
 
 /** A string key of the Redis port. */
 export class StringKey {
@@ -48,14 +49,11 @@ export class Counter {
 
   /** Returns the value, which is 0 for a missing key. */
   async get(options?: ReadOptions): Promise<number | bigint> {
-    const text = (await this.#transport.findText("get_register", { path: [this.name] }, options)) ?? "0";
-    if (!/^(0|-?[1-9]\d{0,18})$/.test(text))
-      throw new KvsError("conflict", `${JSON.stringify(this.name)} holds no integer`);
-    return parseJson(text) as number | bigint;
+    return decodeCounter(this.name, await this.#transport.findText("get_register", { path: [this.name] }, options));
   }
 
   /** Adds an amount, which may be negative, and returns the new value. */
-  add(amount: number | bigint = 1, options?: WriteOptions): Promise<number | bigint> {
-    return increment(this.#transport, "INCRBY", [this.name], amount, options);
+  async add(amount: number | bigint = 1, options?: WriteOptions): Promise<number | bigint> {
+    return runStep(this.#transport, tx.counter(this.name).add(amount), options);
   }
 }

@@ -1,8 +1,13 @@
 import { parseJson, stringifyJson } from "./encoding.js";
+import { KvsError } from "./error.js";
 import type { KeyFields } from "./keys.js";
 import { type Pages, pages } from "./pages.js";
+import type { Condition, Versioned } from "./step.js";
+import { runStep, STEPS_MAX, transact } from "./transaction.js";
 import type { Transport } from "./transport.js";
-import type { PageOptions, ReadOptions, Schemas, WriteOptions } from "./types.js";
+import { tx } from "./tx.js";
+import type { CallOptions, PageOptions, ReadOptions, Schemas, WriteOptions } from "./types.js";
+import { retryConflicts, type UpdateOptions } from "./update.js";
 
 type Scalar = string | number | bigint | boolean;
 /** A key or an indexed value. It keeps its type, so `7` and `"7"` differ. A composite key is an array. */
@@ -18,6 +23,11 @@ export interface FindOptions extends PageOptions {
   /** The inclusive upper bound of that field. */
   to?: TableKey | undefined;
   descending?: boolean | undefined;
+}
+
+export interface RecordOptions<T> extends WriteOptions {
+  /** What the stored record must meet, such as `{ exists: false }`. Otherwise the call throws `ConditionFailedError`. */
+  condition?: Condition<T> | undefined;
 }
 
 /** JSON records with secondary indexes. `T` is not checked at run time. */
@@ -44,16 +54,64 @@ export class Table<T extends object = Record<string, unknown>> {
   }
 
   /** Writes a record, and returns whether its key is new. Refuses a record whose key fields contradict `key`. */
-  async put(key: TableKey, record: T, options?: WriteOptions): Promise<boolean> {
+  async put(key: TableKey, record: T, options?: RecordOptions<T>): Promise<boolean> {
     // The caller may change the record during the check.
     const args = { path: this.#path(key), json: parseJson(stringifyJson(record)) as object };
     await this.#keyFields.check(this.name, key, args.json, options);
+    if (options?.condition) {
+      const table = tx.table<object>(this.name);
+      return (
+        await transact(this.#transport, [table.check(key, options.condition), table.put(key, args.json)], options)
+      )[1];
+    }
     return (await this.#transport.call("put_table_record", args, options)).added;
   }
 
   /** Returns a record, if it exists. */
   async get(key: TableKey, options?: ReadOptions): Promise<T | undefined> {
     return (await this.#transport.find("get_table_record", { path: this.#path(key) }, options)) as T | undefined;
+  }
+
+  /** Returns a record, and its version for a conditional write. */
+  async getVersioned(key: TableKey, options?: CallOptions): Promise<Versioned<T | undefined>> {
+    return runStep(this.#transport, tx.table<T>(this.name).get(key).versioned(), options);
+  }
+
+  /**
+   * Returns the records in the order of `keys`. Up to 256 records and 8 MiB are one snapshot. With a read token, each
+   * record takes a request.
+   */
+  async getMany(keys: readonly TableKey[], options?: CallOptions): Promise<(T | undefined)[]> {
+    const records: (T | undefined)[] = [];
+    let size = this.#transport.credentials.isToken ? 1 : STEPS_MAX;
+    while (records.length < keys.length) {
+      const batch = keys.slice(records.length, records.length + size);
+      try {
+        records.push(...(await this.#getBatch(batch, options)));
+      } catch (error) {
+        if (!(error instanceof KvsError && error.serverCode === "too_large" && batch.length > 1)) throw error;
+        size = error.step || batch.length >> 1;
+      }
+    }
+    return records;
+  }
+
+  /**
+   * Replaces a record with the result of `change`, and returns that. Throw in `change` to cancel. After a concurrent write,
+   * `change` runs again, but only one of its results is applied. The last attempt throws `ConditionFailedError`.
+   */
+  async update(
+    key: TableKey,
+    change: (record: T | undefined) => T | Promise<T>,
+    options: UpdateOptions = {},
+  ): Promise<T> {
+    const prepare = async (): Promise<Versioned<T>> => {
+      const { value, version } = await this.getVersioned(key, options);
+      return { value: await change(value), version };
+    };
+    const write = ({ value, version }: Versioned<T>): Promise<boolean> =>
+      this.put(key, value, { ...options, condition: { version } });
+    return (await retryConflicts(prepare, write, options)).value;
   }
 
   /** Deletes a record, and returns whether it existed. */
@@ -78,6 +136,13 @@ export class Table<T extends object = Record<string, unknown>> {
       const page = await this.#transport.call("find_table_records", { path: [this.name], query }, options);
       return [page.records as { key: TableKey; record: T }[], page.next];
     });
+  }
+
+  async #getBatch(keys: TableKey[], options?: CallOptions): Promise<(T | undefined)[]> {
+    // Unlike a transaction, `get` accepts a token and a record of any size.
+    if (keys.length === 1) return [await this.get(keys[0] as TableKey, options)];
+    const reads = keys.map((key) => tx.table<T>(this.name).get(key));
+    return transact(this.#transport, reads, options);
   }
 
   #path(key: TableKey): string[] {

@@ -1,8 +1,8 @@
 // Failover and retries.
 
-import { Attempt, CommandError, Redirect, Refusal } from "./attempt.js";
+import { Attempt, Redirect, Refusal } from "./attempt.js";
 import { Credentials } from "./credentials.js";
-import { invalid, KvsError } from "./error.js";
+import { classOf, invalid, KvsError } from "./error.js";
 import { routes } from "./generated.js";
 import { type Arguments, buildRequest, type OperationId, type Options, type Reply, type Request } from "./request.js";
 import type { KvsOptions } from "./types.js";
@@ -29,6 +29,15 @@ export class Transport {
     this.#options = { ...options };
     this.#nodes = options.nodes.map(baseUrl);
     this.#current = Math.floor(Math.random() * this.#nodes.length);
+  }
+
+  get nodeCount(): number {
+    return this.#nodes.length;
+  }
+
+  /** How long a call may take by default. */
+  get timeoutMs(): number {
+    return this.#options.timeoutMs ?? TIMEOUT_MS;
   }
 
   /** Runs an operation, and returns its JSON response. */
@@ -87,7 +96,8 @@ export class Transport {
       } catch (error) {
         attempt.close();
         if (!(error instanceof KvsError)) throw error;
-        mayHaveChanged ||= error.outcome === "unknown" || (isAccepted && !(error instanceof CommandError));
+        mayHaveChanged ||= error.outcome === "unknown" || isAccepted;
+        if (error instanceof Refusal && error.isFinal) mayHaveChanged = false;
         if (signal?.aborted) break;
         if (error.status === 401 && !hasRenewed && this.credentials.renew()) {
           hasRenewed = true;
@@ -114,7 +124,7 @@ export class Transport {
   }
 
   /** Moves to the next node, unless a concurrent call has already left `node`. */
-  avoid(node: string): void {
+  avoid(node: string | undefined = this.#nodes[this.#current]): void {
     if (this.#nodes[this.#current] === node) this.#current = (this.#current + 1) % this.#nodes.length;
   }
 
@@ -150,7 +160,7 @@ function finalError(cause: KvsError, { idempotencyKey, query }: Request, mayHave
         : "; the call changed nothing, and can be repeated";
   if (retryable && status === undefined && "document" in globalThis && !query.has("token"))
     message += " (a page of another origin needs a read token)";
-  return new KvsError(code, message, { outcome, retryable, status, idempotencyKey, cause });
+  return new (classOf(cause.serverCode))(code, message, { ...cause, outcome, idempotencyKey, cause });
 }
 
 function baseUrl(node: string, index: number): string {

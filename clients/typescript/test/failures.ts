@@ -8,17 +8,14 @@ import {
   fails,
   faulty,
   kvs,
+  lose,
   proxy,
   same,
   serve,
+  status,
   values,
 } from "./fixture.js";
 
-const lose: Fault = (_, to) => to.destroy();
-const status =
-  (code: number, body: string): Fault =>
-  (_, to) =>
-    to.writeHead(code).end(body);
 /** Breaks the connection after `text`. */
 const cutAfter =
   (text: string): Fault =>
@@ -156,11 +153,4 @@ test("a call on many boards is split, and counts once if it is repeated after a 
   const data = "\u0001".repeat(4_000);
   const large = entries.slice(2, 802).map((it) => ({ ...it, data }));
   same((await direct.correctMany("add", large, { periods: ["all"] })).boards.length, 800);
-});
-
-test("counters classify the errors of their commands", async (t) => {
-  const reply = (text: string): Fault => status(200, JSON.stringify({ output: `(error) ${text} x`, is_error: true }));
-  const counter = (await faulty(t, ["UNAVAILABLE", "NOPERM", "UNKNOWN", "NOPERM"].map(reply))).counter("errors");
-  await fails(counter.add(), "forbidden");
-  await fails(counter.add(), "forbidden", "unknown");
 });

@@ -55,6 +55,12 @@ export async function serve(t: TestContext, listener: RequestListener): Promise<
 
 export type Fault = (from: IncomingMessage, to: ServerResponse) => unknown;
 
+export const lose: Fault = (_, to) => to.destroy();
+export const status =
+  (code: number, body: string): Fault =>
+  (_, to) =>
+    to.writeHead(code).end(body);
+
 /** Returns a client whose requests go to each node in turn. Each response consumes the first of `faults`. */
 export async function faulty(t: TestContext, faults: Fault[]): Promise<Kvs> {
   return client({ nodes: [await proxy(t, (from, to) => (faults.shift() ?? (() => from.pipe(to)))(from, to))] });

@@ -1,6 +1,6 @@
 // What must compile, and what must not. Nothing here runs.
 
-import type { Kvs } from "kvs-client";
+import { type Kvs, tx } from "kvs-client";
 
 export async function replies(kvs: Kvs): Promise<void> {
   for (const { board, status } of (await kvs.boards().submitMany("add", [])).boards) {
@@ -10,4 +10,20 @@ export async function replies(kvs: Kvs): Promise<void> {
   }
   const { boards, denied } = await kvs.boards().eraseAll("", "ann");
   for (const name of [...denied, ...boards.map((it) => it.board)]) kvs.board(name);
+}
+
+export async function transactions(kvs: Kvs): Promise<[boolean, number | undefined, string]> {
+  const cars = tx.table<{ wins: number }>("cars");
+  // @ts-expect-error: misspelt
+  cars.checkField(1, "wns", { atLeast: 1 });
+  // @ts-expect-error: a call, not a step
+  await kvs.transact([kvs.counter("c").add()]);
+  const [isNew, car, { version }] = await kvs.transact([
+    cars.put(1, { wins: 1 }),
+    cars.get(1),
+    cars.get(2).versioned(),
+  ]);
+  // @ts-expect-error: the record may be absent
+  car.wins;
+  return [isNew, car?.wins, version];
 }

@@ -1,0 +1,26 @@
+// Sends steps to a node.
+
+import type { Results, Step } from "./step.js";
+import type { Transport } from "./transport.js";
+import type { Schemas, WriteOptions } from "./types.js";
+
+export const STEPS_MAX = 256;
+
+/** Runs the steps atomically. */
+export function transact<const Steps extends readonly Step[]>(
+  transport: Transport,
+  steps: Steps,
+  options: WriteOptions = {},
+): Promise<Results<Steps>> {
+  const json = { steps: steps.map((step) => step.json) };
+  const isRead = json.steps.every((step) => "get" in step || "check" in step);
+  // Decoding is a part of the attempt, so its failure doesn't claim that nothing has changed.
+  return transport.send("run_transaction", { json, isRead }, options, async (attempt, response) => {
+    const { results } = (await attempt.json(response)) as Schemas["TransactionResults"];
+    return steps.map((step, at) => step.decode(results[at] as never)) as Results<Steps>;
+  });
+}
+
+export async function runStep<T>(transport: Transport, step: Step<T>, options?: WriteOptions): Promise<T> {
+  return (await transact(transport, [step], options))[0];
+}
