@@ -14,7 +14,7 @@ import httpx
 from tests.nodes import Node
 
 PACKAGE = Path(__file__).parent / "src/kvs_client"
-ROUTES = re.compile(r"/v1/(boards|feeds|timelines|tables|indexes|files|import|memberships|\w+-many)")
+ROUTES = re.compile(r"/v1/(boards|feeds|timelines|tables|indexes|files|import|names$|memberships|\w+-many)")
 TO_SYNC = {
     r"\b(async|await) ": "",
     r"\bAsync(?=[A-Z])": "",
@@ -62,7 +62,7 @@ def types() -> dict[Path, str]:
         del schemas[name]["properties"][field]["$ref"]
     schemas["Memberships"]["properties"]["denied"]["items"] = {"type": "string"}
     schemas["BoardOutcome"]["properties"]["status"]["enum"] = ["applied", "refused", "failed", "unknown"]
-    used: dict[str, Any] = {}
+    used: dict[str, Any] = {"ErrorCode": schemas["ErrorCode"]}
     pending = [route for path, route in document["paths"].items() if ROUTES.match(path)]
     while pending:
         for name in set(re.findall(r"#/components/schemas/(\w+)", json.dumps(pending.pop()))) - set(used):

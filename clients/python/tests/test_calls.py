@@ -180,7 +180,7 @@ def test_refusals(kvs: Kvs, urls: list[str], board: Board) -> None:
         (InvalidError, lambda: Kvs("127.0.0.1:port")),
         (InvalidError, lambda: closed.feed("a").info()),
         (InvalidError, lambda: issue_token("short")),
-        (InvalidError, lambda: board.remove("")),
+        (InvalidError, lambda: board.around("")),
         (InvalidError, lambda: board.get("\ud800")),
         (InvalidError, lambda: board.get("a" * 100_000)),
         (InvalidError, lambda: board.add("ann", float("nan"))),
@@ -322,10 +322,10 @@ def test_strings_counters_and_hashes(kvs: Kvs) -> None:
     assert (fields.get(odd), fields.remove("b"), fields.get("b")) == ("5", True, None)
     assert dict(fields.entries(page_size=1)) == {"a": "2", odd: "5"}
     cases: list[tuple[type[KvsError], Callable[[], object]]] = [
-        (ConflictError, kvs.counter(text.name).add),
-        (ConflictError, kvs.counter(text.name).get),
+        (InvalidError, kvs.counter(text.name).add),
+        (InvalidError, kvs.counter(text.name).get),
         (ConflictError, kvs.counter(fields.name).add),
-        (ConflictError, lambda: counter.add(2**63 - 1)),
+        (InvalidError, lambda: counter.add(2**63 - 1)),
         (InvalidError, lambda: counter.add(2**63)),
         (InvalidError, lambda: fields.put_all({"": "1"})),
         (InvalidError, lambda: fields.add(".")),

@@ -2,7 +2,7 @@
 
 from typing import Any, TypedDict, assert_type
 
-from kvs_client import AsyncKvs, Kvs, Table, types
+from kvs_client import AsyncKvs, Kvs, Table, tx, types
 
 
 class Player(TypedDict):
@@ -31,3 +31,13 @@ def untyped_tables(kvs: Kvs, player: Player) -> list[types.TableRecord]:
     table.put(1, player)
     assert_type(table.get(1), dict[str, Any] | None)
     return list(table.find())
+
+
+def transactions(kvs: Kvs) -> None:
+    players = tx.table("t", Player)
+    results = kvs.transact(players.check(1, exists=True), tx.counter("c").add(), players.get(1))
+    assert_type(results, tuple[None, int, Player | None])
+    assert_type(kvs.transact(players.get(1).versioned())[0].value, Player | None)
+    assert_type(kvs.table("t", Player).get_many([1]), list[Player | None])
+    players.check(1, exist=True)  # type: ignore[call-arg]
+    players.put(1, {"name": 7})  # type: ignore[typeddict-item]

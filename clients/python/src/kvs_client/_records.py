@@ -1,7 +1,7 @@
 """The records of tables."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, TypedDict
 
 from ._wire import to_json
@@ -16,6 +16,9 @@ else:
     from typing import TypeVar
 
     R = TypeVar("R")
+
+Value = str | int | float | bool
+Key = Value | Sequence[Value]
 
 CANONICAL = (r"0|-?[1-9]\d*", r"\d{4}-\d\d-\d\d")
 """Integers and dates, as a node stores them. It converts other spellings in a column with a type."""

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 import httpx
 
-from ._wire import network_error
-from .errors import ConflictError, KvsError, NotFoundError
+from ._wire import NoRouteError, network_error
+from .errors import ConflictError, InvalidError, KvsError, NotFoundError
 
 PAUSE_MIN = 0.02
 PAUSE_MAX = 1.0
@@ -43,13 +43,16 @@ class Retry:
         """Restarts the time limit, after a stream has delivered something."""
         self._failures = 0
 
+    def skip_node(self) -> None:
+        """Moves to the next node."""
+        self._nodes.preferred = self._index = (self._index + 1) % len(self._nodes.urls)
+
     def failed(self, cause: KvsError | httpx.RequestError) -> float:
         """Moves to the next node and returns the seconds to wait, or raises the call's final error."""
         error = cause if isinstance(cause, KvsError) else network_error(self.node, cause)
         if self._key and error.outcome == "unknown":
             self._maybe_applied = True
-        elif isinstance(error, ConflictError | NotFoundError):
-            # If an earlier attempt had been applied, the node would have repeated its response.
+        elif _covers_all_attempts(error):
             self._maybe_applied = False
         error.outcome = "unknown" if self._maybe_applied else "not_applied"
         error.idempotency_key = self._key
@@ -57,7 +60,7 @@ class Retry:
             raise error
 
         count = len(self._nodes.urls)
-        self._nodes.preferred = self._index = (self._index + 1) % count
+        self.skip_node()
         if self._failures == 0:
             self._failing_since = time.monotonic()
         self._failures += 1
@@ -68,5 +71,16 @@ class Retry:
         left = self._failing_since + self._nodes.retry_for + self._extension - time.monotonic()
         if left <= 0:
             raise error
-        backoff = min(PAUSE_MIN * 2.0 ** min(self._failures, 10), PAUSE_MAX)
-        return min(backoff * random.uniform(0.5, 1), left)
+        return min(backoff(self._failures), left)
+
+
+def _covers_all_attempts(error: KvsError) -> bool:
+    """Whether the node would have repeated the response of an applied attempt instead of this error."""
+    if isinstance(error, InvalidError):
+        return error.step is not None
+    return isinstance(error, ConflictError | NotFoundError) and not isinstance(error, NoRouteError)
+
+
+def backoff(failures: int) -> float:
+    """Returns an exponential pause with jitter, in seconds."""
+    return min(PAUSE_MIN * 2.0 ** min(failures, 10), PAUSE_MAX) * random.uniform(0.5, 1)

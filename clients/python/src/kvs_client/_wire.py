@@ -9,7 +9,16 @@ from urllib.parse import quote
 
 import httpx
 
-from .errors import AuthError, ConflictError, InvalidError, KvsError, NotFoundError, UnavailableError
+from .errors import (
+    AuthError,
+    ConditionFailedError,
+    ConflictError,
+    InvalidError,
+    KvsError,
+    NotFoundError,
+    NotUniqueError,
+    UnavailableError,
+)
 
 Query = Mapping[str, Any]
 
@@ -21,10 +30,18 @@ ERRORS: dict[int, type[KvsError]] = {
     **dict.fromkeys([409, 412, 422], ConflictError),
     **dict.fromkeys([408, 429, 502, 503, 504], UnavailableError),
 }
+ERRORS_BY_CODE: dict[str, type[KvsError]] = {
+    "condition_failed": ConditionFailedError,
+    "not_unique": NotUniqueError,
+}
 
 
 class NoItemError(NotFoundError):
     """A member, an entry or a record is missing, as opposed to its board or table."""
+
+
+class NoRouteError(NotFoundError):
+    """The node is of an older release, so it can't know whether another node has applied the call."""
 
 
 def node_url(node: str) -> str:
@@ -71,7 +88,7 @@ def segment(name: str) -> str:
 
 def portable(name: str) -> str:
     """Refuses a name that the TypeScript client couldn't read, because `fetch` drops it from a path."""
-    if name in ("", ".", ".."):
+    if utf8(name) in (b"", b".", b".."):
         raise InvalidError('a name or a field must not be "", "." or ".."')
     return name
 
@@ -132,10 +149,12 @@ def response_error(response: httpx.Response) -> KvsError:
         body = {"changed": "unknown", "retry": True}
     if body.get("retry") or (status == 500 and body.get("changed") == "unknown"):
         kind = UnavailableError
-    elif kind is NotFoundError and "changed" not in body and not str(message).startswith("no such route"):
-        kind = NoItemError
-    error = kind(message)
-    error.status = status
+    elif kind is NotFoundError and "changed" not in body:
+        kind = NoRouteError if str(message).startswith("no such route") else NoItemError
+    error = ERRORS_BY_CODE.get(str(body.get("code")), kind)(message)
+    error.status, error.code, error.step = status, body.get("code"), body.get("step")
+    if isinstance(error, ConditionFailedError):
+        error.found = body.get("found")
     error.outcome = "unknown" if body.get("changed") == "unknown" else "not_applied"
     return error
 

@@ -1,6 +1,8 @@
 """The errors of the client."""
 
-from typing import Literal
+from typing import Any, Literal
+
+from .types import ErrorCode
 
 Outcome = Literal["not_applied", "unknown"]
 
@@ -14,6 +16,10 @@ class KvsError(Exception):
     """Whether the same call may succeed later."""
     status: int | None = None
     """The HTTP status, if a node has responded."""
+    code: ErrorCode | None = None
+    """The stable code in a node's response. Nodes of 0.1.1 send none, and later releases may add codes."""
+    step: int | None = None
+    """The index of the transaction's step that a node has refused, from 0."""
     idempotency_key: str | None = None
     """The key of a write. Pass it when you repeat the call, so that the write counts once."""
 
@@ -29,6 +35,10 @@ class InvalidError(KvsError, ValueError):
     """An argument is invalid, or exceeds a limit."""
 
 
+class NotUniqueError(InvalidError):
+    """Another record has this value in a unique index."""
+
+
 class AuthError(KvsError):
     """The password or the token is wrong or has expired, or doesn't allow the call."""
 
@@ -39,6 +49,14 @@ class NotFoundError(KvsError):
 
 class ConflictError(KvsError):
     """The stored data rules the call out: a closed period, another type, or a reused idempotency key."""
+
+
+class ConditionFailedError(ConflictError):
+    """A `check` or the condition of a `put` is false, so nothing has changed."""
+
+    step: int
+    found: Any = None
+    """The stored value; a counter's is a string. It is `None` if absent, or too large to send."""
 
 
 class UnavailableError(KvsError):

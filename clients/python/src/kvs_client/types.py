@@ -184,12 +184,62 @@ class DeclaredColumn(TypedDict):
     type: BoardColumnType
 
 
+class Entity(TypedDict):
+    """
+    The name and type of an entity.
+    """
+
+    name: str
+    type: str
+
+
+class EntityPage(TypedDict):
+    """
+    A page of names.
+    """
+
+    more: bool
+    names: list[Entity]
+    next: str | None
+    """
+    The `after` of the next page.
+    """
+
+
 class Erase(TypedDict):
     """
     The member to erase. It is not in the URL, because that is logged.
     """
 
     member: str
+
+
+ErrorCode: TypeAlias = Literal[
+    "condition_failed",
+    "conflict",
+    "different_groups",
+    "forbidden",
+    "in_progress",
+    "internal",
+    "invalid",
+    "key_reused",
+    "no_space",
+    "not_an_integer",
+    "not_found",
+    "not_unique",
+    "overflow",
+    "period_closed",
+    "precondition_failed",
+    "timeout",
+    "too_large",
+    "too_many_requests",
+    "unauthorized",
+    "unavailable",
+    "wrong_type",
+]
+"""
+Why a request has failed. Unlike the message, a code never changes. Later releases may add codes.
+"""
 
 
 class FeedEntry(TypedDict):
@@ -327,7 +377,7 @@ class Imported(TypedDict):
     """
     skipped: NotRequired[int]
     """
-    The records that were left out because their key was taken, if any.
+    The records that were left out because their key was taken or they were invalid, if any.
     """
     type: str
     """

@@ -3,25 +3,23 @@
 import copy
 import tempfile
 import uuid
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable
 from typing import Any, Self, Unpack
 
 import httpx
 
-from .. import types
+from .. import tx, types
 from .._batches import batches
 from .._events import LiveBoardEntry
 from .._runtime import AsyncItems
-from .._topics import Topic
+from .._scores import Data, Score, encode_data
 from .._wire import Query, decode, decode_name, names, segment
 from ..errors import KvsError, UnavailableError
 from .handle import AsyncHandle
 from .live import AsyncLiveBoard
 from .ranking import write_ranking
+from .transactions import run_step
 from .transport import AsyncTransport
-
-Score = int | float | Sequence[int | float]
-Data = str | bytes
 
 IMPORT_SECONDS_PER_BYTE = 4 / 2**20
 """A node is silent while it imports, so a replacement gets this much more time."""
@@ -82,9 +80,9 @@ class AsyncBoard(AsyncHandle):
         """Submits a score to all open periods, and returns the stored score and its rank."""
         if member == "":
             # A path has no empty segments.
-            entry: Any = {"member": member, "score": score, "data": _data(data)}
+            entry: Any = {"member": member, "score": score, "data": encode_data(data)}
             return (await self.submit_all(mode, [entry], idempotency_key=idempotency_key))[0]
-        body = {"mode": mode, "score": score, "data": _data(data)}
+        body = {"mode": mode, "score": score, "data": encode_data(data)}
         return await self._transport.write(
             types.SubmitResult, "POST", self._member(member), idempotency_key, self._ranked(), json=body
         )
@@ -174,7 +172,7 @@ class AsyncBoard(AsyncHandle):
 
     async def set_data(self, member: str, data: Data, *, idempotency_key: str | None = None) -> list[str]:
         """Replaces a member's data in the selected period or in all, and returns those periods."""
-        path, body = f"{self._member(member)}/data", {"data": _data(data)}
+        path, body = f"{self._member(member)}/data", {"data": encode_data(data)}
         reply = await self._transport.write(
             types.MemberPeriods, "PUT", path, idempotency_key, self._query(), json=body
         )
@@ -182,6 +180,8 @@ class AsyncBoard(AsyncHandle):
 
     async def remove(self, member: str, *, idempotency_key: str | None = None) -> bool:
         """Removes a member from all open periods, and returns whether it had an entry."""
+        if member == "" and self._period is None:
+            return await run_step(self._transport, tx.board(self.name).remove(member), idempotency_key)
         return await self._transport.delete(self._member(member), idempotency_key, self._query())
 
     async def clear(self, *, idempotency_key: str | None = None) -> int:
@@ -280,22 +280,21 @@ class AsyncBoard(AsyncHandle):
 
     def live(self, top: int = 10) -> AsyncLiveBoard[LiveBoardEntry]:
         """Follows the best entries."""
-        return AsyncLiveBoard(self._transport, Topic("top", self.name, self._period, top))
+        return AsyncLiveBoard(self._transport, self._query(board=self.name, top=top))
 
     def live_around(self, member: str, n: int = 2) -> AsyncLiveBoard[LiveBoardEntry]:
         """Follows a member and `n` neighbours on each side."""
-        return AsyncLiveBoard(self._transport, Topic("around", self.name, self._period, n, member))
+        return AsyncLiveBoard(self._transport, self._query(around=self.name, member=member, neighbours=n))
 
     def live_among(self, member: str, friends: Iterable[str]) -> AsyncLiveBoard[LiveBoardEntry]:
         """Follows a member and its friends."""
         return AsyncLiveBoard(
-            self._transport,
-            Topic("among", self.name, self._period, member=member, friends=tuple(names(friends))),
+            self._transport, self._query(among=self.name, member=member, friend=names(friends))
         )
 
     def live_cohort(self, member: str) -> AsyncLiveBoard[types.CohortEntry]:
         """Follows a member's cohort."""
-        return AsyncLiveBoard(self._transport, Topic("cohort", self.name, self._period, member=member))
+        return AsyncLiveBoard(self._transport, self._query(cohort=self.name, member=member))
 
     def _member(self, member: str) -> str:
         return f"{self._path}/members/{segment(member)}"
@@ -389,10 +388,6 @@ def _outcomes(response: httpx.Response) -> Any:
                 error.outcome = "unknown"
             raise error
     return reply
-
-
-def _data(data: Data | None) -> str | list[int] | None:
-    return list(data) if isinstance(data, bytes) else data
 
 
 def _bound(score: Score | None) -> object:

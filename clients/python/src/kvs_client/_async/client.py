@@ -16,15 +16,18 @@ from .boards import AsyncBoard, AsyncBoards
 from .feeds import AsyncFeed, AsyncTimeline
 from .files import AsyncFiles
 from .hashes import AsyncHash
+from .keys import AsyncKeyFields
 from .search import AsyncIndex
+from .sets import AsyncSetKey
 from .strings import AsyncCounter, AsyncStringKey
 from .tables import AsyncTable
+from .transactor import AsyncTransactor
 from .transport import AsyncTransport
 
 LIMITS = httpx.Limits(max_connections=1000, max_keepalive_connections=32)
 
 
-class AsyncKvs:
+class AsyncKvs(AsyncTransactor):
     """A client of a cluster. Create one and share it: calls may run concurrently.
 
     Args:
@@ -61,7 +64,7 @@ class AsyncKvs:
             raise InvalidError("give either a password or a token")
         http = httpx.AsyncClient(auth=auth, timeout=timeout, limits=LIMITS, verify=verify or True)
         self._transport = AsyncTransport(http, Nodes(urls, retry_for), db, token)
-        self._tables: dict[str, types.TableInfo] = {}
+        self._key_fields = AsyncKeyFields(self._transport)
 
     def board(self, name: str) -> AsyncBoard:
         """Returns a board. Declare it before its first submit."""
@@ -81,7 +84,7 @@ class AsyncKvs:
 
     def table(self, name: str, record: type[R] | None = None) -> AsyncTable[R]:
         """Returns a table. Create it before its first write. `record` is a `TypedDict` for type checkers."""
-        return AsyncTable(self._transport, name, self._tables)
+        return AsyncTable(self._transport, name, self._key_fields)
 
     def index(self, name: str) -> AsyncIndex:
         """Returns a search index. Create it before its first write."""
@@ -102,6 +105,18 @@ class AsyncKvs:
     def hash(self, name: str) -> AsyncHash:
         """Returns a hash."""
         return AsyncHash(self._transport, portable(name))
+
+    def set(self, name: str) -> AsyncSetKey:
+        """Returns a set."""
+        return AsyncSetKey(self._transport, portable(name))
+
+    def names(
+        self, *, prefix: str | None = None, type: str | None = None, page_size: int = 100
+    ) -> AsyncIterator[types.Entity]:
+        """Iterates over names and their types."""
+        return self._transport.items(
+            "/names", {"prefix": prefix, "type": type, "limit": page_size}, "names", "after"
+        )
 
     def merge(
         self, feeds: Iterable[str], *, cursor: str | None = None, page_size: int = 100

@@ -6,7 +6,6 @@ from typing import Unpack
 
 from .. import types
 from .._events import Event, LiveTimelineEntry
-from .._topics import Topic
 from .._wire import names, segment, utf8
 from .handle import AsyncHandle
 from .live import AsyncLive, AsyncLiveWindow
@@ -97,9 +96,7 @@ class AsyncFeed(AsyncHandle):
 
     def live(self, last: int = 100) -> AsyncLive[types.FeedEntry]:
         """Follows the newest entries, up to 1,000, newest first."""
-        return AsyncLiveWindow(
-            self._transport, Topic("feed", self.name), f"{self._path}/entries", "from", last
-        )
+        return AsyncLiveWindow(self._transport, {"feed": self.name}, f"{self._path}/entries", "from", last)
 
     def _entry(self, entry: int | str) -> str:
         return self._path + (f"/entries/{entry}" if isinstance(entry, int) else f"/keys/{segment(entry)}")
@@ -155,4 +152,4 @@ class AsyncTimeline(AsyncHandle):
 
     def live(self, last: int = 100) -> AsyncLive[LiveTimelineEntry]:
         """Follows the newest entries, up to 1,000, newest first."""
-        return AsyncLiveWindow(self._transport, Topic("timeline", self.name), self._path, "cursor", last)
+        return AsyncLiveWindow(self._transport, {"timeline": self.name}, self._path, "cursor", last)

@@ -2,10 +2,10 @@
 
 from collections.abc import AsyncIterator, Mapping
 
-from .. import types
+from .. import tx, types
 from .._wire import portable, segment, utf8
 from .handle import AsyncHandle
-from .increment import increment
+from .transactions import run_step
 
 
 class AsyncHash(AsyncHandle):
@@ -32,9 +32,7 @@ class AsyncHash(AsyncHandle):
 
     async def add(self, field: str, amount: int = 1, *, idempotency_key: str | None = None) -> int:
         """Adds to a field's 64-bit integer, which starts at 0, and returns the new value."""
-        return await increment(
-            self._transport, "HINCRBY", [self.name, portable(field)], amount, idempotency_key
-        )
+        return await run_step(self._transport, tx.hash(self.name).add(field, amount), idempotency_key)
 
     async def remove(self, field: str, *, idempotency_key: str | None = None) -> bool:
         """Removes a field, and returns whether it existed."""

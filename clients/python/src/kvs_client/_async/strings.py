@@ -1,13 +1,13 @@
 """The string keys of the Redis port."""
 
-import re
-
 import httpx
 
+from .. import tx
+from .._values import decode_counter
 from .._wire import utf8
 from ..errors import ConflictError
 from .handle import AsyncHandle
-from .increment import increment
+from .transactions import run_step
 
 
 class AsyncStringKey(AsyncHandle):
@@ -48,11 +48,8 @@ class AsyncCounter(AsyncHandle):
 
     async def get(self) -> int:
         """Returns the value, which is 0 for a missing key."""
-        text = await self._transport.find_text(self._path)
-        if text is not None and not re.fullmatch(r"0|-?[1-9][0-9]{0,18}", text):
-            raise ConflictError(f"{self.name!r} holds no integer")
-        return int(text or 0)
+        return decode_counter(self.name, await self._transport.find_text(self._path))
 
     async def add(self, amount: int = 1, *, idempotency_key: str | None = None) -> int:
         """Adds an amount, which may be negative, and returns the new value."""
-        return await increment(self._transport, "INCRBY", [self.name], amount, idempotency_key)
+        return await run_step(self._transport, tx.counter(self.name).add(amount), idempotency_key)

@@ -60,7 +60,12 @@ class AsyncTransport:
     ) -> None:
         self._http, self._nodes, self._db, self._token = http, nodes, db, token
         self.views: set[Closable] = set()
-        self.streams = AsyncStreams(self.events)
+        self.streams = AsyncStreams(self._connection, nodes, (http.timeout.read or 0) + nodes.retry_for)
+
+    @property
+    def has_token(self) -> bool:
+        """Whether the client uses a read token."""
+        return bool(self._token)
 
     async def aclose(self) -> None:
         """Closes the live views and the connections."""
@@ -151,36 +156,35 @@ class AsyncTransport:
             except (KvsError, httpx.RequestError) as error:
                 await AsyncWorker.sleep(retry.failed(error))
 
-    async def events(
-        self, query: Query, after: str | None = None, connected: Callable[[bool], None] = lambda _: None
-    ) -> AsyncGenerator[Event, None]:
+    async def events(self, query: Query, after: str | None = None) -> AsyncGenerator[Event, None]:
         """Yields the events of a stream, and resumes after the last complete one at another node."""
         retry = Retry(self._nodes)
         while True:
             try:
-                async with aclosing(self._connection(retry.node, query, after)) as events:
+                async with aclosing(self._connection(retry.node, query, after, None)) as events:
                     async for event in events:
                         retry.progressed()
-                        connected(True)
                         after = event.id or after
                         if event.type:
                             yield event
             except (KvsError, httpx.RequestError) as error:
-                # A stopped worker unwinds here. It has broken the connection itself, so the node is fine.
-                await AsyncWorker.sleep(0)
-                connected(False)
                 await AsyncWorker.sleep(retry.failed(error))
 
-    async def _connection(self, node: str, query: Query, after: str | None) -> AsyncGenerator[Event, None]:
+    async def _connection(
+        self, node: str, query: Query, after: str | None, views: list[str] | None
+    ) -> AsyncGenerator[Event, None]:
+        """Yields the events of `query`, or of multiplexed `views`, and always ends with an error."""
         headers, parser = {"Last-Event-ID": after} if after else {}, Parser()
-        response = await self._open(node, "GET", "/events", query, headers)
+        method, body = ("GET", None) if views is None else ("POST", to_json({"views": views}))
+        response = await self._open(node, method, "/events", query, headers, body)
         async with aclosing(response):
             # httpx reads the timeout again for the body, so the head had the usual one.
             response.request.extensions["timeout"]["read"] = SILENCE_MAX
             AsyncWorker.reading(response)
             async for chunk in response.aiter_bytes():
                 for event in parser.feed(chunk):
-                    if event.type == "failed":
+                    # With an id, only one view has failed.
+                    if event.type == "failed" and not event.id:
                         raise KvsError(event.data["error"])
                     if event.type != "expired":
                         yield event

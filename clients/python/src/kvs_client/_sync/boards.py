@@ -4,25 +4,23 @@
 import copy
 import tempfile
 import uuid
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from typing import Any, Self, Unpack
 
 import httpx
 
-from .. import types
+from .. import tx, types
 from .._batches import batches
 from .._events import LiveBoardEntry
 from .._runtime import Items
-from .._topics import Topic
+from .._scores import Data, Score, encode_data
 from .._wire import Query, decode, decode_name, names, segment
 from ..errors import KvsError, UnavailableError
 from .handle import Handle
 from .live import LiveBoard
 from .ranking import write_ranking
+from .transactions import run_step
 from .transport import Transport
-
-Score = int | float | Sequence[int | float]
-Data = str | bytes
 
 IMPORT_SECONDS_PER_BYTE = 4 / 2**20
 """A node is silent while it imports, so a replacement gets this much more time."""
@@ -81,9 +79,9 @@ class Board(Handle):
         """Submits a score to all open periods, and returns the stored score and its rank."""
         if member == "":
             # A path has no empty segments.
-            entry: Any = {"member": member, "score": score, "data": _data(data)}
+            entry: Any = {"member": member, "score": score, "data": encode_data(data)}
             return (self.submit_all(mode, [entry], idempotency_key=idempotency_key))[0]
-        body = {"mode": mode, "score": score, "data": _data(data)}
+        body = {"mode": mode, "score": score, "data": encode_data(data)}
         return self._transport.write(
             types.SubmitResult, "POST", self._member(member), idempotency_key, self._ranked(), json=body
         )
@@ -173,7 +171,7 @@ class Board(Handle):
 
     def set_data(self, member: str, data: Data, *, idempotency_key: str | None = None) -> list[str]:
         """Replaces a member's data in the selected period or in all, and returns those periods."""
-        path, body = f"{self._member(member)}/data", {"data": _data(data)}
+        path, body = f"{self._member(member)}/data", {"data": encode_data(data)}
         reply = self._transport.write(
             types.MemberPeriods, "PUT", path, idempotency_key, self._query(), json=body
         )
@@ -181,6 +179,8 @@ class Board(Handle):
 
     def remove(self, member: str, *, idempotency_key: str | None = None) -> bool:
         """Removes a member from all open periods, and returns whether it had an entry."""
+        if member == "" and self._period is None:
+            return run_step(self._transport, tx.board(self.name).remove(member), idempotency_key)
         return self._transport.delete(self._member(member), idempotency_key, self._query())
 
     def clear(self, *, idempotency_key: str | None = None) -> int:
@@ -277,22 +277,19 @@ class Board(Handle):
 
     def live(self, top: int = 10) -> LiveBoard[LiveBoardEntry]:
         """Follows the best entries."""
-        return LiveBoard(self._transport, Topic("top", self.name, self._period, top))
+        return LiveBoard(self._transport, self._query(board=self.name, top=top))
 
     def live_around(self, member: str, n: int = 2) -> LiveBoard[LiveBoardEntry]:
         """Follows a member and `n` neighbours on each side."""
-        return LiveBoard(self._transport, Topic("around", self.name, self._period, n, member))
+        return LiveBoard(self._transport, self._query(around=self.name, member=member, neighbours=n))
 
     def live_among(self, member: str, friends: Iterable[str]) -> LiveBoard[LiveBoardEntry]:
         """Follows a member and its friends."""
-        return LiveBoard(
-            self._transport,
-            Topic("among", self.name, self._period, member=member, friends=tuple(names(friends))),
-        )
+        return LiveBoard(self._transport, self._query(among=self.name, member=member, friend=names(friends)))
 
     def live_cohort(self, member: str) -> LiveBoard[types.CohortEntry]:
         """Follows a member's cohort."""
-        return LiveBoard(self._transport, Topic("cohort", self.name, self._period, member=member))
+        return LiveBoard(self._transport, self._query(cohort=self.name, member=member))
 
     def _member(self, member: str) -> str:
         return f"{self._path}/members/{segment(member)}"
@@ -384,10 +381,6 @@ def _outcomes(response: httpx.Response) -> Any:
                 error.outcome = "unknown"
             raise error
     return reply
-
-
-def _data(data: Data | None) -> str | list[int] | None:
-    return list(data) if isinstance(data, bytes) else data
 
 
 def _bound(score: Score | None) -> object:

@@ -17,15 +17,18 @@ from .boards import Board, Boards
 from .feeds import Feed, Timeline
 from .files import Files
 from .hashes import Hash
+from .keys import KeyFields
 from .search import Index
+from .sets import SetKey
 from .strings import Counter, StringKey
 from .tables import Table
+from .transactor import Transactor
 from .transport import Transport
 
 LIMITS = httpx.Limits(max_connections=1000, max_keepalive_connections=32)
 
 
-class Kvs:
+class Kvs(Transactor):
     """A client of a cluster. Create one and share it: calls may run concurrently.
 
     Args:
@@ -62,7 +65,7 @@ class Kvs:
             raise InvalidError("give either a password or a token")
         http = httpx.Client(auth=auth, timeout=timeout, limits=LIMITS, verify=verify or True)
         self._transport = Transport(http, Nodes(urls, retry_for), db, token)
-        self._tables: dict[str, types.TableInfo] = {}
+        self._key_fields = KeyFields(self._transport)
 
     def board(self, name: str) -> Board:
         """Returns a board. Declare it before its first submit."""
@@ -82,7 +85,7 @@ class Kvs:
 
     def table(self, name: str, record: type[R] | None = None) -> Table[R]:
         """Returns a table. Create it before its first write. `record` is a `TypedDict` for type checkers."""
-        return Table(self._transport, name, self._tables)
+        return Table(self._transport, name, self._key_fields)
 
     def index(self, name: str) -> Index:
         """Returns a search index. Create it before its first write."""
@@ -103,6 +106,18 @@ class Kvs:
     def hash(self, name: str) -> Hash:
         """Returns a hash."""
         return Hash(self._transport, portable(name))
+
+    def set(self, name: str) -> SetKey:
+        """Returns a set."""
+        return SetKey(self._transport, portable(name))
+
+    def names(
+        self, *, prefix: str | None = None, type: str | None = None, page_size: int = 100
+    ) -> Iterator[types.Entity]:
+        """Iterates over names and their types."""
+        return self._transport.items(
+            "/names", {"prefix": prefix, "type": type, "limit": page_size}, "names", "after"
+        )
 
     def merge(
         self, feeds: Iterable[str], *, cursor: str | None = None, page_size: int = 100

@@ -7,7 +7,6 @@ from typing import Unpack
 
 from .. import types
 from .._events import Event, LiveTimelineEntry
-from .._topics import Topic
 from .._wire import names, segment, utf8
 from .handle import Handle
 from .live import Live, LiveWindow
@@ -96,7 +95,7 @@ class Feed(Handle):
 
     def live(self, last: int = 100) -> Live[types.FeedEntry]:
         """Follows the newest entries, up to 1,000, newest first."""
-        return LiveWindow(self._transport, Topic("feed", self.name), f"{self._path}/entries", "from", last)
+        return LiveWindow(self._transport, {"feed": self.name}, f"{self._path}/entries", "from", last)
 
     def _entry(self, entry: int | str) -> str:
         return self._path + (f"/entries/{entry}" if isinstance(entry, int) else f"/keys/{segment(entry)}")
@@ -148,4 +147,4 @@ class Timeline(Handle):
 
     def live(self, last: int = 100) -> Live[LiveTimelineEntry]:
         """Follows the newest entries, up to 1,000, newest first."""
-        return LiveWindow(self._transport, Topic("timeline", self.name), self._path, "cursor", last)
+        return LiveWindow(self._transport, {"timeline": self.name}, self._path, "cursor", last)

@@ -3,10 +3,10 @@
 
 from collections.abc import Iterator, Mapping
 
-from .. import types
+from .. import tx, types
 from .._wire import portable, segment, utf8
 from .handle import Handle
-from .increment import increment
+from .transactions import run_step
 
 
 class Hash(Handle):
@@ -33,7 +33,7 @@ class Hash(Handle):
 
     def add(self, field: str, amount: int = 1, *, idempotency_key: str | None = None) -> int:
         """Adds to a field's 64-bit integer, which starts at 0, and returns the new value."""
-        return increment(self._transport, "HINCRBY", [self.name, portable(field)], amount, idempotency_key)
+        return run_step(self._transport, tx.hash(self.name).add(field, amount), idempotency_key)
 
     def remove(self, field: str, *, idempotency_key: str | None = None) -> bool:
         """Removes a field, and returns whether it existed."""

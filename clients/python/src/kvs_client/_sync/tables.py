@@ -2,23 +2,20 @@
 """Tables of JSON records."""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Generic, Unpack, cast, overload
 
-import httpx
-
-from .. import types
-from .._records import R, Row, contradiction
+from .. import tx, types
+from .._records import Key, R, Row, Value
+from .._retry import backoff
+from .._runtime import Worker
+from .._step import Condition, Versioned
 from .._wire import names, segment, to_json
-from ..errors import AuthError, InvalidError
+from ..errors import ConditionFailedError, InvalidError, KvsError
 from .handle import Handle
+from .keys import KeyFields
+from .transactions import STEPS_MAX, run_step, run_steps
 from .transport import Transport
-
-Value = str | int | float | bool
-Key = Value | Sequence[Value]
-
-TABLES_MAX = 1000
-"""A client's cache of declarations starts again once it has this many."""
 
 
 class Table(Handle, Generic[R]):
@@ -26,16 +23,16 @@ class Table(Handle, Generic[R]):
 
     _route = "tables"
 
-    def __init__(self, transport: Transport, name: str, declarations: dict[str, types.TableInfo]) -> None:
+    def __init__(self, transport: Transport, name: str, key_fields: KeyFields) -> None:
         super().__init__(transport, name)
-        self._declarations = declarations
+        self._key_fields = key_fields
 
     def create(
         self, *, idempotency_key: str | None = None, **declaration: Unpack[types.TableDeclaration]
     ) -> None:
         """Creates the table, or adds its missing indexes."""
         self._transport.write(object, "PUT", self._path, idempotency_key, json=declaration)
-        self._declarations.pop(self.name, None)
+        self._key_fields.forget(self.name)
 
     def info(self) -> types.TableInfo:
         """Returns the indexes and the record counts."""
@@ -47,22 +44,87 @@ class Table(Handle, Generic[R]):
         key: Key,
         record: Mapping[str, Any],
         *,
+        condition: Condition | None = None,
         idempotency_key: str | None = None,
     ) -> bool: ...
 
     @overload
-    def put(self, key: Key, record: R, *, idempotency_key: str | None = None) -> bool: ...
+    def put(
+        self, key: Key, record: R, *, condition: Condition | None = None, idempotency_key: str | None = None
+    ) -> bool: ...
 
-    def put(self, key: Key, record: Mapping[str, Any], *, idempotency_key: str | None = None) -> bool:
-        """Writes a record, and returns whether its key is new. Its key fields must not contradict `key`."""
+    def put(
+        self,
+        key: Key,
+        record: Mapping[str, Any],
+        *,
+        condition: Condition | None = None,
+        idempotency_key: str | None = None,
+    ) -> bool:
+        """Writes a record, and returns whether its key is new. Its key fields must not contradict `key`.
+
+        Raises `ConditionFailedError` unless the stored record meets `condition`, such as `{"exists": False}`.
+        """
         record = dict(record)
-        self._check_key(key, record)
+        self._key_fields.check(self.name, key, record)
+        if condition is not None:
+            table = tx.table(self.name)
+            steps = table.check(key, **condition), table.put(key, record)
+            _, is_new = run_steps(self._transport, steps, idempotency_key)
+            return bool(is_new)
         reply = self._transport.write(types.AddedOne, "PUT", self._record(key), idempotency_key, json=record)
         return reply["added"]
 
     def get(self, key: Key) -> R | None:
         """Returns a record."""
         return cast("R | None", self._transport.find(object, self._record(key)))
+
+    def get_versioned(self, key: Key) -> Versioned[R | None]:
+        """Returns a record, and its version for a conditional write."""
+        return run_step(self._transport, tx.TableSteps[R](self.name).get(key).versioned())
+
+    def get_many(self, keys: Iterable[Key]) -> list[R | None]:
+        """Returns the records in the order of `keys`. Up to 256 records and 8 MiB are one snapshot.
+
+        With a read token, each record takes a request.
+        """
+        keys = [keys] if isinstance(keys, str) else list(keys)
+        records: list[R | None] = []
+        size = 1 if self._transport.has_token else STEPS_MAX
+        while batch := keys[len(records) : len(records) + size]:
+            try:
+                records += self._get_batch(batch)
+            except KvsError as error:
+                if error.code != "too_large" or len(batch) == 1:
+                    raise
+                size = error.step or len(batch) // 2
+        return records
+
+    def update(self, key: Key, change: Callable[[R | None], R], *, attempts: int = 20) -> R:
+        """Replaces a record with the result of `change`, and returns that. Raise in `change` to cancel.
+
+        After a concurrent write, `change` runs again, but only one of its results is applied. The last of the
+        `attempts` raises `ConditionFailedError`.
+        """
+        for attempt in range(1, attempts + 1):
+            current, version = self.get_versioned(key)
+            record = change(current)
+            if not isinstance(record, Mapping):
+                raise InvalidError(f"the function must return a record, not {type(record).__name__}")
+            try:
+                self.put(key, record, condition={"version": version})
+                return record
+            except ConditionFailedError:
+                # A node stores this refusal, so no delayed copy of the write can be applied.
+                if attempt == attempts:
+                    raise
+            except KvsError as error:
+                if error.outcome == "unknown":
+                    # Repeating the call could apply `change` twice.
+                    error.retryable, error.idempotency_key = False, None
+                raise
+            Worker.sleep(backoff(attempt))
+        raise InvalidError(f"attempts={attempts}: must be at least 1")
 
     def delete(self, key: Key, *, idempotency_key: str | None = None) -> bool:
         """Deletes a record, and returns whether it existed."""
@@ -92,23 +154,11 @@ class Table(Handle, Generic[R]):
         }
         return self._transport.items(f"{self._path}/records", query, "records", "after")
 
-    def _check_key(self, key: Key, record: Mapping[str, Any]) -> None:
-        """Refuses only by the current declaration, because the table may have been created again."""
-        cached = self._declarations.get(self.name)
-        if cached and not contradiction(cached, key, record):
-            return
-        try:
-            current = self.info()
-        except AuthError as error:
-            if error.status != httpx.codes.FORBIDDEN:
-                raise
-            # A user may have only the right to write.
-            current = {"key": [], "indexes": [], "versions": {}}
-        if len(self._declarations) >= TABLES_MAX:
-            self._declarations.clear()
-        self._declarations[self.name] = current
-        if field := contradiction(current, key, record):
-            raise InvalidError(f"the record's key field {field!r} contradicts its key {key!r}")
+    def _get_batch(self, keys: Sequence[Key]) -> list[R | None]:
+        # Unlike a transaction, `get` accepts a token and a record of any size.
+        if len(keys) == 1:
+            return [self.get(keys[0])]
+        return run_steps(self._transport, [tx.TableSteps[R](self.name).get(key) for key in keys])
 
     def _record(self, key: Key) -> str:
         return f"{self._path}/records/{segment(_word(key))}"

@@ -59,7 +59,12 @@ class Transport:
     def __init__(self, http: httpx.Client, nodes: Nodes, db: int, token: str | TokenSource | None) -> None:
         self._http, self._nodes, self._db, self._token = http, nodes, db, token
         self.views: set[Closable] = set()
-        self.streams = Streams(self.events)
+        self.streams = Streams(self._connection, nodes, (http.timeout.read or 0) + nodes.retry_for)
+
+    @property
+    def has_token(self) -> bool:
+        """Whether the client uses a read token."""
+        return bool(self._token)
 
     def close(self) -> None:
         """Closes the live views and the connections."""
@@ -150,36 +155,35 @@ class Transport:
             except (KvsError, httpx.RequestError) as error:
                 Worker.sleep(retry.failed(error))
 
-    def events(
-        self, query: Query, after: str | None = None, connected: Callable[[bool], None] = lambda _: None
-    ) -> Generator[Event, None]:
+    def events(self, query: Query, after: str | None = None) -> Generator[Event, None]:
         """Yields the events of a stream, and resumes after the last complete one at another node."""
         retry = Retry(self._nodes)
         while True:
             try:
-                with closing(self._connection(retry.node, query, after)) as events:
+                with closing(self._connection(retry.node, query, after, None)) as events:
                     for event in events:
                         retry.progressed()
-                        connected(True)
                         after = event.id or after
                         if event.type:
                             yield event
             except (KvsError, httpx.RequestError) as error:
-                # A stopped worker unwinds here. It has broken the connection itself, so the node is fine.
-                Worker.sleep(0)
-                connected(False)
                 Worker.sleep(retry.failed(error))
 
-    def _connection(self, node: str, query: Query, after: str | None) -> Generator[Event, None]:
+    def _connection(
+        self, node: str, query: Query, after: str | None, views: list[str] | None
+    ) -> Generator[Event, None]:
+        """Yields the events of `query`, or of multiplexed `views`, and always ends with an error."""
         headers, parser = {"Last-Event-ID": after} if after else {}, Parser()
-        response = self._open(node, "GET", "/events", query, headers)
+        method, body = ("GET", None) if views is None else ("POST", to_json({"views": views}))
+        response = self._open(node, method, "/events", query, headers, body)
         with closing(response):
             # httpx reads the timeout again for the body, so the head had the usual one.
             response.request.extensions["timeout"]["read"] = SILENCE_MAX
             Worker.reading(response)
             for chunk in response.iter_bytes():
                 for event in parser.feed(chunk):
-                    if event.type == "failed":
+                    # With an id, only one view has failed.
+                    if event.type == "failed" and not event.id:
                         raise KvsError(event.data["error"])
                     if event.type != "expired":
                         yield event

@@ -1,0 +1,43 @@
+# Generated from _async/transactions.py by `./check generate`. Do not edit.
+"""Sends steps to a node."""
+
+from collections.abc import Sequence
+from typing import Any, TypeVar
+
+import httpx
+
+from .._step import Step
+from .._wire import decode
+from ..errors import KvsError
+from .transport import Transport
+
+T = TypeVar("T")
+
+PATH = "/transactions"
+STEPS_MAX = 256
+
+
+def run_steps(transport: Transport, steps: Sequence[Step[T]], key: str | None = None) -> list[T]:
+    """Runs the steps atomically."""
+
+    def results(reply: dict[str, Any]) -> list[T]:
+        return [step.decode(result) for step, result in zip(steps, reply["results"], strict=True)]
+
+    def committed(response: httpx.Response) -> list[T]:
+        try:
+            return results(decode(response))
+        except KvsError as error:
+            # A result that can't be decoded must not claim that nothing has changed.
+            error.outcome = "unknown"
+            raise
+
+    body = {"steps": [{step.operation: step.arguments} for step in steps]}
+    if all(step.operation in ("get", "check") for step in steps):
+        return results(transport.get(dict[str, Any], PATH, json=body))
+    return transport.write(list[T], "POST", PATH, key, json=body, parse=committed)
+
+
+def run_step(transport: Transport, step: Step[T], key: str | None = None) -> T:
+    """Runs one step."""
+    [result] = run_steps(transport, [step], key)
+    return result
