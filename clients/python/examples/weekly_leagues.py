@@ -8,8 +8,9 @@ import json
 import os
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 
-from kvs_client import Kvs
+from kvs_client import ConditionFailedError, Kvs, tx
 
 LEAGUE, CLOSINGS, PAID = "league/xp", "league/closings", "league/paid"
 PRIZES = {1: 100, 2: 50, 3: 25}
@@ -55,16 +56,28 @@ def pay_prizes(kvs: Kvs) -> Iterator[str]:
 
 
 def pay_week(kvs: Kvs, week: str) -> None:
-    """Pays the winners of each cohort. A wallet has one entry per key, so no week pays a player twice."""
+    """Pays the winners of each cohort."""
     for cohort in kvs.board(LEAGUE).period(week).results():
         for entry in cohort["entries"]:
             if coins := PRIZES.get(entry["rank"]):
-                kvs.feed(f"wallet/{entry['member']}").add(str(coins * cohort["tier"]), key=week)
+                pay_once(kvs, entry["member"], week, coins * cohort["tier"])
+
+
+def pay_once(kvs: Kvs, player: str, week: str, coins: int) -> None:
+    """Adds to the balance and the ledger atomically, unless the ledger already has this week."""
+    # The braces are a hash tag, which lets one transaction use both keys.
+    ledger = tx.feed(f"league/{{{player}}}/ledger")
+    with suppress(ConditionFailedError):
+        kvs.transact(
+            ledger.check(week, exists=False),
+            ledger.put(week, str(coins)),
+            tx.counter(f"league/{{{player}}}/coins").add(coins),
+        )
 
 
 def balance(kvs: Kvs, player: str) -> int:
     """Returns a player's coins."""
-    return sum(int(entry["value"]) for entry in kvs.feed(f"wallet/{player}").entries())
+    return kvs.counter(f"league/{{{player}}}/coins").get()
 
 
 def main(nodes: list[str]) -> None:
