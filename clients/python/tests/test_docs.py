@@ -1,4 +1,3 @@
-import re
 import runpy
 from pathlib import Path
 
@@ -6,6 +5,7 @@ import pytest
 
 import kvs_client
 
+from .guides import guide_code
 from .nodes import PASSWORD, TOKEN_KEY, Node
 
 CLIENT = Path(__file__).parents[1]
@@ -18,8 +18,7 @@ def test_the_installed_package_is_under_test() -> None:
 
 
 def test_the_guide(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    guide = (CLIENT / "../../docs/guide/python.md").read_text()
-    code = "".join(re.findall(r"```python\n(.*?)```", guide, re.DOTALL))
+    code = guide_code("python")
     assert "127.0.0.1:8343" in code
     monkeypatch.chdir(tmp_path)
     Path("token.key").write_text(TOKEN_KEY + "\n")

@@ -1,16 +1,22 @@
-// Turns the guide's TypeScript blocks into a backend and a page. A line `value; // => expected` becomes an assertion.
+// Turns the guides' TypeScript blocks into modules. A line `value; // => expected` becomes an assertion.
 
 import { readFileSync, writeFileSync } from "node:fs";
 
-const [guide = "", directory = ""] = process.argv.slice(2);
-const blocks = readFileSync(guide, "utf8").match(/(?<=^```ts\n).*?(?=^```)/gms) ?? [];
+const [guides = "", directory = ""] = process.argv.slice(2);
 const isPage = (block: string): boolean => block.startsWith("// page.ts");
-const backend = blocks
-  .filter((block) => !isPage(block))
-  .join("")
-  .replace(/^(.+); +\/\/ => (.+)$/gm, "assert.deepEqual<unknown>($1, $2);");
-writeFileSync(
-  `${directory}/guide-backend.ts`,
-  `import assert from "node:assert/strict";\n${backend}\nconsole.log(token);\n`,
-);
-writeFileSync(`${directory}/guide-page.ts`, blocks.filter(isPage).join(""));
+
+function blocks(guide: string): string[] {
+  return readFileSync(`${guides}/${guide}.md`, "utf8").match(/(?<=^```ts\n).*?(?=^```)/gms) ?? [];
+}
+
+function backend(guide: string): string {
+  const code = blocks(guide)
+    .filter((block) => !isPage(block))
+    .join("")
+    .replace(/^(.+); +\/\/ => (.+)$/gm, "assert.deepEqual<unknown>($1, $2);");
+  return `import assert from "node:assert/strict";\n${code}`;
+}
+
+writeFileSync(`${directory}/guide-backend.ts`, `${backend("typescript")}\nconsole.log(token);\n`);
+writeFileSync(`${directory}/guide-page.ts`, blocks("typescript").filter(isPage).join(""));
+writeFileSync(`${directory}/guide-transactions.ts`, backend("transactions"));

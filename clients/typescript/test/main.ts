@@ -3,6 +3,8 @@
 import { test } from "node:test";
 import { cluster } from "./fixture.js";
 import "./data.js";
+import "./transactions.js";
+import "./recipes.js";
 import "./live.js";
 import "./sharing.js";
 import "./failures.js";

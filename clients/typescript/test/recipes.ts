@@ -1,0 +1,61 @@
+// The recipes of the manual's page on transactions. Each call has new idempotency keys, so their window plays no part.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ConditionFailedError, KvsError } from "kvs-client";
+import { eventually, PASSWORD } from "./cluster.js";
+import { cluster, kvs, same } from "./fixture.js";
+
+interface Recipes {
+  book(player: string, reason: string, amount: number): Promise<void>;
+  pay(id: string, payer: string, payee: string, amount: number): Promise<void>;
+  recover(): Promise<void>;
+}
+
+/** Runs the page once. `check` extracts its code. */
+async function recipes(): Promise<Recipes> {
+  const { env } = process;
+  process.env = { ...env, KVS_NODES: cluster.urls.join(), KVS_PASSWORD: PASSWORD };
+  try {
+    return await import(new URL("guide-transactions.js", import.meta.url).href);
+  } finally {
+    process.env = env;
+  }
+}
+
+const balances = (players: string[]) => Promise.all(players.map((it) => kvs.counter(`coins/{${it}}`).get()));
+const outboxes = () => kvs.names({ prefix: "outbox/" }).toArray();
+
+test("a payment survives a stop after each request", async (t) => {
+  const { book, pay, recover } = await recipes();
+  const { fetch } = globalThis;
+  for (const stop of [1, 2, 3, 4]) {
+    const [payer, payee] = [`payer-${stop}`, `payee-${stop}`];
+    await book(payer, "gift", 100);
+    let requests = 0;
+    const { mock } = t.mock.method(globalThis, "fetch", async (url: string, init: RequestInit) => {
+      const response = await fetch(url, init);
+      if (response.ok && ++requests === stop) throw new KvsError("aborted", "the process has died");
+      return response;
+    });
+    await assert.rejects(pay("1", payer, payee, 60), /has died/);
+    mock.restore();
+    await Promise.all([recover(), recover(), recover()]);
+    same([await balances([payer, payee]), await outboxes()], [[40, 60], []]);
+    await pay("1", payer, payee, 60);
+    await assert.rejects(pay("2", payer, payee, 60), ConditionFailedError);
+    same(await balances([payer, payee]), [40, 60]);
+  }
+});
+
+test("payments survive the kill of a node", async () => {
+  const { book, pay, recover } = await recipes();
+  const payers = Array.from({ length: 8 }, (_, n) => `trader-${n}`);
+  for (const payer of payers) await book(payer, "gift", 100);
+  const payments = payers.flatMap((payer) => ["1", "2"].map((id) => eventually(() => pay(id, payer, "bank", 30))));
+  await Promise.race(payments);
+  await cluster.without(cluster.urls[0], "SIGKILL", async () => {
+    await Promise.all([...payments, eventually(recover)]);
+    same([await balances(["bank", ...payers]), await outboxes()], [[480, ...payers.map(() => 40)], []]);
+  });
+});
