@@ -53,6 +53,8 @@ fn a_result_is_neither_guessed_nor_skipped() {
         ),
         ("race", ["1:31:44.742", "+22.457"], "is a gap"),
         ("race", ["2:00:35 WR", "2:04:02"], "is not a duration"),
+        ("race", ["58.123", "+1:02.3"], "is a gap"),
+        ("race", ["9.58 WR", "9.71"], "is not a number"),
         ("race", ["DNF", ""], "no row is valid"),
         ("whole", ["1:30.031", "1:31.000"], "whose column is f64"),
     ] {

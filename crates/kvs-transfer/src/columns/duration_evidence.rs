@@ -22,7 +22,7 @@ pub(super) struct DurationEvidence {
     fractional: First,
     /// A value that only starts like a duration, such as `2:00:35 WR`.
     malformed: First,
-    /// A value such as `+22.457`, and a duration that such a gap could refer to.
+    /// A value such as `+22.457`, and a time that such a gap could refer to.
     gap: First,
     total: First,
 }
@@ -43,6 +43,8 @@ impl DurationEvidence {
         let Some(seconds) = seconds else {
             if starts_like_duration(text) {
                 keep(&mut self.malformed);
+            } else if self.total.is_none() && !is_gap && is_positive(text) {
+                keep(&mut self.total);
             }
             return;
         };
@@ -73,7 +75,8 @@ impl DurationEvidence {
             Some((position, text)) => Err(format!("{position}: {text:?} in {name} {problem}")),
             None => Ok(()),
         };
-        if let Some((_, total)) = &self.total {
+        // Without durations, `+3` is an ordinary number, such as a goal difference.
+        if let Some((_, total)) = self.total.as_ref().filter(|_| self.count > 0) {
             let problem = format!(
                 "is a gap, but {total:?} is a total time; use only total times, or only gaps"
             );
@@ -97,6 +100,11 @@ impl DurationEvidence {
         }
         Ok(())
     }
+}
+
+fn is_positive(text: &str) -> bool {
+    let mut numbers = number::MARKS.iter().filter_map(|mark| number::parse(text, *mark));
+    numbers.any(|number| number.as_f64() > Some(0.0))
 }
 
 fn starts_like_duration(text: &str) -> bool {

@@ -12,13 +12,13 @@ pub(super) struct RankingColumns {
 }
 
 impl RankingColumns {
-    /// Checks that `row` has a member and numbers. A number that the ranking can't hold passes, so that it stops the import
+    /// Checks that `row` has a member and numbers. A result that the ranking can't hold passes, so that it stops the import
     /// later and is never skipped.
     pub(super) fn check(&self, row: &Row) -> Result<(), String> {
         let get = |name: &str| row.get(name).filter(|value| value.get() != "null");
         for name in &self.scores {
             let text = row::text(get(name).ok_or_else(|| row::missing(name))?);
-            if text.trim().parse::<f64>().is_err() {
+            if text.trim().parse::<f64>().is_err() && !looks_like_result(&text) {
                 return Err(row::not_a_number(name, &text));
             }
         }
@@ -26,4 +26,10 @@ impl RankingColumns {
         let member = member.or_else(|| get(&format!("{}{BASE64}", self.member)));
         member.map(drop).ok_or_else(|| row::missing(&self.member))
     }
+}
+
+/// Returns whether `text` is a result with a unit or a note, such as `9.58 WR`. `2 Laps` is a gap without a time.
+fn looks_like_result(text: &str) -> bool {
+    text.trim_start().starts_with(|letter: char| letter.is_ascii_digit())
+        && !text.to_ascii_lowercase().contains("lap")
 }
