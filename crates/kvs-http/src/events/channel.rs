@@ -22,8 +22,8 @@ where
     F: Future<Output = ApiResult<Messages>> + Send + 'static,
 {
     let messages = start(subscribe(None));
-    let obstacle = Some(unavailable("the store has not responded yet"));
-    let channel = Channel { subscribe, messages, last_id: None, obstacle };
+    let waiting_reason = Some(unavailable("the store has not responded yet"));
+    let channel = Channel { subscribe, messages, last_id: None, waiting_reason };
     stream::unfold(Some(channel), |channel| async {
         let mut channel = channel?;
         Some(match channel.next().await {
@@ -43,7 +43,7 @@ struct Channel<S> {
     messages: Messages,
     last_id: Option<String>,
     /// Why the view is waiting; `None` once `messages` has started.
-    obstacle: Option<ApiError>,
+    waiting_reason: Option<ApiError>,
 }
 
 impl<S, F> Channel<S>
@@ -53,23 +53,23 @@ where
 {
     /// Returns the next message, or a permanent error.
     async fn next(&mut self) -> ApiResult<Message> {
-        let next = match &self.obstacle {
+        let next = match &self.waiting_reason {
             None => self.messages.next().await,
-            Some(obstacle) => match timeout(WAITING_INTERVAL, self.messages.next()).await {
+            Some(reason) => match timeout(WAITING_INTERVAL, self.messages.next()).await {
                 Ok(next) => next,
-                Err(_elapsed) => return Ok(error_event("waiting", obstacle.clone())),
+                Err(_elapsed) => return Ok(error_event("waiting", reason.clone())),
             },
         };
         match next.unwrap_or_else(|| Err(unavailable("the node is stopping"))) {
             Ok(message) => {
-                self.obstacle = None;
+                self.waiting_reason = None;
                 self.last_id = message.id().map(str::to_owned);
                 Ok(message)
             }
             Err(error) if error.is_temporary() || error.status().is_server_error() => {
                 let subscribing = (self.subscribe)(self.last_id.as_deref());
                 self.messages = start(sleep(RETRY_PAUSE).then(|()| subscribing));
-                self.obstacle = Some(error.clone());
+                self.waiting_reason = Some(error.clone());
                 Ok(error_event("waiting", error))
             }
             Err(error) => Err(error),

@@ -82,15 +82,16 @@ impl Streams {
         gauge!("kvs_http_stream_buffer_bytes").set(hubs.first().map_or(0, Hub::event_bytes) as f64);
     }
 
-    /// Admits a stream, and responds with the messages that `subscribe` returns.
+    /// Admits a stream that counts as `weight` streams, and responds with the messages that `subscribe` returns.
     async fn open<F: Future<Output = ApiResult<Messages>>>(
         &self,
         app: &App,
         kvs: Kvs,
         scope: Scope,
+        weight: u32,
         subscribe: impl FnOnce(Subscriber) -> F,
     ) -> ApiResult {
-        let Ok(permit) = self.permits.clone().try_acquire_owned() else {
+        let Ok(permit) = self.permits.clone().try_acquire_many_owned(weight) else {
             counter!("kvs_http_streams_refused_total").increment(1);
             let limit = self.limit;
             return Err(unavailable(format!(
@@ -164,7 +165,9 @@ async fn get(
     let id = id.map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
     let opened = async {
         let query = Query::new(parameters, id.clone(), &scope)?;
-        app.streams.open(&app, store?.0, scope, |it| it.subscribe(query, Resumption::Silent)).await
+        app.streams
+            .open(&app, store?.0, scope, 1, |it| it.subscribe(query, Resumption::Silent))
+            .await
     };
     match opened.await {
         // A browser never reconnects after an error status, so a temporary failure must not give it one.

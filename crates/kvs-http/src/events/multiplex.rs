@@ -24,14 +24,17 @@ use super::{Events, channel};
 use crate::app::App;
 use crate::audit::Requested;
 use crate::connection::{CLIENT_TIMEOUT, Peer};
+use crate::memory_budget::Cost;
 use crate::operation::{Describe, Operation};
 use crate::request::{JsonBody, Store};
 use crate::response::{ApiError, ApiResult, Streamed};
 use crate::route::{Needs, Route};
 use crate::tokens::{self, Scope};
 
-/// Lower than the usual limit, because streams are outside the memory budget of requests.
+/// Lower than the usual limit, because a stream keeps its views in memory.
 const BODY_BYTES_MAX: usize = 1 << 20;
+/// Towards the node's limit, this many bytes of views count as one stream.
+const BYTES_PER_STREAM: usize = 16 << 10;
 
 /// The views of a stream.
 #[derive(Deserialize, ToSchema)]
@@ -53,6 +56,7 @@ impl FromRequest<App> for ViewsRequest {
     async fn from_request(request: Request, app: &App) -> ApiResult<Self> {
         let (head, body) = request.into_parts();
         let requested = head.extensions.get().map(|peer: &Peer| Requested::of(peer.address, &head));
+        let _memory = app.budget.reserve(Cost::of(|_| Some(0), &head.uri, &body)).await?;
         let body = timeout(CLIENT_TIMEOUT, to_bytes(body, BODY_BYTES_MAX)).await;
         let body = body.map_err(|_elapsed| {
             ApiError::new(StatusCode::REQUEST_TIMEOUT, "the views did not arrive in time")
@@ -92,7 +96,12 @@ async fn post(
             requested.report_if_refused(&app.users, user, &error.status().into_response());
         }
     }
-    app.streams.open(&app, kvs, scope, |it| ready(Ok(merge(&it, queries)))).await.map(Streamed::new)
+    let bytes: usize = views.iter().map(String::len).sum();
+    let weight = u32::try_from(1 + bytes / BYTES_PER_STREAM).unwrap_or(u32::MAX);
+    app.streams
+        .open(&app, kvs, scope, weight, |it| ready(Ok(merge(&it, queries))))
+        .await
+        .map(Streamed::new)
 }
 
 /// Returns the messages of all views, which end once every view has failed.

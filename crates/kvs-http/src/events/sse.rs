@@ -56,7 +56,7 @@ impl Message {
 
     /// Returns the last event of a stream that can't continue. A temporary error is only a comment: the reader resumes.
     fn failed(error: &ApiError) -> Self {
-        let data = json!({ "error": error.message() });
+        let data = json!(error.clone().into_body());
         Self::without_id(if error.is_temporary() {
             format!(": {data}\n")
         } else {
