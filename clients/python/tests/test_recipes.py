@@ -11,7 +11,7 @@ from unittest.mock import patch
 import httpx
 import pytest
 
-from kvs_client import ConditionFailedError, Kvs
+from kvs_client import ConditionFailedError, ConflictError, Kvs
 
 from .guides import guide_code
 from .nodes import PASSWORD, Node
@@ -22,6 +22,11 @@ def run_page(kvs: Kvs) -> ModuleType:
     with patch("kvs_client.Kvs", return_value=kvs):
         exec(guide_code("transactions"), vars(page))
     return page
+
+
+@pytest.fixture(scope="module")
+def page(kvs: Kvs) -> ModuleType:
+    return run_page(kvs)
 
 
 def assert_settled(kvs: Kvs, balances: dict[str, int]) -> None:
@@ -44,8 +49,7 @@ def exits_after(requests: int) -> Iterator[None]:
         yield
 
 
-def test_a_payment_survives_a_stop_after_each_request(kvs: Kvs) -> None:
-    page = run_page(kvs)
+def test_a_payment_survives_a_stop_after_each_request(kvs: Kvs, page: ModuleType) -> None:
     for stop in (1, 2, 3, 4):
         payer, payee = f"payer-{stop}", f"payee-{stop}"
         page.book(payer, "gift", 100)
@@ -58,6 +62,34 @@ def test_a_payment_survives_a_stop_after_each_request(kvs: Kvs) -> None:
         with pytest.raises(ConditionFailedError):
             page.pay("2", payer, payee, 60)
         assert_settled(kvs, {payer: 40, payee: 60})
+
+
+def test_invalid_arguments_move_no_coins(kvs: Kvs, page: ModuleType) -> None:
+    page.book("eve", "gift", 100)
+    for price in (-1, 0.5):
+        with pytest.raises(ValueError, match="must"):
+            page.buy("eve", "hat", price)
+    for amount in (-1, 0.5, True):
+        with pytest.raises(ValueError, match="positive integer"):
+            page.pay("1", "eve", "fay", amount)
+    for payment, payee in (("1", ""), ("1" * 505, "fay")):
+        with pytest.raises(ValueError, match="invalid id"):
+            page.pay(payment, "eve", payee, 1)
+    assert_settled(kvs, {"eve": 100, "fay": 0})
+
+
+def test_a_stuck_payment_blocks_no_other(kvs: Kvs, page: ModuleType) -> None:
+    page.book("gus", "gift", 100)
+    for payee in ("hal", "ida"):
+        kvs.string(f"ledger/{{{payee}}}").set("not a feed")
+        with pytest.raises(ConflictError):
+            page.pay(payee, "gus", payee, 10)
+    page.pay("1", "gus", "joe", 10)
+    for payee in ("hal", "ida"):
+        kvs.delete(f"ledger/{{{payee}}}")
+        page.recover()
+        assert kvs.counter(f"coins/{{{payee}}}").get() == 10
+    assert_settled(kvs, {"gus": 70, "joe": 10})
 
 
 def test_payments_survive_a_kill(own_cluster: list[Node]) -> None:

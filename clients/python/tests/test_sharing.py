@@ -3,6 +3,7 @@
 import asyncio
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -127,6 +128,8 @@ def test_views_do_not_wait_for_an_unavailable_one(reader: Kvs, monkeypatch: pyte
 
     def connect(_node: str, _query: object, _after: object, views: list[str]) -> Iterator[Event]:
         while True:
+            # A busy loop could starve the other threads of the lock.
+            time.sleep(0.01)
             for index, view in enumerate(views):
                 if down & set(view.split("&")):
                     yield Event("waiting", {"status": 503, "error": "no quorum"}, f"{index}:")

@@ -7,6 +7,7 @@ import { eventually, PASSWORD } from "./cluster.js";
 import { cluster, kvs, same } from "./fixture.js";
 
 interface Recipes {
+  buy(player: string, item: string, price: number): Promise<unknown>;
   book(player: string, reason: string, amount: number): Promise<void>;
   pay(id: string, payer: string, payee: string, amount: number): Promise<void>;
   recover(): Promise<void>;
@@ -46,6 +47,33 @@ test("a payment survives a stop after each request", async (t) => {
     await assert.rejects(pay("2", payer, payee, 60), ConditionFailedError);
     same(await balances([payer, payee]), [40, 60]);
   }
+});
+
+test("invalid arguments move no coins", async () => {
+  const { book, buy, pay } = await recipes();
+  await book("eve", "gift", 100);
+  for (const price of [-1, 0.5, Number.NaN]) await assert.rejects(buy("eve", "hat", price));
+  for (const amount of [-1, 0.5, "1" as never]) await assert.rejects(pay("1", "eve", "fay", amount), RangeError);
+  await assert.rejects(pay("1", "eve", "", 1), RangeError);
+  await assert.rejects(pay("1".repeat(505), "eve", "fay", 1), RangeError);
+  same([await balances(["eve", "fay"]), await outboxes()], [[100, 0], []]);
+});
+
+test("a stuck payment blocks no other", async (t) => {
+  const { book, pay, recover } = await recipes();
+  t.mock.method(console, "error", () => {});
+  await book("gus", "gift", 100);
+  for (const payee of ["hal", "ida"]) {
+    await kvs.string(`ledger/{${payee}}`).set("not a feed");
+    await assert.rejects(pay(payee, "gus", payee, 10), KvsError);
+  }
+  await pay("1", "gus", "joe", 10);
+  for (const payee of ["hal", "ida"]) {
+    await kvs.delete(`ledger/{${payee}}`);
+    await recover();
+    same(await balances([payee]), [10]);
+  }
+  same([await balances(["gus", "joe"]), await outboxes()], [[70, 10], []]);
 });
 
 test("payments survive the kill of a node", async () => {
