@@ -195,6 +195,9 @@ impl Batch {
             Err(error) if should_reroute(&error) => return Ok(Err(error)),
             begun => begun?,
         };
+        let owners = server.peers.owners.get().zip(self.keys.first());
+        let began_at_owner = owners.is_some_and(|(owners, Bytes(key))| owners.region.is_here(key));
+        let limit = TimeLimit { time: running_time(options), began_at_owner };
         let first_reply = match once {
             Some(request) => transaction.stored_reply(&keys, request).await,
             None => Ok(None),
@@ -212,7 +215,7 @@ impl Batch {
                     &locks,
                     &deferred,
                     reply,
-                    (placement, running_time(options)),
+                    (placement, limit),
                 )
                 .await;
                 // The commit of a failed transaction reports the cause.
@@ -266,11 +269,14 @@ fn running_time(options: &CallOptions) -> Duration {
     options.deadline.unwrap_or_default().saturating_sub(COMMIT_TIME).max(FIRST_ATTEMPT)
 }
 
-/// Returns whether a transaction runs on the node of a ring that owns its keys. There a command waits for no other node, so
-/// if it is late, it needs a longer deadline. Elsewhere the cause may be an outage, and each step has its own deadline.
-fn is_at_owner(server: &Server, locks: &LockSet) -> bool {
-    let owners = server.peers.owners.get();
-    owners.zip(locks.names().first()).is_some_and(|(owners, name)| owners.region.is_here(name))
+/// How long the steps of a transaction may run.
+#[derive(Clone, Copy)]
+struct TimeLimit {
+    time: Duration,
+    /// Whether the transaction began on the node of a ring that owned its keys. There a command waits for no other node, so if it
+    /// is late, it needs a longer deadline, even if the node has lost the keys since. Elsewhere the cause may be an outage, and each
+    /// step has its own deadline.
+    began_at_owner: bool,
 }
 
 /// Returns the result of a batch that has written `reply`.
@@ -291,7 +297,7 @@ async fn run_steps(
     locks: &LockSet,
     deferred: &Deferred,
     reply: &mut Reply,
-    (placement, time): (&mut Placement, Duration),
+    (placement, TimeLimit { time, began_at_owner }): (&mut Placement, TimeLimit),
 ) -> Result<(), ErrorReply> {
     let (user, steps) = match steps {
         [Step::User(user), steps @ ..] => (user.clone(), steps),
@@ -322,7 +328,7 @@ async fn run_steps(
                     let mut running = pin!(runner::run(command, call, request));
                     let result = match timeout_at(started + time, &mut running).await {
                         Ok(result) => result,
-                        Err(_) if is_at_owner(server, locks) => {
+                        Err(_) if began_at_owner => {
                             return Err(ErrorReply::ran_too_long(time));
                         }
                         Err(_) => running.await,
