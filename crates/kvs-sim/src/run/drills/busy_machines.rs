@@ -43,6 +43,8 @@ impl Driver<'_> {
         nodes.iter().for_each(|node| self.apply(Fault::Busy(*node, true)));
         // The first command starts before the nodes have noticed, so its deadline is the usual one.
         self.probe(Probe::in_context(subtract).at(first), NO_FAILURES)?;
+        // Until the nodes notice, a late owner looks like a failed one. The return of its buckets must not count below.
+        self.until_in_shape()?;
         let before = self.take_overs_of_used_buckets()?;
         for node in [first, second] {
             self.probe(Probe::in_context(copy_and_rename).at(node), NO_FAILURES)?;
