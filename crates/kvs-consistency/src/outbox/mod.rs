@@ -118,6 +118,12 @@ pub(crate) async fn deliver(
         let feed = feed_of(name, outgoing);
         let outgoing = &Outgoing { feed: Bytes(feed.to_vec()), ..outgoing.clone() };
         if outbox.is_new || !is_delivered(sender, &feed, outgoing, options).await? {
+            // Another caller may have finished this entry and added the next one, which hides this one from `is_delivered`.
+            if !outbox.is_new
+                && advance(sender, name, data_type, None, options).await?.next != outbox.next
+            {
+                continue;
+            }
             let once = options.clone().command(CommandId::from_bytes(outgoing.id));
             let added = sender.send(&feed, Command::deliver(name, outgoing), &once).await;
             if let Some(failure) = added.map_or_else(Some, |answer| answer.failure()) {
@@ -205,3 +211,6 @@ fn is_final(failure: &Failure) -> bool {
         failure => failure.is_refusal(),
     }
 }
+
+#[cfg(test)]
+mod tests;
