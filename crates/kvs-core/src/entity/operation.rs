@@ -210,11 +210,13 @@ pub enum Since {
     Level2,
     /// The command needs feature level 3.
     Level3,
+    /// The command needs feature level 4.
+    Level4,
 }
 
 impl Since {
     /// The newest feature level. A ring that supports it can run every command.
-    pub const LATEST: Self = Self::Level3;
+    pub const LATEST: Self = Self::Level4;
 }
 
 /// An optional command that type-independent code runs, mostly in the background.

@@ -32,10 +32,12 @@ impl Level {
     pub const V2: Self = Self(2);
     /// The level after [`V2`](Self::V2). `docs/internals/format.md` lists what it adds.
     pub const V3: Self = Self(3);
+    /// The level after [`V3`](Self::V3). `docs/internals/format.md` lists what it adds.
+    pub const V4: Self = Self(4);
     /// The lowest level at which a ring serves: the highest one of the previous release.
     pub const OLDEST_SERVED: Self = Self::V3;
     /// The highest level that this release supports. New rings start here.
-    pub const LATEST: Self = Self::V3;
+    pub const LATEST: Self = Self::V4;
 
     /// Returns the level as a number, starting at 1.
     pub fn number(self) -> u16 {

@@ -14,7 +14,7 @@ use crate::identity::{ClusterId, Incarnation, NodeId};
 use crate::scheduling::SchedulingDelay;
 
 /// The protocol version of this release.
-pub const PROTOCOL: u16 = 7;
+pub const PROTOCOL: u16 = 8;
 /// The protocol version of the previous release. A node refuses older peers.
 pub(crate) const PROTOCOL_MIN: u16 = 7;
 
