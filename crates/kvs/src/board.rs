@@ -26,7 +26,7 @@ pub use kvs_consistency::{Board, BoardUpdate, Boards, Membership, Memberships, S
 pub use kvs_sort::board::{
     Alteration, BoardError, BoardInfo, BoardRefusal, COLUMNS_MAX, Closing, Cohort, CohortEntry,
     CohortView, Column, ColumnType, Correction, Cycle, DATA_BYTES_MAX, Direction, ENTRIES_MAX,
-    Entry, KEEP_MAX, League, MEMBER_BYTES_MAX, Mode, Movement, Number, Page, Period, PeriodInfo,
-    PeriodKind, RankStyle, Results, Rules, Score, Start, Submission, Submitted, TYPE, Ties,
-    UPDATES_MAX, Updated, closings_feed,
+    Entry, KEEP_MAX, League, LeagueOptions, MEMBER_BYTES_MAX, Mode, Movement, Number, Page, Period,
+    PeriodInfo, PeriodKind, RankStyle, Results, Rules, Score, Start, Submission, Submitted, TYPE,
+    Ties, UPDATES_MAX, Updated, closings_feed,
 };

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::retry::OutageRetry;
 use crate::executor::{Entity, Executor};
 use crate::protocol::BuildCommand;
-use crate::registry::{Command, DataType, Row};
+use crate::registry::{Command, DataType, Failure, Row};
 use crate::reply::Answer;
 use crate::routing::Entities;
 
@@ -141,15 +141,7 @@ impl Build {
             self.entity.clone(),
             BuildCommand::Add { id: self.id, rows: mem::take(&mut self.rows) },
         );
-        let step = async move {
-            let mut retry = OutageRetry::new();
-            loop {
-                match entity.run(Command::Build(add.clone())).await.map_err(DbaError::from) {
-                    Err(error) if retry.pause(&error).await => {}
-                    added => return added.map_err(not_applied),
-                }
-            }
-        };
+        let step = async move { Ok(run_step(&entity, Command::Build(add)).await?) };
         if in_background {
             self.in_flight = Some(spawn(step));
         } else {
@@ -162,6 +154,12 @@ impl Build {
     /// Keeps the build from being abandoned while its caller has no rows to add.
     pub(crate) async fn renew(&mut self) -> Result<()> {
         if self.renewed.elapsed() < RENEW_AFTER { Ok(()) } else { self.flush().await }
+    }
+
+    /// Runs a command of the data type that works on the staged rows, and is safe to repeat.
+    pub(crate) async fn step<A: Value>(&mut self, command: Command) -> Result<A, Failure> {
+        self.renew().await?;
+        run_step(&self.entity, command).await
     }
 
     /// Makes the new value a copy of the [rows of](Executor::rows_of) an entity. Returns `false` if there are none.
@@ -228,6 +226,18 @@ impl Drop for Build {
             (self.entity.clone(), Command::Build(BuildCommand::Abort { id: self.id }));
         if !self.is_swapped && Handle::try_current().is_ok() {
             spawn(async move { entity.run::<()>(abort).await.ok() });
+        }
+    }
+}
+
+/// Runs a step that is safe to repeat, and outlasts a short outage.
+async fn run_step<A: Value>(entity: &Entity, command: Command) -> Result<A, Failure> {
+    let mut retry = OutageRetry::new();
+    loop {
+        match entity.run(command.clone()).await {
+            Err(Failure::Dba(error)) if retry.pause(&error).await => {}
+            Err(Failure::Dba(error)) => return Err(not_applied(error).into()),
+            done => return done,
         }
     }
 }

@@ -35,12 +35,15 @@ pub(crate) trait RankedType<T, E>: Send {
     async fn rows(&mut self, entry: T) -> Result<Option<RankedRows>, Failure>;
 
     /// Completes a build that has the rows of `len` entries, and returns the final number.
-    async fn complete(&mut self, build: &mut Build, len: u64) -> Result<u64>;
+    async fn complete(&mut self, build: &mut Build, len: u64) -> Result<u64, Failure>;
 
     /// Returns the command that links in the rows, if they replace only a part of the entity.
     fn link(&self, _len: u64) -> Option<Command> {
         None
     }
+
+    /// Stops the [link](Self::link) from checking for concurrent writes, if it does that itself.
+    fn force(&mut self) {}
 
     fn error(&self, failure: Failure) -> E;
 }
@@ -74,7 +77,7 @@ pub(crate) trait RankedType<T, E>: Send {
 pub struct Replacement<T, E = DbaError> {
     data_type: Box<dyn RankedType<T, E>>,
     entity: Entity,
-    /// `None` if the replacement discards concurrent writes.
+    /// `None` if the replacement discards concurrent writes, or if its link checks for them.
     baseline: Option<Baseline>,
     rows: RankingRows,
 }
@@ -109,7 +112,8 @@ impl<T, E> Replacement<T, E> {
     }
 
     /// Lets [`finish`](Self::finish) discard what others have written to the ranking since this replacement started.
-    pub fn force(self) -> Self {
+    pub fn force(mut self) -> Self {
+        self.data_type.force();
         Self { baseline: None, ..self }
     }
 
@@ -174,7 +178,7 @@ impl<T, E> Replacement<T, E> {
     /// Like [`finish`](Self::finish), but leaves the swap to the caller.
     #[doc(hidden)]
     pub async fn into_build(mut self) -> Result<(Build, u64)> {
-        self.rows.write(&mut *self.data_type).await
+        Ok(self.rows.write(&mut *self.data_type).await?)
     }
 }
 
@@ -249,7 +253,10 @@ impl RankingRows {
         self.build.renew().await
     }
 
-    async fn write<T, E>(self, data_type: &mut dyn RankedType<T, E>) -> Result<(Build, u64)> {
+    async fn write<T, E>(
+        self,
+        data_type: &mut dyn RankedType<T, E>,
+    ) -> Result<(Build, u64), Failure> {
         let (prefix, limit) = data_type.ranking();
         let len = self.added.min(limit);
         let mut build = Box::pin(self.write_first(len, prefix)).await?;

@@ -114,6 +114,11 @@ impl Command {
         }
     }
 
+    /// Returns whether a ring may refuse the command until its feature level is raised.
+    pub(crate) fn needs_latest_level(self) -> bool {
+        self.split_key().is_ok_and(|(command, _)| command.since() == Since::LATEST)
+    }
+
     /// Fails if the command needs a feature level that the ring hasn't reached. The owner calls this once it has locked the
     /// entity.
     pub(crate) fn check_level(&self, store: &dyn EntityStore, name: &[u8]) -> Result<()> {
@@ -122,7 +127,7 @@ impl Command {
         if supports(Since::LATEST) || supports(self.clone().split_key()?.0.since()) {
             return Ok(());
         }
-        Err(DbaError::Unsupported { operation: "this command", on: "before `kvs ring upgrade`" })
+        Err(crate::registry::needs_upgrade())
     }
 
     /// Returns whether the command needs nothing but its entity's rows, and no service of the store.

@@ -7,9 +7,9 @@ use kvs_core::entity::lifecycle::prefix_range;
 use kvs_core::entity::operation::Operation;
 use kvs_core::internal::RankedRows;
 use kvs_core::{DbaError, Result};
-use kvs_sort::board::{self, BoardCommand, BoardError, Score, Submission};
-use kvs_sort::internal::NewEntries;
+use kvs_sort::board::{self, BoardCommand, BoardError, BoardRefusal, Score, Submission};
 use kvs_sort::internal::leaderboard_bulk;
+use kvs_sort::internal::{ClosedEntries, NewEntries, Reseating};
 use kvs_sort::{LeaderboardCommand, LeaderboardError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -64,7 +64,7 @@ impl<M: Into<Vec<u8>> + Send + 'static> RankedType<(M, f64), DbaError> for ZSetR
         Ok(rows)
     }
 
-    async fn complete(&mut self, build: &mut Build, mut len: u64) -> Result<u64> {
+    async fn complete(&mut self, build: &mut Build, mut len: u64) -> Result<u64, Failure> {
         if len > 0 || self.long_members.is_some() {
             build.set_header(zset::bulk::header(build.id(), len)?).await?;
         }
@@ -114,7 +114,7 @@ impl<M: Serialize + DeserializeOwned + Send + 'static> RankedType<(M, f64), Lead
         Ok(Some(leaderboard_bulk::rows(self.0.name(), ordered::to_key(&member)?, score)?))
     }
 
-    async fn complete(&mut self, build: &mut Build, len: u64) -> Result<u64> {
+    async fn complete(&mut self, build: &mut Build, len: u64) -> Result<u64, Failure> {
         if len > 0 {
             build
                 .set_header(self.0.with_member_type(leaderboard_bulk::header(build.id(), len)?))
@@ -129,23 +129,43 @@ impl<M: Serialize + DeserializeOwned + Send + 'static> RankedType<(M, f64), Lead
 }
 
 impl<M: Serialize + DeserializeOwned + Send + Sync + 'static, S: Score> Board<M, S> {
-    /// Starts to replace all entries of the selected [period](Self::period) in one step. The period must stay open until the end,
+    /// Starts to replace all entries of the selected [period](Self::period) in one step. An open period must stay open until the end,
     /// and the other periods don't change. For ties, the entries count as submitted in the order in which they are added. A board
     /// with a size limit keeps the best. See [`Replacement`] for an example.
+    ///
+    /// Replacing a closed period is a [correction](Self::correct), and needs feature level 4. It raises the period's revision, and
+    /// conflicts only with other changes of that revision. In a league, each entry keeps its seat and its move, and a member without
+    /// a seat is refused. A league's open period can't be replaced.
     pub async fn replacement(
         &self,
     ) -> Result<Replacement<Submission<M, S>, BoardError>, BoardError> {
         let entity = self.entity.without_command().of_members::<M>();
-        let planned =
-            entity.run(Command::Board(BoardCommand::NewEntries { period: self.period })).await;
-        let new: NewEntries = planned.map_err(|failure| self.error(failure))?;
+        let board = self.without_command();
+        let (new, closed): (NewEntries, _) = match board
+            .run(BoardCommand::NewEntries { period: self.period })
+            .await
+        {
+            Err(BoardError::Refused { reason: BoardRefusal::PeriodClosed { period }, .. }) => {
+                let (new, closed): (NewEntries, ClosedEntries) =
+                    board.run(BoardCommand::NewClosedEntries { period }).await?;
+                (new, Some(closed))
+            }
+            planned => (planned?, None),
+        };
         let mut build = Build::begin(&entity).await?;
         build.claim(prefix_range(new.prefix.0.clone()), true).await?;
-        Ok(Replacement::new(entity, build, PeriodRows(self.clone(), new)).guarded().await?)
+        let replacement =
+            Replacement::new(entity, build, PeriodRows { board, new: Box::new(new), closed });
+        Ok(if closed.is_some() { replacement } else { replacement.guarded().await? })
     }
 }
 
-struct PeriodRows<M, S>(Board<M, S>, NewEntries);
+struct PeriodRows<M, S> {
+    board: Board<M, S>,
+    new: Box<NewEntries>,
+    /// `None` for an open period.
+    closed: Option<ClosedEntries>,
+}
 
 #[async_trait]
 impl<M, S> RankedType<Submission<M, S>, BoardError> for PeriodRows<M, S>
@@ -158,27 +178,41 @@ where
     }
 
     fn ranking(&self) -> (&'static [u8], u64) {
-        (NewEntries::RANKING, self.1.rules.limit.unwrap_or(u64::MAX))
+        (NewEntries::RANKING, self.new.rules.limit.unwrap_or(u64::MAX))
     }
 
     async fn rows(&mut self, entry: Submission<M, S>) -> Result<Option<RankedRows>, Failure> {
         let member = OrderedBytes(ordered::to_key(&entry.member)?);
-        Ok(Some(self.1.rows(Submission {
+        Ok(Some(self.new.rows(Submission {
             member,
             score: entry.score.to_columns(),
             data: entry.data,
         })?))
     }
 
-    async fn complete(&mut self, _: &mut Build, len: u64) -> Result<u64> {
+    async fn complete(&mut self, build: &mut Build, len: u64) -> Result<u64, Failure> {
+        let mut next =
+            self.new.has_seats().then_some(Reseating::Cohorts { from: 0, unseated: len });
+        while let Some((step, closed)) = next.zip(self.closed) {
+            let reseat = BoardCommand::Reseat { new: self.new.clone(), closed, step };
+            next = build.step(Command::Board(reseat)).await?;
+        }
         Ok(len)
     }
 
     fn link(&self, len: u64) -> Option<Command> {
-        Some(Command::Board(BoardCommand::SwapEntries { new: Box::new(self.1.clone()), len }))
+        let new = self.new.clone();
+        Some(Command::Board(match self.closed {
+            Some(closed) => BoardCommand::SwapClosedEntries { new, closed, len },
+            None => BoardCommand::SwapEntries { new, len },
+        }))
+    }
+
+    fn force(&mut self) {
+        self.closed.iter_mut().for_each(|it| it.revision = None);
     }
 
     fn error(&self, failure: Failure) -> BoardError {
-        self.0.error(failure)
+        self.board.error(failure)
     }
 }

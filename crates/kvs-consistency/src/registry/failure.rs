@@ -4,7 +4,7 @@
 //! type adds nothing here.
 
 use kvs_collections::RegisterError;
-use kvs_core::entity::operation::{OperationError, Refusal};
+use kvs_core::entity::operation::{OperationError, Refusal, Since};
 use kvs_core::file::FileError;
 use kvs_core::{DbaError, Outcome};
 use kvs_sort::LeaderboardError;
@@ -76,6 +76,16 @@ impl Failure {
         false
     }
 
+    /// Names the cause if a node of the previous release couldn't decode a command of the level `since`.
+    pub(crate) fn explained(self, since: Since) -> Self {
+        match self {
+            Self::Dba(DbaError::Decode { what: COMMAND, .. }) if since == Since::LATEST => {
+                needs_upgrade().into()
+            }
+            failure => failure,
+        }
+    }
+
     /// Returns the entity's name in the error of a data type.
     pub(crate) fn name_mut(&mut self) -> Option<&mut String> {
         match self {
@@ -116,6 +126,23 @@ impl Failure {
             _ => true,
         }
     }
+}
+
+/// Returns the refusal of a command that needs a higher feature level.
+pub(crate) fn needs_upgrade() -> DbaError {
+    DbaError::Unsupported { operation: "this command", on: "before `kvs ring upgrade`" }
+}
+
+/// Returns whether `error` may be the refusal of a command that needs a higher feature level. The caller can't tell for sure: the
+/// previous release fails to decode the command, and the wire format has no variant for [`DbaError::Unsupported`]. Nothing was
+/// changed, so the caller can send an older command instead.
+pub(crate) fn may_be_unsupported(error: &DbaError) -> bool {
+    matches!(
+        error,
+        DbaError::Unsupported { .. }
+            | DbaError::Decode { .. }
+            | DbaError::Ring { outcome: Outcome::NotApplied, is_retryable: false, .. }
+    )
 }
 
 impl From<OperationError> for Failure {

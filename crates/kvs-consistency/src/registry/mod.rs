@@ -27,6 +27,7 @@ use crate::protocol::{
 pub(crate) use board::{FeedItem, FeedPage};
 use dispatch::registry;
 pub use failure::Failure;
+pub(crate) use failure::{may_be_unsupported, needs_upgrade};
 pub(crate) use replies::{is_dumped_in_one_page, redact_marker, redact_row};
 pub(crate) use wire_error::WireError;
 

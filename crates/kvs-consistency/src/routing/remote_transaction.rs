@@ -24,7 +24,7 @@ use tokio::sync::Mutex;
 use super::entities::Entities;
 use crate::protocol::lease::{Granted, LeaseCommand};
 use crate::protocol::transaction::{StepReply, Together, Unchanged, bytes};
-use crate::registry::Command;
+use crate::registry::{Command, may_be_unsupported};
 use crate::reply::Answer;
 use crate::transaction::{Names, OpenTransaction, failed, refused};
 
@@ -124,7 +124,10 @@ impl OpenTransaction for Remote {
         }
         let ran = self.next(sent, name, &command).await;
         if let Err(error) = &ran {
-            *failed = Some(self::failed(error));
+            // The step was not recorded, so the caller can still send an older command instead.
+            if !(may_be_unsupported(error) && command.needs_latest_level()) {
+                *failed = Some(self::failed(error));
+            }
         } else if command.is_query() {
             // A query changes nothing, so later steps needn't repeat it.
             sent.commands.pop();

@@ -9,12 +9,13 @@ use kvs_core::entity::capability::Transactions;
 use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Begun, LocalEntities, Turn};
 use kvs_core::env::Env;
-use kvs_core::{Batch, CallOptions, Dba, EntityStore, Result, RowKind, Store};
+use kvs_core::{Batch, CallOptions, Dba, EntityStore, IdempotencyKey, Result, RowKind, Store};
+use kvs_sort::board::{Alteration, Cycle, League, Rules};
 
 use crate::commands::Owner;
 
 /// A store whose ring is at this level.
-struct AtLevel(LocalEntities, Since);
+struct AtLevel(Arc<LocalEntities>, Since);
 
 #[async_trait]
 impl EntityStore for AtLevel {
@@ -39,6 +40,15 @@ impl EntityStore for AtLevel {
     }
 }
 
+/// Returns views of one store at these levels.
+fn at_levels<const N: usize>(levels: [Since; N]) -> [Executor; N] {
+    let local = Arc::new(LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity))));
+    levels.map(|level| {
+        let store = Arc::new(AtLevel(local.clone(), level));
+        Executor::remote(Arc::new(Owner { store, env: Env::system() }))
+    })
+}
+
 #[tokio::test]
 async fn the_owner_refuses_a_command_of_a_higher_level() {
     let (name, options) = (Arc::from(*b"a"), CallOptions::default());
@@ -46,9 +56,7 @@ async fn the_owner_refuses_a_command_of_a_higher_level() {
         Ok(kvs.run(&name, Command::Key(KeyCommand::CheckLevel3), &options).await?.take()?)
     };
     for level in [Since::Level2, Since::Level3] {
-        let local = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
-        let owner = Owner { store: Arc::new(AtLevel(local, level)), env: Env::system() };
-        let kvs = Executor::remote(Arc::new(owner));
+        let [kvs] = at_levels([level]);
         kvs.register::<u8>("a").set(&1).await.unwrap();
         let direct = check(&kvs).await;
         let transaction = kvs.transaction(["a"], &options).await.unwrap();
@@ -56,5 +64,36 @@ async fn the_owner_refuses_a_command_of_a_higher_level() {
             let advice = result.err().map(|it| it.to_string().contains("kvs ring upgrade"));
             assert_eq!(advice, (level == Since::Level2).then_some(true));
         }
+    }
+}
+
+#[tokio::test]
+async fn a_league_works_at_level_3_without_the_newer_calls() {
+    let [old, new] = at_levels([Since::Level3, Since::Level4]);
+    let rules =
+        Rules::default().periods([Cycle::Season]).league(League::new(4).tiers(2).promote(1));
+    let board = old.board::<String, i64>("b", &rules).await.unwrap();
+    let closed = board.period(board.close_season().await.unwrap().id);
+    for error in [
+        board.set_tier("ann", 2).await.err(),
+        board.alter(Alteration::default().tiers(3)).await.err(),
+        closed.replacement().await.err(),
+        old.board::<String, i64>("c", &rules.clone().promote_min(1)).await.err(),
+    ] {
+        assert!(error.unwrap().to_string().contains("kvs ring upgrade"));
+    }
+
+    let transaction = old.transaction(["b"], &CallOptions::default()).await.unwrap();
+    let inside = transaction.existing_board::<String, i64>("b");
+    assert_eq!(inside.info().await.unwrap().unwrap().rules, rules);
+    inside.best("ann", 1).data("first").await.unwrap();
+    transaction.commit().await.unwrap();
+
+    // The retry arrives after the level has been raised.
+    let keyed = CallOptions::default().idempotency_key(IdempotencyKey::new("run").unwrap());
+    for kvs in [old, new] {
+        let board = kvs.existing_board::<String, i64>("b").with(keyed.clone());
+        let reply = board.best("ann", 2).data("second").await.unwrap();
+        assert_eq!((reply.is_changed, reply.rank_before, reply.displaced), (true, Some(1), None));
     }
 }

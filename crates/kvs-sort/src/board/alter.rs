@@ -1,18 +1,19 @@
-//! Changes `keep` and `limit` on a live board.
+//! Changes `keep`, `limit` and the league of a live board.
 
 use kvs_core::entity::operation::OperationError;
 use kvs_core::{Batch, Order, Result};
 use serde::{Deserialize, Serialize};
 
+use super::league::{LeagueRules, NoLeague};
 use super::standings::Standings;
 use super::state::Board;
-use super::{ENTRIES_MAX, Rules};
+use super::{BoardRefusal, ENTRIES_MAX, League, LeagueOptions, Number, Rules};
 use crate::Cleaned;
 
-/// The number of earlier pairs of `keep` and `limit` that a board remembers: the declared one, and the latest others.
+/// The number of earlier values of a rule that a declaration may name: the original one, and the latest others.
 const EARLIER_MAX: usize = 8;
 
-/// New values for a board's `keep` and `limit`.
+/// New values for a board's `keep`, `limit` and league. Changes to the league start with its next period, and need feature level 4.
 ///
 /// ```
 /// let a_year_of_everyone = kvs_sort::board::Alteration::default().keep(52).limit(None);
@@ -25,6 +26,47 @@ pub struct Alteration {
     pub keep: Option<u32>,
     /// The new size limit, if it changes.
     pub limit: Option<Option<u64>>,
+    /// A command encodes it separately.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub league: LeagueChange,
+}
+
+/// The rules of a league that an [`Alteration`] changes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct LeagueChange {
+    pub cohort: Option<u32>,
+    pub tiers: Option<u32>,
+    pub promote: Option<u32>,
+    pub relegate: Option<u32>,
+    pub relegate_inactive: Option<bool>,
+    pub promote_min: Option<Option<Number>>,
+}
+
+/// A board refuses a minimum that is NaN.
+impl Eq for LeagueChange {}
+
+impl LeagueChange {
+    /// Returns whether it names no rule.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    fn apply_to(self, LeagueRules { league, options }: LeagueRules) -> LeagueRules {
+        LeagueRules {
+            league: League {
+                cohort: self.cohort.unwrap_or(league.cohort),
+                tiers: self.tiers.unwrap_or(league.tiers),
+                promote: self.promote.unwrap_or(league.promote),
+                relegate: self.relegate.unwrap_or(league.relegate),
+            },
+            options: LeagueOptions {
+                relegate_inactive: self.relegate_inactive.unwrap_or(options.relegate_inactive),
+                promote_min: self.promote_min.unwrap_or(options.promote_min),
+            },
+        }
+    }
 }
 
 impl Alteration {
@@ -39,6 +81,48 @@ impl Alteration {
     pub fn limit(self, limit: Option<u64>) -> Self {
         Self { limit: Some(limit), ..self }
     }
+
+    /// Changes the number of seats in a cohort.
+    #[must_use]
+    pub fn cohort(mut self, seats: u32) -> Self {
+        self.league.cohort = Some(seats);
+        self
+    }
+
+    /// Raises the number of tiers. The new ones are at the top.
+    #[must_use]
+    pub fn tiers(mut self, tiers: u32) -> Self {
+        self.league.tiers = Some(tiers);
+        self
+    }
+
+    /// Changes how many places move up.
+    #[must_use]
+    pub fn promote(mut self, places: u32) -> Self {
+        self.league.promote = Some(places);
+        self
+    }
+
+    /// Changes how many places move down.
+    #[must_use]
+    pub fn relegate(mut self, places: u32) -> Self {
+        self.league.relegate = Some(places);
+        self
+    }
+
+    /// Changes [whether inactive members fall](LeagueOptions::relegate_inactive).
+    #[must_use]
+    pub fn relegate_inactive(mut self, is_on: bool) -> Self {
+        self.league.relegate_inactive = Some(is_on);
+        self
+    }
+
+    /// Changes or removes [the score that a promotion needs](LeagueOptions::promote_min).
+    #[must_use]
+    pub fn promote_min(mut self, score: Option<Number>) -> Self {
+        self.league.promote_min = Some(score);
+        self
+    }
 }
 
 impl Board<'_> {
@@ -47,31 +131,65 @@ impl Board<'_> {
         if self.extension().earlier_limits.contains(&(rules.keep, rules.limit)) {
             (rules.keep, rules.limit) = (self.rules().keep, self.rules().limit);
         }
+        if LeagueRules::of(&rules).is_some_and(|it| self.league_history().declarable.contains(&it))
+            && let Some(latest) = LeagueRules::of(self.rules())
+        {
+            rules = latest.apply_to(rules);
+        }
         rules == *self.rules()
     }
 
     /// Changes the rules, and returns whether they differ. A lower limit leaves work for [`trim`](Self::trim).
     pub(super) async fn alter(
         &mut self,
-        Alteration { keep, limit }: Alteration,
+        Alteration { keep, limit, league }: Alteration,
     ) -> Result<bool, OperationError> {
         let mut rules = self.rules().clone();
         let before = (rules.keep, rules.limit);
         (rules.keep, rules.limit) = (keep.unwrap_or(rules.keep), limit.unwrap_or(rules.limit));
+        if !league.is_empty() {
+            rules = league.apply_to(LeagueRules::of(&rules).ok_or(NoLeague)?).apply_to(rules);
+        }
+        let rules = rules.normalized()?;
         if rules == *self.rules() {
             return Ok(false);
         }
         let expired = self.series().iter().filter(|it| self.first_retained(it) > it.first);
         self.extension_mut().floors =
             expired.map(|it| (it.open.kind, self.first_retained(it))).collect();
-        let earlier = &mut self.extension_mut().earlier_limits;
-        if !earlier.contains(&before) {
-            earlier.insert(earlier.len().min(1), before);
-            earlier.truncate(EARLIER_MAX);
+        if before != (rules.keep, rules.limit) {
+            remember(&mut self.extension_mut().earlier_limits, before);
         }
-        self.header.state.rules = rules.normalized()?;
+        self.end_era(&rules)?;
+        self.header.state.rules = rules;
         self.commit(Batch::new().making_room()).await?;
         Ok(true)
+    }
+
+    /// Keeps the league's current rules for the open period and the earlier ones, if the board's new `rules` differ.
+    fn end_era(&mut self, rules: &Rules) -> Result<(), OperationError> {
+        let change = LeagueRules::of(self.rules()).zip(LeagueRules::of(rules));
+        let Some((before, next)) = change.filter(|(before, next)| before != next) else {
+            return Ok(());
+        };
+        if !rules.has_closings() {
+            let problem =
+                "a league changes with its next period, and this board has no period that closes";
+            return Err(BoardRefusal::invalid(problem).into());
+        }
+        let series = self.league_series().ok_or(NoLeague)?;
+        let (first, open) = (self.first_intact(series)?, series.open.index);
+        let history = self.league_history_mut();
+        let current = history.at(open).unwrap_or(before);
+        if next.league.tiers < current.league.tiers {
+            let problem =
+                format!("the league has {} tiers, and can only gain more", current.league.tiers);
+            return Err(BoardRefusal::invalid(problem).into());
+        }
+        history.change(open, current, next);
+        history.prune(first, next);
+        remember(&mut history.declarable, before);
+        Ok(())
     }
 
     /// Removes a page of the last entries of an open period that exceeds the size limit.
@@ -90,5 +208,12 @@ impl Board<'_> {
         self.put_summary(period, &mut batch)?;
         self.commit(batch.making_room()).await?;
         Ok(Cleaned { removed: len - period.len, more: period.len < len })
+    }
+}
+
+fn remember<T: PartialEq>(earlier: &mut Vec<T>, value: T) {
+    if !earlier.contains(&value) {
+        earlier.insert(earlier.len().min(1), value);
+        earlier.truncate(EARLIER_MAX);
     }
 }

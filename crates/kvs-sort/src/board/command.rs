@@ -2,21 +2,23 @@
 
 use std::ops::Bound;
 
+use kvs_core::Value;
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::Collection;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
-    Access, Context, LifecycleStep, Operation, OperationError, Output,
+    Access, Context, LifecycleStep, Operation, OperationError, Output, Since,
 };
 use kvs_core::entity::outbox::{Outbox, Receipt};
 use kvs_core::entity::typed::ValueUse;
 use kvs_core::limits::at_most;
-use kvs_core::{DbaError, Value};
 use serde::{Deserialize, Serialize};
 
-use super::league::{Cohorts, LeagueQuery};
+use super::alter::LeagueChange;
+use super::league::{Cohorts, LeagueHistory, LeagueQuery, Reseating};
 use super::read::Reader;
-use super::replace::NewEntries;
+use super::replace::{ClosedEntries, NewEntries};
+use super::reply::WithDisplaced;
 use super::restore::Restored;
 
 use super::state::{Board, State};
@@ -192,7 +194,7 @@ pub enum BoardCommand {
         /// Whether to answer even if a rollover is due.
         is_after_roll: bool,
     },
-    /// Fails with a [conflict](DbaError::is_conflict) unless the header has these periods as open. Returns a plain `()`.
+    /// Fails with a [conflict](kvs_core::DbaError::is_conflict) unless the header has these periods as open. Returns a plain `()`.
     ///
     /// The owner runs the commands of a remote transaction again at its commit. This command follows a submit there, so
     /// that the submit can't commit in other periods than it reported.
@@ -262,6 +264,34 @@ pub enum BoardCommand {
     /// Sets the tiers of members that the league doesn't know. Returns a plain `()`.
     #[doc(hidden)]
     RestoreTiers { tiers: Vec<(OrderedBytes, u32)> },
+    /// Like `Submit` with [`Mode::Best`], but returns [`WithDisplaced`]. This command and the later ones need feature level 4.
+    #[doc(hidden)]
+    SubmitBest {
+        period: Option<Period>,
+        ranks: RankStyle,
+        submissions: Vec<Submission<OrderedBytes>>,
+    },
+    /// Sets the tiers of members. Returns a plain list of the tiers that they had.
+    #[doc(hidden)]
+    SetTiers { tiers: Vec<(OrderedBytes, u32)> },
+    /// Like `Alter`, and changes the league too.
+    #[doc(hidden)]
+    AlterLeague(Box<(Alteration, LeagueChange)>),
+    /// Like `NewEntries`, for a closed period. Also returns [`ClosedEntries`].
+    #[doc(hidden)]
+    NewClosedEntries { period: Period },
+    /// Seats a page of the staged entries. Returns the next step, if there is one.
+    #[doc(hidden)]
+    Reseat { new: Box<NewEntries>, closed: ClosedEntries, step: Reseating },
+    /// Like `SwapEntries`, and raises the period's revision.
+    #[doc(hidden)]
+    SwapClosedEntries { new: Box<NewEntries>, closed: ClosedEntries, len: u64 },
+    /// Gives an unused league its earlier rules. Returns a plain `()`.
+    #[doc(hidden)]
+    RestoreHistory(LeagueHistory),
+    /// Sets the tiers that members had in `period`, unless the league has newer ones. Returns a plain `()`.
+    #[doc(hidden)]
+    RestorePlacements { period: Period, tiers: Vec<(OrderedBytes, u32)> },
 }
 
 impl BoardCommand {
@@ -282,9 +312,12 @@ impl BoardCommand {
             board.roll().await?;
         }
         Ok(match self {
-            Self::Submit { period, mode, ranks, submissions } => {
-                let options = SubmitOptions { mode, ranks: Some(ranks), is_partial: false };
-                written(board.submit(period, options, submissions).await)?
+            Self::Submit { period, mode, ranks, submissions } => written(
+                board.submit(period, SubmitOptions::ranked(mode, ranks), submissions).await,
+            )?,
+            Self::SubmitBest { period, ranks, submissions } => {
+                let options = SubmitOptions::ranked(Mode::Best, ranks);
+                written(board.submit(period, options, submissions).await.map(WithDisplaced::new))?
             }
             Self::SubmitUnranked { period, mode, submissions } => {
                 written(match board.open_period(period) {
@@ -310,7 +343,15 @@ impl BoardCommand {
                 Output::new(Box::pin(board.restore(*period, revision, entries)).await?)
             }
             Self::RestoreTiers { tiers } => {
-                Output::new(Cohorts::of(&board)?.restore_tiers(tiers).await?)
+                Output::new(Cohorts::of(&board)?.restore_tiers(None, tiers).await?)
+            }
+            Self::RestorePlacements { period, tiers } => {
+                Output::new(Cohorts::of(&board)?.restore_placements(period, tiers).await?)
+            }
+            Self::RestoreHistory(history) => Output::new(board.restore_history(history).await?),
+            Self::SetTiers { tiers } => Output::new(Box::pin(board.set_tiers(tiers)).await?),
+            Self::AlterLeague(change) => {
+                Output::new(board.alter(Alteration { league: change.1, ..change.0 }).await?)
             }
             Self::Alter(alteration) => Output::new(board.alter(alteration).await?),
             Self::Trim => Output::new(board.trim().await?),
@@ -324,12 +365,22 @@ impl BoardCommand {
             Self::CloseSeason { period } => written(board.close_season(period).await)?,
             Self::Rewind { discard } => written(board.rewind(discard).await)?,
             Self::NewEntries { period } => Output::new(board.new_entries(period)?),
-            Self::SwapEntries { new, len } => Output::new(board.swap_entries(&new, len).await?),
+            Self::SwapEntries { new, len } => {
+                Output::new(board.swap_entries(&new, None, len).await?)
+            }
+            Self::NewClosedEntries { period } => {
+                Output::new(board.new_closed_entries(period).await?)
+            }
+            Self::Reseat { new, closed, step } => {
+                Output::new(Box::pin(board.reseat(&new, closed, step)).await?)
+            }
+            Self::SwapClosedEntries { new, closed, len } => {
+                Output::new(board.swap_entries(&new, Some(closed), len).await?)
+            }
             Self::ConfirmOpen { periods }
                 if periods.iter().any(|period| board.open_period(Some(*period)).is_err()) =>
             {
-                let name = rows.name().escape_ascii().to_string();
-                return Err(DbaError::Changed { name }.into());
+                return Err(board.conflict());
             }
             Self::Declare { .. } | Self::Roll | Self::ConfirmOpen { .. } => Output::new(()),
             Self::Cleanup => Output::new(board.cleanup().await?),
@@ -409,6 +460,23 @@ impl Operation for BoardCommand {
         }
     }
 
+    fn since(&self) -> Since {
+        match self {
+            Self::Declare { rules } if !rules.league_options().is_default() => Since::Level4,
+            Self::Alter(alteration) if !alteration.league.is_empty() => Since::Level4,
+            Self::League { query: LeagueQuery::History, .. }
+            | Self::SubmitBest { .. }
+            | Self::SetTiers { .. }
+            | Self::AlterLeague(_)
+            | Self::NewClosedEntries { .. }
+            | Self::Reseat { .. }
+            | Self::SwapClosedEntries { .. }
+            | Self::RestoreHistory(_)
+            | Self::RestorePlacements { .. } => Since::Level4,
+            _ => Since::FirstRelease,
+        }
+    }
+
     fn value_use(&self) -> Option<ValueUse> {
         let only_counts = |query: &Query| {
             matches!(query, Query::Page { limit: 0, .. } | Query::Range { limit: 0, .. })
@@ -425,6 +493,9 @@ impl Operation for BoardCommand {
             | Self::ConfirmOpen { .. }
             | Self::Rewind { .. }
             | Self::Alter(_)
+            | Self::AlterLeague(_)
+            | Self::RestoreHistory(_)
+            | Self::League { query: LeagueQuery::History, .. }
             | Self::Trim
             | Self::Describe { .. } => ValueUse::Nothing,
             _ => ValueUse::Members,
@@ -455,6 +526,7 @@ impl Operation for BoardCommand {
                 | Self::CloseSeason { .. }
                 | Self::Roll
                 | Self::Alter(_)
+                | Self::AlterLeague(_)
         )
     }
 
@@ -462,12 +534,15 @@ impl Operation for BoardCommand {
         match self {
             Self::Submit { submissions, .. }
             | Self::SubmitUnranked { submissions, .. }
+            | Self::SubmitBest { submissions, .. }
             | Self::Correct { submissions, .. }
             | Self::Restore { submissions, .. } => check_submissions(submissions.iter())?,
             Self::RestoreEntries { entries, .. } => {
                 check_submissions(entries.iter().map(|it| &it.submission))?
             }
-            Self::RestoreTiers { tiers } => at_most("members at once", tiers.len(), ENTRIES_MAX)?,
+            Self::RestoreTiers { tiers }
+            | Self::RestorePlacements { tiers, .. }
+            | Self::SetTiers { tiers } => at_most("members at once", tiers.len(), ENTRIES_MAX)?,
             Self::SetData { data, .. } => at_most(DATA_LENGTH, data.len(), DATA_BYTES_MAX)?,
             Self::Read { query, .. } => query.check().map(drop)?,
             Self::ReadAll { queries, .. } => {

@@ -6,7 +6,7 @@ use kvs_core::entity::operation::OperationError;
 use kvs_core::limits::at_most;
 use serde::{Deserialize, Serialize};
 
-use super::error::quoted;
+use super::error::quoted_member;
 use super::standings::Standings;
 use super::state::{Board, Summary};
 use super::write::check_updates;
@@ -59,14 +59,22 @@ impl Board<'_> {
             let standings = Standings::new(self, period);
             for (Submission { member, .. }, position) in submissions.iter().zip(1..) {
                 if standings.get(&member.0).await?.is_none() {
-                    let member = member
-                        .decode::<String>()
-                        .map_or_else(|_| format!("number {position}"), |it| quoted(&it));
+                    let member =
+                        quoted_member(&member.0).unwrap_or_else(|| format!("number {position}"));
                     return Err(BoardRefusal::UnknownMember { member, period: period.id() }.into());
                 }
             }
         }
         self.update(periods, correction.mode, submissions, true).await
+    }
+
+    /// Returns a period that a correction may change.
+    pub(super) async fn corrected_period(&self, name: Period) -> Result<Summary, OperationError> {
+        let (series, index) = self.locate(Some(name))?;
+        if index < series.first {
+            return Err(BoardRefusal::unknown_period(name, "it is older than the board").into());
+        }
+        self.readable_period(Some(name)).await
     }
 
     async fn corrected_periods(&self, names: &[Period]) -> Result<Vec<Summary>, OperationError> {
@@ -76,11 +84,7 @@ impl Board<'_> {
         }
         let mut periods = Vec::<Summary>::new();
         for &name in names {
-            let (series, index) = self.locate(Some(name))?;
-            if index < series.first {
-                return Err(BoardRefusal::unknown_period(name, "it is older than the board").into());
-            }
-            let period = self.readable_period(Some(name)).await?;
+            let period = self.corrected_period(name).await?;
             if periods.iter().any(|other| other.id() == period.id()) {
                 return Err(BoardRefusal::invalid(format!(
                     "period {} is listed twice",

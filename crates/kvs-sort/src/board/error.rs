@@ -1,5 +1,6 @@
 //! Errors of declared boards.
 
+use kvs_core::codec::ordered;
 use kvs_core::entity::operation::TypeError;
 use kvs_core::{DbaError, Outcome};
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,7 @@ pub enum BoardRefusal {
     },
     /// The board exists with other rules.
     #[error(
-        "the board is already declared with other rules ({rules}); delete it or use another name, or alter its keep and limit"
+        "the board is already declared with other rules ({rules}); delete it or use another name, or alter its keep, limit or league"
     )]
     AlreadyDeclared {
         /// The stored rules.
@@ -151,4 +152,9 @@ impl BoardError {
 /// Quotes a caller's text for a message, and cuts it short.
 pub(super) fn quoted(text: &str) -> String {
     format!("{:?}", text.chars().take(80).collect::<String>())
+}
+
+/// Quotes an encoded member, if it is a string.
+pub(super) fn quoted_member(member: &[u8]) -> Option<String> {
+    ordered::from_bytes::<String>(member).ok().map(|name| quoted(&name))
 }

@@ -12,7 +12,7 @@ use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// An optional value, and an extension that is encoded only if it differs from its default.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) struct Extended<T, E> {
     pub(super) value: Option<T>,
     pub(super) extension: E,

@@ -15,7 +15,7 @@ const STEP_PERIODS: usize = 100;
 /// Where a command has found a member.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Found {
-    /// The periods in which the member has an entry.
+    /// The readable periods in which the member has an entry.
     pub periods: Vec<Period>,
     /// Whether a league knows the member's tier, which outlasts its entries.
     pub has_tier: bool,
@@ -48,14 +48,25 @@ impl Board<'_> {
         Ok(self.league_series().is_some() && self.rows.get(self.tier_key(member)).await?.is_some())
     }
 
-    pub(super) async fn find(&self, member: &[u8]) -> Result<Found> {
+    /// Leaves out the periods that have expired. Their rows still change, because a rewind may bring them back.
+    fn only_readable(&self, mut found: Found) -> Found {
+        found.periods.retain(|period| {
+            self.locate(Some(*period))
+                .is_ok_and(|(series, index)| index >= self.first_retained(series))
+        });
+        found
+    }
+
+    pub(super) async fn find(&mut self, member: &[u8]) -> Result<Found> {
         let mut found = Found { has_tier: self.has_tier(member).await?, ..Found::default() };
         for period in self.filled_periods().await? {
             found
                 .periods
                 .extend(Standings::new(self, &period).get(member).await?.map(|_| period.id()));
         }
-        Ok(found)
+        // A read would store the rollovers that are due.
+        self.advance().await?;
+        Ok(self.only_readable(found))
     }
 
     /// Replaces the data of the member's entry in `period`, or of all its entries.
@@ -90,7 +101,7 @@ impl Board<'_> {
             self.header.state.sequence += 1;
             self.commit(batch).await?;
         }
-        Ok(Found { has_more: changed > STEP_PERIODS, ..found })
+        Ok(Found { has_more: changed > STEP_PERIODS, ..self.only_readable(found) })
     }
 
     /// Removes the member's entries and tier, and raises the revisions of those periods.
@@ -102,7 +113,7 @@ impl Board<'_> {
         }
         for period in self.filled_periods().await? {
             if changed == STEP_PERIODS {
-                return Ok(Found { has_more: true, ..found });
+                return Ok(Found { has_more: true, ..self.only_readable(found) });
             }
             let (revised, mut batch) =
                 (Summary { revision: period.revision.saturating_add(1), ..period }, Batch::new());
@@ -115,6 +126,6 @@ impl Board<'_> {
                 Standings::new(self, &removed.unwrap_or(period)).ranking.forget(member).await?;
             changed += usize::from(removed.is_some() || was_in_journal);
         }
-        Ok(found)
+        Ok(self.only_readable(found))
     }
 }

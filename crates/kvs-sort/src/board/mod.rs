@@ -33,7 +33,7 @@
 //! The header also records which closings have not reached the board's feed yet. They leave through the
 //! [outbox](kvs_core::entity::outbox), because the feed may have another owner.
 
-mod alter;
+pub(crate) mod alter;
 mod calendar;
 mod cleanup;
 pub(crate) mod closing;
@@ -48,7 +48,7 @@ mod period;
 pub(crate) mod plain;
 mod read;
 pub(crate) mod replace;
-mod reply;
+pub(crate) mod reply;
 pub(crate) mod restore;
 mod rewind;
 mod rules;
@@ -64,7 +64,7 @@ pub use command::{BoardCommand, Query, Submission};
 pub use correction::Correction;
 pub use error::{BoardError, BoardRefusal};
 pub use keywords::{ColumnType, Cycle, Direction, Mode, Movement, PeriodKind, RankStyle, Ties};
-pub use league::{Cohort, CohortEntry, CohortView, League, Results};
+pub use league::{Cohort, CohortEntry, CohortView, League, LeagueOptions, Results};
 pub use period::Period;
 pub use reply::{BoardInfo, Entry, Page, PeriodInfo, Submitted, Updated};
 pub use rules::{Column, Rules};

@@ -1,4 +1,4 @@
-//! Replaces all entries of an open period with rows that were [staged](kvs_core::internal::staging) under another prefix.
+//! Replaces all entries of a period with rows that were [staged](kvs_core::internal::staging) under another prefix.
 
 use kvs_core::codec::Bytes;
 use kvs_core::codec::ordered::OrderedBytes;
@@ -10,9 +10,10 @@ use kvs_core::limits::{MEMBER_LENGTH, at_most};
 use kvs_core::{Batch, DbaError};
 use serde::{Deserialize, Serialize};
 
+use super::league::{Cohorts, Reseating, Seat};
 use super::standings::{MEMBERS, RANKING};
 use super::state::{Board, Summary};
-use super::{DATA_BYTES_MAX, MEMBER_BYTES_MAX, Period, Rules, Submission};
+use super::{BoardRefusal, DATA_BYTES_MAX, MEMBER_BYTES_MAX, Period, Rules, Submission};
 
 /// The new entries of a period.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -28,9 +29,22 @@ pub struct NewEntries {
     has_data: bool,
 }
 
+/// What the replacement of a closed period needs besides its [`NewEntries`].
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ClosedEntries {
+    /// The revision that the period must still have, unless the replacement is forced.
+    pub revision: Option<u64>,
+    rewinds: u32,
+}
+
 impl NewEntries {
     /// What follows [`prefix`](Self::prefix) in the prefix of the ranking.
     pub const RANKING: &[u8] = &[RANKING];
+
+    /// Returns whether the entries need [seats](Reseating).
+    pub fn has_seats(&self) -> bool {
+        self.rules.league_kind() == Some(self.period.kind())
+    }
 
     /// Returns the rows of the next entry. For ties, the entries count as submitted in this order.
     pub fn rows(
@@ -48,51 +62,100 @@ impl NewEntries {
         rules.break_tie(&mut head, self.sequence);
         let (sort_key, member_key) =
             ([&head[..], &member].concat(), [&[MEMBERS][..], &member].concat());
+        if self.has_seats() {
+            head.extend(Seat::default().to_be_bytes());
+        }
         head.extend(data);
         Ok(RankedRows { sort_key, member_key, value: head })
     }
 }
 
 impl Board<'_> {
-    /// Chooses a prefix that clearing the period won't reach.
+    /// Plans the replacement of an open period.
     pub(super) fn new_entries(&self, period: Option<Period>) -> Result<NewEntries, OperationError> {
         let open = self.open_period(period)?;
         if self.has_cohorts(open.kind) {
-            return Err(super::BoardRefusal::invalid("a period with cohorts can't be replaced, because its members have seats; submit the new scores").into());
+            let problem = "an open period with cohorts can't be replaced, because its members have seats; submit the new scores";
+            return Err(BoardRefusal::invalid(problem).into());
         }
-        let clears = open.clears.wrapping_add((1 << 30) + (self.rows.random() >> 33) as u32);
-        Ok(NewEntries {
-            prefix: Bytes(self.entries_key(&Summary { clears, ..open })),
+        Ok(self.beside(open))
+    }
+
+    /// Plans the replacement of a closed period.
+    pub(super) async fn new_closed_entries(
+        &self,
+        period: Period,
+    ) -> Result<(NewEntries, ClosedEntries), OperationError> {
+        let old = self.corrected_period(period).await?;
+        Ok((self.beside(old), ClosedEntries { revision: Some(old.revision), rewinds: old.rewinds }))
+    }
+
+    /// Chooses a prefix that clearing the period won't reach.
+    fn beside(&self, old: Summary) -> NewEntries {
+        let clears = old.clears.wrapping_add((1 << 30) + (self.rows.random() >> 33) as u32);
+        NewEntries {
+            prefix: Bytes(self.entries_key(&Summary { clears, ..old })),
             rules: self.rules().clone(),
-            period: Period::at(open.kind, open.index),
+            period: old.id(),
             clears,
             sequence: self.header.state.sequence,
             has_data: false,
-        })
+        }
+    }
+
+    /// Returns the period that `new` replaces, if it is still as the replacement expects.
+    async fn replaced(
+        &self,
+        new: &NewEntries,
+        closed: Option<ClosedEntries>,
+    ) -> Result<Summary, OperationError> {
+        let old = match closed {
+            Some(_) => self.corrected_period(new.period).await?,
+            None => self.open_period(Some(new.period))?,
+        };
+        let is_unchanged = closed.is_none_or(|ClosedEntries { revision, rewinds }| {
+            self.describe(&old).is_closed
+                && rewinds == old.rewinds
+                && revision.is_none_or(|it| it == old.revision)
+        });
+        let prefix = self.entries_key(&Summary { clears: new.clears, ..old });
+        if is_unchanged && prefix == new.prefix.0 && new.clears != old.clears {
+            Ok(old)
+        } else {
+            Err(self.conflict())
+        }
+    }
+
+    /// Runs a step that seats staged entries, and returns the next one.
+    pub(super) async fn reseat(
+        &self,
+        new: &NewEntries,
+        closed: ClosedEntries,
+        step: Reseating,
+    ) -> Result<Option<Reseating>, OperationError> {
+        let (old, builds) =
+            (self.replaced(new, Some(closed)).await?, Staged::all(self.rows).await?);
+        if !builds.iter().any(|it| it.renewed_ms.is_some() && it.rows.start == new.prefix.0) {
+            return Err(self.conflict());
+        }
+        Cohorts::of(self)?.reseat(&old, &Summary { clears: new.clears, ..old }, step).await
     }
 
     /// Makes the `len` staged entries those of their period, and the old ones garbage.
     pub(super) async fn swap_entries(
         &mut self,
         new: &NewEntries,
+        closed: Option<ClosedEntries>,
         len: u64,
     ) -> Result<(), OperationError> {
-        let old = self.open_period(Some(new.period))?;
-        let open = Summary { clears: new.clears, len, ..old };
-        if self.entries_key(&open) != new.prefix.0 || open.clears == old.clears {
-            return Err(
-                DbaError::Changed { name: self.rows.name().escape_ascii().to_string() }.into()
-            );
-        }
+        let old = self.replaced(new, closed).await?;
         let garbage = Staged::garbage(self.rows.random(), prefix_range(self.entries_key(&old)));
+        let mut batch = garbage.put(Batch::new())?;
+        let revision = old.revision.saturating_add(closed.is_some().into());
+        self.put_summary(Summary { clears: new.clears, len, revision, ..old }, &mut batch)?;
         let state = &mut self.header.state;
-        state
-            .series
-            .iter_mut()
-            .filter(|it| it.open.kind == open.kind)
-            .for_each(|it| it.open = open);
         state.sequence = state.sequence.max(new.sequence);
         state.has_data |= new.has_data;
-        Ok(self.commit(garbage.put(Batch::new())?).await?)
+        Ok(self.commit(batch).await?)
     }
 }

@@ -1,11 +1,16 @@
 //! The replies of a board.
 
+use kvs_core::codec::Bytes;
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::{DbaError, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::league::LeagueHistory;
 use super::{Number, Period, Rules, Score};
+
+/// The maximum size of all displaced data in a reply.
+const DISPLACED_BYTES_MAX: usize = 1 << 20;
 
 /// The state of one period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +32,7 @@ pub struct PeriodInfo {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BoardInfo {
-    /// The declaration.
+    /// The declaration, with all alterations. A league's open period may still have [earlier rules](Self::rules_in).
     pub rules: Rules,
     /// For each declared kind, the open period and then the readable closed ones, newest first.
     pub periods: Vec<PeriodInfo>,
@@ -36,6 +41,21 @@ pub struct BoardInfo {
     /// The [revision](Page::revision) of each of `periods`.
     #[serde(skip)]
     pub revisions: Vec<u64>,
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub league_history: LeagueHistory,
+}
+
+impl BoardInfo {
+    /// Returns the rules with the league as it is or was in a readable period. `kvs::Board::alter` has an example.
+    pub fn rules_in(&self, period: Period) -> Rules {
+        let kind = self.rules.league_kind().filter(|kind| *kind == period.kind());
+        let open = self.periods.iter().find(|it| Some(it.id.kind()) == kind);
+        match open.and_then(|open| self.league_history.at(period.index(open.id.index(0)?)?)) {
+            Some(earlier) => earlier.apply_to(self.rules.clone()),
+            None => self.rules.clone(),
+        }
+    }
 }
 
 /// The result of a submit for one member in one period.
@@ -54,6 +74,40 @@ pub struct Submitted<S = Vec<Number>> {
     pub period: PeriodInfo,
     /// The results in the board's other open periods, in their declared order.
     pub other_periods: Vec<Submitted<S>>,
+    /// The data of the member's previous best score in this period, if `best` has replaced it with other data. A closed period may
+    /// still have the same data. It is `None` below feature level 4, and after the first MiB of such data in a batch.
+    #[serde(skip)]
+    pub displaced: Option<Vec<u8>>,
+}
+
+/// The results of a submit, followed by their displaced data, which the released encoding of [`Submitted`] lacks.
+#[derive(Serialize, Deserialize)]
+pub struct WithDisplaced(Vec<Submitted>, Vec<Option<Bytes>>);
+
+impl WithDisplaced {
+    pub(super) fn new(mut results: Vec<Submitted>) -> Self {
+        let mut bytes = 0;
+        let data = displaced(&mut results).map(|data| {
+            let data = data.take()?;
+            bytes += data.len();
+            (bytes <= DISPLACED_BYTES_MAX).then_some(Bytes(data))
+        });
+        let data = data.collect();
+        Self(results, data)
+    }
+
+    /// Returns the complete results.
+    pub fn into_results(self) -> Vec<Submitted> {
+        let Self(mut results, data) = self;
+        displaced(&mut results).zip(data).for_each(|(slot, data)| *slot = data.map(|it| it.0));
+        results
+    }
+}
+
+fn displaced(results: &mut [Submitted]) -> impl Iterator<Item = &mut Option<Vec<u8>>> {
+    results.iter_mut().flat_map(|Submitted { displaced, other_periods, .. }| {
+        std::iter::once(displaced).chain(other_periods.iter_mut().map(|it| &mut it.displaced))
+    })
 }
 
 /// A member's entry in one period.
@@ -104,10 +158,10 @@ pub struct Updated {
 impl Submitted {
     /// Converts the scores to the application's type.
     pub fn decode<S: Score>(self) -> Result<Submitted<S>> {
-        let Self { is_changed, score, rank_before, rank, period, other_periods } = self;
+        let Self { is_changed, score, rank_before, rank, period, other_periods, displaced } = self;
         let score = score.as_deref().map(typed).transpose()?;
         let other_periods = other_periods.into_iter().map(Self::decode).collect::<Result<_>>()?;
-        Ok(Submitted { is_changed, score, rank_before, rank, period, other_periods })
+        Ok(Submitted { is_changed, score, rank_before, rank, period, other_periods, displaced })
     }
 }
 

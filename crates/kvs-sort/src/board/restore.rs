@@ -45,7 +45,7 @@ impl Board<'_> {
             if let Ok(cohorts) = Cohorts::of(self)
                 && !tiers.is_empty()
             {
-                cohorts.restore_tiers(tiers).await?;
+                cohorts.restore_tiers(Some(period.id), tiers).await?;
             }
             return Ok(false);
         };

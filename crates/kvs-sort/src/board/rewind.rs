@@ -58,6 +58,7 @@ impl Board<'_> {
             }
             if self.has_cohorts(kind) {
                 open.rewinds = open.rewinds.wrapping_add(1);
+                self.league_history_mut().end_at(current);
                 let unapplied = &mut self.extension_mut().unapplied;
                 *unapplied = (*unapplied).min((current, Seat::default()));
             }

@@ -9,8 +9,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::error::quoted;
 use super::extended::Extended;
 use super::{
-    BoardRefusal, COLUMNS_MAX, ColumnType, Cycle, Direction, KEEP_MAX, League, PeriodKind, Start,
-    Ties, calendar,
+    BoardRefusal, COLUMNS_MAX, ColumnType, Cycle, Direction, KEEP_MAX, League, LeagueOptions,
+    Number, PeriodKind, Start, Ties, calendar,
 };
 
 /// The longest column name, in bytes.
@@ -77,7 +77,7 @@ impl FromStr for Column {
     }
 }
 
-/// The declaration of a board. Only `keep` and `limit` can be [altered](super::Alteration) afterwards.
+/// The declaration of a board. Only `keep`, `limit` and the league can be [altered](super::Alteration) afterwards.
 ///
 /// ```
 /// use kvs_sort::board::{Column, Cycle, Rules, Ties};
@@ -108,6 +108,7 @@ pub struct Rules {
     pub limit: Option<u64>,
     /// `None` in place of the default.
     extension: Option<Box<Extension>>,
+    pub(super) league_options: LeagueOptions,
 }
 
 /// The rules that the first format of a board lacks.
@@ -132,6 +133,8 @@ struct Readable {
     limit: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     extension: Option<Box<Extension>>,
+    #[serde(default, skip_serializing_if = "LeagueOptions::is_default")]
+    league_options: LeagueOptions,
 }
 
 impl Serialize for Rules {
@@ -139,8 +142,9 @@ impl Serialize for Rules {
         if serializer.is_human_readable() {
             return Readable::serialize(self, serializer);
         }
-        let Self { columns, ties, periods, zone, keep, limit, extension } = self;
-        let tail = Extended { value: *limit, extension: extension.as_ref() };
+        let Self { columns, ties, periods, zone, keep, limit, extension, league_options } = self;
+        let extension = Extended { value: extension.as_ref(), extension: *league_options };
+        let tail = Extended { value: *limit, extension };
         (columns, ties, periods, zone, keep, tail).serialize(serializer)
     }
 }
@@ -152,7 +156,8 @@ impl<'de> Deserialize<'de> for Rules {
         }
         let (columns, ties, periods, zone, keep, Extended { value: limit, extension }) =
             Deserialize::deserialize(deserializer)?;
-        Ok(Self { columns, ties, periods, zone, keep, limit, extension })
+        let Extended { value: extension, extension: league_options } = extension;
+        Ok(Self { columns, ties, periods, zone, keep, limit, extension, league_options })
     }
 }
 
@@ -174,6 +179,7 @@ impl Rules {
             keep: 10,
             limit: None,
             extension: None,
+            league_options: LeagueOptions::default(),
         }
     }
 
@@ -219,6 +225,20 @@ impl Rules {
     #[must_use]
     pub fn league(self, league: League) -> Self {
         self.extend(|it| it.league = Some(league))
+    }
+
+    /// Sets whether a league's members fall one tier for each period that they don't play. See [`LeagueOptions`].
+    #[must_use]
+    pub fn relegate_inactive(mut self, is_on: bool) -> Self {
+        self.league_options.relegate_inactive = is_on;
+        self
+    }
+
+    /// Sets the value of the first column that a promotion needs. See [`LeagueOptions`].
+    #[must_use]
+    pub fn promote_min(mut self, score: impl Into<Number>) -> Self {
+        self.league_options.promote_min = Some(score.into());
+        self
     }
 
     /// Sends the closings to a feed in the board's database, which many boards may share.
@@ -271,6 +291,11 @@ impl Rules {
         self.extension.as_ref()?.league
     }
 
+    /// Returns the options of the league.
+    pub fn league_options(&self) -> LeagueOptions {
+        self.league_options
+    }
+
     /// Returns the kind of period that has the league's cohorts.
     pub fn league_kind(&self) -> Option<PeriodKind> {
         self.league_rules().map(|_| {
@@ -307,6 +332,8 @@ impl Rules {
             self.periods.push(Cycle::AllTime);
         }
         self.zone = calendar::zone_name(&self.zone)?;
+        self.league_options.promote_min =
+            self.convert(self.league_options.promote_min.as_slice(), 0)?.pop();
         Ok(self)
     }
 
@@ -348,6 +375,9 @@ impl Rules {
         {
             return Some(format!("invalid name for the feed of closings: {}", quoted(feed)));
         }
+        if self.league_rules().is_none() && !self.league_options.is_default() {
+            return Some("promotion and relegation need cohorts".to_owned());
+        }
         self.period_start().problem(&self.kinds()).or_else(|| self.league_rules()?.problem(self))
     }
 }
@@ -371,6 +401,11 @@ impl fmt::Display for Rules {
             write!(f, ", start {}", self.period_start())?;
         }
         self.league_rules().iter().try_for_each(|league| write!(f, ", {league}"))?;
+        let LeagueOptions { relegate_inactive, promote_min } = self.league_options;
+        if relegate_inactive {
+            f.write_str(", relegate inactive")?;
+        }
+        promote_min.iter().try_for_each(|score| write!(f, ", promote min {score}"))?;
         self.shared_feed().iter().try_for_each(|feed| write!(f, ", closings {feed}"))
     }
 }

@@ -115,6 +115,12 @@ impl<'a> Standings<'a> {
         }
     }
 
+    /// Moves a member's entry to another seat.
+    pub(super) fn move_to(&mut self, member: &[u8], record: Record, seat: Seat) {
+        self.vacated.extend(record.seat);
+        self.changed.insert(member.to_vec(), Some(Record { seat: Some(seat), ..record }));
+    }
+
     /// Returns the seats of the changed and removed entries.
     pub(super) fn changed_seats(&self) -> Vec<Seat> {
         self.changed
@@ -138,15 +144,20 @@ impl<'a> Standings<'a> {
     }
 
     /// Adds the changes to `batch`, and returns the new summary. In a league, [`Board::finish`] comes first.
-    pub(super) async fn finish(self, batch: &mut Batch) -> Result<Summary> {
+    pub(super) async fn finish(mut self, batch: &mut Batch) -> Result<Summary> {
         if !self.is_changed() {
             return Ok(self.summary);
         }
+        self.write_rows(batch)?;
+        Ok(Summary { len: self.ranking.finish(batch).await?, ..self.summary })
+    }
+
+    /// Adds the changed member rows and seats to `batch`, which is enough if no sort key has changed.
+    pub(super) fn write_rows(&mut self, batch: &mut Batch) -> Result<()> {
         let seat_key =
             |seat: Seat| [self.seats.as_deref().unwrap_or_default(), &seat.to_be_bytes()].concat();
-        batch
-            .extend(self.vacated.into_iter().map(|seat| Op::Delete { clustering: seat_key(seat) }));
-        for (member, record) in self.changed {
+        batch.extend(self.vacated.drain(..).map(|seat| Op::Delete { clustering: seat_key(seat) }));
+        for (member, record) in std::mem::take(&mut self.changed) {
             let clustering = [&*self.members, &member].concat();
             let Some(Record { key, data, seat }) = record else {
                 batch.push(Op::Delete { clustering });
@@ -161,6 +172,6 @@ impl<'a> Standings<'a> {
             batch.push(Op::Put { clustering, value });
             batch.extend(seat.map(|seat| Op::Put { clustering: seat_key(seat), value: key }));
         }
-        Ok(Summary { len: self.ranking.finish(batch).await?, ..self.summary })
+        Ok(())
     }
 }

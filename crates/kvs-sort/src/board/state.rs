@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::calendar::{CLOCK_MS_MAX, Calendar};
 use super::extended::Extended;
-use super::league::Seat;
+use super::league::{LeagueHistory, Seat};
 use super::{BoardInfo, BoardRefusal, Period, PeriodInfo, PeriodKind, Rules};
 use crate::Leaderboard;
 
@@ -31,8 +31,8 @@ pub(super) struct State {
 /// The state that the first format of a board lacks.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Extension {
-    /// Whether any summary has a revision.
-    pub(super) is_revised: bool,
+    /// Whether any summary has a revision, and the state of feature level 4. An optional `()` is encoded like a `bool`.
+    head: Extended<(), LeagueHistory>,
     /// Earlier values of `keep` and `limit`, which a declaration may still name.
     pub(super) earlier_limits: Vec<(u32, Option<u64>)>,
     /// The oldest readable period of each kind when `keep` last changed. Older ones may be partly deleted.
@@ -214,6 +214,14 @@ impl<'a> Board<'a> {
         &mut self.header.state.tail.extension
     }
 
+    pub(super) fn league_history(&self) -> &LeagueHistory {
+        &self.extension().head.extension
+    }
+
+    pub(super) fn league_history_mut(&mut self) -> &mut LeagueHistory {
+        &mut self.extension_mut().head.extension
+    }
+
     /// Returns the periods that have cohorts, if the board has a league.
     pub(super) fn league_series(&self) -> Option<&Series> {
         self.rules().league_rules()?;
@@ -304,7 +312,9 @@ impl<'a> Board<'a> {
 
     /// Updates a period's summary: in the header if the period is open, and otherwise in `batch`.
     pub(super) fn put_summary(&mut self, period: Summary, batch: &mut Batch) -> Result<()> {
-        self.extension_mut().is_revised |= period.revision > 0;
+        if period.revision > 0 {
+            self.extension_mut().head.value = Some(());
+        }
         match self.header.state.series.iter_mut().find(|it| it.open.id() == period.id()) {
             Some(series) => series.open = period,
             None => batch.push(Op::Put {
@@ -313,6 +323,11 @@ impl<'a> Board<'a> {
             }),
         }
         Ok(())
+    }
+
+    /// Returns the error of a command whose caller has seen an older state.
+    pub(super) fn conflict(&self) -> OperationError {
+        DbaError::Changed { name: self.rows.name().escape_ascii().to_string() }.into()
     }
 
     /// Writes `batch` and the header.
@@ -437,6 +452,7 @@ impl<'a> Board<'a> {
             }
         }
         let closings = self.rules().closings_feed(self.rows.name());
-        Ok(BoardInfo { rules: self.rules().clone(), periods, closings, revisions })
+        let league_history = self.league_history().clone();
+        Ok(BoardInfo { rules: self.rules().clone(), periods, closings, revisions, league_history })
     }
 }

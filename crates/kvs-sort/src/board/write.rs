@@ -22,6 +22,10 @@ pub(super) struct SubmitOptions {
 }
 
 impl SubmitOptions {
+    pub(super) fn ranked(mode: Mode, ranks: RankStyle) -> Self {
+        Self { mode, ranks: Some(ranks), is_partial: false }
+    }
+
     pub(super) fn unranked(mode: Mode) -> Self {
         Self { mode, ranks: None, is_partial: false }
     }
@@ -191,6 +195,7 @@ impl Standings<'_> {
             rank: None,
             period: self.period(),
             other_periods: Vec::new(),
+            displaced: None,
         };
 
         if let Some(stored) = &stored {
@@ -224,6 +229,10 @@ impl Standings<'_> {
             data: data.cloned().unwrap_or_default(),
             seat: stored.as_ref().and_then(|it| it.seat),
         };
+        if mode == Mode::Best {
+            let before = stored.as_ref().map(|it| &it.data);
+            reply.displaced = before.filter(|it| !it.is_empty() && **it != record.data).cloned();
+        }
         self.put(member, stored_key, record);
         if let Some(ranks) = ranks {
             (reply.score, reply.rank) =

@@ -19,7 +19,7 @@ pub use kvs_core::internal::staging::{FENCED, FenceWait};
 pub use kvs_core::internal::{IMPORT_PREFIX, RunRef, RunState, run_of_partition};
 pub use kvs_feed::timeline::{TimelineCommand, redact_marker};
 pub use kvs_sort::board::Query;
-pub use kvs_sort::internal::{Placement, Restored};
+pub use kvs_sort::internal::{LeagueChange, LeagueHistory, Placement, Restored};
 
 pub use reserved::{BACKUP_STATE, CHUNKS_PREFIX, SCRIPTS_PARTITION, USERS, is_script};
 #[cfg(feature = "cluster")]

@@ -1,6 +1,7 @@
 //! Tests of the wire format of commands.
 
 mod level_3;
+mod level_4;
 
 use std::ops::Bound;
 use std::time::Duration;

@@ -60,7 +60,7 @@ where
         Ok(reply)
     }
 
-    /// Replaces the data of a member's entries, and returns their periods. It covers all periods, closed ones too, unless the handle
+    /// Replaces the data of a member's entries, and returns their readable periods. It covers all periods, closed ones too, unless the handle
     /// [names one](Self::period). Scores and ranks stay, and no entry is created. Repeat the call after a failure.
     pub async fn set_data<Q: KeyOf<M> + Sync + ?Sized>(
         &self,
@@ -80,7 +80,7 @@ where
         Ok(found.periods)
     }
 
-    /// Removes a member, its data and its tier from all periods, closed ones too, and returns the periods that had it. Repeat the
+    /// Removes a member, its data and its tier from all periods, closed ones too, and returns the readable ones that had it. Repeat the
     /// call after a failure. [`Boards::erase_all`](super::Boards::erase_all) covers many boards.
     pub async fn erase<Q: KeyOf<M> + Sync + ?Sized>(&self, member: &Q) -> Result<Vec<Period>> {
         let step = BoardCommand::Erase { member: OrderedBytes::new(member)? };
@@ -122,11 +122,32 @@ where
         Ok(found.periods)
     }
 
-    /// Changes `keep` and `limit`, and returns whether they differed. Declaring the earlier rules still succeeds, and changes nothing.
+    /// Changes `keep`, `limit` and the league, and returns whether they differed. Declaring the earlier rules still succeeds, and changes nothing.
     ///
     /// A lower limit removes the last entries of the open periods in steps. If the call fails, the store finishes that in the background.
+    /// A league's open period is played and closed under its current rules.
+    ///
+    /// ```
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # use kvs_sort::board::*;
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(std::sync::Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = kvs_consistency::Executor::local(std::sync::Arc::new(store), Env::system());
+    /// let rules = Rules::default().periods([Cycle::Season]).league(League::new(30).tiers(3).promote(1));
+    /// let board = kvs.board::<String, i64>("xp", &rules).await?;
+    /// board.alter(Alteration::default().tiers(5).relegate_inactive(true)).await?;
+    ///
+    /// let info = board.info().await?.unwrap();
+    /// assert_eq!(info.rules.league_rules().unwrap().tiers, 5);
+    /// assert_eq!(info.rules_in(Period::SEASON), rules);
+    /// # Ok::<(), BoardError>(()) }).unwrap();
+    /// ```
     pub async fn alter(&self, alteration: Alteration) -> Result<bool> {
-        let is_changed = self.run(BoardCommand::Alter(alteration)).await?;
+        let command = match alteration.league {
+            league if league.is_empty() => BoardCommand::Alter(alteration),
+            league => BoardCommand::AlterLeague(Box::new((alteration, league))),
+        };
+        let is_changed = self.run(command).await?;
         if alteration.limit.flatten().is_some() {
             let trimmed = self.entity.cleanup(Command::Board(BoardCommand::Trim)).await;
             trimmed.map_err(|failure| self.error(failure).partly_done())?;

@@ -3,15 +3,15 @@
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::{BoxStream, stream};
 use kvs_sort::board::{
-    BoardCommand, BoardError, Cohort, ENTRIES_MAX, Entry, Page, PeriodInfo, Query, Results, Score,
-    Submission,
+    BoardCommand, BoardError, Cohort, ENTRIES_MAX, Entry, Page, Period, PeriodInfo, Query, Results,
+    Score, Submission,
 };
-use kvs_sort::internal::{LeagueQuery, Restored};
+use kvs_sort::internal::{LeagueHistory, LeagueQuery, Restored};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::submit::encode;
-use super::{Board, Result};
+use super::{Board, Result, if_supported};
 use crate::executor::Paging;
 use crate::registry::{Command, Failure};
 
@@ -122,7 +122,7 @@ where
         })
     }
 
-    /// Streams the members of a league that are above tier 1 and have no readable seat, with their tiers.
+    /// Streams the members of a league whose tiers don't follow from its readable periods, with those tiers.
     pub fn tiers(&self) -> BoxStream<'static, (OrderedBytes, u32), BoardError> {
         let board = self.clone();
         stream::lazy_pages(None, move |after| {
@@ -131,7 +131,7 @@ where
                 let mut page: Vec<(OrderedBytes, u32)> =
                     board.league(LeagueQuery::Tiers { after }).await?;
                 let next = page.last().map(|(member, _)| Some(member.clone()));
-                page.retain(|(_, tier)| *tier > 1);
+                page.retain(|(_, tier)| *tier > 0);
                 Ok((page.into_iter().map(Ok), next))
             })
         })
@@ -150,5 +150,27 @@ where
     /// Restores what [`tiers`](Self::tiers) has returned, after all entries.
     pub async fn restore_tiers(&self, tiers: Vec<(OrderedBytes, u32)>) -> Result<()> {
         self.run(BoardCommand::RestoreTiers { tiers }).await
+    }
+
+    /// Like [`restore_tiers`](Self::restore_tiers), for tiers that were read while `period` was open. They override older seats.
+    pub async fn restore_placements(
+        &self,
+        period: Period,
+        tiers: Vec<(OrderedBytes, u32)>,
+    ) -> Result<()> {
+        let command = BoardCommand::RestorePlacements { period, tiers: tiers.clone() };
+        match if_supported(self.run(command).await)? {
+            Some(()) => Ok(()),
+            None => self.restore_tiers(tiers).await,
+        }
+    }
+
+    /// Restores a league's earlier rules, before all entries.
+    pub async fn restore_history(&self, history: LeagueHistory) -> Result<()> {
+        if history.is_empty() {
+            Ok(())
+        } else {
+            self.run(BoardCommand::RestoreHistory(history)).await
+        }
     }
 }

@@ -1,6 +1,6 @@
-//! Queries on a board with a league.
+//! The cohorts and tiers of a board with a league.
 
-use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
+use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_sort::board::{BoardCommand, CohortView, Results, Score};
 use kvs_sort::internal::LeagueQuery;
 use serde::Serialize;
@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::read::clamped;
 use super::{Board, Result};
+use crate::registry::Failure;
 
 impl<M, S> Board<M, S>
 where
@@ -64,6 +65,43 @@ where
         let page: Results<OrderedBytes> =
             self.league(LeagueQuery::Results { cursor, limit: clamped(n) }).await?;
         Ok(page.decode_with(OrderedBytes::decode)?)
+    }
+
+    /// Puts a member into a tier now, and returns the tier that it had. If the member has already played in the open period, it
+    /// takes the next free seat of the new tier, and keeps its score. Needs feature level 4.
+    ///
+    /// ```
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # use kvs_sort::board::*;
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(std::sync::Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = kvs_consistency::Executor::local(std::sync::Arc::new(store), Env::system());
+    /// let rules = Rules::default().periods([Cycle::Season]).league(League::new(30).tiers(3).promote(1));
+    /// let board = kvs.board::<String, i64>("xp", &rules).await?;
+    /// assert_eq!(board.set_tier("ann", 3).await?, 1);
+    /// board.add("ann", 20).await?;
+    /// assert_eq!(board.cohort("ann").await?.tier, 3);
+    /// assert_eq!(board.set_tiers([("ann".to_owned(), 2), ("bob".to_owned(), 2)]).await?, [3, 1]);
+    /// # Ok::<(), BoardError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// [`Refused`](kvs_sort::board::BoardError::Refused) if the open period has no such tier.
+    pub async fn set_tier<Q: KeyOf<M> + Sync + ?Sized>(
+        &self,
+        member: &Q,
+        tier: u32,
+    ) -> Result<u32> {
+        let tiers = vec![(OrderedBytes(ordered::to_key_of::<M, Q>(member)?), tier)];
+        let mut before: Vec<u32> = self.run(BoardCommand::SetTiers { tiers }).await?;
+        before.pop().ok_or_else(|| self.error(Failure::invalid_command("the call got no reply")))
+    }
+
+    /// Like [`set_tier`](Self::set_tier) for up to 1,000 members, atomically and in order.
+    pub async fn set_tiers(&self, tiers: impl IntoIterator<Item = (M, u32)>) -> Result<Vec<u32>> {
+        let encode = |(member, tier)| Ok((OrderedBytes(ordered::to_key(&member)?), tier));
+        let tiers = tiers.into_iter().map(encode).collect::<Result<_>>()?;
+        self.run(BoardCommand::SetTiers { tiers }).await
     }
 
     pub(super) async fn league<A>(&self, query: LeagueQuery) -> Result<A>

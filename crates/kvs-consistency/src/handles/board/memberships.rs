@@ -29,7 +29,7 @@ const NAMES_MAX: usize = 1_000_000;
 pub struct Membership {
     /// Its name.
     pub board: Vec<u8>,
-    /// The periods with the member's entries. A leaderboard has only all-time. Empty if a league knows only the member's tier.
+    /// The readable periods with the member's entries. A leaderboard has only all-time. Empty if a league knows only the member's tier.
     pub periods: Vec<Period>,
 }
 

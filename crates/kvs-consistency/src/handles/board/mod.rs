@@ -15,10 +15,12 @@ use kvs_core::Value;
 use kvs_core::codec::Json;
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+use kvs_core::entity::operation::Operation;
 use kvs_sort::board::{
     BoardCommand, BoardError, BoardInfo, BoardRefusal, Closing, Column, Number, Period, PeriodInfo,
     RankStyle, Rules, Score, TYPE, closings_feed,
 };
+use kvs_sort::internal::{LeagueHistory, LeagueQuery};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -26,7 +28,7 @@ use super::Feed;
 use super::macros::handle;
 use crate::executor::{Entity, Executor};
 use crate::outbox;
-use crate::registry::{Command, DataType, Failure};
+use crate::registry::{Command, DataType, Failure, may_be_unsupported};
 pub use many::{BoardUpdate, Boards};
 pub use memberships::{Membership, Memberships};
 pub use submit::Submit;
@@ -136,15 +138,23 @@ where
     pub async fn info(&self) -> Result<Option<BoardInfo>> {
         let info: Result<(Vec<u64>, BoardInfo)> =
             self.query(|is_after_roll| BoardCommand::Describe { is_after_roll }).await;
-        match info {
-            Err(BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => Ok(None),
-            // The owner reports the stored name of the feed.
-            info => info.map(|(revisions, mut info)| {
-                info.revisions = revisions;
-                info.closings = info.rules.closings_feed(self.entity.name());
-                Some(info)
-            }),
+        let (revisions, mut info) = match info {
+            Err(BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => return Ok(None),
+            info => info?,
+        };
+        info.revisions = revisions;
+        // The owner reports the stored name of the feed.
+        info.closings = info.rules.closings_feed(self.entity.name());
+        if info.rules.league_rules().is_some() {
+            let query = BoardCommand::League {
+                period: None,
+                query: LeagueQuery::History,
+                is_after_roll: true,
+            };
+            let history = if_supported(self.run::<Option<LeagueHistory>>(query).await)?;
+            info.league_history = history.flatten().unwrap_or_default();
         }
+        Ok(Some(info))
     }
 
     /// Removes a member and its data from all open periods. Returns whether any of them had the member.
@@ -234,13 +244,17 @@ where
         Ok(self.entity.lifetime(Some(TYPE)).await?)
     }
 
-    async fn run<A: Value>(&self, command: BoardCommand) -> Result<A> {
+    pub(super) async fn run<A: Value>(&self, command: BoardCommand) -> Result<A> {
         let entity = self.entity.clone().of_members::<M>();
-        entity.run(Command::Board(command)).await.map_err(|failure| self.error(failure))
+        let since = command.since();
+        entity
+            .run(Command::Board(command))
+            .await
+            .map_err(|failure| self.error(failure.explained(since)))
     }
 
     /// Returns a handle without the command id and the idempotency key, for the later steps of a call.
-    fn without_command(&self) -> Self {
+    pub(super) fn without_command(&self) -> Self {
         Self { entity: self.entity.without_command(), ..self.clone() }
     }
 
@@ -281,5 +295,13 @@ where
             name: String::from_utf8_lossy(self.entity.name()).into_owned(),
             reason,
         }
+    }
+}
+
+/// Returns `None` if a command of feature level 4 may have failed because the ring is below that level.
+fn if_supported<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(BoardError::Dba(error)) if may_be_unsupported(&error) => Ok(None),
+        result => result.map(Some),
     }
 }

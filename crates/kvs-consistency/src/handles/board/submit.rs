@@ -1,12 +1,16 @@
 //! Submitting scores to a declared board.
 
 use futures_util::future::BoxFuture;
+use kvs_core::DbaError;
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
-use kvs_sort::board::{BoardCommand, Mode, PeriodInfo, Score, Submission, Submitted, Updated};
+use kvs_sort::board::{
+    BoardCommand, BoardError, Mode, PeriodInfo, Score, Submission, Submitted, Updated,
+};
+use kvs_sort::internal::WithDisplaced;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Board, Result};
+use super::{Board, Result, if_supported};
 use crate::registry::{Command, Failure};
 
 /// One member's submit. Await it to send it; see [`Board`] for an example.
@@ -58,7 +62,8 @@ where
         self.submit(Mode::Add, member, increments)
     }
 
-    /// Replaces a member's score if the new one, as a whole, ranks ahead of it. Each period decides separately.
+    /// Replaces a member's score if the new one, as a whole, ranks ahead of it. Each period decides separately, and
+    /// reports the data that the new score has [displaced](Submitted::displaced).
     pub fn best<Q: KeyOf<M> + ?Sized>(&self, member: &Q, score: S) -> Submit<'_, M, S> {
         self.submit(Mode::Best, member, score)
     }
@@ -116,8 +121,14 @@ where
         submissions: Vec<Submission<OrderedBytes>>,
     ) -> Result<Vec<Submitted<S>>> {
         let (period, ranks) = (self.period, self.ranks);
-        let replies: Vec<Submitted> =
-            self.write(BoardCommand::Submit { period, mode, ranks, submissions }).await?;
+        let may_displace = mode == Mode::Best && submissions.iter().any(|it| it.data.is_some());
+        let replies: Vec<Submitted> = if may_displace
+            && let Some(replies) = Box::pin(self.send_best(submissions.clone())).await?
+        {
+            replies
+        } else {
+            self.write(BoardCommand::Submit { period, mode, ranks, submissions }).await?
+        };
         if let Some(reply) = replies.first().filter(|_| self.executor.router().is_transaction()) {
             self.confirm_periods(
                 reply.other_periods.iter().chain([reply]).map(|it| it.period).collect(),
@@ -125,6 +136,19 @@ where
             .await?;
         }
         replies.into_iter().map(|reply| Ok(reply.decode()?)).collect()
+    }
+
+    /// Submits with the command that returns displaced data. Returns `None` if the older command is needed.
+    async fn send_best(
+        &self,
+        submissions: Vec<Submission<OrderedBytes>>,
+    ) -> Result<Option<Vec<Submitted>>> {
+        let (period, ranks) = (self.period, self.ranks);
+        match self.write(BoardCommand::SubmitBest { period, ranks, submissions }).await {
+            // The first attempt may have run before the feature level was raised.
+            Err(BoardError::Dba(DbaError::CommandReused { .. })) => Ok(None),
+            reply => if_supported(reply.map(WithDisplaced::into_results)),
+        }
     }
 
     /// Makes the transaction conflict if it would commit a submit in other periods than these.

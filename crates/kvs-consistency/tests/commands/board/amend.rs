@@ -226,3 +226,18 @@ async fn a_lowered_limit_trims_only_open_periods_even_if_the_call_is_interrupted
         assert_eq!(board.add("5", 1).await.unwrap().score, Some(1));
     }
 }
+
+#[tokio::test]
+async fn replies_name_only_readable_periods() {
+    let f = Fixture::new();
+    let board = f.declare(Rules::default().periods([Cycle::Daily]).keep(1)).await;
+    board.add("ann", 1).await.unwrap();
+    f.set_clock(super::FRIDAY + super::DAY);
+    let readable = [board.add("ann", 1).await.unwrap().period.id];
+    f.set_clock(super::FRIDAY + 2 * super::DAY);
+
+    let found = f.kvs.boards::<String, i64>().memberships("b", "ann").await.unwrap();
+    assert_eq!(found.boards[0].periods, readable);
+    assert_eq!(board.set_data("ann", "Ann").await.unwrap(), readable);
+    assert_eq!(board.erase("ann").await.unwrap(), readable);
+}

@@ -8,11 +8,9 @@ use kvs_sort::board::{
     Alteration, Cohort, Correction, Cycle, League, Mode, Movement, Period, Rules,
 };
 
-use super::{DAY, FRIDAY, Fixture, refusal};
+use super::{DAY, FRIDAY, Fixture, assert_refused, refusal};
 
 const MEMBERS: u64 = 12;
-const SEATS: u32 = 3;
-const TIERS: u32 = 3;
 
 struct Row {
     member: u64,
@@ -33,6 +31,7 @@ fn table(cohort: &Cohort<u64, i64>) -> ((u32, u64), Table) {
 /// One period.
 #[derive(Default)]
 struct Round {
+    rules: Rules,
     /// Best first.
     rows: Vec<Row>,
     /// The number of taken seats in each tier.
@@ -49,23 +48,39 @@ impl Round {
         self.position(member).map(|at| self.rows.remove(at))
     }
 
+    fn league(&self) -> League {
+        self.rules.league_rules().unwrap()
+    }
+
+    fn take_seat(&mut self, tier: u32) -> (u32, u64) {
+        *self.taken.entry(tier).or_default() += 1;
+        (tier, self.taken[&tier].div_ceil(self.league().cohort.into()))
+    }
+
     fn add(&mut self, member: u64, tier: u32, points: i64) {
-        let row = self.remove(member).unwrap_or_else(|| {
-            let taken = self.taken.entry(tier).or_default();
-            *taken += 1;
-            Row { member, cohort: (tier, taken.div_ceil(SEATS.into())), score: 0, final_move: None }
+        let row = self.remove(member).unwrap_or_else(|| Row {
+            member,
+            cohort: self.take_seat(tier),
+            score: 0,
+            final_move: None,
         });
         self.rows.push(Row { score: row.score + points, ..row });
         self.rows.sort_by_key(|row| -row.score);
     }
 
     fn tables(&self) -> BTreeMap<(u32, u64), Table> {
+        let League { cohort, tiers, promote, relegate, .. } = self.league();
+        let minimum = self.rules.league_options().promote_min.map_or(f64::MIN, |it| it.to_f64());
         let mut tables = BTreeMap::<_, Table>::new();
         for row in &self.rows {
             let table = tables.entry(row.cohort).or_default();
             let movement = match (table.len() as u32 + 1, row.cohort.0) {
-                (1, ..TIERS) => Movement::Up,
-                (SEATS, 2..) => Movement::Down,
+                (place, tier)
+                    if place <= promote && tier < tiers && row.score as f64 >= minimum =>
+                {
+                    Movement::Up
+                }
+                (place, 2..) if place + relegate > cohort => Movement::Down,
                 _ => Movement::Stay,
             };
             table.push((row.member, row.score, row.final_move.unwrap_or(movement)));
@@ -74,6 +89,11 @@ impl Round {
     }
 
     fn close(&mut self, tiers: &mut [u32]) {
+        for (member, tier) in (0..).zip(&mut *tiers) {
+            let falls =
+                self.rules.league_options().relegate_inactive && self.position(member).is_none();
+            *tier -= u32::from(falls && *tier > 1);
+        }
         for (member, _, movement) in self.tables().into_values().flatten() {
             let at = self.position(member).unwrap();
             self.rows[at].final_move = Some(movement);
@@ -91,7 +111,7 @@ impl Round {
                 (page.revision, page.period.members),
                 (self.revision, self.rows.len() as u64)
             );
-            assert!(page.cohorts.len() <= (page_size / SEATS as usize).max(1));
+            assert!(page.cohorts.len() <= (page_size / self.league().cohort as usize).max(1));
             for entry in page.cohorts.iter().flat_map(|it| &it.entries) {
                 assert_eq!(entry.global_rank, self.position(entry.member).map(|at| at as u64 + 1));
             }
@@ -118,16 +138,18 @@ impl Round {
 async fn run(seed: u64, cycle: Cycle) {
     let (f, random) = (Fixture::new(), SeededRandom::new(seed));
     let below = |n: u64| random.next_u64() % n;
-    let league = League::new(SEATS).tiers(TIERS).promote(1).relegate(1);
-    let rules = Rules::default().periods([cycle]).keep(2).league(league);
+    let league =
+        [League::new(3).tiers(3).promote(1).relegate(1), League::new(3)][seed as usize % 2];
+    let declared = Rules::default().periods([cycle]).keep(2).league(league);
+    let mut rules = declared.clone();
     let board = f.kvs.board::<u64, i64>("b", &rules).await.unwrap();
     let period = |ago: usize| Period::open(cycle).ago(ago as u32);
 
     // The readable periods, newest first.
-    let mut rounds = vec![Round::default()];
+    let mut rounds = vec![Round { rules: rules.clone(), ..Round::default() }];
     let (mut tiers, mut keep, mut closed) = ([1_u32; MEMBERS as usize], 2_u32, 0_u64);
-    for step in 0..200 {
-        let (call, member, ago) = (below(24), below(MEMBERS), below(rounds.len() as u64) as usize);
+    for step in 0..300 {
+        let (call, member, ago) = (below(31), below(MEMBERS), below(rounds.len() as u64) as usize);
         println!("seed {seed}, step {step}: call {call}, member {member}, {}", period(ago));
         match call {
             0..4 => {
@@ -138,7 +160,7 @@ async fn run(seed: u64, cycle: Cycle) {
                         board.close_season().await.unwrap();
                     }
                     rounds[0].close(&mut tiers);
-                    rounds.insert(0, Round::default());
+                    rounds.insert(0, Round { rules: rules.clone(), ..Round::default() });
                 }
             }
             4..8 => {
@@ -159,7 +181,7 @@ async fn run(seed: u64, cycle: Cycle) {
             }
             10 if !rounds[0].rows.is_empty() => {
                 board.clear().await.unwrap();
-                rounds[0] = Round { revision: rounds[0].revision, ..Round::default() };
+                (rounds[0].rows, rounds[0].taken) = Default::default();
             }
             11 => {
                 board.erase(&member).await.unwrap();
@@ -173,6 +195,46 @@ async fn run(seed: u64, cycle: Cycle) {
                 board.alter(Alteration::default().keep(keep)).await.unwrap();
             }
             13 | 14 => f.walk().await,
+            15..19 => {
+                let (round, tier) = (&mut rounds[0], 1 + below(8) as u32);
+                let reply = board.set_tier(&member, tier).await;
+                if tier > round.league().tiers {
+                    assert_refused(reply, "has no tier");
+                    continue;
+                }
+                let before = std::mem::replace(&mut tiers[member as usize], tier);
+                assert_eq!(reply.unwrap(), before);
+                if let Some(at) = round.position(member).filter(|_| tier != before) {
+                    round.rows[at].cohort = round.take_seat(tier);
+                }
+            }
+            19 => {
+                let [cohort, tiers, promote, relegate] =
+                    [3, rounds[0].league().tiers + 1, 1, 0].map(|least| least + below(2) as u32);
+                let (falls, minimum) = (below(2) == 0, (below(2) == 0).then_some(3.into()));
+                let change = Alteration::default()
+                    .cohort(cohort)
+                    .tiers(tiers)
+                    .promote(promote)
+                    .relegate(relegate);
+                board.alter(change.relegate_inactive(falls).promote_min(minimum)).await.unwrap();
+                let league = League::new(cohort).tiers(tiers).promote(promote).relegate(relegate);
+                rules = declared.clone().league(league).relegate_inactive(falls);
+                rules = minimum.into_iter().fold(rules, Rules::promote_min);
+                assert!(!board.declare(&declared).await.unwrap());
+            }
+            20 | 21 if ago > 0 => {
+                let (round, mut new) =
+                    (&mut rounds[ago], board.period(period(ago)).replacement().await.unwrap());
+                round.rows.retain(|_| below(4) > 0);
+                for row in &mut round.rows {
+                    row.score = below(5) as i64;
+                    new.add((row.member, row.score).into()).await.unwrap();
+                }
+                assert_eq!(new.finish().await.unwrap(), round.rows.len() as u64);
+                round.rows.sort_by_key(|row| -row.score);
+                round.revision += 1;
+            }
             _ => {
                 let scores: Vec<_> =
                     (0..=below(9)).map(|_| (below(MEMBERS), 1 + below(3) as i64)).collect();
@@ -183,7 +245,11 @@ async fn run(seed: u64, cycle: Cycle) {
             }
         }
         rounds.truncate(keep as usize + 1);
-        assert_eq!(board.info().await.unwrap().unwrap().periods.len(), rounds.len());
+        let info = board.info().await.unwrap().unwrap();
+        assert_eq!(info.periods.len(), rounds.len());
+        for (ago, round) in rounds.iter().enumerate() {
+            assert_eq!(info.rules_in(period(ago)), round.rules.clone().keep(keep));
+        }
         for ago in [0, ago.min(rounds.len() - 1)] {
             let board = board.period(period(ago));
             rounds[ago].assert_results(&board, below(10) as usize).await;
@@ -196,7 +262,7 @@ async fn run(seed: u64, cycle: Cycle) {
 
 #[tokio::test]
 async fn cohorts_and_tiers_equal_those_of_an_eager_model() {
-    for seed in 0..2 {
+    for seed in 0..std::env::var("N").map_or(2, |it| it.parse().unwrap()) {
         run(seed, Cycle::Daily).await;
         run(seed + 100, Cycle::Season).await;
     }

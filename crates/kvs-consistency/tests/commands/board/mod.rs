@@ -1,11 +1,13 @@
 //! Declared boards.
 
 mod amend;
+mod displaced;
 mod league_model;
 mod leagues;
 mod many;
 mod model;
 mod periods;
+mod replace;
 mod rewind;
 mod rules;
 
@@ -231,6 +233,28 @@ async fn the_stored_format_of_level_3_is_pinned() {
     f.assert_rows(&[
         format!("{header} 02 {league} 01 01 03 040300000500 02 01 02 00 01 020a000100 010402 0200"),
         format!("{tier} = 0101 02 01"),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn the_stored_format_of_level_4_is_pinned() {
+    let f = Fixture::with_random(Arc::new(Zeros));
+    f.set_clock(5);
+    let rules = Rules::new([Column::int("p")]).periods([Cycle::Season]);
+    let rules = rules.league(League::new(4).tiers(2).promote(1));
+    let board = f.kvs.board::<u8, i64>("b", &rules).await.unwrap();
+    board.set_tier(&7_u8, 2).await.unwrap();
+    board
+        .alter(Alteration::default().relegate_inactive(true).promote_min(Some(3.into())))
+        .await
+        .unwrap();
+
+    let header = "= 0105 7479706564 0008 0100027538010208 0105626f617264 0101 00 00 01 0170 00 00 00 0104 03555443";
+    let (league, earlier) = ("02 00 02 01 00 0000000000 0104020100 00 01 010006", "04020100 00 00");
+    f.assert_rows(&[
+        format!("{header} 0a {league} 01 01 01 040100000500 01 00 02 00 02 00 01 01 {earlier} 01 {earlier} 00 00 0000"),
+        "81 0000000000000000 10 07 = 0101 8280808010 01".to_owned(),
     ])
     .await;
 }

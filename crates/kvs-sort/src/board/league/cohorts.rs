@@ -6,7 +6,7 @@ use kvs_core::entity::lifecycle::scan;
 use kvs_core::entity::operation::OperationError;
 use kvs_core::{Batch, Op, Result, Value};
 
-use super::{League, Seat};
+use super::{League, LeagueRules, Seat};
 use crate::board::standings::{SEATS, Standings};
 use crate::board::state::{Board, Series, Summary};
 use crate::board::{BoardRefusal, Movement};
@@ -19,7 +19,8 @@ const TAKEN: u8 = 0x04;
 /// A board's league, as one command sees it. Writes are buffered until [`finish`](Self::finish), and a query discards them.
 pub(in crate::board) struct Cohorts<'a> {
     pub(super) board: &'a Board<'a>,
-    pub(super) league: League,
+    /// The rules of future periods.
+    pub(super) latest: LeagueRules,
     pub(super) series: &'a Series,
     written: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
 }
@@ -60,9 +61,17 @@ impl From<NoLeague> for OperationError {
 
 impl<'a> Cohorts<'a> {
     pub(in crate::board) fn of(board: &'a Board<'a>) -> Result<Self, NoLeague> {
-        let (league, series) =
-            board.rules().league_rules().zip(board.league_series()).ok_or(NoLeague)?;
-        Ok(Self { board, league, series, written: BTreeMap::new() })
+        let (latest, series) =
+            LeagueRules::of(board.rules()).zip(board.league_series()).ok_or(NoLeague)?;
+        Ok(Self { board, latest, series, written: BTreeMap::new() })
+    }
+
+    pub(super) fn rules_in(&self, period: &Summary) -> LeagueRules {
+        self.board.league_history().at(period.index).unwrap_or(self.latest)
+    }
+
+    pub(super) fn league_in(&self, period: &Summary) -> League {
+        self.rules_in(period).league
     }
 
     async fn prepare(&mut self, standings: &mut Standings<'_>) -> Result<(), OperationError> {
@@ -88,27 +97,28 @@ impl<'a> Cohorts<'a> {
                 ))
                 .into());
             }
-            let tier = self.tier(&member).await?;
-            let key = self.taken_key(&period, tier);
-            let taken: u64 = self.get(&key).await?.unwrap_or(0);
-            self.put(key, &(taken + 1))?;
-            self.put_tier(&member, tier, period.index)?;
-            standings.seat(&member, Seat::new(tier, taken));
+            let tier = self.enter_open_period(&member).await?;
+            standings.seat(&member, self.take_seat(tier).await?);
         }
         Ok(())
     }
 
+    /// Takes the next free seat of a tier in the open period.
+    pub(super) async fn take_seat(&mut self, tier: u32) -> Result<Seat> {
+        let key = self.taken_key(&self.series.open, tier);
+        let taken: u64 = self.get(&key).await?.unwrap_or(0);
+        self.put(key, &(taken + 1))?;
+        Ok(Seat::new(tier, taken))
+    }
+
     /// Returns the move of a seat in a closed period, and stores those of its cohort.
     pub(super) async fn final_move(&mut self, period: &Summary, seat: Seat) -> Result<Movement> {
-        let (first, offset) = self.league.locate(seat);
+        let (first, offset) = self.league_in(period).locate(seat);
         let key = self.moves_key(period, first);
         let moves = match self.get::<Vec<Movement>>(&key).await? {
             Some(moves) => moves,
             None => {
-                let mut moves = Vec::new();
-                for place in self.table(period, first).await? {
-                    set_move(&mut moves, self.league.locate(place.seat).1, place.movement);
-                }
+                let moves = moves_of(self.league_in(period), &self.table(period, first).await?);
                 self.put(key, &moves)?;
                 moves
             }
@@ -118,17 +128,21 @@ impl<'a> Cohorts<'a> {
 
     /// Returns the occupied seats of the cohort that starts at `first`, best first.
     pub(super) async fn table(&self, period: &Summary, first: Seat) -> Result<Vec<Place>> {
-        let mut places = self
-            .seats(period, first..self.league.end_of(first), self.league.cohort as usize)
-            .await?;
+        let LeagueRules { league, options } = self.rules_in(period);
+        // Without a minimum this is empty, so every entry reaches it.
+        let minimum = self.board.rules().encode(options.promote_min.as_slice())?;
+        let mut places =
+            self.seats(period, first..league.end_of(first), league.cohort as usize).await?;
         places.sort_unstable_by(|one, other| one.key.cmp(&other.key));
         let stored: Option<Vec<Movement>> = self.get(&self.moves_key(period, first)).await?;
         for (place, rank) in places.iter_mut().zip(1..) {
             place.movement = match &stored {
-                Some(moves) => {
-                    moves.get(self.league.locate(place.seat).1).copied().unwrap_or_default()
-                }
-                None => self.league.movement(first.tier(), rank),
+                Some(moves) => moves.get(league.locate(place.seat).1).copied().unwrap_or_default(),
+                None => league.movement(
+                    first.tier(),
+                    rank,
+                    place.key.iter().take(minimum.len()).le(&minimum),
+                ),
             };
         }
         Ok(places)
@@ -140,7 +154,7 @@ impl<'a> Cohorts<'a> {
             .seats(period, from..Seat(u64::MAX), 1)
             .await?
             .first()
-            .map(|it| self.league.locate(it.seat).0))
+            .map(|it| self.league_in(period).locate(it.seat).0))
     }
 
     /// Returns the first `n` occupied seats in a range, without their moves.
@@ -165,7 +179,7 @@ impl<'a> Cohorts<'a> {
         Ok(places)
     }
 
-    fn key(&self, period: &Summary, tag: u8, rest: &[u8]) -> Vec<u8> {
+    pub(super) fn key(&self, period: &Summary, tag: u8, rest: &[u8]) -> Vec<u8> {
         [&self.board.entries_key(period), &[tag][..], rest].concat()
     }
 
@@ -199,6 +213,13 @@ impl<'a> Cohorts<'a> {
             None => Op::Delete { clustering },
         }));
     }
+}
+
+/// Returns the moves of a cohort, by seat.
+pub(super) fn moves_of(league: League, table: &[Place]) -> Vec<Movement> {
+    let mut moves = Vec::new();
+    table.iter().for_each(|it| set_move(&mut moves, league.locate(it.seat).1, it.movement));
+    moves
 }
 
 /// Sets the move of the seat at `offset` in a cohort's list.

@@ -27,9 +27,11 @@ pub enum LeagueQuery {
     Result { member: OrderedBytes },
     /// Returns [`Results`], by default of the last closed period.
     Results { cursor: u64, limit: u32 },
-    /// Returns the next members that have a tier row, with their current tiers. That is 0 for a member whose last seat is in a
-    /// readable period. The last page is empty.
+    /// Returns the next members that have a tier row, with their current tiers. That is 0 for a member whose tier follows from
+    /// the readable periods. The last page is empty.
     Tiers { after: Option<OrderedBytes> },
+    /// Returns the [`LeagueHistory`](super::LeagueHistory).
+    History,
 }
 
 impl Cohorts<'_> {
@@ -75,6 +77,7 @@ impl Cohorts<'_> {
                 Output::new(Some(self.results(&or_ago(1).await?, Seat(cursor), limit).await?))
             }
             LeagueQuery::Tiers { after } => Output::new(Some(self.tiers(after).await?)),
+            LeagueQuery::History => Output::new(Some(board.league_history().clone())),
         })
     }
 
@@ -87,7 +90,7 @@ impl Cohorts<'_> {
         let (tier, cohort) = match standings.get(&member.0).await?.and_then(|it| it.seat) {
             Some(seat) => (
                 seat.tier(),
-                Some(self.cohort(&standings, self.league.locate(seat).0, false).await?),
+                Some(self.cohort(&standings, self.league_in(period).locate(seat).0, false).await?),
             ),
             None => (self.tier(&member.0).await?, None),
         };
@@ -112,11 +115,12 @@ impl Cohorts<'_> {
         limit: u32,
     ) -> Result<Results<OrderedBytes>> {
         let (standings, mut cohorts) = (Standings::new(self.board, period), Vec::new());
-        let count = (limit / self.league.cohort.max(1)).max(1) as usize;
+        let league = self.league_in(period);
+        let count = (limit / league.cohort.max(1)).max(1) as usize;
         let mut next = self.next_cohort(period, from).await?;
         while let Some(first) = next.filter(|_| cohorts.len() < count) {
             cohorts.push(self.cohort(&standings, first, true).await?);
-            next = self.next_cohort(period, self.league.end_of(first)).await?;
+            next = self.next_cohort(period, league.end_of(first)).await?;
         }
         Ok(Results {
             period: standings.period(),
@@ -153,7 +157,8 @@ impl Cohorts<'_> {
         }
         Ok(Cohort {
             tier: first.tier(),
-            number: first.number() / u64::from(self.league.cohort.max(1)) + 1,
+            number: first.number() / u64::from(self.league_in(&standings.summary).cohort.max(1))
+                + 1,
             entries,
         })
     }
@@ -169,15 +174,24 @@ impl Cohorts<'_> {
         let members: Vec<_> =
             page.rows().filter_map(|row| row.clustering.get(prefix.len()..)).collect();
         for member in members {
-            let is_readable = self
-                .last_seat(member)
-                .await?
-                .is_ok_and(|(period, _)| period.index >= self.board.first_retained(self.series));
             tiers.push((
                 OrderedBytes(member.to_vec()),
-                if is_readable { 0 } else { self.tier(member).await? },
+                self.exported_tier(member).await?.unwrap_or(0),
             ));
         }
         Ok(tiers)
+    }
+
+    /// Returns the member's tier, unless it follows from the readable periods.
+    async fn exported_tier(&mut self, member: &[u8]) -> Result<Option<u32>> {
+        let Some(row) = self.tier_row(member).await? else { return Ok(None) };
+        let (first, open) = (self.board.first_retained(self.series), self.series.open.index);
+        let is_placed = row.placed_in > first;
+        // An entry of the open period may still be removed, and the placement must outlast that.
+        let decides = |index| index >= first && !(is_placed && index == open);
+        if self.last_seat(member, row).await?.is_some_and(|(period, _)| decides(period.index)) {
+            return Ok(None);
+        }
+        Ok(Some(self.tier(member).await?).filter(|tier| *tier > 1 || is_placed))
     }
 }

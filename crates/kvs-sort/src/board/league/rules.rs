@@ -5,10 +5,10 @@ use std::fmt;
 use kvs_core::{DbaError, Result};
 use serde::{Deserialize, Serialize};
 
-use crate::board::{Movement, Rules};
+use crate::board::{Movement, Number, Rules};
 
 const SIZE_MAX: u32 = 1_000;
-const TIERS_MAX: u32 = 100;
+pub(super) const TIERS_MAX: u32 = 100;
 /// The width of a seat's number within its tier.
 pub(super) const NUMBER_BITS: u32 = 40;
 
@@ -68,7 +68,7 @@ impl League {
             format!(
                 "{promote} promotions and {relegate} relegations exceed the {cohort} seats of a cohort"
             )
-        } else if tiers == 1 && moves > 0 {
+        } else if tiers == 1 && (moves > 0 || !rules.league_options().is_default()) {
             "promotion and relegation need at least 2 tiers".to_owned()
         } else if tiers > 1 && (promote == 0 || !rules.has_closings()) {
             "tiers need at least 1 promotion, and a period that closes".to_owned()
@@ -82,8 +82,8 @@ impl League {
     }
 
     /// Returns where a place leads. The best place is 1.
-    pub(super) fn movement(self, tier: u32, place: u32) -> Movement {
-        if place <= self.promote && tier < self.tiers {
+    pub(super) fn movement(self, tier: u32, place: u32, has_minimum: bool) -> Movement {
+        if has_minimum && place <= self.promote && tier < self.tiers {
             Movement::Up
         } else if place > self.cohort.saturating_sub(self.relegate) && tier > 1 {
             Movement::Down
@@ -108,6 +108,51 @@ impl fmt::Display for League {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { cohort, tiers, promote, relegate } = self;
         write!(f, "cohort {cohort}, tiers {tiers}, promote {promote}, relegate {relegate}")
+    }
+}
+
+/// What a league demands of its members, besides their places. Both options need feature level 4.
+///
+/// ```
+/// use kvs_sort::board::{Cycle, League, Rules};
+///
+/// let rules = Rules::default().periods([Cycle::Weekly]).league(League::new(30).tiers(10).promote(7));
+/// let rules = rules.relegate_inactive(true).promote_min(100);
+/// assert_eq!(rules.league_options().promote_min, Some(100.into()));
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LeagueOptions {
+    /// Whether a member falls one tier for each period that closes without its entry.
+    pub relegate_inactive: bool,
+    /// The worst value of the first column that can earn a promotion. For a low-first column, that is the highest.
+    pub promote_min: Option<Number>,
+}
+
+/// A board refuses a minimum that is NaN.
+impl Eq for LeagueOptions {}
+
+impl LeagueOptions {
+    pub(in crate::board) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// The part of a board's rules that may change from one period to the next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::board) struct LeagueRules {
+    pub(in crate::board) league: League,
+    pub(in crate::board) options: LeagueOptions,
+}
+
+impl LeagueRules {
+    pub(in crate::board) fn of(rules: &Rules) -> Option<Self> {
+        Some(Self { league: rules.league_rules()?, options: rules.league_options() })
+    }
+
+    pub(in crate::board) fn apply_to(self, mut rules: Rules) -> Rules {
+        rules.league_options = self.options;
+        rules.league(self.league)
     }
 }
 

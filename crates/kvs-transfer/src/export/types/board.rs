@@ -6,7 +6,7 @@
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::board::{self, Column, ColumnType, Mode, Number, Period, PeriodInfo, Rules, Submission};
-use kvs::internal::{Placement, Restored};
+use kvs::internal::{LeagueHistory, Placement, Restored};
 use kvs::{Board, BoardError, BoxStream, Kvs, OrderedBytes};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::board::{Score, parse};
@@ -36,6 +36,8 @@ struct Declaration {
     periods: Vec<PeriodInfo>,
     /// The revision of each period, unless all are 0.
     revisions: Vec<u64>,
+    /// The earlier rules of a league that was altered.
+    league_history: LeagueHistory,
 }
 
 /// Returns the field for a column. No column has `:` in its name.
@@ -59,19 +61,24 @@ impl DataType for Boards {
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {
         let board: Board<OrderedBytes> = kvs.existing_board(&*selection.name);
         let values = Values::of(kvs, &selection.name).await?;
-        let info = board.info().await?.ok_or_else(|| super::nothing_named(&selection.name))?;
+        let mut info = board.info().await?.ok_or_else(|| super::nothing_named(&selection.name))?;
         let (selected, periods) = match selection.period {
-            Some(period) => (vec![board.period(period).top(0).await?.period], None),
+            Some(period) => {
+                let period = board.period(period).top(0).await?.period;
+                info.rules = info.rules_in(period.id);
+                (vec![period], None)
+            }
             None => (info.periods.clone(), Some(info.periods)),
         };
         let revisions =
             Some(info.revisions).filter(|all| periods.is_some() && all.iter().any(|it| *it > 0));
+        let history = Some(info.league_history).filter(|it| periods.is_some() && !it.is_empty());
         let league = info.rules.league_kind();
         let fields: Vec<_> = info.rules.columns.iter().map(field).collect();
         let columns = ["rank", "member"].map(String::from).into_iter().chain(fields.clone());
         let has_periods = selected.len() > 1;
         let declaration = values.declaration(
-            json!({ "rules": info.rules, "periods": periods, "revisions": revisions }),
+            json!({ "rules": info.rules, "periods": periods, "revisions": revisions, "league_history": history }),
         );
         let tiers = stream::iter(league.and(periods).map(|_| board.tiers()))
             .flatten()
@@ -109,7 +116,7 @@ impl DataType for Boards {
         let values = Values::for_import(job).await?;
         let entities = values.entities(job);
         let board: Board<OrderedBytes> = entities.existing_board(&*job.name);
-        let Declaration { rules, periods, revisions } = job.declaration()?;
+        let Declaration { rules, periods, revisions, league_history } = job.declaration()?;
         if job.options.replace && periods.len() > 1 {
             return Err(job.input.refused("the option `replace` takes the export of one period"));
         }
@@ -150,6 +157,7 @@ impl DataType for Boards {
             values,
             rules,
             revisions,
+            league_history,
             periods,
             is_restore,
             mode,
@@ -236,6 +244,7 @@ struct Entries {
     /// The periods in the export.
     periods: Vec<PeriodInfo>,
     revisions: Vec<u64>,
+    league_history: LeagueHistory,
     is_restore: bool,
     mode: Mode,
     member: String,
@@ -348,6 +357,7 @@ impl Importer for Entries {
         for (period, revision) in self.periods.iter().zip(&self.revisions) {
             self.board.restore_entries(*period, *revision, Vec::new()).await?;
         }
+        self.board.restore_history(self.league_history.clone()).await?;
         self.open = match self.periods.is_empty() {
             true => self.board.info().await?.map(|info| info.periods).unwrap_or_default(),
             false => self.periods.clone(),
@@ -379,7 +389,10 @@ impl Importer for Entries {
                 .iter()
                 .filter_map(|it| Some((it.submission.member.clone(), it.tier?)))
                 .collect();
-            self.board.restore_tiers(tiers).await?;
+            match self.open.iter().find(|it| Some(it.id.kind()) == self.rules.league_kind()) {
+                Some(open) => self.board.restore_placements(open.id, tiers).await?,
+                None => self.board.restore_tiers(tiers).await?,
+            }
             return Ok(entries.len() as u64);
         }
         for period in first.period.as_ref().map_or(&*self.open, std::slice::from_ref) {

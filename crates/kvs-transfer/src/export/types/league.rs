@@ -1,6 +1,6 @@
 //! The fields that the export of a [board](super::board) adds for a league. No column of a score has `:` in its name.
 //!
-//! A period with cohorts is exported cohort by cohort. Then each member above tier 1 that has no exported seat has a row with its tier.
+//! A period with cohorts is exported cohort by cohort. Then each member whose tier doesn't follow from those periods has a row with it.
 
 use kvs::internal::Placement;
 
