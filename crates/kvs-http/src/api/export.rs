@@ -114,7 +114,8 @@ pub(crate) fn routes() -> Vec<Route> {
                 Parameter::string("records", "where a JSON object has its records, e.g. data.players"),
                 Parameter::flag("replace", "replaces all entries of a leaderboard, a zset or a board's period in one step"),
                 Parameter::flag("force", "with `replace`: discards what others write during the import, instead of failing"),
-                Parameter::string("period", "with `replace`: the open period of a board; by default its first"),
+                Parameter::string("period", "with `replace`: a period of a board, open or closed; default: the first declared"),
+                Parameter::string("tier", "the column with the tiers of a league's members; the scores are then optional"),
             ])
             .example_url("/v1/import/scorers?as=leaderboard&member=player&score=goals")
             .example_body("player,goals\nann,3\nbob,5\n")
@@ -214,6 +215,7 @@ async fn import(
         key: list(parameters.take("key")),
         value: parameters.take("value"),
         time: parameters.take("time"),
+        tier: parameters.take("tier"),
         append: parameters.flag("append")?,
         mode: parameters.parse("mode")?,
         replace: parameters.flag("replace")?,

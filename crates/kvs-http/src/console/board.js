@@ -15,7 +15,16 @@ const TIES = { first: "who got there first", last: "who got there last", name: "
 /** Returns the comma-separated items of an input. */
 const items = (input) => input.value.split(",").map((item) => item.trim());
 
-function describeRules({ rules: { columns, ties, periods, zone, start, keep, limit, cohort, tiers, promote, relegate }, closings }) {
+function describeLeague({ columns, cohort, tiers, promote, relegate, relegate_inactive, promote_min }) {
+  return [
+    `Cohorts of ${cohort}${tiers > 1 ? ` in ${tiers} tiers, with ${count(promote, "promotion")} and ${count(relegate, "relegation")}` : ""}.`,
+    promote_min !== undefined && `A promotion needs ${promote_min} ${columns[0].name} or better.`,
+    relegate_inactive && "Inactive members fall one tier.",
+  ].filter(Boolean).join(" ");
+}
+
+function describeRules({ rules, open_rules, closings }) {
+  const { columns, ties, periods, zone, start, keep, limit } = rules;
   const order = columns.map(({ name, order }) => `${name} (${order === "high" ? "highest" : "lowest"} first)`).join(", then ");
   const has_calendar = periods.some((period) => !["all", "season"].includes(period));
   return [
@@ -23,7 +32,8 @@ function describeRules({ rules: { columns, ties, periods, zone, start, keep, lim
     has_calendar && `Periods use the time zone ${zone}${start ? `, and start at ${start}` : ""}.`,
     periods.some((period) => period !== "all") && `Keeps ${count(keep, "closed period")}. Closings go to ${closings}.`,
     limit && `Keeps the best ${limit}.`,
-    cohort && `Cohorts of ${cohort}${tiers > 1 ? ` in ${tiers} tiers, with ${count(promote, "promotion")} and ${count(relegate, "relegation")}` : ""}.`,
+    open_rules && `${describeLeague(open_rules)} From the next period:`,
+    rules.cohort && describeLeague(rules),
   ].filter(Boolean).join(" ");
 }
 

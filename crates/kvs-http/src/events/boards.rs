@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use futures_util::stream::{self, Stream, StreamExt};
+use kvs::board::BoardInfo;
 use kvs::entities::Waiter;
 use kvs::{Database, Kvs, env};
 use kvs_frontend::access::token::BoardView;
@@ -126,9 +127,15 @@ async fn entries_in(kvs: &Kvs, source: &Source, view: &BoardView) -> ApiResult<u
         BoardView::Cohort(_) => {
             let board: kvs::Board = kvs.existing_board(&*source.board);
             let info = board.info().await.map_err(ApiError::streaming)?;
-            info.and_then(|it| it.rules.league_rules()).map_or(0, |league| league.cohort)
+            info.as_ref().and_then(largest_cohort).unwrap_or(0)
         }
     })
+}
+
+/// Returns the largest cohort size among a league's readable periods and its next one.
+fn largest_cohort(info: &BoardInfo) -> Option<u32> {
+    let readable = info.periods.iter().filter_map(|it| info.rules_in(it.id).league_rules());
+    readable.chain(info.rules.league_rules()).map(|league| league.cohort).max()
 }
 
 /// The task of a group.

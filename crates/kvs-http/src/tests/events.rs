@@ -324,6 +324,18 @@ async fn one_stream_carries_feeds_and_views_and_resumes() {
 }
 
 #[tokio::test]
+async fn views_follow_a_new_tier_and_a_replaced_period() {
+    let at = league(&Kvs::memory()).await;
+    let mut open = Reader::open(&at, "cohort=xp&member=ann", "").await;
+    let mut closed = Reader::open(&at, "board=xp&cohort=xp&member=ann&period=season:1", "").await;
+    check(&at, "", &[("put boards/xp/members/ann/tier", r#"{"tier":3}"#, 200, "")]).await;
+    open.wait_for(&[("cohort", "/tier", json!(3))]).await;
+    let scores = "member,xp\nann,1\nbob,2\n";
+    check(&at, "", &[("post import/xp?replace&period=season:1", scores, 200, "")]).await;
+    closed.wait_for(&[("top", "/period/revision", json!(1)), ("cohort", "/rank", json!(2))]).await;
+}
+
+#[tokio::test]
 async fn a_failing_view_ends_only_its_own_stream() {
     let kvs = Kvs::memory();
     let (at, rules) = (serve(app(&kvs), None), Rules::default().periods([Cycle::Season]).keep(0));

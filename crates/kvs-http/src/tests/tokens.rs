@@ -131,5 +131,6 @@ async fn a_member_view_shows_only_that_members_part_of_a_board() {
         // The body of a stream has no end.
         expect(&at, ("head", &format!("/v1/{path}"), &bearer, ""), status, "").await;
     }
+    expect(&at, ("put", "/v1/boards/xp/members/ann/tier", &bearer, r#"{"tier":2}"#), 403, "").await;
     expect(&at, ("post", "/v1/boards/xp/erase", &bearer, r#"{"member":"ann"}"#), 403, "").await;
 }

@@ -51,6 +51,47 @@ async fn a_league_shows_cohorts_and_pages_of_results() {
 }
 
 #[tokio::test]
+async fn tiers_change_at_once_and_rules_with_the_next_period() {
+    let (_listening, mut redis) = league(Kvs::memory()).await;
+    let alter = "BOARD.ALTER xp COHORT 4 TIERS 5 PROMOTE 2 RELEGATEINACTIVE yes PROMOTEMIN -7";
+    let declare =
+        "BOARD.DECLARE cup COLUMNS xp PERIODS day COHORT 2 TIERS 2 PROMOTE 1 PROMOTEMIN 3";
+    let cases = [
+        ("BOARD.SETTIER xp ann 3 ID support", json!({ "": 2 })),
+        ("BOARD.SETTIER xp ann 3 ID support", json!({ "": 2 })),
+        ("BOARD.COHORT xp ann", json!({ "/tier": 3 })),
+        (alter, json!({ "": 1 })),
+        (alter, json!({ "": 0 })),
+        ("BOARD.INFO xp", json!({ "/rules/promote_min": "-7", "/open_rules/cohort": 2 })),
+        ("BOARD.CLOSE xp 2", json!({})),
+        ("BOARD.SETTIER xp ann 5", json!({ "": 3 })),
+        ("BOARD.ALTER xp RELEGATEINACTIVE NO PROMOTEMIN NONE", json!({ "": 1 })),
+        ("BOARD.CLOSE xp 3", json!({})),
+        ("BOARD.COHORT xp ann", json!({ "/tier": 4 })),
+        (declare, json!({ "": 1 })),
+        ("BOARD.INFO cup", json!({ "/rules/promote_min": "3" })),
+    ];
+    check(&mut redis, &cases).await;
+    let info = to_json(query(&mut redis, "BOARD.INFO xp").await).to_string();
+    for absent in ["open_rules", "promote_min", "relegate_inactive"] {
+        assert!(!info.contains(absent), "{info}");
+    }
+}
+
+#[tokio::test]
+async fn best_returns_displaced_data_in_a_transaction_too() {
+    let (_listening, mut redis) = league(Kvs::memory()).await;
+    let first = to_json(query(&mut redis, "BOARD.BEST xp dan 1 DATA a").await);
+    assert_eq!(first.get("displaced"), None);
+    let both = json!({ "/displaced": "a", "/other_periods/0/displaced": "a" });
+    check(&mut redis, &[("BOARD.BEST xp dan 2 DATA b", both)]).await;
+    for request in ["MULTI", "BOARD.BEST xp dan 3 DATA c", "BOARD.SETTIER xp dan 2"] {
+        query::<()>(&mut redis, request).await;
+    }
+    check(&mut redis, &[("EXEC", json!({ "/0/displaced": "b", "/1": 1 }))]).await;
+}
+
+#[tokio::test]
 async fn closed_periods_can_be_corrected_and_erased() {
     let (_listening, mut redis) = league(Kvs::memory()).await;
     let correct = "BOARD.CORRECT xp ADD PERIODS season:1 ID var ENTRIES ann -4";
@@ -151,6 +192,14 @@ async fn bad_input_changes_nothing() {
         ("BOARD.ALTER xp KEEP 3 LIMIT 1", "size limit"),
         ("BOARD.ALTER xp LIMIT few", "a number, or none"),
         ("BOARD.ALTER xp TIES name", "syntax"),
+        ("BOARD.ALTER xp KEEP 3 TIERS 2", "can only gain"),
+        ("BOARD.ALTER xp RELEGATEINACTIVE maybe", "syntax"),
+        ("BOARD.ALTER xp PROMOTEMIN much", "not a number"),
+        ("BOARD.SETTIER xp ann 4", "no tier 4"),
+        ("BOARD.SETTIER xp ann 4294967297", "integer"),
+        ("BOARD.SETTIER xp ann 1 bob 1", "syntax"),
+        ("BOARD.SETTIER old ann 1", "without cohorts"),
+        ("BOARD.DECLARE new COLUMNS xp PROMOTEMIN 1", "need cohorts"),
         ("BOARD.COHORT old ann", "without cohorts"),
         ("BOARD.RESULT xp ann PERIOD all", "has cohorts"),
         ("BOARD.RESULTS xp LIMIT 1001", "1000"),

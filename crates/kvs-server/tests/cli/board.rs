@@ -166,12 +166,61 @@ fn bad_input_changes_nothing() {
         ("board rank race eve", 3, "no member"),
         ("board alter race", 2, "--keep"),
         ("board alter race --limit 0", 1, "at least 1"),
+        ("board alter race --promote-min x", 2, "not a number"),
+        ("board alter race --tiers 2", 1, "without cohorts"),
+        ("board set-tier race ann 1", 1, "without cohorts"),
+        ("import race f.csv --tier t --replace", 2, "--replace"),
         ("board cohort race ann", 1, "without cohorts"),
     ] {
         store.kvs(command).failed(code, error);
     }
     assert_eq!(store.kvs("board top race").done().text(), before.text());
     store.play("> ls\nboard\trace\n");
+}
+
+#[test]
+fn a_league_gets_new_tiers_rules_and_results() {
+    let store = Store::new();
+    store.write("tiers.csv", "member,division\nbob,2\n");
+    store.write("results.json", r#"[{"member":"ann","xp":1},{"member":"bob","xp":3}]"#);
+    store.play(
+        r#"
+> board declare --relegate-inactive xp --columns xp --periods season --cohort 2 --tiers 3 --promote 1 --promote-min -5
+> board set-tier xp ann 2 --id placed
+1
+> board set-tier xp ann 2 --id placed --json
+{"tier_before":1}
+> import xp tiers.csv --tier division
+1
+> board best xp ann 8 --data replay-1
+1  ann  8  new
+> board best xp ann 9 --data replay-2
+1  ann  9  was rank 1, displaced "replay-1" in season:1
+> board best xp bob 7
+2  bob  7  new
+> board alter xp --cohort 4 --relegate-inactive=false --promote-min none
+> board info xp
+columns      xp:i64:high
+ties         first
+periods      season
+zone         UTC
+keep         10
+limit        none
+closings     xp/closings
+league       cohort 2, tiers 3, promote 1, relegate 0, relegate inactive, promote min -5
+next period  cohort 4, tiers 3, promote 1, relegate 0
+
+period    members  state
+season:1        2  open
+> board close xp 1
+> import xp results.json --replace --period season:1
+2
+> board results xp
+season:1, tier 2, cohort 1
+1  bob  3  stay
+2  ann  1  up
+"#,
+    );
 }
 
 #[test]

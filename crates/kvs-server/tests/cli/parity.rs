@@ -52,7 +52,10 @@ fn entity_commands_match() {
                     board correct-many add goal --periods season:1; board set-data x ann Ann; \
                     board result x ann; board results x; board results b; board erase x ann; \
                     board memberships '' bob; board erase-all '' bob; board alter x --keep 2; \
-                    board alter b --limit 1; board info x";
+                    board alter b --limit 1; board alter x --tiers 3 --relegate-inactive; \
+                    board set-tier x ann 3; board close x 2; board set-tier x ann 3; \
+                    board best x ann 1 --data a; board best x ann 2 --data b; \
+                    board alter x --cohort 5; board info x";
     let goal = r#"{"board":"x","member":"bob","score":4} {"board":"no","member":"bob","score":4}"#;
     both.embedded.write("goal", goal);
     for command in commands.split("; ") {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kvs::board::{Mode, Period};
 use kvs::env::blocking;
-use kvs::{Kvs, Outcome};
+use kvs::{Kvs, Order, Outcome};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::message::one_line;
 use kvs_macros::boxed;
@@ -42,6 +42,8 @@ pub struct ImportOptions {
     pub value: Option<String>,
     /// The column of a feed entry's time.
     pub time: Option<String>,
+    /// The column of a member's tier in a league. The scores are then optional.
+    pub tier: Option<String>,
     /// Whether the entries of a feed's export get new numbers and times.
     pub append: bool,
     /// How a score combines with the member's earlier one. By default, it replaces it.
@@ -50,7 +52,7 @@ pub struct ImportOptions {
     pub replace: bool,
     /// Whether that discards what others have written during the import, instead of failing.
     pub force: bool,
-    /// The open period of a board to replace. The default is the board's first.
+    /// The period of a board to replace, open or closed. The default is the board's first.
     pub period: Option<Period>,
     /// Whether times in the future are accepted.
     pub allow_future: bool,
@@ -65,13 +67,14 @@ pub struct ImportOptions {
 
 impl ImportOptions {
     /// Returns each option that names columns, with those columns.
-    pub(super) fn columns(&self) -> [(&'static str, &[String]); 5] {
+    pub(super) fn columns(&self) -> [(&'static str, &[String]); 6] {
         [
             ("member", self.member.as_slice()),
             ("score", &self.score),
             ("key", &self.key),
             ("value", self.value.as_slice()),
             ("time", self.time.as_slice()),
+            ("tier", self.tier.as_slice()),
         ]
     }
 }
@@ -161,6 +164,11 @@ pub(super) trait Importer: Clone + Send + Sync + 'static {
 
     /// Returns the columns of the member and the score, if the entity is a ranking.
     fn ranking(&self) -> Option<RankingColumns> {
+        None
+    }
+
+    /// Returns the order of ranks in which a replacement must add the rows of an export to keep its ties, if file order won't do.
+    fn rank_order(&self) -> Option<Order> {
         None
     }
 

@@ -16,7 +16,7 @@ pub(super) const BASE64: &str = "_base64";
 /// Named fields in order. Values stay JSON text, so numbers keep every digit.
 ///
 /// The methods that take a field return a message for the user if it is missing or malformed.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Row(pub(super) Vec<(String, Box<RawValue>)>);
 
 impl Row {

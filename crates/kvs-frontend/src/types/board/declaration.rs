@@ -1,6 +1,7 @@
 //! The options that declare a board.
 
 use kvs::board::{Column, League, PeriodKind, Rules, Start, Ties};
+use kvs::internal::LeagueChange;
 
 /// The rules that a user has given. The others have their defaults.
 #[derive(Default)]
@@ -13,10 +14,7 @@ pub struct Declaration {
     pub keep: Option<u32>,
     pub limit: Option<u64>,
     pub closings: Option<String>,
-    pub cohort: Option<u32>,
-    pub tiers: Option<u32>,
-    pub promote: Option<u32>,
-    pub relegate: Option<u32>,
+    pub league: LeagueChange,
 }
 
 impl Declaration {
@@ -34,7 +32,13 @@ impl Declaration {
         if let Some(feed) = self.closings {
             rules = rules.closings(feed);
         }
-        match (self.cohort, self.tiers, self.promote, self.relegate) {
+        let LeagueChange { cohort, tiers, promote, relegate, relegate_inactive, promote_min } =
+            self.league;
+        rules = rules.relegate_inactive(relegate_inactive.unwrap_or_default());
+        if let Some(score) = promote_min.flatten() {
+            rules = rules.promote_min(score);
+        }
+        match (cohort, tiers, promote, relegate) {
             (None, None, None, None) => Ok(rules),
             (None, ..) => Err("tiers, promote and relegate need the size of a cohort"),
             (Some(cohort), tiers, up, down) => Ok(rules.league(

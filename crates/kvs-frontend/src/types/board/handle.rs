@@ -139,6 +139,24 @@ impl Board {
         .await
     }
 
+    #[boxed]
+    pub async fn set_tier(&self, member: &str, tier: u32) -> Result<u32> {
+        self.run(|board, codec| async move { board.set_tier(&codec.member(member)?, tier).await })
+            .await
+    }
+
+    #[boxed]
+    pub async fn set_tiers(&self, tiers: &[(String, u32)]) -> Result<Vec<u32>> {
+        self.run(|board, codec| async move {
+            let mut encoded = Vec::new();
+            for (member, tier) in tiers {
+                encoded.push((codec.member(member)?, *tier));
+            }
+            board.set_tiers(encoded).await
+        })
+        .await
+    }
+
     /// Unlike a Rust handle, this refuses to clear other periods than its own.
     #[boxed]
     pub async fn clear(&self) -> Result<u64> {

@@ -1,4 +1,4 @@
-//! The replies to queries on a league.
+//! The replies of a league.
 
 use kvs::board;
 use serde::Serialize;
@@ -65,6 +65,19 @@ pub struct LeagueResults {
     #[cfg_attr(feature = "server", schema(required))]
     pub next: Option<u64>,
     pub cohorts: Vec<Cohort>,
+}
+
+/// The result of setting a member's tier.
+#[derive(Serialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct TierSet {
+    pub tier_before: u32,
+}
+
+/// Returns the rules of a league's open period, if an alteration takes effect only with the next one.
+pub fn open_rules(info: &board::BoardInfo) -> Option<board::Rules> {
+    let open = info.periods.iter().filter(|period| !period.is_closed);
+    open.map(|period| info.rules_in(period.id)).find(|rules| *rules != info.rules)
 }
 
 /// Describes a member's view. With `quoted`, members and scores are strings.

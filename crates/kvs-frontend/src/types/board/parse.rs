@@ -67,6 +67,11 @@ pub fn limit(text: &str) -> Result<Option<u64>, &'static str> {
     number.map_err(|_invalid| "the size limit is a number, or none")
 }
 
+/// Parses the score that a promotion needs, or `none`.
+pub fn promote_min(text: &str) -> Result<Option<Number>, String> {
+    (!text.eq_ignore_ascii_case("none")).then(|| number(text)).transpose()
+}
+
 /// A submission to one of many boards: `{"board": "league/7", "member": "ann", "score": 4}`.
 #[derive(Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
@@ -118,6 +123,20 @@ pub enum JsonData {
     Bytes(Vec<u8>),
 }
 
+/// One column of a [`JsonScore`].
+#[derive(Clone, Copy)]
+pub struct JsonNumber(pub Number);
+
+impl<'de> Deserialize<'de> for JsonNumber {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        column(&Box::<RawValue>::deserialize(deserializer)?).map(Self).map_err(D::Error::custom)
+    }
+}
+
+fn column(json: &RawValue) -> Result<Number, String> {
+    number(json.get().trim_matches('"'))
+}
+
 /// A score in JSON: a number, or an array with one per column. A number may be quoted, for languages whose JSON
 /// libraries round large integers.
 #[derive(Clone)]
@@ -126,7 +145,6 @@ pub struct JsonScore(Score);
 impl<'de> Deserialize<'de> for JsonScore {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let json = Box::<RawValue>::deserialize(deserializer)?;
-        let column = |json: &RawValue| number(json.get().trim_matches('"'));
         let score = match json.get().starts_with('[') {
             true => {
                 let columns: Vec<_> = serde_json::from_str(json.get()).map_err(D::Error::custom)?;

@@ -4,11 +4,11 @@ use kvs::board::{self, Column, Entry, Period, PeriodInfo, Start, Submitted, Upda
 use serde::Serialize;
 use serde_json::Value;
 
-use super::Score;
 #[cfg(feature = "server")]
 use super::keywords::{BoardColumnType, BoardCycle, BoardOrder, BoardTies};
 #[cfg(feature = "server")]
 use super::parse::JsonData;
+use super::{Score, league};
 use crate::types::reply::{Content, ScoreColumn};
 
 /// A column of a board.
@@ -57,6 +57,14 @@ pub struct BoardRules {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "server", schema(nullable = false))]
     pub relegate: Option<u32>,
+    /// Present if a member falls one tier for each period that it doesn't play.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub relegate_inactive: Option<bool>,
+    /// The value of the first column that a promotion needs, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub promote_min: Option<ScoreColumn>,
 }
 
 /// A period of a board.
@@ -84,6 +92,10 @@ pub struct BoardInfo {
     /// The name of the feed of closings.
     #[cfg_attr(feature = "server", schema(value_type = JsonData))]
     pub closings: Content,
+    /// The rules of a league's open period. Present only until a change to the league takes effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(nullable = false))]
+    pub open_rules: Option<BoardRules>,
 }
 
 /// An entry of a board.
@@ -131,6 +143,10 @@ pub struct SubmitResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "server", schema(no_recursion, nullable = false))]
     pub other_periods: Option<Vec<SubmitResult>>,
+    /// The data of the previous best score. Present only if `best` has replaced it with other data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(value_type = Option<JsonData>, nullable = false))]
+    pub displaced: Option<Content>,
 }
 
 /// The result of a submit without ranks, or of a correction.
@@ -158,16 +174,25 @@ pub struct Rewound {
 }
 
 /// Describes a board: its rules, its readable periods, and the feed of its closings.
-pub fn info(
-    board::BoardInfo { rules, periods, closings, revisions, .. }: board::BoardInfo,
-) -> BoardInfo {
+pub fn info(info: board::BoardInfo) -> BoardInfo {
+    let open_rules = league::open_rules(&info).map(rules);
+    let periods = info.periods.iter().zip(info.revisions);
+    BoardInfo {
+        rules: rules(info.rules),
+        periods: periods.map(|(it, revision)| revised(it, revision)).collect(),
+        closings: Content::Bytes(info.closings),
+        open_rules,
+    }
+}
+
+fn rules(rules: board::Rules) -> BoardRules {
     let column = |Column { name, kind, order, .. }| BoardColumn {
         name,
         kind: kind.to_string(),
         order: order.to_string(),
     };
-    let league = rules.league_rules();
-    let rules = BoardRules {
+    let (league, options) = (rules.league_rules(), rules.league_options());
+    BoardRules {
         periods: rules.kinds().iter().map(ToString::to_string).collect(),
         start: Some(rules.period_start())
             .filter(|it| *it != Start::default())
@@ -177,21 +202,13 @@ pub fn info(
         tiers: league.map(|it| it.tiers),
         promote: league.map(|it| it.promote),
         relegate: league.map(|it| it.relegate),
+        relegate_inactive: options.relegate_inactive.then_some(true),
+        promote_min: options.promote_min.map(ScoreColumn::Number),
         columns: rules.columns.into_iter().map(column).collect(),
         ties: rules.ties.to_string(),
-
         zone: rules.zone,
         keep: rules.keep,
         limit: rules.limit,
-    };
-    BoardInfo {
-        rules,
-        periods: periods
-            .iter()
-            .zip(revisions)
-            .map(|(it, revision)| revised(it, revision))
-            .collect(),
-        closings: Content::Bytes(closings),
     }
 }
 
@@ -233,6 +250,7 @@ pub fn submitted(result: &Submitted<Score>, quoted: bool) -> SubmitResult {
         rank: result.rank,
         period: period(&result.period),
         other_periods: None,
+        displaced: result.displaced.clone().map(Content::Bytes),
     };
     let other_periods = Some(result.other_periods.iter().map(in_period).collect());
     SubmitResult { other_periods, ..in_period(result) }

@@ -1,10 +1,12 @@
-//! Corrections, erasure, and changes to data and limits.
+//! Corrections, erasure, and changes to data and rules.
 
 use kvs::board::{Alteration, Correction};
+use kvs::internal::LeagueChange;
 use kvs_frontend::types::board::keywords::SubmitMode;
-use kvs_frontend::types::board::parse::{JsonData, JsonSubmission};
+use kvs_frontend::types::board::parse::{JsonData, JsonNumber, JsonSubmission};
 use kvs_frontend::types::board::reply::{self, BoardUpdated, MemberPeriods};
 use kvs_frontend::types::board::{Update, query};
+use kvs_frontend::types::reply::ScoreColumn;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
@@ -86,7 +88,7 @@ async fn erase(
     Ok(Json(reply::member_periods(&board.erase(&member).await?)))
 }
 
-/// The rules to change.
+/// The rules to change. Changes to a league start with its next period.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Alter {
@@ -95,10 +97,33 @@ struct Alter {
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<u64>)]
     limit: Option<Option<u64>>,
+    cohort: Option<u32>,
+    /// A league can only gain tiers.
+    tiers: Option<u32>,
+    promote: Option<u32>,
+    relegate: Option<u32>,
+    relegate_inactive: Option<bool>,
+    /// `null` removes the minimum.
+    #[serde(default, deserialize_with = "given")]
+    #[schema(value_type = Option<ScoreColumn>)]
+    promote_min: Option<Option<JsonNumber>>,
 }
 
-fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<u64>>, D::Error> {
-    Option::deserialize(deserializer).map(Some)
+impl From<Alter> for Alteration {
+    fn from(alter: Alter) -> Self {
+        let Alter { keep, limit, cohort, tiers, promote, relegate, relegate_inactive, .. } = alter;
+        let promote_min = alter.promote_min.map(|score| score.map(|it| it.0));
+        let mut alteration = Self::default();
+        (alteration.keep, alteration.limit) = (keep, limit);
+        alteration.league =
+            LeagueChange { cohort, tiers, promote, relegate, relegate_inactive, promote_min };
+        alteration
+    }
+}
+
+/// Distinguishes `null` from a missing field.
+fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(field: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(field).map(Some)
 }
 
 /// Whether the rules have changed.
@@ -111,17 +136,10 @@ async fn alter(
     Store(kvs): Store,
     Path(name): Path<String>,
     WriteOptions(options): WriteOptions,
-    JsonBody(Alter { keep, limit }): JsonBody<Alter>,
+    JsonBody(alter): JsonBody<Alter>,
 ) -> ApiResult<Json<Altered>> {
-    let mut alteration = Alteration::default();
-    (alteration.keep, alteration.limit) = (keep, limit);
-    Ok(Json(Altered {
-        altered: query::board(kvs.entities(), name, None)
-            .with(options)
-            .raw()
-            .alter(alteration)
-            .await?,
-    }))
+    let board = query::board(kvs.entities(), name, None).with(options);
+    Ok(Json(Altered { altered: board.raw().alter(alter.into()).await? }))
 }
 
 /// Returns the routes of this module.
@@ -142,7 +160,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .example_url("/v1/boards/race/erase")
             .example_body(r#"{"member":"ann"}"#)
             .example_response(200, r#"{"periods":["season:1"]}"#),
-        Route::post("/v1/boards/{board}/alter", "alter_board", "Changes how many closed periods stay readable, or the size limit", alter)
+        Route::post("/v1/boards/{board}/alter", "alter_board", "Changes how many closed periods stay readable, the size limit, or a league from its next period on", alter)
             .example_url("/v1/boards/race/alter")
             .example_body(r#"{"keep":52}"#)
             .example_response(200, r#"{"altered":true}"#),

@@ -1,10 +1,13 @@
-//! Queries on a board with a league.
+//! The cohorts and tiers of a board with a league.
 
 use kvs::board::ENTRIES_MAX;
-use kvs_frontend::types::board::league::{self, CohortView, LeagueResults};
+use kvs_frontend::types::board::league::{self, CohortView, LeagueResults, TierSet};
+use kvs_frontend::types::board::query;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::{STRINGS, Target};
-use crate::request::{Parameters, Path, Store};
+use crate::request::{JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::response::{ApiError, ApiResult, Json};
 use crate::route::{Parameter, Route};
 
@@ -41,6 +44,55 @@ async fn results(
     Ok(Json(league::results(board.results(cursor, limit).await?, quoted)))
 }
 
+/// A member's new tier; 1 is the lowest.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SetTier {
+    tier: u32,
+}
+
+async fn set_tier(
+    Store(kvs): Store,
+    Path((name, member)): Path<(String, String)>,
+    WriteOptions(options): WriteOptions,
+    JsonBody(SetTier { tier }): JsonBody<SetTier>,
+) -> ApiResult<Json<TierSet>> {
+    let board = query::board(kvs.entities(), name, None).with(options);
+    Ok(Json(TierSet { tier_before: board.set_tier(&member, tier).await? }))
+}
+
+/// The new tiers of several members.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SetTiers {
+    entries: Vec<MemberTier>,
+}
+
+/// A member and its new tier.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct MemberTier {
+    member: String,
+    tier: u32,
+}
+
+/// The previous tiers, in the order of the request.
+#[derive(Serialize, ToSchema)]
+struct TiersSet {
+    tiers_before: Vec<u32>,
+}
+
+async fn set_tiers(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    WriteOptions(options): WriteOptions,
+    JsonBody(SetTiers { entries }): JsonBody<SetTiers>,
+) -> ApiResult<Json<TiersSet>> {
+    let board = query::board(kvs.entities(), name, None).with(options);
+    let tiers: Vec<_> = entries.into_iter().map(|it| (it.member, it.tier)).collect();
+    Ok(Json(TiersSet { tiers_before: board.set_tiers(&tiers).await? }))
+}
+
 const CLOSED: Parameter = Parameter::string("period", "default: the league's last closed period");
 const EXAMPLE_VIEW: &str = r#"{"period":{"id":"season:1","members":1,"starts_ms":1,"ends_ms":2,"closed":true,"revision":0},"columns":["points","seconds"],"tier":1,"cohort":1,"rank":1,"movement":"up","entries":[{"rank":1,"member":"ann","score":[25,81.5],"data":"Ann","movement":"up"}]}"#;
 
@@ -64,5 +116,14 @@ pub(crate) fn routes() -> Vec<Route> {
             ])
             .example_url("/v1/boards/race/results?period=season:1")
             .example_response(200, r#"{"period":{"id":"season:1","members":1,"starts_ms":1,"ends_ms":2,"closed":true,"revision":0},"columns":["points","seconds"],"next":null,"cohorts":[{"tier":1,"cohort":1,"entries":[{"rank":1,"member":"ann","score":[25,81.5],"data":"Ann","movement":"up","global_rank":1}]}]}"#),
+        Route::put("/v1/boards/{board}/members/{member}/tier", "set_tier", "Puts a member into a tier of a league", set_tier)
+            .small()
+            .example_url("/v1/boards/race/members/ann/tier")
+            .example_body(r#"{"tier":3}"#)
+            .example_response(200, r#"{"tier_before":2}"#),
+        Route::post("/v1/boards/{board}/tiers", "set_tiers", "Sets the tiers of up to 1,000 members atomically", set_tiers)
+            .example_url("/v1/boards/race/tiers")
+            .example_body(r#"{"entries":[{"member":"ann","tier":1}]}"#)
+            .example_response(200, r#"{"tiers_before":[3]}"#),
     ]
 }

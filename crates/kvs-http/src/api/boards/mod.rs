@@ -10,17 +10,19 @@ use std::str::FromStr;
 use axum::http::{StatusCode, Uri};
 use kvs::Kvs;
 use kvs::board::{Column, DATA_BYTES_MAX, MEMBER_BYTES_MAX, Page, Rules};
+use kvs::internal::LeagueChange;
 use kvs_frontend::access::check_closings;
 use kvs_frontend::access::users::Right;
 use kvs_frontend::types::board::keywords::{
     BoardColumnType, BoardCycle, BoardOrder, BoardTies, SubmitMode,
 };
-use kvs_frontend::types::board::parse::{self, JsonData, JsonScore, JsonSubmission};
+use kvs_frontend::types::board::parse::{self, JsonData, JsonNumber, JsonScore, JsonSubmission};
 use kvs_frontend::types::board::query::{self, PageQuery, ScoreRange, View};
 use kvs_frontend::types::board::reply::{
     self, BoardInfo, BoardPage, BoardPeriod, BoardUpdated, Rewound, SubmitResult,
 };
 use kvs_frontend::types::board::{Board, Declaration, Score, Update};
+use kvs_frontend::types::reply::ScoreColumn;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -53,6 +55,11 @@ struct BoardDeclaration {
     tiers: Option<u32>,
     promote: Option<u32>,
     relegate: Option<u32>,
+    /// Whether a member falls one tier for each period that it doesn't play.
+    relegate_inactive: Option<bool>,
+    /// The value of the first column that a promotion needs.
+    #[schema(value_type = Option<ScoreColumn>)]
+    promote_min: Option<JsonNumber>,
 }
 
 /// A column to declare.
@@ -75,7 +82,9 @@ impl BoardDeclaration {
             column.order = order.as_deref().map_or(Ok(column.order), parsed)?;
             Ok(column)
         });
-        let Self { zone, keep, limit, closings, cohort, tiers, promote, relegate, .. } = self;
+        let Self { zone, keep, limit, closings, .. } = self;
+        let Self { cohort, tiers, promote, relegate, relegate_inactive, .. } = self;
+        let promote_min = self.promote_min.map(|it| Some(it.0));
         let declaration = Declaration {
             columns: columns.collect::<ApiResult<_>>()?,
             ties: self.ties.as_deref().map(parsed).transpose()?,
@@ -90,10 +99,14 @@ impl BoardDeclaration {
             keep,
             limit,
             closings,
-            cohort,
-            tiers,
-            promote,
-            relegate,
+            league: LeagueChange {
+                cohort,
+                tiers,
+                promote,
+                relegate,
+                relegate_inactive,
+                promote_min,
+            },
         };
         declaration.into_rules().map_err(ApiError::bad_request)
     }

@@ -1,10 +1,11 @@
-//! Corrections, erasure, and changes to data and limits.
+//! Corrections, erasure, and changes to data and rules.
 
 use kvs::board::{Alteration, Correction};
 use kvs_frontend::types::board::{Update, parse, reply};
 
 use super::{
-    comma_separated, handle, last_period, next_submission, one_or_more, small_number, update,
+    comma_separated, handle, last_period, league, next_submission, one_or_more, small_number,
+    update,
 };
 use crate::call::Flag::*;
 use crate::call::KeyFlag::*;
@@ -74,7 +75,7 @@ async fn alter(call: &mut Call, request: Request) -> CommandResult {
         } else if options.next_is("LIMIT") {
             alteration.limit = Some(options.parse_with(parse::limit)?);
         } else {
-            return Err(ErrorReply::syntax());
+            league::rule(&mut options, &mut alteration.league)?;
         }
     }
     let is_changed = handle(call, key, None).raw().alter(alteration).await?;
@@ -86,8 +87,8 @@ async fn alter(call: &mut Call, request: Request) -> CommandResult {
 pub(crate) const COMMANDS: Group = Group {
     name: "board",
     commands: &[
-        Command::new("BOARD.ALTER", -2, "key [KEEP n] [LIMIT n]",
-            "Changes how many closed periods stay readable, or the size limit, which may be NONE.",
+        Command::new("BOARD.ALTER", -2, "key [KEEP n] [LIMIT n] [COHORT n] [TIERS n] [PROMOTE n] [RELEGATE n] [RELEGATEINACTIVE YES|NO] [PROMOTEMIN score]",
+            "Changes how many closed periods stay readable, the size limit, or a league from its next period on. LIMIT and PROMOTEMIN may be NONE.",
             &[Write, OwnTransactions], &[key(1, &[RW, Update, Delete])], run!(alter)),
         Command::new("BOARD.CORRECT", -8, "key mode PERIODS periods [CREATE] [WITHDATA] [ID text] ENTRIES member score [data] [member score [data]…]",
             "Changes scores in exactly the given periods, closed or open.",

@@ -51,18 +51,10 @@ async fn declare(call: &mut Call, request: Request) -> CommandResult {
             rules.start = Some(options.parse()?);
         } else if options.next_is("CLOSINGS") {
             rules.closings = Some(options.parse()?);
-        } else if options.next_is("COHORT") {
-            rules.cohort = Some(small_number(&mut options)?);
-        } else if options.next_is("TIERS") {
-            rules.tiers = Some(small_number(&mut options)?);
-        } else if options.next_is("PROMOTE") {
-            rules.promote = Some(small_number(&mut options)?);
-        } else if options.next_is("RELEGATE") {
-            rules.relegate = Some(small_number(&mut options)?);
         } else if options.next_is("LIMIT") {
             rules.limit = Some(number(&options.value()?)?);
         } else {
-            return Err(ErrorReply::syntax());
+            league::rule(&mut options, &mut rules.league)?;
         }
     }
     let rules = rules.into_rules().map_err(invalid)?;
@@ -408,7 +400,7 @@ pub(crate) const COMMANDS: Group = Group {
             "Returns the number of members, optionally within a range of scores.",
             &[ReadOnly, Fast], &[key(1, &[RO])], run!(count)),
         Command::new("BOARD.DECLARE", -4,
-            "key COLUMNS columns [TIES rule] [PERIODS periods] [ZONE zone] [START start] [KEEP n] [LIMIT n] [CLOSINGS feed] [COHORT n] [TIERS n] [PROMOTE n] [RELEGATE n]",
+            "key COLUMNS columns [TIES rule] [PERIODS periods] [ZONE zone] [START start] [KEEP n] [LIMIT n] [CLOSINGS feed] [COHORT n] [TIERS n] [PROMOTE n] [RELEGATE n] [RELEGATEINACTIVE YES|NO] [PROMOTEMIN score]",
             "Declares a board's columns, tie rule, periods and size limit.",
             &[Write, DenyOom], &[key(1, &[RW, Insert])], run!(declare)),
         Command::new("BOARD.GET", -3, "key member [PERIOD period] [SHARED]", "Returns a member's rank, score and data.",

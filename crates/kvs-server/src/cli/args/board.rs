@@ -3,8 +3,9 @@
 use std::ops::Bound;
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
-use kvs::board::{Column, Mode, Period, PeriodKind, Start, Ties};
+use clap::{ArgGroup, Args, Subcommand};
+use kvs::board::{Column, Mode, Number, Period, PeriodKind, Start, Ties};
+use kvs::internal::LeagueChange;
 use kvs_frontend::types::board::query::{AROUND, ScoreRange, View};
 use kvs_frontend::types::board::{Score, parse};
 
@@ -15,6 +16,7 @@ pub(crate) enum BoardCommand {
     /// Create a board with these rules
     ///
     /// Declaring the same rules again does nothing. Different rules are refused.
+    /// --cohort makes the board a league, by default with one tier and without promotions or relegations.
     ///
     /// Example: `kvs board declare laps --columns millis:i64:low --periods week,all --zone Europe/Vienna`
     Declare(Declaration),
@@ -188,6 +190,20 @@ pub(crate) enum LeagueCommand {
         #[arg(long, default_value_t = 0)]
         cursor: u64,
     },
+    /// Leagues: put a member into a tier, and print its previous tier
+    ///
+    /// A member that has already played in the open period keeps its score, and moves to a cohort of the new tier.
+    /// For many members, use `kvs import --tier`.
+    SetTier {
+        /// Board name
+        name: String,
+        /// Member name
+        member: String,
+        /// New tier; 1 is the lowest
+        tier: u32,
+        #[command(flatten)]
+        id: IdArgs,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -225,23 +241,31 @@ pub(crate) enum AmendCommand {
         /// Member name
         member: String,
     },
-    /// Change how many closed periods a board keeps, or how many members
+    /// Change how many closed periods a board keeps, how many members, or the rules of its league
     ///
     /// Lowering --keep deletes the oldest periods. Lowering --limit deletes the last members of the open periods.
+    /// Changes to a league start with its next period, and it can only gain tiers.
+    #[command(group = ArgGroup::new("rules").required(true).multiple(true).args([
+        "keep", "limit", "cohort", "tiers", "promote", "relegate", "relegate_inactive", "promote_min",
+    ]))]
     Alter {
         /// Board name
         name: String,
         /// Number of closed periods of each kind that stay readable
-        #[arg(long, value_name = "N", required_unless_present = "limit")]
+        #[arg(long, value_name = "N")]
         keep: Option<u32>,
         /// Keep only the best N members of each open period, or `none` for all
         #[arg(long, value_name = "N", value_parser = parse::limit)]
         limit: Option<Limit>,
+        #[command(flatten)]
+        league: LeagueArgs,
     },
 }
 
 /// An alias, because clap would read a nested `Option` as an optional value.
 type Limit = Option<u64>;
+/// An alias for the same reason.
+type PromoteMin = Option<Number>;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ManyCommand {
@@ -326,18 +350,37 @@ pub(crate) struct Declaration {
     /// Feed that gets an entry whenever a period closes; many boards can share one [default: NAME/closings]
     #[arg(long, value_name = "FEED")]
     pub(crate) closings: Option<String>,
-    /// Make the board a league, whose members compete in groups (cohorts) of N, from 2 to 1,000
+    #[command(flatten)]
+    pub(crate) league: LeagueArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct LeagueArgs {
+    /// Let the members of a league compete in groups (cohorts) of N, from 2 to 1,000
     #[arg(long, value_name = "N")]
-    pub(crate) cohort: Option<u32>,
-    /// Number of divisions (tiers) of the league, up to 100 [default: 1]
+    cohort: Option<u32>,
+    /// Number of divisions (tiers) of the league, up to 100
     #[arg(long, value_name = "N")]
-    pub(crate) tiers: Option<u32>,
-    /// When a period closes, move the best N of each cohort up a tier [default: 0]
+    tiers: Option<u32>,
+    /// When a period closes, move the best N of each cohort up a tier
     #[arg(long, value_name = "N")]
-    pub(crate) promote: Option<u32>,
-    /// When a period closes, move the last N of each cohort down a tier; empty seats count as last [default: 0]
+    promote: Option<u32>,
+    /// When a period closes, move the last N of each cohort down a tier; empty seats count as last
     #[arg(long, value_name = "N")]
-    pub(crate) relegate: Option<u32>,
+    relegate: Option<u32>,
+    /// When a period closes, move the members that didn't play in it down a tier
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    relegate_inactive: Option<bool>,
+    /// Promote only members with N or better in the first column; `none` for no minimum
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse::promote_min)]
+    promote_min: Option<PromoteMin>,
+}
+
+impl From<LeagueArgs> for LeagueChange {
+    fn from(args: LeagueArgs) -> Self {
+        let LeagueArgs { cohort, tiers, promote, relegate, relegate_inactive, promote_min } = args;
+        Self { cohort, tiers, promote, relegate, relegate_inactive, promote_min }
+    }
 }
 
 #[derive(Debug, Args)]

@@ -46,7 +46,7 @@ pub(crate) struct ExportArgs {
 /// The file to import, and how to read one that is not an export.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("of_records").multiple(true).requires("path").args([
-    "kind", "member", "score", "key", "value", "time", "append", "mode", "allow_future",
+    "kind", "member", "score", "key", "value", "time", "tier", "append", "mode", "allow_future",
     "types", "date_order", "decimal", "durations", "skip_invalid", "nulls", "records",
 ]))]
 pub(crate) struct ImportArgs {
@@ -75,6 +75,9 @@ pub(crate) struct ImportArgs {
     /// Column with the times of a feed's entries, oldest first [default: the time of the import]
     #[arg(long, value_name = "COLUMN")]
     pub(crate) time: Option<String>,
+    /// Column with the tiers of a league's members. If the file also has scores, they are submitted after the tiers
+    #[arg(long, value_name = "COLUMN", conflicts_with = "replace")]
+    pub(crate) tier: Option<String>,
     /// Append to an existing list, or append the entries of an exported feed with new IDs and times
     #[arg(long)]
     pub(crate) append: bool,
@@ -82,7 +85,7 @@ pub(crate) struct ImportArgs {
     /// one) [default: set]
     #[arg(long)]
     pub(crate) mode: Option<Mode>,
-    /// With --replace: the open period of the board to replace [default: the first declared period]
+    /// With --replace: the period of the board to replace, open or closed [default: the first declared period]
     #[arg(long, requires_all = ["replace", "path"])]
     pub(crate) period: Option<Period>,
     /// With --replace: discard other clients' writes to the ranking during the import, instead of failing

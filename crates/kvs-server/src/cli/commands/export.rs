@@ -133,6 +133,7 @@ pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) 
         key: args.key,
         value: args.value,
         time: args.time,
+        tier: args.tier,
         append: args.append,
         mode: args.mode,
         replace: args.rdb.replace,

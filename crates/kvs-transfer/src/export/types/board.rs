@@ -5,14 +5,17 @@
 
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs::board::{self, Column, ColumnType, Mode, Number, Period, PeriodInfo, Rules, Submission};
+use kvs::board::{
+    self, Column, ColumnType, Mode, Number, Period, PeriodInfo, Rules, Submission, Ties,
+};
 use kvs::internal::{LeagueHistory, Placement, Restored};
-use kvs::{Board, BoardError, BoxStream, Kvs, OrderedBytes};
+use kvs::{Board, BoardError, BoxStream, Kvs, Order, OrderedBytes};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::board::{Score, parse};
 use serde::Deserialize;
 use serde_json::json;
 
+use super::tiers::Tiers;
 use super::{DataType, Export, Selection, league, scores};
 use crate::counts::{Counts, OnRepeat, hash};
 use crate::export::description::MARKER;
@@ -41,7 +44,7 @@ struct Declaration {
 }
 
 /// Returns the field for a column. No column has `:` in its name.
-fn field(column: &Column) -> String {
+pub(super) fn field(column: &Column) -> String {
     match RESERVED.contains(&column.name.as_str()) {
         true => format!("score:{}", column.name),
         false => column.name.clone(),
@@ -55,7 +58,7 @@ impl DataType for Boards {
     }
 
     fn options(&self) -> &'static [&'static str] {
-        &["member", "score", "mode", "replace", "skip_invalid", "period"]
+        &["member", "score", "mode", "replace", "skip_invalid", "period", "tier"]
     }
 
     async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {
@@ -80,7 +83,8 @@ impl DataType for Boards {
         let declaration = values.declaration(
             json!({ "rules": info.rules, "periods": periods, "revisions": revisions, "league_history": history }),
         );
-        let tiers = stream::iter(league.and(periods).map(|_| board.tiers()))
+        let open = periods.iter().flatten().find(|it| Some(it.id.kind()) == league);
+        let tiers = stream::iter(open.map(|it| board.period(it.id).tiers()))
             .flatten()
             .map_ok(|(member, tier)| Entry::of_tier(member, tier));
         let entries = stream::iter(selected)
@@ -146,6 +150,10 @@ impl DataType for Boards {
         if is_restore && rules.has_closings() && is_denied {
             return Err(job.input.refused("no permissions to write the board's feed of closings"));
         }
+        let tiers = match Tiers::of(job, &board, &values).await? {
+            Some(tiers) if !tiers.has_scores(job, &rules) => return job.run(tiers).await,
+            tiers => tiers,
+        };
         let fields = score_fields(job, &rules)?;
         let [member] = job.input.columns([Role::MEMBER], &job.options)?;
         let data = job.input.optional("data");
@@ -173,7 +181,10 @@ impl DataType for Boards {
         if job.options.replace {
             return job.replace(entries, selected.replacement(), |entry| entry.submission).await;
         }
-        job.run(entries).await
+        match tiers {
+            Some(tiers) => job.run(tiers.before(entries)).await,
+            None => job.run(entries).await,
+        }
     }
 }
 
@@ -261,6 +272,7 @@ struct Entries {
     is_over_limit: bool,
 }
 
+#[derive(Clone)]
 struct Entry {
     period: Option<PeriodInfo>,
     rank: u64,
@@ -316,6 +328,14 @@ impl Importer for Entries {
             has_null_member: self.values.has_null_member(),
             scores: self.fields.clone(),
         })
+    }
+
+    fn rank_order(&self) -> Option<Order> {
+        match self.rules.ties {
+            Ties::First => self.rules.league_rules().map(|_| Order::Ascending),
+            Ties::Last => Some(Order::Descending),
+            _ => None,
+        }
     }
 
     fn parse(&mut self, mut row: Row) -> Result<Entry, String> {
@@ -390,7 +410,7 @@ impl Importer for Entries {
                 .filter_map(|it| Some((it.submission.member.clone(), it.tier?)))
                 .collect();
             match self.open.iter().find(|it| Some(it.id.kind()) == self.rules.league_kind()) {
-                Some(open) => self.board.restore_placements(open.id, tiers).await?,
+                Some(open) => self.board.restore_tiers_in(open.id, tiers).await?,
                 None => self.board.restore_tiers(tiers).await?,
             }
             return Ok(entries.len() as u64);

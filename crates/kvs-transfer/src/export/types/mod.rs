@@ -13,6 +13,7 @@ mod set;
 mod sorted;
 mod stream;
 mod table;
+mod tiers;
 mod timeline;
 mod zset;
 
@@ -169,10 +170,11 @@ pub(super) async fn for_import(
             "the option `append` applies only to a feed or a list".to_owned(),
         ));
     }
-    if options.replace && options.mode.is_some() {
-        return Err(Failure::Usage(
-            "the options `replace` and `mode` exclude each other".to_owned(),
-        ));
+    let update = options.mode.map(|_| "mode").or(options.tier.as_ref().map(|_| "tier"));
+    if let Some(option) = update.filter(|_| options.replace) {
+        return Err(Failure::Usage(format!(
+            "the options `replace` and `{option}` exclude each other"
+        )));
     }
     if !options.replace && (options.force || options.period.is_some()) {
         return Err(Failure::Usage(

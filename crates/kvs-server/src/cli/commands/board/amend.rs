@@ -1,4 +1,4 @@
-//! Corrections, erasure, and changes to data and limits.
+//! Corrections, erasure, and changes to data and rules.
 
 use kvs::CallOptions;
 use kvs::board::{Alteration, Correction, Period, Submission};
@@ -33,9 +33,9 @@ pub(super) async fn run(command: AmendCommand, target: &Target, out: &mut Output
         AmendCommand::Erase { name, member } => {
             print_periods(&query::board(entities, name, None).erase(&member).await?, out)
         }
-        AmendCommand::Alter { name, keep, limit } => {
+        AmendCommand::Alter { name, keep, limit, league } => {
             let mut alteration = Alteration::default();
-            (alteration.keep, alteration.limit) = (keep, limit);
+            (alteration.keep, alteration.limit, alteration.league) = (keep, limit, league.into());
             let altered = query::board(entities, name, None).raw().alter(alteration).await?;
             out.quiet(&json!({ "altered": altered }))
         }

@@ -1,6 +1,6 @@
-//! Queries on a board with a league.
+//! The cohorts and tiers of a board with a league.
 
-use kvs::board::{Cohort, CohortView, ENTRIES_MAX, Period};
+use kvs::board::{BoardInfo, Cohort, CohortView, ENTRIES_MAX, Period, Rules};
 use kvs_frontend::error::{Failure, Result};
 use kvs_frontend::types::board::{league, query};
 use kvs_frontend::types::codec::to_text;
@@ -43,7 +43,28 @@ pub(super) async fn run(command: LeagueCommand, target: &Target, out: &mut Outpu
             }
             Ok(())
         }
+        LeagueCommand::SetTier { name, member, tier, id } => {
+            let board = query::board(entities, name, None).with(id.options()?);
+            let tier_before = board.set_tier(&member, tier).await?;
+            out.line(tier_before, &league::TierSet { tier_before })
+        }
     }
+}
+
+/// Returns the league's lines in `kvs board info`.
+pub(super) fn info_fields(info: &BoardInfo) -> Vec<(&'static str, String)> {
+    let Some(latest) = describe(&info.rules) else { return Vec::new() };
+    match league::open_rules(info).as_ref().and_then(describe) {
+        Some(open) => vec![("league", open), ("next period", latest)],
+        None => vec![("league", latest)],
+    }
+}
+
+fn describe(rules: &Rules) -> Option<String> {
+    let (mut parts, options) = (vec![rules.league_rules()?.to_string()], rules.league_options());
+    parts.extend(options.relegate_inactive.then(|| "relegate inactive".to_owned()));
+    parts.extend(options.promote_min.map(|score| format!("promote min {score}")));
+    Some(parts.join(", "))
 }
 
 fn print_view(view: CohortView<Value>, out: &mut Output) -> Result {

@@ -102,37 +102,13 @@ pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output
 }
 
 async fn declare(declaration: Declaration, target: &Target, out: &mut Output) -> Result {
-    let Declaration {
-        name,
-        columns,
-        ties,
-        periods,
-        zone,
-        keep,
-        limit,
-        start,
-        closings,
-        cohort,
-        tiers,
-        promote,
-        relegate,
-    } = declaration;
-    let rules = board::Declaration {
-        columns,
-        ties,
-        periods,
-        zone,
-        keep,
-        limit,
-        start,
-        closings,
-        cohort,
-        tiers,
-        promote,
-        relegate,
-    }
-    .into_rules()
-    .map_err(|problem| Failure::Usage(problem.to_owned()))?;
+    let Declaration { name, columns, ties, periods, zone, keep, limit, start, closings, league } =
+        declaration;
+    let league = league.into();
+    let rules =
+        board::Declaration { columns, ties, periods, zone, keep, limit, start, closings, league }
+            .into_rules()
+            .map_err(|problem| Failure::Usage(problem.to_owned()))?;
     let board = query::board(target.open_or_create().await?.entities(), name, None);
     out.quiet(&json!({ "created": board.raw().declare(&rules).await? }))
 }
@@ -163,7 +139,8 @@ async fn submit(
         return results.iter().try_for_each(|result| out.json(&reply::submitted(result, false)));
     }
     let rows = members.into_iter().zip(&results).map(|(member, result)| {
-        [or_dash(result.rank), member, or_dash(result.score.as_ref().map(joined)), change(result)]
+        let effect = change(result) + &displaced(result);
+        [or_dash(result.rank), member, or_dash(result.score.as_ref().map(joined)), effect]
     });
     out.columns(None, [Right, Left, Right, Left], rows)
 }
@@ -176,6 +153,15 @@ fn change(result: &Submitted<Score>) -> String {
         (_, None) => "new".to_owned(),
         (_, Some(before)) => format!("was rank {before}"),
     }
+}
+
+/// Describes the data that `best` has displaced in each period.
+fn displaced(result: &Submitted<Score>) -> String {
+    let in_period = |it: &Submitted<Score>| {
+        let data = String::from_utf8_lossy(it.displaced.as_ref()?);
+        Some(format!(", displaced {data:?} in {}", it.period.id))
+    };
+    std::iter::once(result).chain(&result.other_periods).filter_map(in_period).collect()
 }
 
 fn print_updated(updated: Updated, out: &mut Output) -> Result {
@@ -252,10 +238,7 @@ fn print_info(info: BoardInfo, out: &mut Output) -> Result {
     let start = Some(rules.period_start())
         .filter(|it| *it != Start::default())
         .map(|it| ("start", it.to_string()));
-    let fields = fields
-        .into_iter()
-        .chain(start)
-        .chain(rules.league_rules().map(|it| ("league", it.to_string())));
+    let fields = fields.into_iter().chain(start).chain(league::info_fields(&info));
     out.columns(None, [Left, Left], fields.map(|(name, value)| [name.to_owned(), value]))?;
     out.plain("")?;
     let rows = info.periods.iter().zip(&info.revisions).map(|(period, revision)| {

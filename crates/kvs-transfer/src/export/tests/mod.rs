@@ -1,5 +1,7 @@
 //! Round trips through both formats, and imports of ordinary and malformed files.
 
+mod leagues;
+
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
