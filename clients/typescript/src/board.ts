@@ -84,7 +84,7 @@ export class Board<M = string> {
     return { ...info, closings: decodeName(info.closings) };
   }
 
-  /** Changes `keep` or `limit`, and returns whether they were different. */
+  /** Changes `keep` and `limit` now, and a league's rules from its next period. Returns whether any were different. */
   async alter(changes: Schemas["Alter"], options?: WriteOptions): Promise<boolean> {
     return (await this.#transport.call("alter_board", { path: [this.name], json: changes }, options)).altered;
   }
@@ -109,7 +109,7 @@ export class Board<M = string> {
     return this.submit("add", member, score, options);
   }
 
-  /** Keeps the better of the stored score and this one. */
+  /** Keeps the better of the stored score and this one. Each period's result has the data that it lost as `displaced`. */
   best(member: string, score: Score, options?: SubmitOptions): Promise<Schemas["SubmitResult"]> {
     return this.submit("best", member, score, options);
   }
@@ -133,8 +133,9 @@ export class Board<M = string> {
   }
 
   /**
-   * Replaces all entries of one open period atomically, and returns the number of given entries. The client first collects
+   * Replaces all entries of one period atomically, and returns the number of given entries. The client first collects
    * them in memory, up to 1 GiB. A concurrent write fails the call, unless `force` discards that write.
+   * In a league, the period must be closed. It keeps its seats and moves, and takes no new members.
    */
   async replace(entries: Ranking, options: WriteOptions & Optional<{ force: boolean }> = {}): Promise<number> {
     const fields = (await this.info(options)).rules.columns.map((_, at) => `score${at}`);
@@ -172,6 +173,17 @@ export class Board<M = string> {
   /** Closes the open season, which must have this number, and opens the next. */
   closeSeason(season: number, options?: WriteOptions): Promise<Schemas["BoardPeriod"]> {
     return this.#transport.call("close_season", { path: [this.name, season] }, options);
+  }
+
+  /** Puts a member into a tier of the league now, and returns the tier that it had. The member keeps its score. */
+  async setTier(member: string, tier: number, options?: WriteOptions): Promise<number> {
+    return (await this.setTiers([{ member, tier }], options))[0] as number;
+  }
+
+  /** Like `setTier` for up to 1,000 members, atomically and in order. */
+  async setTiers(entries: Schemas["MemberTier"][], options?: WriteOptions): Promise<number[]> {
+    if (this.#view.period) throw invalid("tiers are always set in the open period; use the board without `period()`");
+    return (await this.#transport.call("set_tiers", { path: [this.name], json: { entries } }, options)).tiers_before;
   }
 
   /** Returns the member's entry, if it has one. */

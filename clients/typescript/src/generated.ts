@@ -23,14 +23,24 @@ export interface components {
             /** @description Whether the item is new. */
             added: boolean;
         };
-        /** @description The rules to change. */
+        /** @description The rules to change. Changes to a league start with its next period. */
         Alter: {
+            cohort?: number | null;
             keep?: number | null;
             /**
              * Format: int64
              * @description `null` removes the limit.
              */
             limit?: number | null;
+            promote?: number | null;
+            promote_min?: components["schemas"]["ScoreColumn"] | null;
+            relegate?: number | null;
+            relegate_inactive?: boolean | null;
+            /**
+             * Format: int32
+             * @description A league can only gain tiers.
+             */
+            tiers?: number | null;
         };
         /** @description Whether the rules have changed. */
         Altered: {
@@ -66,7 +76,10 @@ export interface components {
             limit?: number | null;
             periods?: components["schemas"]["BoardCycle"][] | null;
             promote?: number | null;
+            promote_min?: components["schemas"]["ScoreColumn"] | null;
             relegate?: number | null;
+            /** @description Whether a member falls one tier for each period that it doesn't play. */
+            relegate_inactive?: boolean | null;
             /** @description When periods start, such as `04:00`, `fri,18:30` or `aug,1`. */
             start?: string | null;
             tiers?: number | null;
@@ -91,6 +104,8 @@ export interface components {
         BoardInfo: {
             /** @description The name of the feed of closings. */
             closings: string;
+            /** @description The rules of a league's open period. Present only until a change to the league takes effect. */
+            open_rules?: components["schemas"]["BoardRules"];
             periods: components["schemas"]["BoardPeriod"][];
             rules: components["schemas"]["BoardRules"];
         };
@@ -166,7 +181,11 @@ export interface components {
             limit: number | null;
             periods: components["schemas"]["BoardCycle"][];
             promote?: number;
+            /** @description The value of the first column that a promotion needs, if any. */
+            promote_min?: components["schemas"]["ScoreColumn"];
             relegate?: number;
+            /** @description Present if a member falls one tier for each period that it doesn't play. */
+            relegate_inactive?: boolean;
             /** @description Absent for the default. */
             start?: string;
             tiers?: number;
@@ -523,6 +542,11 @@ export interface components {
             key: string;
             member: string;
         };
+        /** @description A member and its new tier. */
+        MemberTier: {
+            member: string;
+            tier: number;
+        };
         Operations: {
             add_feed_entry: {
                 json: null;
@@ -778,6 +802,7 @@ export interface components {
                     replace: boolean;
                     score: string;
                     skip_invalid: boolean;
+                    tier: string;
                     time: string;
                     type: string[];
                     value: string;
@@ -1010,6 +1035,11 @@ export interface components {
                 query: Record<string, never>;
                 response: components["schemas"]["MarkerMoved"];
             };
+            set_tiers: {
+                json: components["schemas"]["SetTiers"];
+                query: Record<string, never>;
+                response: components["schemas"]["TiersSet"];
+            };
             set_ttl: {
                 json: null;
                 query: {
@@ -1137,6 +1167,10 @@ export interface components {
             ttl_ms?: number | null;
             value: string;
         };
+        /** @description The new tiers of several members. */
+        SetTiers: {
+            entries: components["schemas"]["MemberTier"][];
+        };
         /** @description The number of items that a step has added or removed. */
         StepCount: {
             count: number;
@@ -1201,6 +1235,8 @@ export interface components {
         /** @description The result of a submit in one period. */
         SubmitResult: {
             changed: boolean;
+            /** @description The data of the previous best score. Present only if `best` has replaced it with other data. */
+            displaced?: components["schemas"]["TextOrBytes"];
             /** @description The results in the other open periods. Those results don't have this field. */
             other_periods?: components["schemas"]["SubmitResult"][];
             period: components["schemas"]["BoardPeriod"];
@@ -1272,6 +1308,10 @@ export interface components {
         };
         /** @description Text, or an array of bytes if it is not UTF-8. */
         TextOrBytes: string | number[];
+        /** @description The previous tiers, in the order of the request. */
+        TiersSet: {
+            tiers_before: number[];
+        };
         /** @description An entry of a feed, with its position in a timeline. */
         TimelineEntry: {
             cursor: string;
@@ -1402,6 +1442,7 @@ export const routes = {
     get_league_result: {"method":"GET","path":"/v1/boards/{board}/members/{member}/result","isWrite":false,"isCacheable":true,"takesToken":true},
     list_league_results: {"method":"GET","path":"/v1/boards/{board}/results","isWrite":false,"isCacheable":true,"takesToken":true},
     close_season: {"method":"POST","path":"/v1/boards/{board}/seasons/{season}/close","isWrite":true,"isCacheable":false,"takesToken":false},
+    set_tiers: {"method":"POST","path":"/v1/boards/{board}/tiers","isWrite":true,"isCacheable":false,"takesToken":false},
     get_board_top: {"method":"GET","path":"/v1/boards/{board}/top","isWrite":false,"isCacheable":true,"takesToken":true},
     submit_unranked: {"method":"POST","path":"/v1/boards/{board}/unranked","isWrite":true,"isCacheable":false,"takesToken":false},
     correct_many: {"method":"POST","path":"/v1/correct-many","isWrite":true,"isCacheable":false,"takesToken":false},

@@ -3,6 +3,7 @@
 import { test } from "node:test";
 import { cluster } from "./fixture.js";
 import "./data.js";
+import "./leagues.js";
 import "./transactions.js";
 import "./recipes.js";
 import "./live.js";

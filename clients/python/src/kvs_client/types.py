@@ -37,18 +37,6 @@ class AddedOne(TypedDict):
     """
 
 
-class Alter(TypedDict):
-    """
-    The rules to change.
-    """
-
-    keep: NotRequired[int | None]
-    limit: NotRequired[int | None]
-    """
-    `null` removes the limit.
-    """
-
-
 class Altered(TypedDict):
     """
     Whether the rules have changed.
@@ -455,6 +443,15 @@ class MemberPeriods(TypedDict):
     periods: list[str]
 
 
+class MemberTier(TypedDict):
+    """
+    A member and its new tier.
+    """
+
+    member: str
+    tier: int
+
+
 class Members(TypedDict):
     """
     The body of a request that ranks more members than fit in a URL.
@@ -535,34 +532,26 @@ class SearchResults(TypedDict):
     """
 
 
+class SetTier(TypedDict):
+    """
+    A member's new tier; 1 is the lowest.
+    """
+
+    tier: int
+
+
+class SetTiers(TypedDict):
+    """
+    The new tiers of several members.
+    """
+
+    entries: list[MemberTier]
+
+
 SubmitMode: TypeAlias = Literal["set", "add", "best"]
 """
 Whether a submit replaces the score, adds to it, or keeps the better one.
 """
-
-
-class SubmitResult(TypedDict):
-    """
-    The result of a submit in one period.
-    """
-
-    changed: bool
-    other_periods: NotRequired[list["SubmitResult"]]
-    """
-    The results in the other open periods. Those results don't have this field.
-    """
-    period: BoardPeriod
-    rank: int | None
-    rank_before: int | None
-    score: list[ScoreColumn] | None
-
-
-class SubmitResults(TypedDict):
-    """
-    The results of several submits, in the order of the request.
-    """
-
-    results: list[SubmitResult]
 
 
 class TableDeclaration(TypedDict):
@@ -622,6 +611,22 @@ TextOrBytes: TypeAlias = str | list[int]
 """
 Text, or an array of bytes if it is not UTF-8.
 """
+
+
+class TierSet(TypedDict):
+    """
+    The result of setting a member's tier.
+    """
+
+    tier_before: int
+
+
+class TiersSet(TypedDict):
+    """
+    The previous tiers, in the order of the request.
+    """
+
+    tiers_before: list[int]
 
 
 class TimelineEntry(TypedDict):
@@ -704,6 +709,27 @@ class WrittenEntry(TypedDict):
     revision: int
 
 
+class Alter(TypedDict):
+    """
+    The rules to change. Changes to a league start with its next period.
+    """
+
+    cohort: NotRequired[int | None]
+    keep: NotRequired[int | None]
+    limit: NotRequired[int | None]
+    """
+    `null` removes the limit.
+    """
+    promote: NotRequired[int | None]
+    promote_min: NotRequired[ScoreColumn | None]
+    relegate: NotRequired[int | None]
+    relegate_inactive: NotRequired[bool | None]
+    tiers: NotRequired[int | None]
+    """
+    A league can only gain tiers.
+    """
+
+
 class BoardColumn(TypedDict):
     """
     A column of a board.
@@ -732,7 +758,12 @@ class BoardDeclaration(TypedDict):
     limit: NotRequired[int | None]
     periods: NotRequired[list[BoardCycle] | None]
     promote: NotRequired[int | None]
+    promote_min: NotRequired[ScoreColumn | None]
     relegate: NotRequired[int | None]
+    relegate_inactive: NotRequired[bool | None]
+    """
+    Whether a member falls one tier for each period that it doesn't play.
+    """
     start: NotRequired[str | None]
     """
     When periods start, such as `04:00`, `fri,18:30` or `aug,1`.
@@ -794,7 +825,15 @@ class BoardRules(TypedDict):
     limit: int | None
     periods: list[BoardCycle]
     promote: NotRequired[int]
+    promote_min: NotRequired[ScoreColumn]
+    """
+    The value of the first column that a promotion needs, if any.
+    """
     relegate: NotRequired[int]
+    relegate_inactive: NotRequired[bool]
+    """
+    Present if a member falls one tier for each period that it doesn't play.
+    """
     start: NotRequired[str]
     """
     Absent for the default.
@@ -931,6 +970,34 @@ class SubmitMany(TypedDict):
     mode: SubmitMode
 
 
+class SubmitResult(TypedDict):
+    """
+    The result of a submit in one period.
+    """
+
+    changed: bool
+    displaced: NotRequired[TextOrBytes]
+    """
+    The data of the previous best score. Present only if `best` has replaced it with other data.
+    """
+    other_periods: NotRequired[list["SubmitResult"]]
+    """
+    The results in the other open periods. Those results don't have this field.
+    """
+    period: BoardPeriod
+    rank: int | None
+    rank_before: int | None
+    score: list[ScoreColumn] | None
+
+
+class SubmitResults(TypedDict):
+    """
+    The results of several submits, in the order of the request.
+    """
+
+    results: list[SubmitResult]
+
+
 class TablePage(TypedDict):
     """
     A page of a table.
@@ -956,6 +1023,10 @@ class BoardInfo(TypedDict):
     closings: str
     """
     The name of the feed of closings.
+    """
+    open_rules: NotRequired[BoardRules]
+    """
+    The rules of a league's open period. Present only until a change to the league takes effect.
     """
     periods: list[BoardPeriod]
     rules: BoardRules

@@ -15,7 +15,7 @@ from .._events import LiveBoardEntry
 from .._runtime import Items
 from .._scores import Data, Score, encode_data
 from .._wire import Query, decode, decode_name, names, segment
-from ..errors import KvsError, UnavailableError
+from ..errors import InvalidError, KvsError, UnavailableError
 from .handle import Handle
 from .live import LiveBoard
 from .ranking import write_ranking
@@ -56,7 +56,10 @@ class Board(Handle):
         return reply["created"]
 
     def alter(self, *, idempotency_key: str | None = None, **rules: Unpack[types.Alter]) -> bool:
-        """Changes `keep` or `limit`, and returns whether they differed."""
+        """Changes `keep` and `limit` now, and a league's rules from its next period.
+
+        Returns whether any of them differed.
+        """
         reply = self._transport.write(
             types.Altered, "POST", f"{self._path}/alter", idempotency_key, json=rules
         )
@@ -101,7 +104,10 @@ class Board(Handle):
     def best(
         self, member: str, score: Score, *, data: Data | None = None, idempotency_key: str | None = None
     ) -> types.SubmitResult:
-        """Keeps the better of the stored score and this one."""
+        """Keeps the better of the stored score and this one.
+
+        Each period's result has the data that it lost as `displaced`.
+        """
         return self.submit("best", member, score, data=data, idempotency_key=idempotency_key)
 
     def submit_all(
@@ -153,10 +159,11 @@ class Board(Handle):
         force: bool = False,
         idempotency_key: str | None = None,
     ) -> int:
-        """Replaces all entries of one open period atomically, and returns the number of given entries.
+        """Replaces all entries of one period atomically, and returns the number of given entries.
 
         The client first collects them in a temporary file, up to 16 GiB. A concurrent write fails the call,
-        unless `force` discards that write.
+        unless `force` discards that write. In a league, the period must be closed. It keeps its seats and
+        moves, and takes no new members.
         """
         info = self.info()
         fields = [f"score{at}" for at in range(len(info["rules"]["columns"]))]
@@ -203,6 +210,22 @@ class Board(Handle):
         return self._transport.write(
             types.BoardPeriod, "POST", f"{self._path}/seasons/{season:d}/close", idempotency_key
         )
+
+    def set_tier(self, member: str, tier: int, *, idempotency_key: str | None = None) -> int:
+        """Puts a member into a tier of the league now, with its score. Returns the tier that it had."""
+        before = self.set_tiers([{"member": member, "tier": tier}], idempotency_key=idempotency_key)
+        return before[0]
+
+    def set_tiers(
+        self, entries: Iterable[types.MemberTier], *, idempotency_key: str | None = None
+    ) -> list[int]:
+        """Like `set_tier` for up to 1,000 members, atomically and in order."""
+        if self._period is not None:
+            raise InvalidError("tiers are always set in the open period; use the board without `period()`")
+        reply = self._transport.write(
+            types.TiersSet, "POST", f"{self._path}/tiers", idempotency_key, json={"entries": list(entries)}
+        )
+        return reply["tiers_before"]
 
     def get(self, member: str) -> types.BoardEntry | None:
         """Returns a member's entry."""
