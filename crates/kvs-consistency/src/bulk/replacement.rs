@@ -163,7 +163,7 @@ impl<T, E> Replacement<T, E> {
     ///
     /// # Errors
     /// Fails if a member was added twice. Without [`force`](Self::force), it also fails with a [conflict](DbaError::is_conflict) if
-    /// the key was written since the start.
+    /// the key was written since the start. For a board's closed period, only a new revision counts.
     pub async fn finish(self) -> Result<u64, E> {
         let Self { mut data_type, entity, baseline, rows } = self;
         let finished = async {

@@ -79,7 +79,7 @@ impl Failure {
     /// Names the cause if a node of the previous release couldn't decode a command of the level `since`.
     pub(crate) fn explained(self, since: Since) -> Self {
         match self {
-            Self::Dba(DbaError::Decode { what: COMMAND, .. }) if since == Since::LATEST => {
+            Self::Dba(error) if since == Since::LATEST && has_unknown_variant(&error) => {
                 needs_upgrade().into()
             }
             failure => failure,
@@ -137,12 +137,20 @@ pub(crate) fn needs_upgrade() -> DbaError {
 /// previous release fails to decode the command, and the wire format has no variant for [`DbaError::Unsupported`]. Nothing was
 /// changed, so the caller can send an older command instead.
 pub(crate) fn may_be_unsupported(error: &DbaError) -> bool {
-    matches!(
-        error,
-        DbaError::Unsupported { .. }
-            | DbaError::Decode { .. }
-            | DbaError::Ring { outcome: Outcome::NotApplied, is_retryable: false, .. }
-    )
+    has_unknown_variant(error)
+        || matches!(
+            error,
+            DbaError::Unsupported { .. }
+                | DbaError::Ring { outcome: Outcome::NotApplied, is_retryable: false, .. }
+        )
+}
+
+/// Returns whether a node couldn't decode a command because of an unknown enum variant. Only the error's text crosses the network.
+fn has_unknown_variant(error: &DbaError) -> bool {
+    let text = error.to_string();
+    error.outcome() == Outcome::NotApplied
+        && text.contains(COMMAND)
+        && text.contains(&postcard::Error::SerdeDeCustom.to_string())
 }
 
 impl From<OperationError> for Failure {

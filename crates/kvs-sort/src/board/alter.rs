@@ -26,7 +26,7 @@ pub struct Alteration {
     pub keep: Option<u32>,
     /// The new size limit, if it changes.
     pub limit: Option<Option<u64>>,
-    /// A command encodes it separately.
+    /// The changes to the league, which the released encoding lacks.
     #[doc(hidden)]
     #[serde(skip)]
     pub league: LeagueChange,
@@ -182,8 +182,10 @@ impl Board<'_> {
         let history = self.league_history_mut();
         let current = history.at(open).unwrap_or(before);
         if next.league.tiers < current.league.tiers {
-            let problem =
-                format!("the league has {} tiers, and can only gain more", current.league.tiers);
+            let problem = format!(
+                "the league has {} tiers; tiers can be added, but not removed",
+                current.league.tiers
+            );
             return Err(BoardRefusal::invalid(problem).into());
         }
         history.change(open, current, next);

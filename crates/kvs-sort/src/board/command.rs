@@ -291,7 +291,7 @@ pub enum BoardCommand {
     RestoreHistory(LeagueHistory),
     /// Sets the tiers that members had in `period`, unless the league has newer ones. Returns a plain `()`.
     #[doc(hidden)]
-    RestorePlacements { period: Period, tiers: Vec<(OrderedBytes, u32)> },
+    RestoreTiersIn { period: Period, tiers: Vec<(OrderedBytes, u32)> },
 }
 
 impl BoardCommand {
@@ -345,8 +345,8 @@ impl BoardCommand {
             Self::RestoreTiers { tiers } => {
                 Output::new(Cohorts::of(&board)?.restore_tiers(None, tiers).await?)
             }
-            Self::RestorePlacements { period, tiers } => {
-                Output::new(Cohorts::of(&board)?.restore_placements(period, tiers).await?)
+            Self::RestoreTiersIn { period, tiers } => {
+                Output::new(Cohorts::of(&board)?.restore_tiers_in(period, tiers).await?)
             }
             Self::RestoreHistory(history) => Output::new(board.restore_history(history).await?),
             Self::SetTiers { tiers } => Output::new(Box::pin(board.set_tiers(tiers)).await?),
@@ -463,7 +463,6 @@ impl Operation for BoardCommand {
     fn since(&self) -> Since {
         match self {
             Self::Declare { rules } if !rules.league_options().is_default() => Since::Level4,
-            Self::Alter(alteration) if !alteration.league.is_empty() => Since::Level4,
             Self::League { query: LeagueQuery::History, .. }
             | Self::SubmitBest { .. }
             | Self::SetTiers { .. }
@@ -472,7 +471,7 @@ impl Operation for BoardCommand {
             | Self::Reseat { .. }
             | Self::SwapClosedEntries { .. }
             | Self::RestoreHistory(_)
-            | Self::RestorePlacements { .. } => Since::Level4,
+            | Self::RestoreTiersIn { .. } => Since::Level4,
             _ => Since::FirstRelease,
         }
     }
@@ -541,8 +540,14 @@ impl Operation for BoardCommand {
                 check_submissions(entries.iter().map(|it| &it.submission))?
             }
             Self::RestoreTiers { tiers }
-            | Self::RestorePlacements { tiers, .. }
+            | Self::RestoreTiersIn { tiers, .. }
             | Self::SetTiers { tiers } => at_most("members at once", tiers.len(), ENTRIES_MAX)?,
+            Self::Alter(alteration) if !alteration.league.is_empty() => {
+                return Err(kvs_core::DbaError::encode(
+                    "the alteration",
+                    "a change to the league needs `AlterLeague`",
+                ));
+            }
             Self::SetData { data, .. } => at_most(DATA_LENGTH, data.len(), DATA_BYTES_MAX)?,
             Self::Read { query, .. } => query.check().map(drop)?,
             Self::ReadAll { queries, .. } => {

@@ -64,7 +64,7 @@ impl Board<'_> {
                 .periods
                 .extend(Standings::new(self, &period).get(member).await?.map(|_| period.id()));
         }
-        // A read would store the rollovers that are due.
+        // Apply due rollovers in memory, so that the periods that they expire are left out.
         self.advance().await?;
         Ok(self.only_readable(found))
     }

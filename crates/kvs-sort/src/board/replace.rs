@@ -78,7 +78,7 @@ impl Board<'_> {
             let problem = "an open period with cohorts can't be replaced, because its members have seats; submit the new scores";
             return Err(BoardRefusal::invalid(problem).into());
         }
-        Ok(self.beside(open))
+        Ok(self.plan_replacement(open))
     }
 
     /// Plans the replacement of a closed period.
@@ -87,11 +87,14 @@ impl Board<'_> {
         period: Period,
     ) -> Result<(NewEntries, ClosedEntries), OperationError> {
         let old = self.corrected_period(period).await?;
-        Ok((self.beside(old), ClosedEntries { revision: Some(old.revision), rewinds: old.rewinds }))
+        Ok((
+            self.plan_replacement(old),
+            ClosedEntries { revision: Some(old.revision), rewinds: old.rewinds },
+        ))
     }
 
     /// Chooses a prefix that clearing the period won't reach.
-    fn beside(&self, old: Summary) -> NewEntries {
+    fn plan_replacement(&self, old: Summary) -> NewEntries {
         let clears = old.clears.wrapping_add((1 << 30) + (self.rows.random() >> 33) as u32);
         NewEntries {
             prefix: Bytes(self.entries_key(&Summary { clears, ..old })),

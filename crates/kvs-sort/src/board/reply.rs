@@ -74,7 +74,7 @@ pub struct Submitted<S = Vec<Number>> {
     pub period: PeriodInfo,
     /// The results in the board's other open periods, in their declared order.
     pub other_periods: Vec<Submitted<S>>,
-    /// The data of the member's previous best score in this period, if `best` has replaced it with other data. A closed period may
+    /// The data of the member's previous best score in this period, if `best` has replaced it with other data. Another period may
     /// still have the same data. It is `None` below feature level 4, and after the first MiB of such data in a batch.
     #[serde(skip)]
     pub displaced: Option<Vec<u8>>,

@@ -13,7 +13,8 @@ fn board_commands_have_a_stable_encoding() {
     let (ranks, submissions) = (board::RankStyle::Shared, Vec::new());
     let change = board::Alteration::default().keep(7).cohort(6).tiers(5).promote(4).relegate(2);
     let change = change.relegate_inactive(true).promote_min(None);
-    let staged = [1, 9, 0, 0, 0, 0, 7, 0, 4, 1, 3, 5, 6, 1];
+    let season: &[u8] = b"\x08season:3";
+    let staged = [&[1, 9, 0, 0, 0, 0, 7, 0], season, &[5, 6, 1]].concat();
     let new = Box::new(
         kvs_sort::internal::NewEntries::from_bytes(&[&[1, 1][..], &staged].concat()).unwrap(),
     );
@@ -30,15 +31,24 @@ fn board_commands_have_a_stable_encoding() {
             AlterLeague(Box::new((change, change.league))),
             &[&[29, 1, 7, 0, 1, 6, 1, 5, 1, 4, 1, 2, 1, 1, 1, 0]],
         ),
-        (NewClosedEntries { period }, &[&[30, 4, 1, 3]]),
+        (NewClosedEntries { period }, &[&[30], season]),
         (Reseat { new: new.clone(), closed, step }, &[&[31], &staged, &[1, 8, 0, 0, 2, 3]]),
         (SwapClosedEntries { new, closed, len: 2 }, &[&[32], &staged, &[1, 8, 0, 2]]),
         (RestoreHistory(Default::default()), &[&[33, 0, 0]]),
-        (RestorePlacements { period, tiers: tiers() }, &[&[34, 4, 1, 3, 1, 1, 9, 2]]),
+        (RestoreTiersIn { period, tiers: tiers() }, &[&[34], season, &[1, 1, 9, 2]]),
     ];
     for (command, bytes) in commands {
         let command = Command::Board(command);
         assert_eq!(command.to_bytes().unwrap(), [vec![1, 22], bytes.concat()].concat());
         assert_eq!(command.since(), kvs_core::entity::operation::Since::Level4);
     }
+}
+
+#[test]
+fn an_owner_that_lacks_the_command_leads_to_advice() {
+    let error = Command::from_bytes(&[1, 22, 127]).unwrap_err();
+    let reply = crate::reply::Answer::from(crate::registry::Failure::from(error)).into_bytes();
+    let failure = crate::reply::Answer::from_bytes(reply).take::<()>().unwrap_err();
+    let failure = failure.explained(kvs_core::entity::operation::Since::Level4);
+    assert!(failure.to_string().contains("kvs ring upgrade"), "{failure}");
 }

@@ -153,12 +153,12 @@ where
     }
 
     /// Like [`restore_tiers`](Self::restore_tiers), for tiers that were read while `period` was open. They override older seats.
-    pub async fn restore_placements(
+    pub async fn restore_tiers_in(
         &self,
         period: Period,
         tiers: Vec<(OrderedBytes, u32)>,
     ) -> Result<()> {
-        let command = BoardCommand::RestorePlacements { period, tiers: tiers.clone() };
+        let command = BoardCommand::RestoreTiersIn { period, tiers: tiers.clone() };
         match if_supported(self.run(command).await)? {
             Some(()) => Ok(()),
             None => self.restore_tiers(tiers).await,

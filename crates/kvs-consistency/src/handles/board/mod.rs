@@ -136,25 +136,31 @@ where
 
     /// Returns the rules and the readable periods, or `None` if the board is not declared.
     pub async fn info(&self) -> Result<Option<BoardInfo>> {
-        let info: Result<(Vec<u64>, BoardInfo)> =
-            self.query(|is_after_roll| BoardCommand::Describe { is_after_roll }).await;
-        let (revisions, mut info) = match info {
+        let ((revisions, mut info), history) = match self.describe().await {
             Err(BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => return Ok(None),
-            info => info?,
+            described => described?,
         };
-        info.revisions = revisions;
+        (info.revisions, info.league_history) = (revisions, history);
         // The owner reports the stored name of the feed.
         info.closings = info.rules.closings_feed(self.entity.name());
-        if info.rules.league_rules().is_some() {
-            let query = BoardCommand::League {
-                period: None,
-                query: LeagueQuery::History,
-                is_after_roll: true,
-            };
-            let history = if_supported(self.run::<Option<LeagueHistory>>(query).await)?;
-            info.league_history = history.flatten().unwrap_or_default();
-        }
         Ok(Some(info))
+    }
+
+    /// Reads a league a second time, with the query of feature level 4 that includes its history.
+    async fn describe(&self) -> Result<((Vec<u64>, BoardInfo), LeagueHistory)> {
+        let (revisions, info): (_, BoardInfo) =
+            self.query(|is_after_roll| BoardCommand::Describe { is_after_roll }).await?;
+        let history = |is_after_roll| BoardCommand::League {
+            period: None,
+            query: LeagueQuery::History,
+            is_after_roll,
+        };
+        if info.rules.league_rules().is_some()
+            && let Some(described) = if_supported(self.query(history).await)?
+        {
+            return Ok(described);
+        }
+        Ok(((revisions, info), LeagueHistory::default()))
     }
 
     /// Removes a member and its data from all open periods. Returns whether any of them had the member.

@@ -262,7 +262,7 @@ async fn run(seed: u64, cycle: Cycle) {
 
 #[tokio::test]
 async fn cohorts_and_tiers_equal_those_of_an_eager_model() {
-    for seed in 0..std::env::var("N").map_or(2, |it| it.parse().unwrap()) {
+    for seed in 0..2 {
         run(seed, Cycle::Daily).await;
         run(seed + 100, Cycle::Season).await;
     }

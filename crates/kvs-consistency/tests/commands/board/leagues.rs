@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::TryStreamExt;
 use kvs_consistency::Board;
 use kvs_sort::board::{Alteration, Column, Cycle, League, Rules};
 
@@ -144,7 +145,7 @@ async fn invalid_changes_to_a_league_are_refused_whole() {
     let (f, change) = (Fixture::new(), Alteration::default().keep(5));
     let board = f.declare(rules(Cycle::Season)).await;
     let before = f.rows().await;
-    assert_refused(board.alter(change.tiers(2)).await, "can only gain more");
+    assert_refused(board.alter(change.tiers(2)).await, "but not removed");
     assert_refused(board.alter(change.relegate(10)).await, "exceed the 10 seats");
     assert_refused(board.set_tiers([("ann".into(), 2), ("bob".into(), 0)]).await, "use 1 to 3");
     assert_eq!(f.rows().await, before);
@@ -154,4 +155,12 @@ async fn invalid_changes_to_a_league_are_refused_whole() {
     assert_refused(plain.set_tier("ann", 1).await, "without cohorts");
     let all_time = Fixture::new().declare(Rules::default().league(League::new(4))).await;
     assert_refused(all_time.alter(change.cohort(5)).await, "no period that closes");
+}
+
+#[tokio::test]
+async fn exported_tiers_are_those_of_the_period_that_was_open() {
+    let board = Fixture::new().declare(rules(Cycle::Season).relegate_inactive(true)).await;
+    board.set_tier("ann", 3).await.unwrap();
+    let mut tiers = board.period(board.close_season().await.unwrap().id).tiers();
+    assert_eq!(tiers.try_next().await.unwrap().unwrap().1, 3);
 }

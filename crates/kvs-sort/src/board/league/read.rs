@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Cohort, CohortEntry, CohortView, Cohorts, Results, Seat};
 use crate::board::standings::Standings;
-use crate::board::state::Summary;
+use crate::board::state::{Series, Summary};
 use crate::board::{BoardRefusal, Period, RankStyle};
 
 /// The number of tier rows in a page. Each may need the table of a cohort.
@@ -27,10 +27,10 @@ pub enum LeagueQuery {
     Result { member: OrderedBytes },
     /// Returns [`Results`], by default of the last closed period.
     Results { cursor: u64, limit: u32 },
-    /// Returns the next members that have a tier row, with their current tiers. That is 0 for a member whose tier follows from
+    /// Returns the next members that have a tier row, with their tiers in the period. That is 0 for a member whose tier follows from
     /// the readable periods. The last page is empty.
     Tiers { after: Option<OrderedBytes> },
-    /// Returns the [`LeagueHistory`](super::LeagueHistory).
+    /// Returns the reply of `Describe`, and the [`LeagueHistory`](super::LeagueHistory).
     History,
 }
 
@@ -76,8 +76,17 @@ impl Cohorts<'_> {
             LeagueQuery::Results { cursor, limit } => {
                 Output::new(Some(self.results(&or_ago(1).await?, Seat(cursor), limit).await?))
             }
-            LeagueQuery::Tiers { after } => Output::new(Some(self.tiers(after).await?)),
-            LeagueQuery::History => Output::new(Some(board.league_history().clone())),
+            LeagueQuery::Tiers { after } => {
+                // The period may close during an export, whose tiers must still be those of that period.
+                let series = Series { open: or_ago(0).await?, ..*self.series };
+                let mut earlier = Cohorts::of(board)?;
+                earlier.series = &series;
+                Output::new(Some(earlier.tiers(after).await?))
+            }
+            LeagueQuery::History => {
+                let info = board.info().await?;
+                Output::new(Some(((info.revisions.clone(), info), board.league_history().clone())))
+            }
         })
     }
 

@@ -13,7 +13,7 @@ use crate::board::standings::{MEMBERS, Record, Standings};
 use crate::board::state::Summary;
 use crate::board::{BoardRefusal, ENTRIES_MAX};
 
-/// The cursor of that work. A step is safe to repeat, and changes nothing that a reader sees.
+/// The cursor of a reseating. A step is safe to repeat, and changes no member's entry or current tier.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Reseating {
     /// Copies the cohorts.

@@ -51,7 +51,12 @@ impl Board<'_> {
     ) -> Result<(), OperationError> {
         let open = Cohorts::of(self)?.series.open.index;
         if self.header.state.sequence > 0 {
-            return Ok(());
+            let problem = "the league is in use, and lacks the earlier rules of the export; restore into a new board";
+            return if self.league_history().is_empty() {
+                Err(BoardRefusal::invalid(problem).into())
+            } else {
+                Ok(())
+            };
         }
         let mut history = history.normalized(self.rules())?;
         history.end_at(open);
@@ -112,7 +117,7 @@ impl Cohorts<'_> {
     }
 
     /// Sets the tiers that members had in `period`, unless the league has newer ones.
-    pub(in crate::board) async fn restore_placements(
+    pub(in crate::board) async fn restore_tiers_in(
         self,
         period: Period,
         tiers: Vec<(OrderedBytes, u32)>,

@@ -82,8 +82,8 @@ impl League {
     }
 
     /// Returns where a place leads. The best place is 1.
-    pub(super) fn movement(self, tier: u32, place: u32, has_minimum: bool) -> Movement {
-        if has_minimum && place <= self.promote && tier < self.tiers {
+    pub(super) fn movement(self, tier: u32, place: u32, meets_minimum: bool) -> Movement {
+        if meets_minimum && place <= self.promote && tier < self.tiers {
             Movement::Up
         } else if place > self.cohort.saturating_sub(self.relegate) && tier > 1 {
             Movement::Down

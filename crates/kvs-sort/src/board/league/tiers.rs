@@ -22,7 +22,7 @@ pub(super) struct TierRow {
     pub(super) tier: u32,
     /// The index of a period. The member has no seat in a later one.
     pub(super) as_of: u32,
-    /// The index of the period in which the tier was last set by hand, or 0. Seats in earlier periods don't affect the tier.
+    /// Seats before the period with this index don't affect the tier, for example because the tier was set by hand.
     pub(super) placed_in: u32,
 }
 
@@ -72,9 +72,12 @@ impl Board<'_> {
                 None => cohorts.tier(&member).await?,
             };
             before.push(current);
-            if current != tier {
+            // After a rewind, the row may have a placement from a discarded period.
+            if current != tier
+                || cohorts.tier_row(&member).await?.is_some_and(|it| it.as_of > open.index)
+            {
                 cohorts.put_tier(&member, TierRow::placed(tier, open.index))?;
-                if let Some(record) = record {
+                if let Some(record) = record.filter(|_| current != tier) {
                     standings.move_to(&member, record, cohorts.take_seat(tier).await?);
                 }
             }
