@@ -162,12 +162,13 @@ fn leagues_survive_a_crash_of_each_node() {
         lasts_ms: 12_000,
         short_logs: false,
         drill: None,
-        workloads: vec!["leagues"],
+        workloads: vec!["leagues", "tiers"],
         faults: crashes.concat(),
         ..Scenario::new(1, Some(3))
     });
     assert!(run.violations.is_empty(), "{}", report(&run));
     assert!(run.world.workloads.history().iter().any(|write| write.contains("season:2")));
+    assert!(run.world.workloads.history().iter().any(|league| league.contains("done: 9")));
 }
 
 #[test]

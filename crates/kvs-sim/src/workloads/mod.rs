@@ -12,6 +12,7 @@
 //! | `hot-reads` | shared reads are linearizable, and cached replies are within their maximum age |
 //! | `rescoring` | each page of a replaced ranking belongs to one version, and no acknowledged version is lost, and only a write fails a replacement |
 //! | `leagues` | cohorts keep their size, tiers follow the moves, and each submit, correction and closing counts once |
+//! | `tiers` | placements, new rules and replaced seasons apply completely or not at all, and are never lost |
 //! | `copies` | a swap loses no concurrent write, even after its fence expires |
 //! | `redis-pipelines`, `redis-transfers`, `redis-queues` | pipelines, transactions, scripts and blocking pops keep their guarantees through real Redis servers |
 //! | `redis-limits`, `redis-closings` | a transaction above the limit changes nothing, and each closing reaches its feed |
@@ -22,6 +23,7 @@ mod hot_reads;
 mod leagues;
 mod queues;
 mod rescoring;
+mod tiers;
 mod transfers;
 mod types;
 mod waiters;
@@ -66,6 +68,7 @@ const ALL: &[Row] = &[
     ("hot-reads", new::<hot_reads::HotReads>),
     ("rescoring", new::<rescoring::Rescoring>),
     ("leagues", new::<leagues::Leagues>),
+    (TIERS, new::<tiers::Tiers>),
     ("copies", new::<copies::Copies>),
     ("redis-pipelines", new::<redis::Pipelines>),
     ("redis-transfers", new::<redis::Transfers>),
@@ -78,6 +81,8 @@ const ALL: &[Row] = &[
 
 /// Runs in the seeds of `redis-pipelines`.
 const EXPIRY: &str = "redis-expiry";
+/// Runs in the seeds of `leagues`.
+const TIERS: &str = "tiers";
 /// Runs only during [long operations](crate::operations).
 pub const MOVE: &str = "redis-move";
 
@@ -100,13 +105,15 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// Returns the names of the workloads that `seed` selects.
 pub fn of_seed(seed: u64) -> Vec<&'static str> {
     let index = seed.wrapping_sub(1);
-    let mut shuffled: Vec<_> = names().filter(|it| ![EXPIRY, MOVE].contains(it)).collect();
+    let mut shuffled: Vec<_> = names().filter(|it| ![EXPIRY, TIERS, MOVE].contains(it)).collect();
     shuffled.sort_by_key(|name| Draw::new(index / CYCLE, name).number());
     let dealt = (0..CYCLE).cycle().zip(shuffled);
     let mut selected: Vec<_> =
         dealt.filter(|(slot, _)| *slot == index % CYCLE).map(|(_, name)| name).collect();
-    if selected.contains(&"redis-pipelines") {
-        selected.push(EXPIRY);
+    for (workload, companion) in [("redis-pipelines", EXPIRY), ("leagues", TIERS)] {
+        if selected.contains(&workload) {
+            selected.push(companion);
+        }
     }
     selected
 }
