@@ -40,7 +40,7 @@ async fn the_open_period_keeps_its_rules() {
         ("put boards/copy", &*rules, 201, ""),
         ("get boards/copy", "", 200, r#""relegate_inactive":true,"promote_min":9007199254740993"#),
         ("post boards/xp/alter", r#"{"cohort":4}"#, 200, "false"),
-        ("post boards/xp/alter", r#"{"tiers":2}"#, 400, "can only gain"),
+        ("post boards/xp/alter", r#"{"tiers":2}"#, 400, "not removed"),
         ("post boards/xp/alter", r#"{"promote_min":[1]}"#, 400, "not a number"),
         ("post boards/xp/alter", undo, 200, "true"),
     ];

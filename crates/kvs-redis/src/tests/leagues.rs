@@ -192,7 +192,7 @@ async fn bad_input_changes_nothing() {
         ("BOARD.ALTER xp KEEP 3 LIMIT 1", "size limit"),
         ("BOARD.ALTER xp LIMIT few", "a number, or none"),
         ("BOARD.ALTER xp TIES name", "syntax"),
-        ("BOARD.ALTER xp KEEP 3 TIERS 2", "can only gain"),
+        ("BOARD.ALTER xp KEEP 3 TIERS 2", "not removed"),
         ("BOARD.ALTER xp RELEGATEINACTIVE maybe", "syntax"),
         ("BOARD.ALTER xp PROMOTEMIN much", "not a number"),
         ("BOARD.SETTIER xp ann 4", "no tier 4"),
