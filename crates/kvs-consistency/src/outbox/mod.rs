@@ -1,7 +1,7 @@
 //! Delivers the entries in entities' [outboxes](kvs_core::entity::outbox) to their feeds.
 //!
 //! A move of database 0 pulls the keys that a request names, but no request names such a feed. So the courier reads the
-//! phase of the move itself, and delivers nothing to a feed that has yet to move.
+//! phase of the move itself, and delivers nothing until both the entity and its feed have moved.
 
 use std::sync::Arc;
 
@@ -86,7 +86,7 @@ impl Courier {
         };
         let waits = Safeguard::ClosingsWait.is_on();
         if waits {
-            check_not_moving(sender, &feed_of(name, outgoing)).await?;
+            check_not_moving(sender, name, &feed_of(name, outgoing)).await?;
         }
         // A move that starts now leaves an entry in database 0 behind, so its receipt needs another check.
         let checks_moves = waits && Database::of(name).is_zero();
@@ -135,7 +135,7 @@ pub(crate) async fn deliver(
             }
         }
         if checks_moves {
-            check_not_moving(sender, &feed).await?;
+            check_not_moving(sender, name, &feed).await?;
         }
         receipt = Some(Receipt::Delivered(outgoing.id));
         yield_now().await;
@@ -147,22 +147,22 @@ fn feed_of(name: &[u8], outgoing: &Outgoing) -> Arc<[u8]> {
     Database::of(name).qualify(Database::split(&outgoing.feed.0).1).into()
 }
 
-/// Fails if `feed` takes part in a move of database 0 and has not arrived. An entry would create a second feed of that name.
-async fn check_not_moving(sender: &dyn Sender, feed: &[u8]) -> Result<(), Failure> {
+/// Fails if the entity `name` or its `feed` takes part in a move of database 0, and still exists there. An entry would create a
+/// second feed of that name, and a receipt would make the entity differ from its original.
+async fn check_not_moving(sender: &dyn Sender, name: &[u8], feed: &[u8]) -> Result<(), Failure> {
     let (options, get) = (CallOptions::default(), Command::get_value());
     let stored: Option<Bytes> =
         sender.send(&RedisSettings::NAME.into(), get, &options).await?.take()?;
     let settings = RedisSettings::decode(stored.map(|Bytes(bytes)| Raw(bytes)).as_ref())?;
-    let (database, key) = Database::split(feed);
+    let database = Database::of(feed);
     if settings.phase == MovePhase::Idle || !database.is_zero() && database != settings.database {
         return Ok(());
     }
-    if !database.is_zero() {
-        let old: Option<String> =
-            sender.send(&key.into(), Command::TypeOf, &options).await?.take()?;
-        if old.is_none() {
-            return Ok(());
-        }
+    if !database.is_zero()
+        && !is_in_database_0(sender, feed).await?
+        && !is_in_database_0(sender, name).await?
+    {
+        return Ok(());
     }
     Err(DbaError::Ring {
         operation: "adding an entry to a feed",
@@ -171,6 +171,11 @@ async fn check_not_moving(sender: &dyn Sender, feed: &[u8]) -> Result<(), Failur
         is_retryable: true,
     }
     .into())
+}
+
+async fn is_in_database_0(sender: &dyn Sender, name: &[u8]) -> Result<bool, Failure> {
+    let (key, options) = (Database::split(name).1.into(), CallOptions::default());
+    Ok(sender.send(&key, Command::TypeOf, &options).await?.take::<Option<String>>()?.is_some())
 }
 
 async fn advance(
