@@ -115,8 +115,8 @@ impl Command {
     }
 
     /// Returns whether a ring may refuse the command until its feature level is raised.
-    pub(crate) fn needs_latest_level(self) -> bool {
-        self.split_key().is_ok_and(|(command, _)| command.since() == Since::LATEST)
+    pub(crate) fn needs_latest_level(&self) -> bool {
+        self.clone().split_key().is_ok_and(|(command, _)| command.since() == Since::LATEST)
     }
 
     /// Fails if the command needs a feature level that the ring hasn't reached. The owner calls this once it has locked the

@@ -79,7 +79,7 @@ impl Failure {
     /// Names the cause if a node of the previous release couldn't decode a command of the level `since`.
     pub(crate) fn explained(self, since: Since) -> Self {
         match self {
-            Self::Dba(error) if since == Since::LATEST && has_unknown_variant(&error) => {
+            Self::Dba(DbaError::Decode { what: COMMAND, .. }) if since == Since::LATEST => {
                 needs_upgrade().into()
             }
             failure => failure,
@@ -137,20 +137,12 @@ pub(crate) fn needs_upgrade() -> DbaError {
 /// previous release fails to decode the command, and the wire format has no variant for [`DbaError::Unsupported`]. Nothing was
 /// changed, so the caller can send an older command instead.
 pub(crate) fn may_be_unsupported(error: &DbaError) -> bool {
-    has_unknown_variant(error)
-        || matches!(
-            error,
-            DbaError::Unsupported { .. }
-                | DbaError::Ring { outcome: Outcome::NotApplied, is_retryable: false, .. }
-        )
-}
-
-/// Returns whether a node couldn't decode a command because of an unknown enum variant. Only the error's text crosses the network.
-fn has_unknown_variant(error: &DbaError) -> bool {
-    let text = error.to_string();
-    error.outcome() == Outcome::NotApplied
-        && text.contains(COMMAND)
-        && text.contains(&postcard::Error::SerdeDeCustom.to_string())
+    matches!(
+        error,
+        DbaError::Unsupported { .. }
+            | DbaError::Decode { what: COMMAND | READ_BY_OWNER, .. }
+            | DbaError::Ring { outcome: Outcome::NotApplied, is_retryable: false, .. }
+    )
 }
 
 impl From<OperationError> for Failure {
@@ -205,3 +197,5 @@ convert!(
 
 /// The operation that errors name if no better name is known.
 pub(super) const COMMAND: &str = "command";
+/// The subject named in a decode error that comes from the owner.
+pub(super) const READ_BY_OWNER: &str = "data at the entity's owner";

@@ -15,10 +15,7 @@ use kvs_sort::table::TableError;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::failure::{COMMAND, Failure};
-
-/// The subject named in a decode error that comes from the owner.
-const READ_BY_OWNER: &str = "data at the entity's owner";
+use super::failure::{COMMAND, Failure, READ_BY_OWNER};
 
 /// A serializable [`Failure`]. Add new variants at the end.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -275,6 +272,7 @@ impl WireError {
             Self::Encode { what, detail } => {
                 DbaError::encode("the command's data", format!("{what}: {detail}"))
             }
+            Self::Decode { what, detail } if what == COMMAND => DbaError::decode(COMMAND, detail),
             Self::Decode { what, detail } => {
                 DbaError::decode(READ_BY_OWNER, format!("{what}: {detail}"))
             }

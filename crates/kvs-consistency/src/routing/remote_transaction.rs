@@ -24,7 +24,7 @@ use tokio::sync::Mutex;
 use super::entities::Entities;
 use crate::protocol::lease::{Granted, LeaseCommand};
 use crate::protocol::transaction::{StepReply, Together, Unchanged, bytes};
-use crate::registry::{Command, may_be_unsupported};
+use crate::registry::{Command, Failure, may_be_unsupported};
 use crate::reply::Answer;
 use crate::transaction::{Names, OpenTransaction, failed, refused};
 
@@ -122,17 +122,21 @@ impl OpenTransaction for Remote {
             Some(_) => return Err(refused("the transaction has ended")),
             None => {}
         }
-        let ran = self.next(sent, name, &command).await;
-        if let Err(error) = &ran {
-            // The step was not recorded, so the caller can still send an older command instead.
-            if !(may_be_unsupported(error) && command.needs_latest_level()) {
-                *failed = Some(self::failed(error));
+        match self.next(sent, name, &command).await {
+            Ok(answer) => {
+                // A query changes nothing, so later steps needn't repeat it.
+                sent.commands.pop_if(|_| command.is_query());
+                Ok(answer)
             }
-        } else if command.is_query() {
-            // A query changes nothing, so later steps needn't repeat it.
-            sent.commands.pop();
+            // The step was not recorded, so the caller can still send an older command instead.
+            Err(error) if may_be_unsupported(&error) && command.needs_latest_level() => {
+                Ok(Failure::from(error).into())
+            }
+            Err(error) => {
+                *failed = Some(self::failed(&error));
+                Err(error)
+            }
         }
-        ran
     }
 
     /// The owner ends the lease, which covers other entities, so the transaction continues optimistically.

@@ -75,7 +75,7 @@ impl Board<'_> {
     pub(super) fn new_entries(&self, period: Option<Period>) -> Result<NewEntries, OperationError> {
         let open = self.open_period(period)?;
         if self.has_cohorts(open.kind) {
-            let problem = "an open period with cohorts can't be replaced, because its members have seats; submit the new scores";
+            let problem = "an open period with cohorts can't be replaced, because its members have seats; submit the new scores, or name a closed period";
             return Err(BoardRefusal::invalid(problem).into());
         }
         Ok(self.plan_replacement(open))

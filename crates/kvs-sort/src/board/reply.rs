@@ -75,7 +75,7 @@ pub struct Submitted<S = Vec<Number>> {
     /// The results in the board's other open periods, in their declared order.
     pub other_periods: Vec<Submitted<S>>,
     /// The data of the member's previous best score in this period, if `best` has replaced it with other data. Another period may
-    /// still have the same data. It is `None` below feature level 4, and after the first MiB of such data in a batch.
+    /// still have the same data. It needs feature level 4, and a batch returns only the first MiB of such data.
     #[serde(skip)]
     pub displaced: Option<Vec<u8>>,
 }
