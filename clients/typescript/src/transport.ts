@@ -158,8 +158,6 @@ function finalError(cause: KvsError, { idempotencyKey, query }: Request, mayHave
       outcome === "unknown"
         ? ", so repeat it with this error's idempotencyKey"
         : "; the call changed nothing, and can be repeated";
-  // No node takes over a `replace` or an `append` from a node that has died.
-  if (cause.serverCode === "in_progress") message += ". If this persists, check the data, and use a new key";
   if (retryable && status === undefined && "document" in globalThis && !query.has("token"))
     message += " (a page of another origin needs a read token)";
   return new (classOf(cause.serverCode))(code, message, { ...cause, outcome, idempotencyKey, cause });

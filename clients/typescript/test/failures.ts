@@ -1,4 +1,3 @@
-import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
   becomes,
@@ -154,10 +153,4 @@ test("a call on many boards is split, and counts once if it is repeated after a 
   const data = "\u0001".repeat(4_000);
   const large = entries.slice(2, 802).map((it) => ({ ...it, data }));
   same((await direct.correctMany("add", large, { periods: ["all"] })).boards.length, 800);
-});
-
-test("a claim that is never released names the way out", async (t) => {
-  const body = JSON.stringify({ error: "in progress", code: "in_progress", changed: "unknown", retry: true });
-  const stuck = client({ nodes: [await serve(t, status(409, body))] });
-  await assert.rejects(stuck.timeline("stuck").markAll({ timeoutMs: 2_000 }), /use a new key/);
 });

@@ -87,7 +87,8 @@ impl Claim {
             Ok(None) => Ok(None),
             Ok(Some(State::Ended(End::Done(first)))) => Ok(Some(first)),
             Ok(Some(State::Running(_))) => Err(conflict(
-                "a request with this Idempotency-Key is in progress, or its node has failed; retry later",
+                "a request with this Idempotency-Key is in progress, or its node has failed; retry later. If that node has \
+                 exited and this persists, check the data, and use a new key",
                 true,
             ).with_code(ErrorCode::InProgress)),
             Ok(Some(State::Ended(_))) => Err(conflict(
