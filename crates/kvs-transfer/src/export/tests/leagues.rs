@@ -145,3 +145,15 @@ async fn a_bad_file_of_tiers_changes_nothing() {
     refused("plain", good, with_tier(), "no league").await;
     assert_eq!(tiers(&board, "ann").await, [1]);
 }
+
+#[tokio::test]
+async fn a_closed_period_is_replaced_only_if_the_options_name_it() {
+    let kvs = Kvs::memory();
+    let board: Xp = kvs.board("b", &rules()).await.unwrap();
+    board.add("ann", 1).await.unwrap();
+    let text = write(&kvs, &all("b"), Format::Csv).await;
+    play(&board, "bob").await;
+    let options = ImportOptions { replace: true, ..ImportOptions::default() };
+    let error = read(&kvs, "b", &text, options).await.unwrap_err().to_string();
+    assert!(error.contains("season:1 is closed"), "{error}");
+}

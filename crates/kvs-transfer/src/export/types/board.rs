@@ -179,6 +179,14 @@ impl DataType for Boards {
             is_over_limit: false,
         };
         if job.options.replace {
+            if let Some(id) = period.filter(|_| job.options.period.is_none())
+                && selected.top(0).await?.period.is_closed
+            {
+                let problem = format!(
+                    "period {id} is closed; to correct it, name it with the option `period`"
+                );
+                return Err(job.input.refused(problem));
+            }
             return job.replace(entries, selected.replacement(), |entry| entry.submission).await;
         }
         match tiers {

@@ -26,6 +26,7 @@ pub(super) struct Tiers {
     tier: String,
     /// The highest tier of the open period.
     highest: u32,
+    has_other_columns: bool,
 }
 
 impl Tiers {
@@ -47,7 +48,15 @@ impl Tiers {
         })?;
         let [member] = job.input.columns([Role::MEMBER], &job.options)?;
         let (tier, highest) = (job.input.require(tier, "tier")?, league.tiers);
-        Ok(Some(Self { board: board.clone(), values: values.clone(), member, tier, highest }))
+        let has_other_columns = !job.input.has_only(&[&member, &tier]);
+        Ok(Some(Self {
+            board: board.clone(),
+            values: values.clone(),
+            member,
+            tier,
+            highest,
+            has_other_columns,
+        }))
     }
 
     /// Returns whether the file has any column of a score, or the options expect one.
@@ -98,6 +107,12 @@ impl Importer for Tiers {
 
     async fn write(&mut self, tiers: &[MemberTier]) -> Result<u64> {
         Ok(self.board.set_tiers(tiers.to_vec()).await?.len() as u64)
+    }
+
+    async fn finish(&mut self) -> Result<Vec<String>> {
+        let note =
+            "only tiers were set; to submit scores too, name their column with the option `score`";
+        Ok(Vec::from_iter(self.has_other_columns.then(|| note.to_owned())))
     }
 }
 
