@@ -30,7 +30,7 @@ fn entity_commands_match() {
     let commands = "feed add f a; feed add f b; feed add f c; feed all f; \
                     feed all f --json --from 2; feed all f --limit 1; feed get f 2; feed get f 9; \
                     feed head f; feed head none; feed next f 3; feed prev f 1 --json; feed prev f 3; \
-                    feed remove f 2; feed remove f 2; feed cleanup f --json; \
+                    feed cleanup f --json; feed remove f 2; feed remove f 2; \
                     feed remove-after f 3; feed len f; sorted insert s b --json; sorted insert s a; \
                     sorted insert s b --json; sorted flatten s; sorted flatten s --descending; \
                     sorted len s; sorted remove s b; sorted remove s b; leaderboard set l ann 3; \
