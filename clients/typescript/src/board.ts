@@ -109,7 +109,7 @@ export class Board<M = string> {
     return this.submit("add", member, score, options);
   }
 
-  /** Keeps the better of the stored score and this one. Each period's result has the data that it lost as `displaced`. */
+  /** Keeps the better of the stored score and this one. Each period's result has the replaced data as `displaced`. */
   best(member: string, score: Score, options?: SubmitOptions): Promise<Schemas["SubmitResult"]> {
     return this.submit("best", member, score, options);
   }

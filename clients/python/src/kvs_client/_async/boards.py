@@ -107,7 +107,7 @@ class AsyncBoard(AsyncHandle):
     ) -> types.SubmitResult:
         """Keeps the better of the stored score and this one.
 
-        Each period's result has the data that it lost as `displaced`.
+        Each period's result has the replaced data as `displaced`.
         """
         return await self.submit("best", member, score, data=data, idempotency_key=idempotency_key)
 
