@@ -3,7 +3,7 @@
 use super::columns::{Column, Servers};
 use super::options::Options;
 use super::rows::Row;
-use super::table::{Figure, HTTP_RATIO, RATE};
+use super::table::{Figure, HTTP_RATIO, RATE, TRANSACTION_RATIO};
 use super::workloads::{SCRIPT, SHA, WARM_UP_MAX, Workload};
 use crate::Result;
 use crate::cluster::counters;
@@ -61,6 +61,20 @@ pub(super) async fn http(row: Row, column: Column, options: &Options) -> Result<
         figures.extend(http.figures(&row.to_string()));
         figures.push(Figure::new(&row.to_string(), HTTP_RATIO, http.cpu_us / redis.cpu_us));
     }
+    Ok(figures)
+}
+
+/// Measures a purchase and a single write, both over HTTP. A refused purchase has an error status, which fails the run.
+pub(super) async fn purchase(column: Column, options: &Options) -> Result<Vec<Figure>> {
+    let measure = async |row| {
+        let workload = Workload::of(row, true, 0, options).ok_or("no command")?;
+        run(&workload, Port::Http, column, options).await
+    };
+    let (purchase, write) = (measure(Row::HttpPurchase).await?, measure(Row::HttpFeedAdd).await?);
+    let what = Row::HttpPurchase.to_string();
+    let mut figures = Vec::from(purchase.figures(&what));
+    figures.extend(write.figures(&format!("{what}, only the feed add")));
+    figures.push(Figure::new(&what, TRANSACTION_RATIO, purchase.cpu_us / write.cpu_us));
     Ok(figures)
 }
 

@@ -102,6 +102,7 @@ async fn cell(row: Row, column: Column, options: &Options) -> Result<Vec<Figure>
         Row::HttpBoard | Row::HttpTop10 | Row::HttpFeedAdd => {
             commands::http(row, column, options).await
         }
+        Row::HttpPurchase => commands::purchase(column, options).await,
         Row::Bullmq => bullmq::measure(&column.start(options, &[]).await?),
         Row::Embedded => embedded::measure(column, options),
         Row::Scale => scale::measure(column, options).await,

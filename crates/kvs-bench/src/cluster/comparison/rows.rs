@@ -43,6 +43,8 @@ pub(crate) enum Row {
     HttpTop10,
     /// A feed add over HTTP, and `feed-add` without pipelines.
     HttpFeedAdd,
+    /// A transaction of three steps over HTTP, beside a feed add over HTTP.
+    HttpPurchase,
     /// The majority round trips for 200 pipelined commands on one key.
     RoundTrips,
     /// BullMQ's jobs per second.
@@ -81,6 +83,8 @@ impl Row {
             Self::RankTies | Self::Rank | Self::LeaderboardRank => {
                 !matches!(column, Column::Kvrocks | Column::KvrocksThree)
             }
+            // The releases have no transactions over HTTP.
+            Self::HttpPurchase => column.is_kvs() && !column.is_baseline(),
             Self::RoundTrips => column.is_kvs() && column.nodes() > 1,
             Self::Bullmq => is_one || matches!(column, Column::Valkey | Column::Redis),
             Self::Embedded => is_one,
@@ -129,9 +133,11 @@ mod tests {
     #[test]
     fn the_default_run_has_a_peer_with_as_many_copies_for_each_row() {
         let has = |row: Row, column: Column| row.runs_on(column) && row.is_default_on(column);
-        // Only kvs counts round trips, and Kvrocks is too slow for ranks.
+        // Only kvs counts round trips and has transactions over HTTP, and Kvrocks is too slow for ranks.
         let rows = Row::defaults().into_iter();
-        for row in rows.filter(|row| !matches!(row, Row::RoundTrips | Row::RankTies)) {
+        for row in
+            rows.filter(|row| !matches!(row, Row::RoundTrips | Row::HttpPurchase | Row::RankTies))
+        {
             let single = [Column::Valkey, Column::Kvrocks, Column::Rocksdb];
             assert!(single.into_iter().any(|peer| has(row, peer)), "{row}");
             assert_eq!(has(row, Column::KvrocksThree), has(row, Column::Three), "{row}");

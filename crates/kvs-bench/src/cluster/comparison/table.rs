@@ -12,8 +12,12 @@ use crate::report::{Report, note, print_table};
 
 /// The unit of rates.
 pub(super) const RATE: &str = "per second";
-/// The unit of figures that are already ratios: the CPU time of an HTTP call, divided by that of the same command.
+/// The unit for the CPU time of an HTTP call, divided by that of the same command.
 pub(super) const HTTP_RATIO: &str = "CPU, HTTP / Redis port";
+/// The unit for the CPU time of a transaction, divided by that of one write.
+pub(super) const TRANSACTION_RATIO: &str = "CPU, transaction / one write";
+/// The units of figures that are already ratios, so their columns aren't divided by each other.
+const RATIO_UNITS: [&str; 2] = [HTTP_RATIO, TRANSACTION_RATIO];
 
 /// The ratios to print, as numerator and denominator.
 const RATIOS: [(Column, Column); 13] = [
@@ -63,7 +67,8 @@ impl Line {
             let Some(value) = self.value(column) else { continue };
             let profile = builds::profile_of(column, options);
             let mut report = Report::new(&column.to_string(), true).with_profile(profile);
-            let others = RATIOS.iter().filter(|(ours, _)| *ours == column && unit != HTTP_RATIO);
+            let others =
+                RATIOS.iter().filter(|(ours, _)| *ours == column && !RATIO_UNITS.contains(&unit));
             let mut references =
                 others.filter_map(|(_, theirs)| Some((theirs.to_string(), self.value(*theirs)?)));
             report.add(&self.what, unit, references.next(), value, None);
@@ -101,7 +106,7 @@ impl Table {
                 continue;
             }
             print_table(values(unit, lines), 1);
-            if unit != HTTP_RATIO {
+            if !RATIO_UNITS.contains(&unit) {
                 print_table(ratios(unit, lines), 1);
             }
         }
@@ -114,7 +119,7 @@ fn values(unit: &str, lines: &[Line]) -> Vec<Vec<String>> {
         .map(|column| (column.to_string(), lines.iter().map(|line| line.value(*column)).collect()));
     let digits = match unit {
         RATE => 0,
-        HTTP_RATIO => 2,
+        _ if RATIO_UNITS.contains(&unit) => 2,
         _ => 1,
     };
     grid(unit, lines, columns, digits)

@@ -14,6 +14,7 @@ pub(super) const WARM_UP_MAX: u64 = 4_000;
 /// One request that is sent many times.
 pub(super) struct Workload {
     pub(super) fills: Vec<Fill>,
+    /// Empty if the row has only an HTTP call.
     pub(super) request: &'static str,
     /// The same request as a call of the TypeScript client, if the row measures that too.
     pub(super) http: Option<&'static str>,
@@ -108,6 +109,10 @@ impl Workload {
                 http: is_kvs.then_some("POST /v1/feeds/{key} {value}"),
                 ..unpipelined(Row::FeedAdd)?
             },
+            Row::HttpPurchase => {
+                let wallets = ("", "SET {key} 1000000000000;", FEEDS);
+                Self { http: Some(PURCHASE), depth: 1, ..new("", FEEDS, vec![wallets]) }
+            }
             Row::RoundTrips | Row::Bullmq | Row::Latency | Row::Embedded | Row::Scale => {
                 return None;
             }
@@ -119,6 +124,12 @@ const JOB: &str =
     "EVALSHA {sha} 6 {q}id {q}wait {q}active {q}events {q}done {q}meta {q}job: {value}";
 const SUBMIT: &str =
     r#"POST /v1/boards/b/members/{key} {"mode":"add","score":{number},"data":null}"#;
+/// Checks a balance, lowers it, and adds a receipt to a feed whose hash tag is the balance's key.
+const PURCHASE: &str = concat!(
+    r#"POST /v1/transactions {"steps":[{"check":{"key":"{key}","at_least":1}},"#,
+    r#"{"increment":{"key":"{key}","by":-1}},"#,
+    r#"{"put_entry":{"key":"receipts/{{key}}","value":"{value}"}}]}"#,
+);
 const PLAYERS: u64 = 20_000;
 const FEEDS: u64 = 1_000;
 
