@@ -1,11 +1,16 @@
 //! Upgrades from every earlier release.
 
 mod fixtures;
+mod leagues;
 mod rolling;
 mod stopped;
 
 use std::env;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+
+use crate::cluster::Cluster;
+
+const THIS_RELEASE: &str = env!("CARGO_BIN_EXE_kvs");
 
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 enum Release {
@@ -21,4 +26,9 @@ impl Release {
         let variable = format!("KVS_{self:?}_RELEASE").to_uppercase();
         env::var_os(variable).expect("`cargo xtask test --thorough` sets it").into()
     }
+}
+
+fn stop_and_install(cluster: &mut Cluster, n: usize, binary: &Path) {
+    cluster[n].terminate();
+    cluster[n].program = binary.to_owned();
 }

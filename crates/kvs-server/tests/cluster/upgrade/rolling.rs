@@ -4,18 +4,18 @@ use std::path::Path;
 
 use super::Release::*;
 use super::fixtures::{assert_has_data, assert_upgraded, start_ring};
+use super::{THIS_RELEASE, stop_and_install};
 use crate::cluster::{Cluster, start_together};
 use crate::membership::assert_nothing_lost;
+use crate::node::Node;
 use crate::support::assert_contains;
-
-const THIS_RELEASE: &str = env!("CARGO_BIN_EXE_kvs");
 
 #[test]
 #[ignore = "`cargo xtask test --thorough` builds the release for it"]
 fn a_ring_of_the_previous_release_is_upgraded_under_load() {
     let (old, new) = (&*Fourth.binary(), Path::new(THIS_RELEASE));
     assert_nothing_lost(Cluster::start_program(old, 3, &[]), |cluster, load, history| {
-        // The feature level is the same, so a node can be rolled back at any time.
+        // A node can be rolled back until the feature level is raised.
         for (n, binary) in [(0, new), (1, new), (2, new), (1, old), (1, new)] {
             stop_and_install(cluster, n, binary);
             history.wait_for_progress();
@@ -23,6 +23,7 @@ fn a_ring_of_the_previous_release_is_upgraded_under_load() {
             load.wait_for_progress(100);
             history.wait_for_progress();
         }
+        assert_contains(&cluster.run(&["ring", "upgrade"]), &["feature level 4"]);
         cluster.join("n3");
         cluster.wait_for_rebalance();
     });
@@ -65,7 +66,14 @@ fn the_first_node_raises_the_level_if_the_operator_has_not() {
     assert_upgraded(cluster.nodes(), Third);
 }
 
-fn stop_and_install(cluster: &mut Cluster, n: usize, binary: &Path) {
-    cluster[n].terminate();
-    cluster[n].program = binary.to_owned();
+#[test]
+#[ignore = "`cargo xtask test --thorough` builds the release for it"]
+fn a_single_node_raises_its_level_automatically() {
+    let mut node = Node::temporary(&[]);
+    for (binary, level) in [(Fourth.binary(), 3), (THIS_RELEASE.into(), 4)] {
+        node.program = binary;
+        node.start();
+        node.wait_for_ring("the level differs", |ring| ring["level"] == level);
+        node.terminate();
+    }
 }

@@ -1,15 +1,16 @@
 //! The stopped ring of any release upgrades itself when this release starts it.
 
 use super::Release::{self, *};
-use super::fixtures::{assert_upgraded, stopped_ring};
-use crate::cluster::start_together;
+use super::fixtures::{assert_has_data, assert_upgraded, stopped_ring};
+use crate::cluster::{Cluster, start_together};
 use crate::support::{assert_contains, kvs_command, stdout_of};
-use crate::until_true;
+use crate::{until_contains, until_true};
 
-fn upgrade(release: Release) {
+fn upgrade(release: Release) -> Cluster {
     let mut cluster = stopped_ring(release);
     start_together(cluster.nodes_mut());
     assert_upgraded(cluster.nodes(), release);
+    cluster
 }
 
 #[test]
@@ -29,7 +30,13 @@ fn a_ring_of_the_third_release() {
 
 #[test]
 fn a_ring_of_the_fourth_release() {
-    upgrade(Fourth);
+    let cluster = upgrade(Fourth);
+    cluster.wait_for_all();
+    let set_tier = || cluster[0].redis("BOARD.SETTIER xp before 2");
+    until_contains("kvs ring upgrade", set_tier);
+    until_true("the level stays", || cluster.output(&["ring", "upgrade"]).status.success());
+    until_contains(":2\r\n", set_tier);
+    assert_has_data(&cluster[1], Fourth);
 }
 
 #[test]
