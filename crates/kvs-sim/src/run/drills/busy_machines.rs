@@ -43,11 +43,14 @@ impl Driver<'_> {
         nodes.iter().for_each(|node| self.apply(Fault::Busy(*node, true)));
         // The first command starts before the nodes have noticed, so its deadline is the usual one.
         self.probe(Probe::in_context(subtract).at(first), NO_FAILURES)?;
-        // Until the nodes notice, a late owner looks like a failed one. The return of its buckets must not count below.
+        // Until the nodes notice, a late owner looks like a failed one. So the writes start only after its buckets have returned.
         self.until_in_shape()?;
         let before = self.take_overs_of_used_buckets()?;
+        let subtraction = Probe::in_context(|it| during_writes(it.clone(), subtract(it)));
+        self.probe(subtraction.at(first), NO_FAILURES)?;
         for node in [first, second] {
-            self.probe(Probe::in_context(copy_and_rename).at(node), NO_FAILURES)?;
+            let copy = Probe::in_context(|it| during_writes(it.clone(), copy_and_rename(it)));
+            self.probe(copy.at(node), NO_FAILURES)?;
         }
         let longest = self.world.machines.iter().map(|it| it.disk.cpu().longest_run()).max();
         if let Some(longest) = longest.filter(|longest| *longest > RUN_MAX) {
@@ -110,16 +113,17 @@ async fn use_small_keys(context: Context) -> Probed {
     try_join_all((0..KEYS).map(increment)).await.map(drop)
 }
 
-/// Runs `commands` without retries, and keeps writing the small keys concurrently. The last one must reply with `count`, or
-/// with that many elements.
+/// Runs `commands` without retries. The last one must reply with `count`, or with that many elements.
 async fn run_long(context: &Context, commands: &[&str], count: i64) -> Probed {
-    let large = async {
-        let replies = ask(context, DATABASE, commands.iter().map(ToString::to_string)).await?;
-        match replies.last().map(|last| last.number().unwrap_or(last.elements().len() as i64)) {
-            Some(found) if found == count => Ok(()),
-            _ => Err(format!("{commands:?} did not count {count} members").into()),
-        }
-    };
+    let replies = ask(context, DATABASE, commands.iter().map(ToString::to_string)).await?;
+    match replies.last().map(|last| last.number().unwrap_or(last.elements().len() as i64)) {
+        Some(found) if found == count => Ok(()),
+        _ => Err(format!("{commands:?} did not count {count} members").into()),
+    }
+}
+
+/// Keeps writing the small keys until `large` has finished.
+async fn during_writes(context: Context, large: impl Future<Output = Probed>) -> Probed {
     let small = async {
         loop {
             use_small_keys(context.clone()).await?;
