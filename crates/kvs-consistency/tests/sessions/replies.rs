@@ -124,7 +124,7 @@ async fn invalid_commands_are_refused_and_the_entity_stays_usable() {
         // A feed has no such command.
         let unknown = entities.execute(&Arc::from(FEED.as_bytes()), vec![1, 1, 99], &id).await;
         let error = unknown.unwrap().read::<u64>().unwrap_err();
-        assert!(error.to_string().contains("can't be decoded: command"), "{error}");
+        assert!(error.to_string().contains("command can't be decoded"), "{error}");
 
         let error = feed().add(&"x".repeat(VALUE_BYTES_MAX)).await.unwrap_err();
         assert!(matches!(error, DbaError::Limit(_)), "{error}");
