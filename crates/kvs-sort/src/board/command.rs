@@ -316,7 +316,10 @@ impl BoardCommand {
                 board.submit(period, SubmitOptions::ranked(mode, ranks), submissions).await,
             )?,
             Self::SubmitBest { period, ranks, submissions } => {
-                let options = SubmitOptions::ranked(Mode::Best, ranks);
+                let options = SubmitOptions {
+                    with_displaced: true,
+                    ..SubmitOptions::ranked(Mode::Best, ranks)
+                };
                 written(board.submit(period, options, submissions).await.map(WithDisplaced::new))?
             }
             Self::SubmitUnranked { period, mode, submissions } => {

@@ -88,7 +88,8 @@ async fn submit(
     mode: Mode,
     scores: Vec<(OrderedBytes, f64)>,
 ) -> Result<Vec<Submitted>, OperationError> {
-    let options = SubmitOptions { mode, ranks: Some(RankStyle::Position), is_partial: true };
+    let options =
+        SubmitOptions { is_partial: true, ..SubmitOptions::ranked(mode, RankStyle::Position) };
     let submission = |(member, score)| Submission::new(member, vec![Number::Float(score)]);
     board.submit(None, options, scores.into_iter().map(submission).collect()).await
 }

@@ -19,15 +19,17 @@ pub(super) struct SubmitOptions {
     pub(super) ranks: Option<RankStyle>,
     /// Whether a score may omit trailing columns, which then keep their values.
     pub(super) is_partial: bool,
+    /// Whether the reply has the data that a new score has displaced.
+    pub(super) with_displaced: bool,
 }
 
 impl SubmitOptions {
     pub(super) fn ranked(mode: Mode, ranks: RankStyle) -> Self {
-        Self { mode, ranks: Some(ranks), is_partial: false }
+        Self { ranks: Some(ranks), ..Self::unranked(mode) }
     }
 
     pub(super) fn unranked(mode: Mode) -> Self {
-        Self { mode, ranks: None, is_partial: false }
+        Self { mode, ranks: None, is_partial: false, with_displaced: false }
     }
 }
 
@@ -180,7 +182,7 @@ impl Standings<'_> {
     /// Applies one submission, whose columns are converted already.
     pub(super) async fn submit(
         &mut self,
-        SubmitOptions { mode, ranks, .. }: SubmitOptions,
+        SubmitOptions { mode, ranks, with_displaced, .. }: SubmitOptions,
         Submission { member: OrderedBytes(member), score, data }: &Submission<OrderedBytes>,
         sequence: u64,
     ) -> Result<Submitted, OperationError> {
@@ -229,7 +231,7 @@ impl Standings<'_> {
             data: data.cloned().unwrap_or_default(),
             seat: stored.as_ref().and_then(|it| it.seat),
         };
-        if mode == Mode::Best {
+        if with_displaced {
             let before = stored.as_ref().map(|it| &it.data);
             reply.displaced = before.filter(|it| !it.is_empty() && **it != record.data).cloned();
         }

@@ -92,9 +92,7 @@ impl Caller<'_> {
     fn post_twice(self, path: &str, key: &str, body: &Value) -> Value {
         let header = format!("Idempotency-Key: \"{key}-{}\"\r\n", self.node.name);
         let post = || self.try_http(&format!("POST /v1/{path}"), &header, &body.to_string());
-        let mut first = json_of(&post());
-        // Below level 4, the owner's own port may report displaced data, which the stored reply lacks.
-        first.as_object_mut().unwrap().remove("displaced");
+        let first = json_of(&post());
         assert_eq!(json_of(&post()), first);
         first
     }
@@ -205,12 +203,9 @@ fn assert_ports_advise_the_upgrade(caller: Caller<'_>) {
     for request in [
         "MULTI\r\nBOARD.SETTIER xp bob 3\r\nEXEC",
         "BOARD.DECLARE strict COLUMNS xp PERIODS season COHORT 3 TIERS 2 RELEGATEINACTIVE YES",
+        "BOARD.SETTIER xp bob 3",
+        "BOARD.ALTER xp TIERS 4",
     ] {
-        // An old owner may only report that it can't decode these.
-        let reply = caller.try_redis(request);
-        assert!(reply.contains(ADVICE) || reply.contains("can't be decoded"), "{reply}");
-    }
-    for request in ["BOARD.SETTIER xp bob 3", "BOARD.ALTER xp TIERS 4"] {
         assert_contains(&caller.try_redis(request), &[ADVICE]);
     }
     let refusal = caller.try_http("PUT /v1/boards/xp/members/bob/tier", "", r#"{"tier":3}"#);
