@@ -324,6 +324,12 @@ pub enum DbaError {
         reason: String,
     },
 
+    /// The cluster is a standby, which only serves reads. Not applied; not retryable until it is promoted.
+    #[error(
+        "this cluster is a read-only standby; write to the primary, or promote this cluster with `kvs dump promote`; nothing was changed"
+    )]
+    Standby,
+
     /// Another node currently owns the entity. Not applied; retryable on that node.
     #[error(
         "{name:?} is owned by {}; nothing was changed",

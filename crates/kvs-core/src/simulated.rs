@@ -26,6 +26,10 @@ pub enum Safeguard {
     StretchedTimeouts,
     /// A command that reads many rows lets other tasks run.
     YieldingCommands,
+    /// A log entry is never stamped earlier than an entry that it depends on.
+    CausalStamps,
+    /// Log entries stay on disk until they are shipped.
+    HeldEntries,
 }
 
 impl Safeguard {

@@ -20,33 +20,49 @@ const RUNS_MAX: usize = 128;
 /// Keys and values.
 type Page = Vec<(Vec<u8>, Vec<u8>)>;
 
-struct Concatenate;
+/// What becomes of the values of equal keys.
+enum Duplicates {
+    Concatenate,
+    KeepLast,
+}
 
-impl MergeFunction for Concatenate {
+impl MergeFunction for Duplicates {
     type Error = Infallible;
 
     fn merge<'a>(&self, _: &[u8], values: &[Cow<'a, [u8]>]) -> Result<Cow<'a, [u8]>, Infallible> {
-        Ok(if let [only] = values { only.clone() } else { values.concat().into() })
+        Ok(match (self, values) {
+            (_, [last]) | (Self::KeepLast, [.., last]) => last.clone(),
+            _ => values.concat().into(),
+        })
     }
 }
 
 /// Sorts by key, and concatenates the values of equal keys in the order in which they were added.
 pub struct Sorter {
     /// `None` after a failed or cancelled call.
-    runs: Option<Box<grenad::Sorter<Concatenate>>>,
+    runs: Option<Box<grenad::Sorter<Duplicates>>>,
     page: Page,
     page_bytes: usize,
 }
 
 impl Default for Sorter {
     fn default() -> Self {
-        let mut builder = grenad::Sorter::builder(Concatenate);
-        builder.dump_threshold(Pool::Sorting.bytes()).allow_realloc(false).max_nb_chunks(RUNS_MAX);
-        Self { runs: Some(Box::new(builder.build())), page: Page::new(), page_bytes: 0 }
+        Self::new(Duplicates::Concatenate)
     }
 }
 
 impl Sorter {
+    /// Creates a sorter that keeps only the last value of each key.
+    pub fn keeping_last() -> Self {
+        Self::new(Duplicates::KeepLast)
+    }
+
+    fn new(duplicates: Duplicates) -> Self {
+        let mut builder = grenad::Sorter::builder(duplicates);
+        builder.dump_threshold(Pool::Sorting.bytes()).allow_realloc(false).max_nb_chunks(RUNS_MAX);
+        Self { runs: Some(Box::new(builder.build())), page: Page::new(), page_bytes: 0 }
+    }
+
     /// Adds a pair.
     pub async fn add(&mut self, key: Vec<u8>, value: Vec<u8>) -> Result<()> {
         self.page_bytes += key.len() + value.len();
@@ -57,7 +73,7 @@ impl Sorter {
         Ok(())
     }
 
-    async fn flush(&mut self) -> Result<Box<grenad::Sorter<Concatenate>>> {
+    async fn flush(&mut self) -> Result<Box<grenad::Sorter<Duplicates>>> {
         let (mut runs, page) =
             (self.runs.take().ok_or_else(interrupted)?, mem::take(&mut self.page));
         self.page_bytes = 0;
@@ -76,7 +92,7 @@ impl Sorter {
 }
 
 /// The output of a [`Sorter`].
-pub struct Sorted(Option<MergerIter<File, Concatenate>>);
+pub struct Sorted(Option<MergerIter<File, Duplicates>>);
 
 impl Sorted {
     /// Returns the next pairs, or `None` at the end.

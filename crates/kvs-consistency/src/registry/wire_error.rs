@@ -128,6 +128,7 @@ pub(crate) enum WireError {
         name: String,
         problem: String,
     },
+    Standby,
 }
 
 impl From<&Failure> for WireError {
@@ -168,6 +169,7 @@ impl From<&Failure> for WireError {
                     limit_ms: *limit_ms,
                 },
                 DbaError::Changed { name } => Self::Changed { name: name.clone() },
+                DbaError::Standby => Self::Standby,
                 DbaError::Apart { name, other } => {
                     Self::Apart { name: name.clone(), other: other.clone() }
                 }
@@ -289,6 +291,7 @@ impl WireError {
                 DbaError::TypeMismatch { kind, name, problem }
             }
             Self::Changed { name } => DbaError::Changed { name },
+            Self::Standby => DbaError::Standby,
             Self::Apart { name, other } => DbaError::Apart { name, other },
             Self::Other { reason, .. } if reason == DbaError::Fenced.to_string() => {
                 DbaError::Fenced

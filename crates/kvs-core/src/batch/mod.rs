@@ -126,7 +126,8 @@ impl Batch {
 
     /// Marks that a put and a delete of one row were collapsed into the last one. A put may then hit an existing row, and a
     /// delete a missing one.
-    pub(crate) fn folded(self) -> Self {
+    #[doc(hidden)]
+    pub fn folded(self) -> Self {
         Self { is_folded: true, ..self }
     }
 

@@ -18,6 +18,10 @@ pub const FOLLOWERS: [u8; 1] = [ROWS];
 /// The first byte of the keys of timers, which say when entities' [outboxes](super::outbox) are due.
 pub const TIMERS: u8 = ROWS + 2;
 
+/// The key of the row in which a standby records how much of the primary's log the bucket has applied.
+#[doc(hidden)]
+pub const APPLIED: [u8; 1] = [ROWS + 3];
+
 /// The prefix of change log partition names.
 const NAME_PREFIX: &[u8] = b"\0ledger/";
 

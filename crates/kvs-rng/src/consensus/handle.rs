@@ -51,6 +51,10 @@ impl Consensus {
                 let update = Update::Upgrade(&message.change);
                 Response::Propose(self.proposer.serve(update, &message).await)
             }
+            Body::Shipping(message) => {
+                let update = Update::Shipping(&message.change);
+                Response::Propose(self.proposer.serve(update, &message).await)
+            }
             Body::Layout => {
                 Response::Layout(self.published.layout().map(|layout| Box::new((*layout).clone())))
             }

@@ -68,7 +68,7 @@ use self::runtime::SeamRuntime;
 use self::voter_reconciler::VoterReconciler;
 use self::wire::{Body, Proposed, Response};
 use crate::identity::NodeId;
-use crate::layout::{Change, Layout, Level};
+use crate::layout::{Change, Layout, Level, Shipping};
 
 pub use config::ConsensusConfig;
 pub(crate) use disk::{Disk, PATIENCE};
@@ -199,6 +199,15 @@ impl Consensus {
     ) -> Result<Arc<Layout>, ProposeError> {
         let upgrade = wire::Upgrade { of, level };
         self.update(wire::Update::Upgrade(&upgrade), deadline).await
+    }
+
+    /// Replaces the first state of log shipping with the second.
+    pub(crate) async fn set_shipping(
+        &self,
+        states: &(Shipping, Shipping),
+        deadline: Duration,
+    ) -> Result<Arc<Layout>, ProposeError> {
+        self.update(wire::Update::Shipping(states), deadline).await
     }
 
     async fn update(

@@ -244,6 +244,10 @@ impl Proposer {
                     Ok(changed) => changed,
                     Err(answer) => return answer,
                 },
+                Update::Shipping((expected, next)) => match layout.with_shipping(expected, next) {
+                    Ok(next) => (next, false),
+                    Err(error) => return refused(&layout, error),
+                },
                 Update::Upgrade(upgrade) => match layout.upgraded(upgrade.of, upgrade.level) {
                     Ok(next) => (next, false),
                     Err(error) => return refused(&layout, error),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::config::{RaftId, SnapshotMeta, Types, Vote};
 use crate::identity::ClusterId;
-use crate::layout::{Change, Layout, Level};
+use crate::layout::{Change, Layout, Level, Shipping};
 
 /// A request, with the sender's cluster if it has one.
 #[derive(Debug, Serialize, Deserialize)]
@@ -31,6 +31,8 @@ pub(crate) enum Body {
     Layout,
     /// A higher feature level to propose.
     Upgrade(ProposeMessage<Upgrade>),
+    /// A state of log shipping to propose: the expected one, and the next.
+    Shipping(ProposeMessage<(Shipping, Shipping)>),
 }
 
 /// Raises the feature level, provided that the layout still has version `of`.
@@ -45,6 +47,7 @@ pub(crate) struct Upgrade {
 pub(crate) enum Update<'a> {
     Change(&'a Change),
     Upgrade(&'a Upgrade),
+    Shipping(&'a (Shipping, Shipping)),
 }
 
 impl Update<'_> {
@@ -52,6 +55,9 @@ impl Update<'_> {
     pub(crate) fn request(self, deadline: Duration, pass_on: bool) -> Body {
         match self {
             Self::Change(change) => Body::Propose(ProposeMessage::new(change, deadline, pass_on)),
+            Self::Shipping(states) => {
+                Body::Shipping(ProposeMessage::new(states, deadline, pass_on))
+            }
             Self::Upgrade(upgrade) => {
                 Body::Upgrade(ProposeMessage::new(upgrade, deadline, pass_on))
             }
@@ -101,7 +107,7 @@ pub(crate) enum Response {
     Vote(VoteResponse<RaftId>),
     /// To [`Body::Snapshot`]: the highest vote the receiver knows.
     Snapshot(Vote),
-    /// To [`Body::Propose`] and [`Body::Upgrade`].
+    /// To [`Body::Propose`], [`Body::Upgrade`] and [`Body::Shipping`].
     Propose(Proposed),
     /// To [`Body::Layout`].
     Layout(Option<Box<Layout>>),

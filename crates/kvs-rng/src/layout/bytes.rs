@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::rebalance::{Moving, Stage};
-use super::{Collection, Layout, LayoutError, Level, Member, Quorum, Saver, Table};
+use super::{Collection, Layout, LayoutError, Level, Member, Quorum, Saver, Shipping, Table};
 use crate::hash::{Bucket, Hashing};
 use crate::identity::{ClusterId, NodeId};
 
@@ -24,11 +24,13 @@ const HAS_COLLECTED: u32 = 1 << 17;
 const HAS_STOPPED: u32 = 1 << 18;
 /// The flag for a feature level above the base level.
 const HAS_LEVEL: u32 = 1 << 19;
+/// The flag for a ring that has shipped its logs, or has been a standby.
+const HAS_SHIPPING: u32 = 1 << 20;
 /// The maximum and minimum number of encoded fields.
-const FIELDS: usize = 12;
+const FIELDS: usize = 13;
 const FIELDS_MIN: usize = 8;
 
-/// Version 1 of the encoding, frozen. The last four fields are present only if flagged in the virtual node count.
+/// Version 1 of the encoding, frozen. The last five fields are present only if flagged in the virtual node count.
 pub(super) struct LayoutV1 {
     cluster: ClusterId,
     name: String,
@@ -43,6 +45,7 @@ pub(super) struct LayoutV1 {
     collects: Option<CollectsV1>,
     stops: Option<StopsV1>,
     level: Option<Level>,
+    shipping: Option<Shipping>,
 }
 
 /// The version in which writes were last blocked, and the backup that is blocking them.
@@ -83,6 +86,7 @@ impl Serialize for LayoutV1 {
             (self.collects.is_some(), HAS_COLLECTED),
             (self.stops.is_some(), HAS_STOPPED),
             (self.level.is_some(), HAS_LEVEL),
+            (self.shipping.is_some(), HAS_SHIPPING),
         ];
         let flags = flags.into_iter().filter_map(|(is, flag)| is.then_some(flag));
         let count = FIELDS_MIN + flags.clone().count();
@@ -107,6 +111,9 @@ impl Serialize for LayoutV1 {
         }
         if let Some(level) = &self.level {
             fields.serialize_element(level)?;
+        }
+        if let Some(shipping) = &self.shipping {
+            fields.serialize_element(shipping)?;
         }
         fields.end()
     }
@@ -147,7 +154,10 @@ impl<'de> Visitor<'de> for Fields {
         let stops = if has_stopped { Some(next(&mut fields)?) } else { None };
         let has_level = virtual_nodes & HAS_LEVEL != 0;
         let level = if has_level { Some(next(&mut fields)?) } else { None };
-        let virtual_nodes = virtual_nodes & !(HAS_MOVED | HAS_COLLECTED | HAS_STOPPED | HAS_LEVEL);
+        let has_shipping = virtual_nodes & HAS_SHIPPING != 0;
+        let shipping = if has_shipping { Some(next(&mut fields)?) } else { None };
+        let virtual_nodes =
+            virtual_nodes & !(HAS_MOVED | HAS_COLLECTED | HAS_STOPPED | HAS_LEVEL | HAS_SHIPPING);
         Ok(LayoutV1 {
             cluster,
             name,
@@ -161,6 +171,7 @@ impl<'de> Visitor<'de> for Fields {
             collects,
             stops,
             level,
+            shipping,
         })
     }
 }
@@ -225,6 +236,8 @@ impl From<Layout> for LayoutV1 {
             collects,
             stops,
             level: (layout.level > Level::BASE).then_some(layout.level),
+            shipping: Some(Arc::unwrap_or_clone(layout.shipping))
+                .filter(|it| *it != Shipping::default()),
         }
     }
 }
@@ -246,6 +259,7 @@ impl TryFrom<LayoutV1> for Layout {
             collects,
             stops,
             level,
+            shipping,
         } = bytes;
         let refused = |detail: &str| LayoutError::Decode { detail: detail.to_owned() };
         if !members.is_sorted_by(|a, b| a.id < b.id) {
@@ -293,6 +307,7 @@ impl TryFrom<LayoutV1> for Layout {
             stopped,
             saver,
             level: level.unwrap_or(Level::BASE),
+            shipping: Arc::new(shipping.unwrap_or_default()),
         };
         layout.check()?;
         let fits = |table: &Table| {

@@ -43,6 +43,7 @@ mod rebalance;
 mod rebalance_steps;
 mod required_replies;
 mod restore;
+mod shipping;
 mod tokens;
 mod zones;
 
@@ -67,6 +68,8 @@ pub use read_only::Saver;
 pub use rebalance::{Progress, ReplicaSet, Stage};
 pub use rebalance_steps::Arrivals;
 pub use required_replies::Needed;
+#[doc(hidden)]
+pub use shipping::Shipping;
 
 /// The maximum number of nodes in a cluster.
 pub const MEMBERS_MAX: usize = 1000;
@@ -100,6 +103,7 @@ pub struct Layout {
     stopped: u64,
     saver: Option<Arc<Saver>>,
     level: Level,
+    shipping: Arc<Shipping>,
 }
 
 /// A node's share of the buckets.
@@ -144,6 +148,7 @@ impl Layout {
             stopped: 0,
             saver: None,
             level: Level::LATEST,
+            shipping: Arc::default(),
         };
         layout.check()?;
         Ok(layout)

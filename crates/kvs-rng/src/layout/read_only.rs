@@ -55,6 +55,17 @@ impl Layout {
 
     /// Checks that a client may write, or the restore with the id `restore`.
     pub(crate) fn check_writer(&self, restore: Option<u64>) -> Result<(), DbaError> {
+        if self.is_standby() {
+            if restore != self.shipping.standby_writer {
+                return Err(DbaError::Standby);
+            }
+            // A backup that blocks writes also pauses the standby.
+            return self.check_saver(None);
+        }
+        self.check_saver(restore)
+    }
+
+    fn check_saver(&self, restore: Option<u64>) -> Result<(), DbaError> {
         match (self.saver.as_deref(), restore) {
             (None, None) => Ok(()),
             (Some(saver), Some(id)) if saver.id == id && saver.is_restore() => Ok(()),
@@ -81,6 +92,11 @@ impl Layout {
     /// Returns the next layout, which blocks writes.
     pub(super) fn stopping(&self, saver: &Saver) -> Result<Self, LayoutError> {
         match self.saver.as_deref() {
+            _ if self.is_standby() && saver.is_restore() => {
+                return Err(LayoutError::RestoreUnfinished {
+                    reason: DbaError::Standby.to_string(),
+                });
+            }
             Some(other) if other.interrupted().as_ref() == Some(saver) => {}
             Some(other) if !other.is_restore() => {
                 return Err(LayoutError::Saving { by: other.name.clone() });

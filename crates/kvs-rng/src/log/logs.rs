@@ -13,6 +13,7 @@ use super::counters::LogCounters;
 use super::driver::Driver;
 use super::entities::Entities;
 use super::ownership::{Owners, Regions};
+use super::shipping::{SHIP, SHIP_BULK};
 use crate::identity::{Incarnation, NodeId};
 use crate::peers::{Layouts, Peers};
 
@@ -51,7 +52,7 @@ const LANES_MAX: usize = 8;
 pub struct Logs {
     pub(super) driver: Arc<Driver>,
     pub(super) regions: Arc<Regions>,
-    entities: Entities,
+    pub(super) entities: Entities,
 }
 
 /// A node's identity and data state at startup.
@@ -194,7 +195,15 @@ impl Logs {
             CALL if self.driver.participation.is_isolated() => {
                 Err(super::error::unavailable("it can't connect to any other member"))
             }
-            CALL => self.regions.handle(from, body).await,
+            CALL | SHIP | SHIP_BULK => {
+                let stamps = &self.driver.stamps;
+                let message = stamps.receive(body);
+                let reply = match method {
+                    CALL => self.regions.handle(from, message).await?,
+                    _ => Box::pin(self.handle_shipping(message)).await?,
+                };
+                Ok(stamps.attach(reply))
+            }
             _ => Err(DbaError::decode("request", format!("there is no method {method:#06x}"))),
         }
     }

@@ -27,6 +27,8 @@
 //! - `recovery`: catching up after a restart, data loss or a rebalance.
 //! - `entities`: commands and reads.
 //! - `notify`: wakes waiting readers after a commit.
+//! - `shipping`: reads committed entries for a continuous backup, and applies them on a standby. `stamps`: their times.
+//! - `tails`: finds the end of a log without an owner.
 //! - `bucket_map`: shards node-wide tables by bucket.
 //!
 //! # The protocol
@@ -129,6 +131,10 @@ mod notify;
 mod ownership;
 mod participation;
 mod recovery;
+#[doc(hidden)]
+pub mod shipping;
+mod stamps;
+pub(crate) mod tails;
 #[cfg(test)]
 mod tests;
 

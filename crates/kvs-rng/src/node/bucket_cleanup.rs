@@ -3,19 +3,27 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::layouts::LayoutManager;
 use crate::bucket_store::{BucketStoreError, BucketStores};
 use crate::identity::NodeId;
 use crate::layout::Layout;
+use crate::log::Logs;
 use crate::peers::Layouts;
 
 /// How often to check for such buckets.
 const PERIOD: Duration = Duration::from_secs(2);
+/// How long the buckets stay while a continuous backup may need their entries, which the new replicas lack.
+const UNSHIPPED_MAX: Duration = Duration::from_secs(600);
 
 /// Runs the cleanup until the node stops.
-pub(super) async fn remove(node: NodeId, layouts: Arc<LayoutManager>, bucket_stores: BucketStores) {
+pub(super) async fn remove(
+    node: NodeId,
+    layouts: Arc<LayoutManager>,
+    bucket_stores: BucketStores,
+    logs: Logs,
+) {
     let mut cleaned_version = 0;
     loop {
         sleep(PERIOD).await;
@@ -28,6 +36,7 @@ pub(super) async fn remove(node: NodeId, layouts: Arc<LayoutManager>, bucket_sto
         if layout.version() == cleaned_version {
             continue;
         }
+        let _ = timeout(UNSHIPPED_MAX, logs.until_shipped()).await;
         match remove_once(node, &layouts, &layout, &bucket_stores).await {
             Ok(true) => cleaned_version = layout.version(),
             Ok(false) => {}

@@ -124,6 +124,7 @@ impl Peers for Replicas {
         };
         let channel = match method {
             message::PAGE | message::DIGESTS | message::SUMS | message::ROWS_BUT => Channel::Bulk,
+            crate::log::shipping::SHIP_BULK => Channel::Bulk,
             _ => Channel::Control,
         };
         let answer = self.client.call(to, address, (channel, method), body, deadline).await;

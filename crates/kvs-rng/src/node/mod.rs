@@ -68,6 +68,7 @@ mod routes;
 mod safe_stop;
 mod seeds;
 mod service;
+mod shipping;
 mod stale_directory;
 mod start;
 mod status;

@@ -274,7 +274,12 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
             layouts.clone(),
             config.saver_silence,
         )),
-        Background::run(bucket_cleanup::remove(id, layouts.clone(), bucket_stores.clone())),
+        Background::run(bucket_cleanup::remove(
+            id,
+            layouts.clone(),
+            bucket_stores.clone(),
+            logs.clone(),
+        )),
     ]);
     background.extend(bucket_stores.iter().map(|bucket_store| bucket_store.recovering()));
 

@@ -80,17 +80,22 @@ impl State {
             return None;
         }
         self.head.floor = floor;
-        if self.retained.released() < floor.seq {
+        if self.retained.deletable() < floor.seq {
             self.retained.add(self.usage.sizes(before, floor.seq), limit);
         }
-        Some((before, floor.seq.min(self.retained.released())))
+        Some((before, floor.seq.min(self.retained.deletable())))
+    }
+
+    /// Returns whether neither a replica nor a backup needs this log's entries.
+    pub(crate) fn may_skip_log(&self) -> bool {
+        self.core.is_alone() && self.retained.shipped.is_none()
     }
 
     /// Returns the writes of `entries` if they can be applied without storing an entry. That needs a single replica and
     /// an empty stored log.
     pub(crate) fn apply_at_once(&mut self, entries: &[Entry<Writes>]) -> Option<Vec<Writes>> {
         let last = entries.last()?.position;
-        if self.head.floor.seq < self.last || !self.core.is_alone() {
+        if self.head.floor.seq < self.last || !self.may_skip_log() {
             return None;
         }
         (self.head.floor, self.head.commit) = (last, last.seq);

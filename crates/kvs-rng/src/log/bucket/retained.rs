@@ -1,6 +1,8 @@
-//! Tracks the trimmed entries that stay on disk for lagging replicas.
+//! Tracks the trimmed entries that stay on disk for lagging replicas, and for a continuous backup.
 
 use std::collections::{BTreeMap, VecDeque};
+
+use kvs_core::internal::simulated::Safeguard;
 
 use crate::identity::NodeId;
 
@@ -19,6 +21,10 @@ const MISMATCHES_MAX: u8 = 4;
 pub(crate) struct Retained {
     /// The entries up to this one are no longer kept for any replica.
     released: u64,
+    /// While the ring ships its logs, the last entry that the backup has stored.
+    pub(crate) shipped: Option<u64>,
+    /// The entries up to this one are no longer kept for the backup, whether it has them or not.
+    dropped: u64,
     segments: Segments,
     /// The range `(after, upto]` that was found on disk when the log was opened, until it is added to the segments.
     pub(crate) uncounted: Option<(u64, u64)>,
@@ -45,12 +51,17 @@ struct Segment {
 impl Segments {
     /// Adds the entry `seq`, which comes after all others.
     pub(crate) fn push(&mut self, seq: u64, size: usize) {
+        self.push_after(0, seq, size);
+    }
+
+    /// Like [`push`](Self::push), but extends no segment that has entries up to `shipped`, so that those can be deleted soon.
+    fn push_after(&mut self, shipped: u64, seq: u64, size: usize) {
         let (after, bytes) = (seq.saturating_sub(1), size as u64);
         self.bytes += bytes;
         let has_space =
             |it: &Segment| it.upto - it.after < SEGMENT_ENTRIES && it.bytes < SEGMENT_BYTES;
         match self.runs.back_mut() {
-            Some(last) if last.upto == after && has_space(last) => {
+            Some(last) if last.upto == after && last.after >= shipped && has_space(last) => {
                 last.upto = seq;
                 last.bytes += bytes;
             }
@@ -76,9 +87,18 @@ impl Retained {
         self.segments.bytes
     }
 
-    /// Returns the size of the segments that are not released.
+    /// Returns the size of the segments that a replica needs.
     pub(crate) fn needed_bytes(&self) -> u64 {
-        let released = self.segments.runs.iter().take_while(|it| it.upto <= self.released);
+        self.bytes_after(self.released)
+    }
+
+    /// Returns the size of the segments that a replica or the backup needs.
+    pub(crate) fn kept_bytes(&self) -> u64 {
+        self.bytes_after(self.deletable())
+    }
+
+    fn bytes_after(&self, seq: u64) -> u64 {
+        let released = self.segments.runs.iter().take_while(|it| it.upto <= seq);
         self.segments.bytes - released.map(|it| it.bytes).sum::<u64>()
     }
 
@@ -91,7 +111,19 @@ impl Retained {
         self.released
     }
 
-    /// Allows the entries up to `upto` to be deleted once they are trimmed.
+    /// Returns the last entry that may be deleted once it is trimmed.
+    pub(crate) fn deletable(&self) -> u64 {
+        let shipped = self.shipped.filter(|_| Safeguard::HeldEntries.is_on());
+        self.released.min(shipped.unwrap_or(u64::MAX).max(self.dropped))
+    }
+
+    /// Gives up the entries up to `upto`, even if the backup needs them.
+    pub(crate) fn give_up(&mut self, upto: u64) {
+        self.release(upto);
+        self.dropped = self.dropped.max(upto);
+    }
+
+    /// Records that no replica needs the entries up to `upto`.
     pub(crate) fn release(&mut self, upto: u64) {
         self.released = self.released.max(upto);
     }
@@ -99,13 +131,13 @@ impl Retained {
     /// Retains the unreleased ones among `trimmed`, the seqs and sizes of newly trimmed entries. If the log would then
     /// retain more than `limit` bytes, it releases everything instead.
     pub(super) fn add(&mut self, trimmed: impl Iterator<Item = (u64, usize)> + Clone, limit: u64) {
-        let released = self.released;
+        let (released, shipped) = (self.deletable(), self.shipped.unwrap_or(0));
         let needed = trimmed.filter(move |(seq, _)| *seq > released);
         let bytes: u64 = needed.clone().map(|(_, size)| size as u64).sum();
         if self.segments.bytes + bytes <= limit {
-            needed.for_each(|(seq, size)| self.segments.push(seq, size));
+            needed.for_each(|(seq, size)| self.segments.push_after(shipped, seq, size));
         } else if let Some((last, _)) = needed.last() {
-            self.release(last);
+            self.give_up(last);
         }
     }
 
@@ -118,7 +150,8 @@ impl Retained {
 
     /// Removes the oldest segment if it is released, and returns its range `(after, upto]` for deletion.
     pub(crate) fn pop_released(&mut self) -> Option<(u64, u64)> {
-        let segment = self.segments.runs.pop_front_if(|it| it.upto <= self.released)?;
+        let deletable = self.deletable();
+        let segment = self.segments.runs.pop_front_if(|it| it.upto <= deletable)?;
         self.segments.bytes -= segment.bytes;
         if self.is_empty() {
             self.allowance = 0;

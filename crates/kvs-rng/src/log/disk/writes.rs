@@ -18,7 +18,11 @@ const VERSION: u8 = 1;
 const GROUP: u8 = 2;
 /// The tag of a flush, which deletes all rows of the bucket.
 const FLUSH: u8 = 3;
-/// The bit in the tags [`VERSION`] and [`GROUP`] that marks writes which reclaim space.
+/// The tag of a copy of writes to records, which changes no entity.
+const RECORDS: u8 = 4;
+/// The bit in a tag that says that the payload ends with a stamp.
+const STAMPED: u8 = 0x40;
+/// The bit in a tag that marks writes which reclaim space.
 const MAKES_ROOM: u8 = 0x80;
 /// The approximate size of an entry, excluding its writes.
 const OVERHEAD: usize = 128;
@@ -35,12 +39,14 @@ pub const WRITES_BYTES_MAX: usize = 24 << 20;
 /// │ 01 │ postcard: entity's name, rows (clustering, optional value)… │
 /// ├────┼─────────────────────────────────────────────────────────────┤
 /// │ 02 │ for each of several entities: length, and the same postcard │
-/// ├────┼─────────────────────────────────────────────────────────────┘
-/// │ 03 │ a flush: removes all rows of the bucket
-/// └────┘
+/// ├────┼─────────────────────────────────────────────────────────────┤
+/// │ 03 │ a flush: removes all rows of the bucket, then writes as 02  │
+/// ├────┼─────────────────────────────────────────────────────────────┤
+/// │ 04 │ as 01, for a partition of records; only a backup reads it   │
+/// └────┴─────────────────────────────────────────────────────────────┘
 /// ```
 ///
-/// Writes that reclaim space have the tags `81` and `82`.
+/// The bit `80` of the tag marks writes that reclaim space. With the bit `40`, the last 8 bytes are the time of the entry.
 ///
 /// Command ids and results are ordinary rows of the entity, so they need no field here. A replica that applies the
 /// writes also learns which commands were applied.
@@ -92,14 +98,14 @@ mod bytes {
 impl Writes {
     /// Encodes the writes of a command on `entity`.
     pub fn new(entity: &[u8], writes: &Batch) -> Result<Self> {
-        Self::encode_one(entity, rows_of(writes), writes.priority())
+        Self::encode_one(VERSION, entity, rows_of(writes), writes.priority())
     }
 
     /// Encodes the writes of a command on several entities.
     pub fn group(writes: &[(Arc<[u8]>, Batch)]) -> Result<Self> {
         let lowest = writes.iter().map(|(_, writes)| writes.priority()).min();
         let parts = writes.iter().map(|(entity, writes)| (&**entity, rows_of(writes)));
-        Self::encode_group(parts, lowest.unwrap_or(Priority::Freeing))
+        Self::encode_group(GROUP, parts, lowest.unwrap_or(Priority::Freeing))
     }
 
     /// Encodes the merged writes of a batch, by entity.
@@ -108,8 +114,8 @@ impl Writes {
             (&**entity, rows.iter().map(|(key, value)| Row(key, value.as_deref().map(Value))))
         });
         match (parts.len(), parts.clone().next()) {
-            (1, Some((entity, rows))) => Self::encode_one(entity, rows, priority),
-            _ => Self::encode_group(parts, priority),
+            (1, Some((entity, rows))) => Self::encode_one(VERSION, entity, rows, priority),
+            _ => Self::encode_group(GROUP, parts, priority),
         }
     }
 
@@ -128,20 +134,22 @@ impl Writes {
     }
 
     fn encode_one<'a>(
+        tag: u8,
         entity: &'a [u8],
         rows: impl Iterator<Item = Row<'a>>,
         priority: Priority,
     ) -> Result<Self> {
         let mut bytes = Vec::with_capacity(256);
-        bytes.push(VERSION);
+        bytes.push(tag);
         Self::of(write(entity, rows, bytes)?, priority)
     }
 
     fn encode_group<'a>(
+        tag: u8,
         parts: impl Iterator<Item = (&'a [u8], impl Iterator<Item = Row<'a>>)>,
         priority: Priority,
     ) -> Result<Self> {
-        let (mut bytes, mut part) = (vec![GROUP], Vec::new());
+        let (mut bytes, mut part) = (vec![tag], Vec::new());
         for (entity, rows) in parts {
             part.clear();
             part = write(entity, rows, part)?;
@@ -157,8 +165,43 @@ impl Writes {
         Self { bytes: [FLUSH].into(), priority: Priority::Vital }
     }
 
-    pub(crate) fn is_flush(&self) -> bool {
-        *self.bytes == [FLUSH]
+    /// Returns a flush that leaves only these rows in the bucket.
+    pub(crate) fn flush_to(writes: &[(Arc<[u8]>, Batch)]) -> Result<Self> {
+        let parts = writes.iter().map(|(entity, writes)| (&**entity, rows_of(writes)));
+        Self::encode_group(FLUSH, parts, Priority::Vital)
+    }
+
+    /// Returns whether all earlier rows of the bucket are deleted.
+    #[doc(hidden)]
+    pub fn is_flush(&self) -> bool {
+        split(&self.bytes).0 == FLUSH
+    }
+
+    /// Encodes a copy of writes to the records of `partition`.
+    #[doc(hidden)]
+    pub fn of_records(partition: &[u8], writes: &Batch) -> Result<Self> {
+        let mut copy = Self::encode_one(RECORDS, partition, rows_of(writes), writes.priority())?;
+        copy.tag();
+        Ok(copy)
+    }
+
+    /// Returns the writes if this is such a copy. It has no [parts](Self::parts).
+    #[doc(hidden)]
+    pub fn records(&self) -> Option<Part<'_>> {
+        let (tag, body, _) = split(&self.bytes);
+        (tag == RECORDS).then_some(Part(body))
+    }
+
+    /// Adds the time of the entry, if there is one.
+    pub(crate) fn stamped(self, stamp_ms: Option<u64>) -> Self {
+        let (Some(stamp_ms), Some(tag)) = (stamp_ms, self.bytes.first()) else { return self };
+        let bytes = [&[tag | STAMPED], split(&self.bytes).1, &stamp_ms.to_be_bytes()].concat();
+        Self { bytes: bytes.into(), ..self }
+    }
+
+    /// Returns the time of the entry.
+    pub(crate) fn stamp_ms(&self) -> Option<u64> {
+        split(&self.bytes).2
     }
 
     fn of(bytes: Vec<u8>, priority: Priority) -> Result<Self> {
@@ -184,7 +227,7 @@ impl Writes {
     /// Records in the tag whether the writes reclaim space, for the other replicas. Call it before the first clone.
     pub(crate) fn tag(&mut self) {
         if self.makes_room()
-            && let Some([tag @ (VERSION | GROUP), ..]) = Arc::get_mut(&mut self.bytes)
+            && let Some([tag @ (VERSION | GROUP | RECORDS), ..]) = Arc::get_mut(&mut self.bytes)
         {
             *tag |= MAKES_ROOM;
         }
@@ -193,16 +236,17 @@ impl Writes {
     /// Validates and wraps untrusted bytes.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
         validate(bytes)?;
-        let makes_room = bytes.first().is_some_and(|tag| tag & MAKES_ROOM != 0 || *tag == FLUSH);
+        let makes_room =
+            bytes.first().is_some_and(|tag| tag & MAKES_ROOM != 0 || tag & !STAMPED == FLUSH);
         let priority = if makes_room { Priority::Freeing } else { Priority::Data };
         Ok(Self { bytes: bytes.into(), priority })
     }
 
     /// Iterates over the writes to each entity.
     pub fn parts(&self) -> impl Iterator<Item = Part<'_>> {
-        let (is_group, mut rest) = match &*self.bytes {
-            [version, rest @ ..] => (version & !MAKES_ROOM == GROUP, rest),
-            [] => (false, [].as_slice()),
+        let (is_group, mut rest) = match split(&self.bytes) {
+            (RECORDS, ..) => (false, [].as_slice()),
+            (tag, body, _) => (tag != VERSION, body),
         };
         std::iter::from_fn(move || {
             if rest.is_empty() {
@@ -317,12 +361,23 @@ fn write<'a>(
     postcard::to_io(&writes, to).map_err(|error| DbaError::encode(WHAT, error))
 }
 
+/// Splits a payload into its tag without flags, its body and its stamp. The tag is invalid if the payload is too short.
+fn split(bytes: &[u8]) -> (u8, &[u8], Option<u64>) {
+    let (tag, rest) = bytes.split_first().unwrap_or((&0, &[]));
+    match rest.split_last_chunk() {
+        Some((body, stamp)) if tag & STAMPED != 0 => {
+            (tag & !(MAKES_ROOM | STAMPED), body, Some(u64::from_be_bytes(*stamp)))
+        }
+        _ => (tag & !MAKES_ROOM, rest, None),
+    }
+}
+
 /// Validates the encoding, and rejects trailing bytes.
 fn validate(bytes: &[u8]) -> Result<()> {
-    match bytes {
-        [tag, body @ ..] if tag & !MAKES_ROOM == VERSION => validate_part(body),
-        [tag, parts @ ..] if tag & !MAKES_ROOM == GROUP && !parts.is_empty() => {
-            let mut rest = parts;
+    match split(bytes) {
+        (VERSION | RECORDS, body, _) => validate_part(body),
+        (0 | GROUP, [], _) => Err(DbaError::decode(WHAT, "it is empty")),
+        (GROUP | FLUSH, mut rest, _) => {
             while !rest.is_empty() {
                 let (Value(part), remaining) = take(rest)?;
                 validate_part(part)?;
@@ -330,13 +385,8 @@ fn validate(bytes: &[u8]) -> Result<()> {
             }
             Ok(())
         }
-        [FLUSH] => Ok(()),
-        [FLUSH, rest @ ..] => {
-            Err(DbaError::decode(WHAT, format!("{} bytes are left over", rest.len())))
-        }
-        [GROUP] | [] => Err(DbaError::decode(WHAT, "it is empty")),
-        [version, ..] => {
-            let problem = format!("unknown version {version}, this release knows {FLUSH}");
+        (version, ..) => {
+            let problem = format!("unknown version {version}, this release knows {RECORDS}");
             Err(DbaError::decode(WHAT, problem))
         }
     }

@@ -148,6 +148,9 @@ impl Driver {
             for part in entry.payload.iter().flat_map(Writes::parts) {
                 part.entity().map_or_else(|_| cache.forget_all(), |name| cache.forget(name));
             }
+            if let Some(stamp_ms) = entry.payload.as_ref().and_then(Writes::stamp_ms) {
+                self.stamps.observe(stamp_ms);
+            }
             state.last = seq;
             state.usage.add(&self.buckets.usage, entry);
             state.pending.push_back((seq, entry.payload.clone()));

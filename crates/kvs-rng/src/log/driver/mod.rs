@@ -15,7 +15,7 @@ mod sweep;
 mod trim;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use kvs_core::entity::{RowCache, Watches};
@@ -37,6 +37,7 @@ use super::notify::Notifier;
 use super::ownership::Ownership;
 use super::participation::{DiskSpace, Leases, Participation};
 use super::recovery::{DoubtTracker, Lag};
+use super::stamps::Stamps;
 use super::{Start, error};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -73,6 +74,9 @@ pub(crate) struct Driver {
     schedules: Schedules,
     dispatch: Dispatch,
     retention: Retention,
+    pub(crate) stamps: Stamps,
+    /// The time up to which the backup has all entries of the ring.
+    pub(crate) shipped_ms: AtomicU64,
     sweep: Sweep,
     pub(crate) ownership: Ownership,
     pub(crate) lag: Lag,
@@ -115,8 +119,11 @@ impl Driver {
         let detects_slow_owners = read_lease.is_zero();
         let peers = Arc::new(PeerHealth::new(id, peers, layouts.clone(), detects_slow_owners));
         let notifier = Notifier::start(id, peers.clone(), layouts.clone(), env.random.clone());
+        let ships = layouts.current().is_some_and(|layout| layout.shipping().is_on);
         Ok(Self {
             id,
+            stamps: Stamps::new(env.clock.clone(), ships),
+            shipped_ms: AtomicU64::new(0),
             // Start at a random number, so that watch versions from different owners don't collide.
             builds: RecentBuilds::default(),
             watches: Watches::starting_at(env.random.next_u64()),
@@ -203,6 +210,7 @@ impl Driver {
         let opened = slot.get_or_try_init(|| async {
             let (bucket, is_in_doubt) = self.buckets.read(id, layout).await?;
             let bucket = Arc::new(bucket);
+            self.update_hold(&bucket, &mut bucket.lock());
             if is_in_doubt {
                 self.step(&bucket, Event::Doubt);
             }
@@ -324,6 +332,7 @@ impl Driver {
     /// Updates the voters of all open buckets.
     pub(crate) fn layout_changed(self: &Arc<Self>) {
         let Some(layout) = self.layouts.current() else { return };
+        self.stamps.set_on(layout.shipping().is_on);
         for bucket in self.buckets.all() {
             self.renew_voters(&bucket, &layout);
         }
@@ -332,6 +341,7 @@ impl Driver {
     /// Updates a bucket's voters if they differ in `layout`.
     fn renew_voters(self: &Arc<Self>, bucket: &Arc<BucketLog>, layout: &Layout) {
         let mut state = bucket.lock();
+        self.update_hold(bucket, &mut state);
         let voters = voters(layout, bucket.id);
         let is_same = voters.same_sets(&state.voters);
         let is_settled = layout.stage(bucket.id) == Stage::Settled;

@@ -148,7 +148,7 @@ impl Driver {
         if state.wants_checkpoint() {
             let apply = state.take_checkpoint();
             let committed = state.core.log().committed();
-            let trim = if state.core.is_alone() { state.trim(committed, 0) } else { None };
+            let trim = if state.may_skip_log() { state.trim(committed, 0) } else { None };
             let changes = Changes { apply, trim, ..Changes::new(bucket, state.head) };
             self.write_changes(state, changes);
         }

@@ -6,6 +6,9 @@
 //!
 //! A log gives up its retained entries when they outgrow the bucket's rows, since a snapshot is then cheaper, or when
 //! the node exceeds its budget. Giving up only the oldest wouldn't help, because the lagging replica needs them first.
+//!
+//! A [continuous backup](crate::log::shipping) holds entries in the same way. A snapshot is of no use to it, so only the budget
+//! applies.
 
 use std::cmp::Reverse;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Driver;
 use crate::log::Logs;
-use crate::log::bucket::{BucketLog, Segments, State};
+use crate::log::bucket::{BucketLog, Retained, Segments, State};
 use crate::log::disk::{Changes, Work, format, rows};
 
 /// The default budget of a node for the log entries that it keeps on disk for lagging replicas, in bytes.
@@ -68,6 +71,24 @@ impl Driver {
         }
     }
 
+    /// Starts or stops holding a log's entries for the backup, as the ring requires.
+    pub(crate) fn update_hold(self: &Arc<Self>, log: &Arc<BucketLog>, state: &mut State) {
+        if !self.stamps.is_on() {
+            state.retained.shipped = None;
+        } else if state.retained.shipped.is_none() {
+            if state.may_skip_log() {
+                // The stored head is behind the writes that bypassed the log, and the next entry has to follow it.
+                self.write_changes(state, Changes::new(log, state.head));
+            }
+            state.retained.shipped = Some(0);
+        }
+    }
+
+    /// Returns the stamp for an entry that is appended now, if the ring ships its logs.
+    pub(crate) fn stamp(&self) -> Option<u64> {
+        self.stamps.is_on().then(|| self.stamps.next())
+    }
+
     fn retaining_logs(&self) -> Vec<Arc<BucketLog>> {
         let mut logs = self.buckets.all();
         logs.retain(|log| !log.lock().retained.is_empty());
@@ -78,7 +99,7 @@ impl Driver {
     fn enforce_budget(&self, logs: &[Arc<BucketLog>]) {
         let budget = self.retention.budget(logs.iter().map(|it| it.lock().retained.bytes()).sum());
         let mut logs: Vec<_> =
-            logs.iter().map(|log| (log.lock().retained.needed_bytes(), log)).collect();
+            logs.iter().map(|log| (log.lock().retained.kept_bytes(), log)).collect();
         logs.sort_by_key(|(bytes, _)| Reverse(*bytes));
         let mut total: u64 = logs.iter().map(|(bytes, _)| bytes).sum();
         for (bytes, log) in logs {
@@ -86,14 +107,14 @@ impl Driver {
                 return;
             }
             total -= bytes;
-            self.release_all(log, "they exceed the node's budget");
+            self.release_all(log, Retained::give_up, "they exceed the node's budget");
         }
     }
 
-    fn release_all(&self, log: &BucketLog, reason: &str) {
+    fn release_all(&self, log: &BucketLog, release: fn(&mut Retained, u64), reason: &str) {
         let mut state = log.lock();
         let floor = state.head.floor.seq;
-        state.retained.release(floor);
+        release(&mut state.retained, floor);
         tracing::debug!(node = %self.id, bucket = %log.id, reason, "dropped the retained log entries");
     }
 
@@ -132,7 +153,7 @@ impl Driver {
             sleep(began.elapsed()).await;
         }
         if size < needed {
-            self.release_all(log, "a snapshot is smaller");
+            self.release_all(log, Retained::release, "a snapshot is smaller");
         } else {
             // The margin keeps a growing bucket from being measured on every pass.
             log.lock().retained.allowance = size.max(needed + needed / 8);

@@ -241,6 +241,7 @@ impl Driver {
         }
         let event = if let Ok(mut writes) = Writes::of_rows(&rows, priority) {
             writes.tag();
+            let writes = writes.stamped(self.stamp());
             ticket.entry.get_or_init(|| Position { epoch, seq: state.last + 1 });
             // The commit of the entry also confirms the batch's reads, because it is appended after them.
             Event::Submit { ticket: number, payloads: vec![writes] }

@@ -202,11 +202,13 @@ impl Entities {
             }
             check_capacity(&self.driver, state, payload.size())?;
         }
+        // With one stamp, a restore to any time has all entries or none.
+        let stamp_ms = self.driver.stamp();
         let (mut changes, mut outcomes, mut is_appended) = (Vec::new(), Vec::new(), true);
         for ((part, state), payload) in states.iter_mut().zip(payloads.into_values()) {
             let (before, (ticket, outcome)) = (state.last, state.wait(payload.size()));
             state.deferred = Some(Vec::new());
-            let event = Event::Submit { ticket, payloads: vec![payload] };
+            let event = Event::Submit { ticket, payloads: vec![payload.stamped(stamp_ms)] };
             self.driver.step_locked(&part.bucket, state, event, Vec::new());
             changes.extend(state.deferred.take().unwrap_or_default());
             outcomes.push(outcome);

@@ -42,7 +42,7 @@ impl Entities {
         let is_empty = self.is_empty(&bucket, until).await?;
         let epoch = self.driver.own(&mut bucket, name, until).await?;
         if !is_empty {
-            self.append_flush(&bucket, epoch, options.restore, until).await?;
+            self.append(&bucket, epoch, Writes::flush(), options.restore, until).await?;
         }
         if let Some(session) = &options.session {
             view::advance(session, bucket.id, bucket.now().applied);
@@ -63,31 +63,38 @@ impl Entities {
         Ok(first.is_empty() && bucket.now().generation == generation)
     }
 
-    async fn append_flush(
+    /// Commits an entry that belongs to no command. If it is a flush, also waits until it is applied.
+    pub(super) async fn append(
         &self,
         bucket: &Arc<BucketLog>,
         epoch: Epoch,
+        writes: Writes,
         restore: Option<u64>,
         until: Instant,
     ) -> Result<()> {
+        let is_flush = writes.is_flush();
         let (seq, outcome) = {
             let mut state = bucket.lock();
             self.driver.seal(bucket, &mut state);
             if bucket.is_dead() || state.core.serving() != Some(epoch) {
                 return Err(error::lost(Outcome::NotApplied));
             }
-            let flush = Writes::flush();
+            let writes = writes.stamped(self.driver.stamp());
             self.driver.check_writer(restore)?;
-            check_capacity(&self.driver, &state, flush.size())?;
-            let (before, (ticket, outcome)) = (state.last, state.wait(flush.size()));
-            let event = Event::Submit { ticket, payloads: vec![flush] };
+            check_capacity(&self.driver, &state, writes.size())?;
+            let (before, (ticket, outcome)) = (state.last, state.wait(writes.size()));
+            let event = Event::Submit { ticket, payloads: vec![writes] };
             self.driver.step_locked(bucket, &mut state, event, Vec::new());
-            if state.last > before && matches!(bucket.now().role, Role::Serving { .. }) {
+            if is_flush && state.last > before && matches!(bucket.now().role, Role::Serving { .. })
+            {
                 bucket.set_role(Role::Serving { epoch, ready: state.last });
             }
             (state.last, outcome)
         };
         await_outcome(bucket, &outcome, until).await?;
+        if !is_flush {
+            return Ok(());
+        }
         // Until the flush is applied, the cache still returns flushed entities.
         let applied = bucket.progress.until(|it| it.applied >= seq || it.role == Role::Dead);
         timeout_at(until, applied).await.map(drop).map_err(|_elapsed| error::lost(Outcome::Unknown))

@@ -60,10 +60,10 @@ impl Driver {
     }
 
     /// Returns whether this node owns the bucket, or is its first live replica. After a restart or a failover, a bucket
-    /// has no owner until it is used.
+    /// has no owner until it is used. On a standby, the primary runs the timers and collects the garbage.
     pub(super) fn is_responsible(&self, id: Bucket, layout: &Layout) -> bool {
         let first_up = layout.replicas(id).iter().find(|node| self.seems_up(**node));
-        first_up == Some(&self.id) || self.serves(id)
+        !layout.is_standby() && (first_up == Some(&self.id) || self.serves(id))
     }
 
     fn serves(&self, id: Bucket) -> bool {

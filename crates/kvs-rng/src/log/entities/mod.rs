@@ -15,6 +15,7 @@ mod gc_scan;
 mod join_warning;
 mod mirror;
 mod names;
+mod shipped;
 mod snapshot;
 mod tail;
 mod view;

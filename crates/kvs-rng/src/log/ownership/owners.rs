@@ -237,9 +237,10 @@ impl Owners for Logs {
         };
         let request = Request { region: region.to_owned(), body: Bytes(body) };
         let request = format::encode(WHAT, &request).map_err(invalid(false))?;
-        let peers = &self.driver.peers;
+        let (peers, stamps) = (&self.driver.peers, &self.driver.stamps);
+        let request = stamps.attach(request);
         let answer = peers.await_reply(to, peers.call_within(to, CALL, request, deadline)).await?;
-        match format::decode(WHAT, &answer).map_err(invalid(true))? {
+        match format::decode(WHAT, stamps.receive(&answer)).map_err(invalid(true))? {
             Reply::Done(Bytes(body)) => Ok(body),
             Reply::NoRegion => {
                 Err(OwnerCallError::NoRegion { node: to, region: region.to_owned() })

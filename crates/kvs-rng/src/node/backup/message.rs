@@ -21,7 +21,7 @@ pub(super) enum Request {
     Release { id: u64 },
     /// Reply: the encoded layout of the snapshot, as `Bytes`.
     Layout { id: u64 },
-    /// Reply: [`Tail`].
+    /// Reply: [`Tail`](crate::log::tails::Tail).
     Tail { id: u64, bucket: Bucket },
     /// Rows of entities as of a log position, after a stored key. Reply: [`Rows`].
     Entities { id: u64, bucket: Bucket, upto: Position, after: Option<Bytes> },
@@ -33,14 +33,6 @@ impl Request {
     pub(super) fn reads_rows(&self) -> bool {
         matches!(self, Self::Entities { .. } | Self::Records { .. })
     }
-}
-
-/// The last position of a replica's bucket log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Tail {
-    pub(super) position: Position,
-    /// The replica may have lost entries that it acknowledged.
-    pub(super) is_in_doubt: bool,
 }
 
 /// A page of stored keys and values.

@@ -44,6 +44,7 @@ use super::methods;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::log::Logs;
+use crate::log::shipping::Offsets;
 use crate::peers::Layouts;
 use crate::replica::Replica;
 use crate::transport::{CallError, Channel};
@@ -119,6 +120,13 @@ impl Node {
     /// Too few replicas that hold the snapshot answer. The call may be retried, also at another node.
     #[boxed]
     pub async fn read_snapshot(&self, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
+        Ok(self.read_base(id, cursor).await?.0)
+    }
+
+    /// Like [`read_snapshot`](Self::read_snapshot), but also returns the log offsets of the buckets that begin with this call.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn read_base(&self, id: u64, cursor: &[u8]) -> Result<(SnapshotPage, Offsets)> {
         Box::pin(self.snapshots.read(id, cursor)).await
     }
 

@@ -12,14 +12,16 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::message::{Request, Rows, Tail};
+use super::message::{Request, Rows};
 use super::{Snapshots, members, unavailable};
 use crate::bytes::Bytes;
 use crate::coordinator::Coordinator;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::layout::{Layout, ReplicaSet};
+use crate::layout::Layout;
 use crate::log::Position;
+use crate::log::shipping::Offsets;
+use crate::log::tails::{Tail, lowest_complete, voters};
 use crate::node::methods;
 use crate::peers::Layouts;
 use crate::replica::{Item, Replica};
@@ -57,17 +59,20 @@ struct Reader<'a> {
     id: u64,
     layout: &'a Layout,
     cursor: Cursor,
+    /// The log positions that this call has chosen.
+    chosen: Offsets,
 }
 
 impl Snapshots {
     /// See [`Node::read_snapshot`](crate::node::Node::read_snapshot).
-    pub(super) async fn read(&self, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
+    pub(super) async fn read(&self, id: u64, cursor: &[u8]) -> Result<(SnapshotPage, Offsets)> {
         let cursor = match cursor {
             [] => Cursor::default(),
             bytes => methods::decode(bytes).map_err(|error| DbaError::decode(CURSOR, error))?,
         };
         let layout = self.layout_of(id).await?;
-        let mut reader = Reader { snapshots: self, id, layout: &layout, cursor };
+        let mut reader =
+            Reader { snapshots: self, id, layout: &layout, cursor, chosen: Offsets::default() };
         let (mut page, until) = (SnapshotPage::default(), Instant::now() + SKIP_MAX);
         while reader.cursor.bucket < layout.hashing().buckets() {
             if !page.rows.is_empty() || Instant::now() >= until {
@@ -78,7 +83,7 @@ impl Snapshots {
             page.bucket = reader.cursor.bucket;
             page.rows = reader.step().await?;
         }
-        Ok(page)
+        Ok((page, reader.chosen))
     }
 
     /// Returns the layout under which a snapshot was taken. If this node has no part of the snapshot, it asks the
@@ -118,6 +123,7 @@ impl Reader<'_> {
                 // With more replies, a position can be chosen that more replicas hold.
                 let tails = self.gather(&Request::Tail { id, bucket }, |_| false, choose).await?;
                 self.cursor.step = Step::Entities(tails.1);
+                self.chosen.set(bucket, tails.1.into());
                 Ok(Vec::new())
             }
             Step::Entities(upto) => {
@@ -230,36 +236,6 @@ impl Reader<'_> {
             }
         }
     }
-}
-
-/// Given each replica's last log position (its *tail*), returns the lowest one that includes every committed entry, or
-/// `None` if too few replicas have replied.
-///
-/// The rule is that of a take-over: the highest tail of a majority that has lost nothing, or of all replicas. Choosing
-/// the lowest such tail means that the replicas with longer logs can serve it too.
-fn lowest_complete(layout: &Layout, bucket: Bucket, tails: &[(NodeId, Tail)]) -> Option<Position> {
-    let is_complete = |position: &Position| {
-        let tail = |node| tails.iter().find(|(from, _)| *from == node).map(|(_, tail)| *tail);
-        let behind = |node| tail(node).filter(|tail| tail.position <= *position);
-        is_majority(layout, bucket, |node| behind(node).is_some_and(|tail| !tail.is_in_doubt))
-            || voters(layout, bucket).into_iter().all(|node| behind(node).is_some())
-    };
-    tails.iter().map(|(_, tail)| tail.position).filter(is_complete).min()
-}
-
-/// Returns a bucket's voting replicas. During a migration, these are both the old and the new ones.
-fn voters(layout: &Layout, bucket: Bucket) -> BTreeSet<NodeId> {
-    let (old, new) = layout.replica_sets(bucket);
-    old.nodes.iter().chain(new.iter().flat_map(|new| new.nodes)).copied().collect()
-}
-
-/// Returns whether the nodes for which `has` is true are a majority of each of the bucket's replica sets.
-pub(super) fn is_majority(layout: &Layout, bucket: Bucket, has: impl Fn(NodeId) -> bool) -> bool {
-    let of = |set: ReplicaSet<'_>| {
-        set.nodes.iter().filter(|node| has(**node)).count() * 2 > set.nodes.len()
-    };
-    let (old, new) = layout.replica_sets(bucket);
-    of(old) && new.is_none_or(of)
 }
 
 fn stored(rows: Vec<(Bytes, Bytes)>) -> impl Iterator<Item = StoredRow> {

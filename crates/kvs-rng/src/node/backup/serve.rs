@@ -6,7 +6,7 @@ use kvs_core::format::stored_key;
 use kvs_core::{Order, StoredRow};
 use tokio::time::{Instant, timeout_at};
 
-use super::message::{Request, Rows, Tail};
+use super::message::{Request, Rows};
 use super::registry::Part;
 use super::{PAUSE_MAX, Snapshots};
 use crate::bucket_store::BucketStoreError;
@@ -14,6 +14,7 @@ use crate::bytes::Bytes;
 use crate::hash::Bucket;
 use crate::layout::Layout;
 use crate::log::Logs;
+use crate::log::tails::Tail;
 use crate::node::methods::{self, encode, faults};
 use crate::peers::Layouts;
 use crate::replica::Replica;

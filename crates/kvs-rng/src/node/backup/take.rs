@@ -4,10 +4,10 @@ use futures_util::future::join;
 use kvs_core::Result;
 
 use super::message::Request;
-use super::read::is_majority;
 use super::{Snapshots, members, unavailable};
 use crate::identity::NodeId;
 use crate::layout::Layout;
+use crate::log::tails::is_majority;
 use crate::peers::Layouts;
 
 impl Snapshots {

@@ -1,0 +1,45 @@
+//! The ring's part in log shipping: whether it ships its logs to a backup, or follows those of another ring.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Layout, LayoutError, Level};
+
+/// The state of log shipping.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shipping {
+    /// The number of the latest *chain*, an unbroken sequence of shipped entries.
+    pub chain: u64,
+    /// Whether entries are stamped, and stay on disk until they are shipped.
+    pub is_on: bool,
+    /// On a standby, the id that its own writes carry, like those of a restore. All other writes are refused.
+    pub standby_writer: Option<u64>,
+    /// What the ring follows or has followed as a standby, encoded by the layer above.
+    pub source: Vec<u8>,
+}
+
+#[doc(hidden)]
+impl Layout {
+    /// Returns the state of log shipping.
+    pub fn shipping(&self) -> &Shipping {
+        &self.shipping
+    }
+
+    /// Returns whether the ring is a standby.
+    pub fn is_standby(&self) -> bool {
+        self.shipping.standby_writer.is_some()
+    }
+
+    /// Returns the next layout version, in which `next` replaces the state `expected`.
+    pub(crate) fn with_shipping(
+        &self,
+        expected: &Shipping,
+        next: &Shipping,
+    ) -> Result<Self, LayoutError> {
+        if *self.shipping != *expected || self.level < Level::V4 {
+            return Err(LayoutError::Outdated { of: self.version });
+        }
+        Ok(Self { version: self.version + 1, shipping: Arc::new(next.clone()), ..self.clone() })
+    }
+}

@@ -1,0 +1,96 @@
+//! The owner's part in log shipping: applies another ring's entries on a standby, and logs copies of record writes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kvs_core::entity::capability::{ChangeLogs, Transactions};
+use kvs_core::entity::{Begun, changelog};
+use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Outcome, Result};
+
+use super::commit::commit;
+use super::{Entities, unpack};
+use crate::hash::Bucket;
+use crate::log::disk::format;
+use crate::log::disk::writes::Writes;
+use crate::log::entry::Payload;
+use crate::log::error;
+use crate::log::shipping::{Applied, Step};
+
+const WHAT: &str = "position of a standby";
+
+/// The last value of each row, by entity and clustering key.
+type Merged<'a> = BTreeMap<&'a [u8], BTreeMap<&'a [u8], Option<&'a [u8]>>>;
+
+impl Entities {
+    /// Commits a copy of writes to records.
+    pub(crate) async fn append_records(&self, copy: Writes, options: &CallOptions) -> Result<()> {
+        let records =
+            copy.records().ok_or_else(|| DbaError::decode("copy of records", "it has none"));
+        let (partition, until) = (records?.entity()?, self.until(options)?);
+        let mut bucket = self.driver.bucket_of(partition).await?;
+        let epoch = self.driver.own(&mut bucket, partition, until).await?;
+        self.driver.participation.clock.pass(until).await?;
+        self.driver.admit(&bucket, copy.size(), copy.priority()).await?;
+        self.append(&bucket, epoch, copy, options.restore, until).await
+    }
+
+    /// Commits the rows of `step` together with its position, unless the bucket has reached that. Returns the bucket's position.
+    pub(crate) async fn apply(
+        &self,
+        bucket: Bucket,
+        step: &Step,
+        options: &CallOptions,
+    ) -> Result<Applied> {
+        let layout = self.driver.layouts.current();
+        let log = layout
+            .and_then(|it| self.change_logs.all(it.hashing()).get(bucket.0 as usize).cloned());
+        let log = log.ok_or_else(|| error::unavailable("it doesn't know the bucket"))?;
+        let (mut merged, position) = (merge(&step.writes)?, format::encode(WHAT, &step.position)?);
+        merged.entry(&log).or_default().insert(&changelog::APPLIED, Some(&position));
+        let mut writes = batches(merged, step.writes.iter().all(Writes::makes_room));
+
+        let names = writes.iter().map(|(name, _)| name.clone()).collect();
+        let Begun::Turn(turn) = self.begin_all(names, options).await? else {
+            return Err(error::lost(Outcome::NotApplied));
+        };
+        let (name, _, guard) = unpack(turn)?;
+        let stored = self.tail().get(&Key::new(&*log, changelog::APPLIED)).await?;
+        let reached =
+            stored.map_or(Ok(Applied::default()), |bytes| format::decode(WHAT, &bytes))?;
+        if reached >= step.position {
+            // That position may be uncommitted, so it needs the confirmation of a read.
+            return commit(&self.driver, &name, guard, &mut []).await.map(|()| reached);
+        }
+        if let Some(subscribers) = self.subscriber_cache(&log) {
+            subscribers.invalidate();
+        }
+        if step.is_flush {
+            let flush = Writes::flush_to(&writes)?;
+            self.append(&guard.bucket, guard.epoch, flush, guard.restore, guard.until).await?;
+        } else {
+            commit(&self.driver, &name, guard, &mut writes).await?;
+        }
+        Ok(step.position)
+    }
+}
+
+fn merge(entries: &[Writes]) -> Result<Merged<'_>> {
+    let mut merged = Merged::new();
+    for part in entries.iter().flat_map(Writes::parts) {
+        let rows = merged.entry(part.entity()?).or_default();
+        part.for_each(|clustering, value| _ = rows.insert(clustering, value))?;
+    }
+    Ok(merged)
+}
+
+fn batches(merged: Merged<'_>, makes_room: bool) -> Vec<(Arc<[u8]>, Batch)> {
+    let empty = if makes_room { Batch::new().making_room() } else { Batch::new() }.folded();
+    let add = |batch: Batch, (clustering, value): (&[u8], Option<&[u8]>)| match value {
+        Some(value) => batch.put(clustering, value),
+        None => batch.delete(clustering),
+    };
+    merged
+        .into_iter()
+        .map(|(name, rows)| (name.into(), rows.into_iter().fold(empty.clone(), add)))
+        .collect()
+}

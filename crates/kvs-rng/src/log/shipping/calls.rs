@@ -1,0 +1,150 @@
+//! Sends the requests of log shipping to members and to owners.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kvs_core::{Batch, DbaError, Outcome, Result};
+use kvs_macros::boxed;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep};
+
+use super::entries::{Applied, Step};
+use super::message::{Refusal, Request, SHIP, WHAT};
+use crate::hash::Bucket;
+use crate::identity::NodeId;
+use crate::log::disk::format;
+use crate::log::disk::writes::Writes;
+use crate::log::{Logs, Owners, error};
+
+/// The timeouts of a small request, and of one that transfers entries.
+const TIMEOUT: Duration = Duration::from_secs(1);
+const BULK_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long a request to an owner is retried, which outlasts a failover.
+const RETRY_MAX: Duration = Duration::from_secs(10);
+pub(super) const PAUSE: Duration = Duration::from_millis(50);
+
+#[doc(hidden)]
+impl Logs {
+    /// Returns whether the ring ships its logs.
+    pub fn is_shipping(&self) -> bool {
+        self.driver.stamps.is_on()
+    }
+
+    /// Adds a copy of `writes` to the log of the bucket of `partition`, so that the backup gets them. `restore` is the restore
+    /// that they belong to.
+    ///
+    /// A client may send the related commands to other nodes, so stamps are exchanged with all members. Deletions are then stamped
+    /// after the commands that came before them, and other writes before the commands that follow.
+    #[boxed]
+    pub async fn ship_records(
+        &self,
+        partition: &[u8],
+        writes: &Batch,
+        restore: Option<u64>,
+    ) -> Result<()> {
+        let bucket = self.bucket_of(partition).unwrap_or_default();
+        let request = Request::Append { restore, copy: Writes::of_records(partition, writes)? };
+        if writes.ops().iter().any(|op| op.value().is_none()) {
+            self.exchange_stamps().await;
+        }
+        self.call_owner::<()>(bucket, &request).await?;
+        if writes.ops().iter().any(|op| op.value().is_some()) {
+            self.exchange_stamps().await;
+        }
+        Ok(())
+    }
+
+    /// Applies `step` to a bucket of a standby, unless the bucket has reached its position. Returns the bucket's position.
+    #[boxed]
+    pub async fn apply_shipped(&self, writer: u64, bucket: Bucket, step: Step) -> Result<Applied> {
+        self.call_owner(bucket, &Request::Apply { writer, bucket, step }).await
+    }
+
+    /// Waits until the backup has all entries that are committed now, or shipping is switched off.
+    pub(crate) async fn until_shipped(&self) {
+        let Some(now_ms) = self.driver.stamp() else { return };
+        while self.is_shipping() && self.driver.shipped_ms.load(Ordering::Relaxed) <= now_ms {
+            sleep(TIMEOUT).await;
+        }
+    }
+
+    async fn exchange_stamps(&self) {
+        let mut members = self.live_members();
+        members.retain(|node| *node != self.driver.id && self.driver.peers.is_responsive(*node));
+        self.call_all::<()>(&members, &Request::Stamp).await;
+    }
+
+    /// Returns the members that gossip reports as up.
+    pub(super) fn live_members(&self) -> Vec<NodeId> {
+        let Some(layout) = self.driver.layouts.current() else { return Vec::new() };
+        layout
+            .members()
+            .keys()
+            .copied()
+            .filter(|it| *it == self.driver.id || self.is_up(*it))
+            .collect()
+    }
+
+    /// Returns the replies of those `nodes` that have sent one.
+    pub(super) async fn call_all<T: DeserializeOwned>(
+        &self,
+        nodes: &[NodeId],
+        request: &Request,
+    ) -> BTreeMap<NodeId, T> {
+        let replies = join_all(nodes.iter().map(|node| self.call_node(*node, request))).await;
+        nodes.iter().zip(replies).filter_map(|(node, reply)| Some((*node, reply.ok()?))).collect()
+    }
+
+    /// Sends a request to a member, which may be this node.
+    pub(super) async fn call_node<T: DeserializeOwned>(
+        &self,
+        to: NodeId,
+        request: &Request,
+    ) -> Result<T> {
+        format::decode(WHAT, self.driver.stamps.receive(&self.send(to, request).await?))
+    }
+
+    #[boxed]
+    async fn send(&self, to: NodeId, request: &Request) -> Result<Vec<u8>> {
+        if to == self.driver.id {
+            return self.serve(request).await;
+        }
+        let (body, method) =
+            (self.driver.stamps.attach(format::encode(WHAT, request)?), request.method());
+        let timeout = if method == SHIP { TIMEOUT } else { BULK_TIMEOUT };
+        let reply = self.driver.peers.call_untracked(to, method, body, timeout).await;
+        reply.map_err(|failure| error::unavailable(&failure.reason))
+    }
+
+    /// Sends a request that is safe to repeat to the owner of `bucket`.
+    async fn call_owner<T: DeserializeOwned>(
+        &self,
+        bucket: Bucket,
+        request: &Request,
+    ) -> Result<T> {
+        let (driver, until) = (&self.driver, Instant::now() + self.driver.stretch(RETRY_MAX));
+        loop {
+            let to = driver.likely_owner(bucket).unwrap_or(driver.id);
+            let Refusal { reason, is_retryable, owner } = match self.call_node(to, request).await {
+                Ok(Ok(reply)) => return Ok(reply),
+                Ok(Err(refusal)) => refusal,
+                Err(error) => {
+                    driver.peers.failed(to);
+                    Refusal { reason: error.to_string(), is_retryable: true, owner: None }
+                }
+            };
+            if !is_retryable || Instant::now() >= until {
+                return Err(DbaError::Ring {
+                    operation: "log shipping",
+                    reason,
+                    outcome: Outcome::Unknown,
+                    is_retryable,
+                });
+            }
+            driver.ownership.cache.note(bucket, owner);
+            sleep(PAUSE).await;
+        }
+    }
+}
