@@ -27,7 +27,8 @@ pub(crate) fn without(keys: BoxStream<'static, Key>) -> BoxStream<'static, Key> 
     Box::pin(keys.try_filter(|key| ready(name(key).is_none())))
 }
 
-fn key(key: &Key) -> Key {
+/// Returns the key of a chunk among the records of a ring.
+pub(crate) fn key(key: &Key) -> Key {
     Key::new(partition(key.partition()), key.clustering())
 }
 

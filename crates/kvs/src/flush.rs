@@ -44,7 +44,22 @@ impl Kvs {
     /// [`DbaError::Halfway`] if some entities may be removed. Repeating the call removes the rest.
     #[boxed]
     pub async fn flush_buckets(&self, options: &CallOptions) -> Result<bool> {
+        self.mark_flush(None, options).await?;
         self.flush(Extent::All, options).await
+    }
+
+    /// Tells a continuous backup that a flush of `database`, or of all databases, begins. An operator can then find the time before it.
+    #[boxed]
+    pub async fn mark_flush(
+        &self,
+        database: Option<Database>,
+        options: &CallOptions,
+    ) -> Result<()> {
+        let Some(node) = self.node() else { return Ok(()) };
+        if options.restore.is_none() {
+            node.entities().check_writable()?;
+        }
+        Ok(crate::shipped_records::mark_flush(node.logs(), database, options).await?)
     }
 
     /// Like [`flush_buckets`](Self::flush_buckets), but removes only what is certain to belong to database 0. The caller must
@@ -127,7 +142,7 @@ impl Kvs {
         flushed.await?;
         let deleted = stream::iter(chunks).chunks(CHUNKS).map(Ok);
         let deleted = deleted.try_for_each_concurrent(AT_ONCE, |keys| async move {
-            delete_all(node.ring(), stream::iter(keys).map(Ok).boxed()).await.map(drop)
+            delete_all(&*self.records, stream::iter(keys).map(Ok).boxed()).await.map(drop)
         });
         Ok(deleted.await?)
     }

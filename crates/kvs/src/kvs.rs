@@ -98,7 +98,8 @@ impl Kvs {
         copies: kvs_core::Copies,
         env: Env,
     ) -> Self {
-        let records: Arc<dyn Dba> = Arc::new(node.ring().clone());
+        let (ring, logs) = (node.ring().clone(), node.logs().clone());
+        let records: Arc<dyn Dba> = Arc::new(crate::shipped_records::ShippedRecords { ring, logs });
         #[cfg(not(feature = "search"))]
         drop(copies);
         #[cfg(feature = "search")]

@@ -126,6 +126,8 @@ mod redis_settings;
 mod remove;
 #[cfg(feature = "search")]
 pub mod search;
+#[cfg(feature = "cluster")]
+mod shipped_records;
 pub mod timeline;
 mod transact;
 mod versions;

@@ -256,6 +256,13 @@ fn stored_record(RecordRow { key, value, expires_at_ms }: RecordRow) -> StoredRo
     }
 }
 
+/// Decodes a key of an archive, and converts that of a chunk to a ring key.
+#[cfg(feature = "cluster")]
+pub(super) fn ring_key(stored: &[u8]) -> Result<(RowKind, Key)> {
+    let (kind, key) = stored_key::decode(stored)?;
+    Ok((kind, if kind == RowKind::Chunk { chunks::key(&key) } else { key }))
+}
+
 /// Converts a ring key to an embedded store's key, which has a separate row kind for file chunks.
 pub(super) fn archive_key(key: &Key) -> Vec<u8> {
     let (kind, partition) = match chunks::name(key) {

@@ -61,6 +61,12 @@ impl LiveRows {
     }
 }
 
+/// Returns whether a stored key is that of a command's result, which the backup of a cluster leaves out.
+pub(super) fn is_result(key: &[u8]) -> bool {
+    key.first() == Some(&(RowKind::Entity as u8))
+        && stored_key::partition_length(key).is_some_and(|length| key.get(length) == Some(&0))
+}
+
 /// Returns whether an entity row's stored key is that of the header.
 pub(super) fn is_header(key: &[u8]) -> bool {
     stored_key::partition_length(key) == Some(key.len())

@@ -8,6 +8,8 @@ pub(super) const NAME: &str = "manifest.json";
 /// The start of the manifest's zip comment, which continues with the time of the backup. Older releases ignore the comment, but
 /// would refuse a new field.
 pub(super) const TAKEN: &str = "taken_ms=";
+/// What follows in a replayed archive, before the time of its records.
+pub(super) const RECORDS_TAKEN: &str = " records_ms=";
 /// The manifest size that is always allowed, in bytes: enough for about half a million parts.
 const BYTES_MAX: u64 = 64 << 20;
 /// A larger archive may have a manifest of up to 1/16 of its size. A part takes 150 bytes in the manifest, and
@@ -17,8 +19,10 @@ const FORMAT: &str = "kvs archive";
 const VERSION: u32 = 2;
 /// The version of an archive with keys of databases 1 to 15. Older releases refuse it, instead of misplacing those keys.
 const VERSION_WITH_DATABASES: u32 = 3;
+/// The version of the base of a continuous backup. It also has the rows that a restore must skip, such as those of unfinished builds.
+const VERSION_OF_BASE: u32 = 4;
 
-/// `manifest.json`, versions 2 and 3.
+/// `manifest.json`, versions 2 to 4.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Manifest {
@@ -80,6 +84,15 @@ impl Manifest {
         Self { format: FORMAT.to_owned(), version, groups }
     }
 
+    /// Marks the archive as the base of a continuous backup.
+    pub(super) fn into_base(self) -> Self {
+        Self { version: VERSION_OF_BASE, ..self }
+    }
+
+    pub(super) fn is_base(&self) -> bool {
+        self.version == VERSION_OF_BASE
+    }
+
     /// Parses a manifest of any known version. The error names an unknown version or format.
     pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
         let wrong = |error: serde_json::Error| format!("its manifest can't be read: {error}");
@@ -89,12 +102,10 @@ impl Manifest {
         }
         let manifest = match version {
             1 => serde_json::from_slice::<ManifestV1>(json).map_err(wrong)?.into(),
-            VERSION | VERSION_WITH_DATABASES => {
-                serde_json::from_slice::<Self>(json).map_err(wrong)?
-            }
+            VERSION..=VERSION_OF_BASE => serde_json::from_slice::<Self>(json).map_err(wrong)?,
             _ => {
                 return Err(format!(
-                    "it has version {version}, but this release reads only up to version {VERSION_WITH_DATABASES}: load it with a newer release"
+                    "it has version {version}, but this release reads only up to version {VERSION_OF_BASE}: load it with a newer release"
                 ));
             }
         };

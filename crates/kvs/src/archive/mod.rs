@@ -38,6 +38,9 @@ mod restore;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod restore_writer;
 mod selection;
+#[cfg(feature = "cluster")]
+#[doc(hidden)]
+pub mod shipping;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod snapshot;
 mod staged_rows;

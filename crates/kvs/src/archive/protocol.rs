@@ -122,7 +122,7 @@ mod node {
                     return Ok(Vec::from_iter(was_interrupted.then_some(1)));
                 }
                 Request::Flush { id } => {
-                    let (writer, options) = (self.restoring(id), CallOptions::default());
+                    let (writer, options) = (self.restoring(id), options_of(id));
                     writer.flush_buckets(&options).await.map_err(of_store)?;
                 }
                 Request::DropIndex { id, directory } => {

@@ -5,12 +5,15 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
+use futures_util::TryStreamExt;
 use kvs_core::env::blocking;
 use kvs_core::{BoxStream, DbaError, StoredRow, stream};
 use zip::ZipArchive;
 
 use super::counts::Counter;
+use super::live_rows::is_result;
 use super::manifest::{self, Group, Manifest, Part};
+use super::staged_rows::StagedRows;
 use super::write::{SEAL_LEN, checksum_before_seal};
 use super::{ArchiveError, Progress, in_stream, part};
 use crate::error::Result;
@@ -66,6 +69,8 @@ pub(super) struct ArchiveReader {
     manifest: Manifest,
     /// When the backup began, if the archive records it.
     pub(super) taken_ms: Option<u64>,
+    /// The time of its records, if they are older.
+    pub(super) records_ms: Option<u64>,
 }
 
 impl ArchiveReader {
@@ -97,9 +102,11 @@ impl ArchiveReader {
         }
         visitor.finish().map_err(|error| damaged(error.to_string()))?;
         let entry = zip.by_name(manifest::NAME).ok();
-        let taken_ms =
-            entry.and_then(|it| it.comment().strip_prefix(manifest::TAKEN)?.parse().ok());
-        Ok(Self { path, zip, manifest, taken_ms })
+        let comment = entry.map(|it| it.comment().to_owned()).unwrap_or_default();
+        let times = comment.strip_prefix(manifest::TAKEN).unwrap_or_default();
+        let (taken, records) = times.split_once(manifest::RECORDS_TAKEN).unwrap_or((times, ""));
+        let (taken_ms, records_ms) = (taken.parse().ok(), records.parse().ok());
+        Ok(Self { path, zip, manifest, taken_ms, records_ms })
     }
 
     /// Opens the zip file of `length` bytes, and checks its manifest.
@@ -121,8 +128,24 @@ impl ArchiveReader {
         Ok((zip, manifest))
     }
 
-    /// Streams all rows, one part at a time.
+    /// Streams the rows to restore, one part at a time.
     pub(super) fn pages(
+        self,
+        progress: impl FnMut(Progress) + Send + 'static,
+    ) -> BoxStream<'static, Vec<StoredRow>> {
+        if !self.manifest.is_base() {
+            return self.all_pages(progress);
+        }
+        let mut staged = StagedRows::default();
+        Box::pin(self.all_pages(progress).map_ok(move |mut rows| {
+            // The rows are verified, so they can be decoded.
+            rows.retain(|row| !is_result(&row.key) && !staged.includes(row).unwrap_or(false));
+            rows
+        }))
+    }
+
+    /// Like [`pages`](Self::pages), with the rows that only a base has.
+    pub(super) fn all_pages(
         self,
         mut progress: impl FnMut(Progress) + Send + 'static,
     ) -> BoxStream<'static, Vec<StoredRow>> {
@@ -157,7 +180,7 @@ impl ArchiveReader {
 }
 
 /// Returns the checksum at the end of the file, or the reason why it can't be an archive.
-fn seal(file: &mut File) -> io::Result<Result<[u8; SEAL_LEN], &'static str>> {
+pub(super) fn seal(file: &mut File) -> io::Result<Result<[u8; SEAL_LEN], &'static str>> {
     let mut beginning = Vec::new();
     file.by_ref().take(ZIP.len() as u64).read_to_end(&mut beginning)?;
     if beginning != ZIP {

@@ -37,6 +37,9 @@ pub struct RestoreReport {
     /// The names of the archive's keys that were left out because their rows are malformed, as one line of text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreadable: Option<String>,
+    /// See [`Summary::records_ms`](super::Summary::records_ms).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub records_ms: Option<u64>,
 }
 
 /// The result of step 3.
@@ -153,13 +156,18 @@ impl Kvs {
             store.drop_displaced_indexes(path, &plan).await?;
         }
 
+        let records_ms = archive.records_ms;
         let pages = plan.select(archive.pages(progress));
         let loaded = match options.replace {
             true => store.replace_with(path, &plan, pages).await?,
             false => store.load_selected(&plan, pages).await?,
         };
-        let mut report =
-            RestoreReport { rows: loaded.rows, users: None, unreadable: plan.unreadable() };
+        let mut report = RestoreReport {
+            rows: loaded.rows,
+            users: None,
+            unreadable: plan.unreadable(),
+            records_ms,
+        };
         if let Some(list) = plan.users {
             let users = store.load_users(list, load_users).await.map_err(halfway)?;
             report.rows += u64::from(users != RestoredUsers::Kept);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use kvs_core::entity::header;
 use kvs_core::env::spawn;
 use kvs_core::format::stored_key;
 use kvs_core::{BoxStream, Result, RowKind, SnapshotPage, StoredRow, stream};
@@ -12,7 +11,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::cluster::{BucketRows, archive_key};
-use super::live_rows::LiveRows;
+use super::live_rows::{LiveRows, is_result};
 use crate::kvs::{Kvs, Mode};
 
 /// The heartbeat interval. The cluster drops the snapshot after 30 s without a heartbeat.
@@ -21,7 +20,7 @@ const KEEP_PERIOD: Duration = Duration::from_secs(2);
 /// A snapshot of a cluster. The nodes keep it until this is dropped.
 pub(super) struct ClusterSnapshot {
     kvs: Kvs,
-    id: u64,
+    pub(super) id: u64,
     _release: oneshot::Sender<()>,
     heartbeat: JoinHandle<()>,
 }
@@ -60,8 +59,8 @@ impl ClusterSnapshot {
                 let SnapshotPage { bucket, rows, next } = read(&kvs, id, &cursor).await?;
                 let mut saved = Vec::with_capacity(rows.len());
                 for row in rows {
-                    if live.accepts(&row)? {
-                        saved.extend(archived(row)?);
+                    if live.accepts(&row)? && !is_result(&row.key) {
+                        saved.push(archived(row)?);
                     }
                 }
                 Ok((vec![(bucket, saved)], next.map(|next| (next, live))))
@@ -77,14 +76,12 @@ impl ClusterSnapshot {
     }
 }
 
-/// Converts a row for the archive. Returns `None` for a stored command result, which backups don't include.
-fn archived(row: StoredRow) -> Result<Option<StoredRow>> {
-    let (kind, key) = stored_key::decode(&row.key)?;
-    if kind != RowKind::Entity {
-        return Ok(Some(StoredRow { key: archive_key(&key), ..row }));
+/// Converts a row for the archive.
+pub(super) fn archived(row: StoredRow) -> Result<StoredRow> {
+    if RowKind::of(&row.key)? == RowKind::Entity {
+        return Ok(row);
     }
-    let is_result = *key.clustering() != header::CLUSTERING && key.clustering().starts_with(&[0]);
-    Ok((!is_result).then_some(row))
+    Ok(StoredRow { key: archive_key(&stored_key::decode(&row.key)?.1), ..row })
 }
 
 async fn read(kvs: &Kvs, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
@@ -115,7 +112,7 @@ async fn send_heartbeat(kvs: &Kvs, id: u64, is_needed: bool) {
 
 /// Retries a call to the local node for as long as a client would.
 #[cfg(feature = "cluster")]
-async fn retried<T, F: Future<Output = Result<T>>>(call: impl Fn() -> F) -> Result<T> {
+pub(super) async fn retried<T, F: Future<Output = Result<T>>>(call: impl Fn() -> F) -> Result<T> {
     retried_if(|_| true, call).await
 }
 

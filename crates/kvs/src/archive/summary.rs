@@ -19,6 +19,9 @@ use crate::error::Result;
 pub struct Summary {
     /// When the backup began, in milliseconds since 1970 UTC. Archives of older releases don't record it.
     pub taken_ms: Option<u64>,
+    /// In an archive that was replayed from a continuous backup, the earlier time of its records, which have no log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub records_ms: Option<u64>,
     /// The number of rows of all kinds.
     pub rows: u64,
     /// The number of entities, by database and type.
@@ -51,7 +54,7 @@ pub struct Summary {
 /// Fails with an [`ArchiveError`](super::ArchiveError) if the archive can't be read, or is damaged.
 pub async fn verify(path: impl AsRef<Path>) -> Result<Summary> {
     let (archive, summary) = ArchiveReader::open(path.as_ref(), Summary::default()).await?;
-    Ok(Summary { taken_ms: archive.taken_ms, ..summary })
+    Ok(Summary { taken_ms: archive.taken_ms, records_ms: archive.records_ms, ..summary })
 }
 
 impl Visitor for Summary {

@@ -39,7 +39,11 @@ pub(super) struct ArchiveWriter {
     staged: StagedRows,
     unreadable: Unreadable,
     rows: u64,
-    began_ms: u64,
+    pub(super) began_ms: u64,
+    /// The time of the records, if they are older than the entities.
+    pub(super) records_ms: Option<u64>,
+    /// Whether this is the base of a continuous backup, which keeps the rows of builds.
+    pub(super) is_base: bool,
 }
 
 impl ArchiveWriter {
@@ -64,6 +68,8 @@ impl ArchiveWriter {
                 unreadable: Unreadable::default(),
                 rows: 0,
                 began_ms: Env::system().clock.now_ms(),
+                records_ms: None,
+                is_base: false,
             }))
         });
         Ok(created.await?)
@@ -85,7 +91,7 @@ impl ArchiveWriter {
             }
             for row in &rows {
                 if self.unreadable.includes(row)
-                    || self.staged.includes(row).map_err(io::Error::other)?
+                    || !self.is_base && self.staged.includes(row).map_err(io::Error::other)?
                 {
                     continue;
                 }
@@ -117,10 +123,16 @@ impl ArchiveWriter {
                 counts: counter.counts,
                 parts,
             });
-            let manifest = serde_json::to_vec(&Manifest::new(groups.collect(), has_databases))?;
+            let manifest = Manifest::new(groups.collect(), has_databases);
+            let manifest =
+                serde_json::to_vec(&if this.is_base { manifest.into_base() } else { manifest })?;
+            let records = this
+                .records_ms
+                .map(|ms| format!("{}{ms}", manifest::RECORDS_TAKEN))
+                .unwrap_or_default();
             let options = FullFileOptions::default()
                 .compression_method(CompressionMethod::Deflated)
-                .with_file_comment(format!("{}{}", manifest::TAKEN, this.began_ms));
+                .with_file_comment(format!("{}{}{records}", manifest::TAKEN, this.began_ms));
             this.zip.start_file(manifest::NAME, options)?;
             this.zip.write_all(&manifest)?;
             this.zip.set_comment("0".repeat(SEAL_LEN))?;

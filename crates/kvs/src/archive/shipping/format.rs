@@ -1,0 +1,214 @@
+//! The names and the bytes of the objects of a continuous backup.
+//!
+//! ```text
+//! log/CLUSTER/CHAIN-NUMBER.segment             "kvslog", 01, Header, deflated runs of entries, BLAKE3
+//! log/bases/CLUSTER-CHAIN-NUMBER-TIME.base     "kvslog", 01, Base, BLAKE3
+//! ```
+
+use std::io::{Read, Write};
+
+use flate2::Compression;
+use flate2::bufread::DeflateDecoder;
+use flate2::write::DeflateEncoder;
+use kvs_core::DbaError;
+use kvs_rng::hash::Hashing;
+use kvs_rng::layout::Layout;
+use kvs_rng::log::shipping::{Offsets, Run};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+const MAGIC: &[u8] = b"kvslog";
+const VERSION: u8 = 1;
+/// The number of hex digits of a cluster's id, as in the names of scheduled backups.
+const ID_DIGITS: usize = 12;
+
+/// A segment is closed once its entries have this size.
+pub(super) const SEGMENT_BYTES: usize = 4 << 20;
+/// The maximum size of an object, and of its entries. The largest entry has 24 MiB.
+pub(super) const BYTES_MAX: u64 = 48 << 20;
+/// The directory of the [`Base`]s of all clusters.
+pub(super) const BASES: &str = "log/bases";
+
+pub(super) type Checksum = [u8; blake3::OUT_LEN];
+
+/// Returns the short form of a cluster's id.
+pub(super) fn short_id(id: &str) -> String {
+    id.to_ascii_lowercase().chars().filter(|c| *c != '-').take(ID_DIGITS).collect()
+}
+
+/// The name of a segment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct SegmentId {
+    pub(super) cluster: String,
+    pub(super) chain: u64,
+    /// Starts at 1 in each chain.
+    pub(super) number: u64,
+}
+
+impl SegmentId {
+    /// Returns the name before the first segment of the ring's latest chain.
+    pub(super) fn start_of(layout: &Layout) -> Self {
+        Self {
+            cluster: short_id(&layout.cluster().to_string()),
+            chain: layout.shipping().chain,
+            number: 0,
+        }
+    }
+
+    /// Returns another segment of the same chain.
+    pub(super) fn at(&self, number: u64) -> Self {
+        Self { number, ..self.clone() }
+    }
+
+    pub(super) fn next(&self) -> Self {
+        self.at(self.number.saturating_add(1))
+    }
+
+    pub(super) fn is_in_chain_of(&self, other: &Self) -> bool {
+        self.cluster == other.cluster && self.chain == other.chain
+    }
+
+    pub(super) fn dir(&self) -> String {
+        format!("log/{}", self.cluster)
+    }
+
+    pub(super) fn file(&self) -> String {
+        format!("{:06}-{:012}.segment", self.chain, self.number)
+    }
+
+    pub(super) fn name(&self) -> String {
+        format!("{}/{}", self.dir(), self.file())
+    }
+
+    /// Parses the name of a file in the same directory.
+    pub(super) fn sibling(&self, file: &str) -> Option<Self> {
+        let (chain, number) = file.strip_suffix(".segment")?.split_once('-')?;
+        let id = Self { chain: chain.parse().ok()?, ..self.at(number.parse().ok()?) };
+        (id.file() == file).then_some(id)
+    }
+}
+
+/// The name of a base.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct BaseId {
+    /// The base includes all entries of this segment, and some of the next ones.
+    pub(super) after: SegmentId,
+    /// The base includes no entry with a later time.
+    pub(super) time_ms: u64,
+}
+
+impl BaseId {
+    pub(super) fn file(&self) -> String {
+        let SegmentId { cluster, chain, number } = &self.after;
+        format!("{cluster}-{chain:06}-{number:012}-{}.base", self.time_ms)
+    }
+
+    pub(super) fn name(&self) -> String {
+        format!("{BASES}/{}", self.file())
+    }
+
+    pub(super) fn parse(file: &str) -> Option<Self> {
+        let mut fields = file.strip_suffix(".base")?.split('-');
+        let cluster = fields
+            .next()
+            .filter(|id| id.bytes().all(|digit| digit.is_ascii_hexdigit()))?
+            .to_owned();
+        let mut number = || fields.next()?.parse().ok();
+        let id = Self {
+            after: SegmentId { cluster, chain: number()?, number: number()? },
+            time_ms: number()?,
+        };
+        (id.file() == file).then_some(id)
+    }
+}
+
+/// What makes an archive a base.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Base {
+    pub(super) id: BaseId,
+    /// The checksum of the segment that the id names.
+    pub(super) previous: Checksum,
+    /// The archive's name in the storage, and the checksum at its end.
+    pub(super) archive: String,
+    pub(super) seal: Vec<u8>,
+    pub(super) hashing: Hashing,
+    /// The last entries that the archive includes.
+    pub(super) offsets: Offsets,
+}
+
+/// The start of a segment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Header {
+    pub(super) id: SegmentId,
+    /// The checksum of the previous segment, or zeros.
+    pub(super) previous: Checksum,
+    /// The chain up to here has all entries up to this time.
+    pub(super) complete_ms: u64,
+    /// Whether it has no later ones.
+    pub(super) ends_round: bool,
+    /// The last entries of the chain up to here.
+    pub(super) offsets: Offsets,
+}
+
+/// An object whose checksum is verified.
+pub(super) struct Object<H> {
+    pub(super) header: H,
+    pub(super) checksum: Checksum,
+    deflated: Vec<u8>,
+}
+
+pub(super) type Segment = Object<Header>;
+
+/// Returns the bytes of an object, and their checksum.
+pub(super) fn encode(
+    header: &impl Serialize,
+    runs: &[Run],
+) -> Result<(Vec<u8>, Checksum), DbaError> {
+    let encode = || {
+        let mut bytes = postcard::to_io(header, [MAGIC, &[VERSION]].concat())?;
+        if !runs.is_empty() {
+            let mut deflated = DeflateEncoder::new(bytes, Compression::fast());
+            deflated.write_all(&postcard::to_stdvec(runs)?)?;
+            bytes = deflated.finish()?;
+        }
+        let checksum = *blake3::hash(&bytes).as_bytes();
+        bytes.extend(checksum);
+        Ok::<_, Box<dyn std::error::Error>>((bytes, checksum))
+    };
+    encode().map_err(|error| DbaError::encode("segment", error))
+}
+
+/// Verifies an object. The error continues a sentence that starts with the object's name.
+pub(super) fn decode<H: DeserializeOwned>(bytes: &[u8]) -> Result<Object<H>, String> {
+    let intact = bytes
+        .split_last_chunk()
+        .filter(|(content, checksum)| blake3::hash(content).as_bytes() == *checksum);
+    let (content, checksum) = intact.ok_or_else(|| damaged("its checksum is wrong"))?;
+    let Some([VERSION, body @ ..]) = content.strip_prefix(MAGIC) else {
+        return Err("needs a newer release of kvs".to_owned());
+    };
+    let (header, deflated) = postcard::take_from_bytes(body).map_err(damaged)?;
+    Ok(Object { header, checksum: *checksum, deflated: deflated.to_vec() })
+}
+
+impl Segment {
+    /// Decodes the entries. The error is like that of [`decode`].
+    pub(super) fn runs(&self) -> Result<Vec<Run>, String> {
+        if self.deflated.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut bytes = Vec::new();
+        DeflateDecoder::new(&self.deflated[..])
+            .take(BYTES_MAX)
+            .read_to_end(&mut bytes)
+            .map_err(damaged)?;
+        match postcard::take_from_bytes(&bytes).map_err(damaged)? {
+            (runs, []) => Ok(runs),
+            _ => Err(damaged("bytes are left over")),
+        }
+    }
+}
+
+fn damaged(problem: impl ToString) -> String {
+    format!("is damaged: {}", problem.to_string())
+}

@@ -1,0 +1,44 @@
+//! Log shipping: a continuous backup, restores to any time, and a standby. Only the other crates of kvs use it, and it may change in
+//! any release.
+//!
+//! ```text
+//!                 ┌─ Repository ────────────────────────────┐
+//!  primary's logs │ base ── segment ── segment ── segment … │──▶ replay ──▶ an ordinary archive
+//!   ── Shipper ──▶│               base ──┘                  │──▶ Standby ──▶ another ring's logs
+//!                 └─────────────────────────────────────────┘
+//! ```
+//!
+//! A log entry holds finished rows, so applying it needs no data type, script or clock. Every few seconds, a *round* collects the
+//! committed entries up to one time, and stores them as one or more *segments*. A *chain* is an unbroken sequence of segments. If
+//! entries are lost before they are shipped, that is a *gap*, and a new chain begins. A *base* is an archive with all rows, and with
+//! the offset of each log.
+//!
+//! **The state at a time is a base, plus each bucket's entries that are stamped up to that time.** No entry is stamped before one
+//! that it depends on, so a crash could have left the same state. Records have no log, and are those of the base.
+//!
+//! - `storage`, `format` and `repository`: the stored objects. `entries`: reads them in order.
+//! - `shipper` and `base`: write them. `retention`: deletes them.
+//! - `replay`, `changes` and `standby`: use them.
+//! - `singleton`: runs the shipper, or the standby's follower, on one node at a time.
+
+mod base;
+mod changes;
+mod entries;
+mod error;
+mod format;
+mod replay;
+mod repository;
+mod retention;
+mod shipper;
+mod singleton;
+mod standby;
+mod storage;
+
+pub use base::SavedBase;
+pub use changes::{Change, ChangeFilter, ChangeKind};
+pub use error::ShippingError;
+pub use replay::{ReplayProgress, Replayed};
+pub use repository::{Repository, RestorePoint, Span, Until};
+pub use shipper::{Gap, Shipper, ShippingStatus};
+pub use standby::{Promotion, Standby, StandbyConfig, StandbyPhase, StandbyStatus};
+pub use storage::{LocalFile, Storage};

@@ -1,0 +1,188 @@
+//! Turns a base and its segments into an ordinary archive.
+//!
+//! All rows go through an external sort that keeps the last write of each key, so the memory doesn't depend on their number. A row
+//! carries the number of flushes that its bucket has had, and counts only if no other has followed.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use futures_util::TryStreamExt;
+use kvs_consistency::internal::Sorter;
+use kvs_core::env::ManualClock;
+use kvs_core::format::envelope::Envelope;
+use kvs_core::format::stored_key;
+use kvs_core::store::ReserveGuard;
+use kvs_core::{RowKind, StoredRow};
+use kvs_macros::boxed;
+use kvs_rng::hash::Bucket;
+use kvs_rng::log::Writes;
+use serde::Serialize;
+
+use super::entries::{Cut, for_each_chunk};
+use super::error::Result;
+use super::repository::{Repository, RestorePoint};
+use crate::archive::cluster::{archive_key, ring_key, to_save};
+use crate::archive::live_rows::{LiveRows, is_result};
+use crate::archive::write::ArchiveWriter;
+
+/// The progress of a replay, whose stages come in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplayProgress {
+    /// This many rows of the base have been read.
+    Base(u64),
+    /// The segments up to this time have been read.
+    Segments(u64),
+    /// This many rows have been written.
+    Archive(u64),
+}
+
+/// What a replay did.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Replayed {
+    /// The time of the archive's entities and files.
+    pub time_ms: u64,
+    /// The time of its records, which is that of the base.
+    pub records_ms: u64,
+    /// The path or URL of the base's archive.
+    pub base: String,
+    /// The number of segments that were read.
+    pub segments: u64,
+    /// The number of log entries that were applied.
+    pub entries: u64,
+    /// The number of rows in the archive.
+    pub rows: u64,
+}
+
+type OnProgress<'a> = &'a mut (dyn FnMut(ReplayProgress) + Send);
+
+impl Repository {
+    /// Writes the state at `point` to the archive `path`, which appears only if all segments are intact. It needs space in the
+    /// temporary directory for the uncompressed base and segments.
+    #[boxed]
+    pub async fn replay(
+        &self,
+        point: &RestorePoint,
+        path: &Path,
+        reserve: ReserveGuard,
+        progress: OnProgress<'_>,
+    ) -> Result<Replayed> {
+        let (base, time_ms, records_ms) =
+            (self.base(&point.base).await?, point.time_ms, point.records_ms());
+        let mut writer = ArchiveWriter::create(path, reserve).await?;
+        (writer.began_ms, writer.records_ms) = (time_ms, Some(records_ms));
+        let mut report = Replayed {
+            time_ms,
+            records_ms,
+            base: self.0.describe(&base.archive),
+            ..Replayed::default()
+        };
+        let mut rows = Rows { sorter: Sorter::keeping_last(), flushes: BTreeMap::new() };
+
+        let (file, archive) = self.archive(&base).await?;
+        let (mut pages, mut count) = (archive.all_pages(|_| {}), 0);
+        while let Some(page) = pages.try_next().await? {
+            count += page.len() as u64;
+            for StoredRow { key, value } in page {
+                let bucket = base.hashing.bucket(ring_key(&key)?.1.partition());
+                rows.sorter.add(prefixed(bucket.0, &key), prefixed(0, &value)).await?;
+            }
+            progress(ReplayProgress::Base(count));
+        }
+        drop((pages, file));
+
+        let (mut cut, mut segments) =
+            (Cut::new(base.offsets, time_ms), self.segments(base.id.after, Some(base.previous)));
+        while let Some((header, runs)) = segments.try_next().await? {
+            for run in runs {
+                let bucket = run.bucket;
+                for (_, writes) in cut.select(run) {
+                    rows.apply(bucket, &writes).await?;
+                    report.entries += 1;
+                }
+            }
+            report.segments += 1;
+            progress(ReplayProgress::Segments(header.complete_ms.clamp(records_ms, time_ms)));
+            if header.complete_ms >= time_ms {
+                break;
+            }
+        }
+        drop(segments);
+        Ok(Replayed { rows: rows.write(writer, time_ms, progress).await?, ..report })
+    }
+}
+
+/// The rows of a replay. A key starts with its bucket, and a value with the bucket's number of flushes. Nothing follows that in a
+/// deleted row.
+struct Rows {
+    sorter: Sorter,
+    flushes: BTreeMap<u32, u32>,
+}
+
+impl Rows {
+    async fn apply(&mut self, Bucket(bucket): Bucket, writes: &Writes) -> Result<()> {
+        let flushes = self.flushes.entry(bucket).or_default();
+        *flushes += u32::from(writes.is_flush());
+        let mut rows = Vec::new();
+        let mut add = |key: Vec<u8>, envelope: Option<Envelope<'_>>| {
+            let value = envelope.map(|envelope| envelope.encode()).unwrap_or_default();
+            rows.push((prefixed(bucket, &key), prefixed(*flushes, &value)));
+        };
+        for_each_chunk(writes, |key, value| add(archive_key(&key), value.map(Envelope::new)))?;
+        for part in writes.parts() {
+            let name = part.entity()?;
+            part.for_each(|clustering, value| {
+                let envelope = value.map(|value| Envelope::of_entity(clustering, value));
+                add(stored_key::encode(RowKind::Entity, name, clustering), envelope);
+            })?;
+        }
+        for (key, value) in rows {
+            self.sorter.add(key, value).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes the rows that a backup at `time_ms` would have had, and returns their number.
+    async fn write(
+        self,
+        mut writer: Box<ArchiveWriter>,
+        time_ms: u64,
+        progress: OnProgress<'_>,
+    ) -> Result<u64> {
+        let (mut sorted, mut live) =
+            (self.sorter.finish().await?, LiveRows::new(Arc::new(ManualClock::new(time_ms))));
+        while let Some(page) = sorted.next_page().await? {
+            let mut by_bucket = BTreeMap::<_, Vec<_>>::new();
+            for (key, value) in page {
+                let ((bucket, key), (flushes, value)) = (split(key), split(value));
+                let is_flushed = RowKind::of(&key)? == RowKind::Entity
+                    && self.flushes.get(&bucket) > Some(&flushes);
+                let row = StoredRow { key, value };
+                if !is_flushed
+                    && !row.value.is_empty()
+                    && live.accepts(&row)?
+                    && !is_result(&row.key)
+                {
+                    by_bucket.entry(bucket).or_default().push(row);
+                }
+            }
+            for (bucket, rows) in by_bucket.into_iter().map(to_save) {
+                let count;
+                (writer, count) = writer.add(bucket, rows).await?;
+                progress(ReplayProgress::Archive(count));
+            }
+        }
+        Ok(writer.finish().await?)
+    }
+}
+
+fn prefixed(number: u32, bytes: &[u8]) -> Vec<u8> {
+    [&number.to_be_bytes(), bytes].concat()
+}
+
+/// The inverse of [`prefixed`].
+fn split(mut bytes: Vec<u8>) -> (u32, Vec<u8>) {
+    let Some(number) = bytes.first_chunk().copied() else { return (0, bytes) };
+    bytes.drain(..number.len());
+    (u32::from_be_bytes(number), bytes)
+}

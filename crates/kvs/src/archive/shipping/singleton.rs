@@ -1,0 +1,159 @@
+//! Runs a task on one node at a time, and shares its status with all nodes.
+//!
+//! The active node sends heartbeats, and another takes over when they stop. This needs no write, so it also works on a standby and
+//! during a restore. Two nodes can be active for a while, so the task must be safe to run twice.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::future::{BoxFuture, join};
+use kvs_rng::identity::NodeId;
+use kvs_rng::layout::Layout;
+use kvs_rng::node::Node;
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep};
+
+use super::error::{Result, refused};
+use crate::internal::{Service, peers};
+use crate::kvs::Kvs;
+
+/// The interval between heartbeats, and between attempts.
+const PERIOD: Duration = Duration::from_millis(500);
+/// The first member takes over after this long without a heartbeat. Each of the next few waits one period longer.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
+const RANK_MAX: usize = 4;
+/// A node whose attempts have failed for this long lets the others try, in case the cause is local to it.
+const FAILING_MAX: Duration = Duration::from_secs(30);
+/// The longest pause between two attempts.
+const PAUSE_MAX: Duration = Duration::from_secs(4);
+
+/// The status of a task.
+pub(super) trait Status:
+    Clone + Default + Serialize + DeserializeOwned + Send + 'static
+{
+    /// The name of the task's service.
+    const SERVICE: &str;
+    /// Returns the field with the name of the active node.
+    fn node(&mut self) -> &mut Option<String>;
+    /// Returns the field with the last error. The task clears it when it makes progress.
+    fn error(&mut self) -> &mut Option<String>;
+}
+
+/// One node's part in a task. Clones share it.
+#[derive(Clone)]
+pub(super) struct Singleton<S> {
+    pub(super) kvs: Kvs,
+    state: Arc<Mutex<State<S>>>,
+}
+
+struct State<S> {
+    status: S,
+    is_active: bool,
+    /// When a node was last known to be active.
+    heard: Instant,
+}
+
+impl<S: Status> Singleton<S> {
+    const HEARTBEATS: Service = Service { region: S::SERVICE, timeout: PERIOD };
+
+    /// Starts listening for heartbeats.
+    pub(super) fn new(kvs: &Kvs) -> Self {
+        let state = Arc::new(Mutex::new(State {
+            status: S::default(),
+            is_active: false,
+            heard: Instant::now(),
+        }));
+        if let Some(node) = kvs.node() {
+            let (me, state) = (node.id(), state.clone());
+            Self::HEARTBEATS.serve(&*node.owners(), move |from: NodeId, status| {
+                let mut state = state.lock();
+                // Of two active nodes, the one with the lower id continues.
+                if (!state.is_active || from < me)
+                    && let Ok(status) = serde_json::from_slice(&status)
+                {
+                    *state = State { status, is_active: false, heard: Instant::now() };
+                }
+                async { None }
+            });
+        }
+        Self { kvs: kvs.database(kvs_core::Database::ZERO), state }
+    }
+
+    /// Returns this node and its layout.
+    pub(super) fn ring(&self) -> Result<(&Node, Arc<Layout>)> {
+        let ring = self.kvs.node().and_then(|node| Some((node, node.layout()?)));
+        ring.ok_or_else(|| refused("log shipping needs a cluster node, not an embedded store"))
+    }
+
+    pub(super) fn status(&self) -> S {
+        self.state.lock().status.clone()
+    }
+
+    pub(super) fn update<T>(&self, change: impl FnOnce(&mut S) -> T) -> T {
+        change(&mut self.state.lock().status)
+    }
+
+    /// Returns how long no other node has been active.
+    pub(super) fn silence(&self) -> Duration {
+        self.state.lock().heard.elapsed()
+    }
+
+    /// Repeats `attempt` whenever this node is the active one. Returns only in an embedded store.
+    pub(super) async fn run<'a>(&self, attempt: impl Fn() -> BoxFuture<'a, Result<()>> + Sync) {
+        let mut has_failed = false;
+        while let Ok((node, layout)) = self.ring() {
+            let peers = peers(node);
+            let rank = peers.iter().filter(|peer| **peer < node.id()).count().min(RANK_MAX);
+            let rank = if has_failed { RANK_MAX + 1 + rank } else { rank };
+            if !peers.is_empty()
+                && self.silence() < node.owners().stretch(SILENCE_MAX + PERIOD * rank as u32)
+            {
+                has_failed &= self.update(|status| status.error().is_some());
+                sleep(PERIOD / 2).await;
+                continue;
+            }
+            self.state.lock().is_active = true;
+            self.update(|status| {
+                *status.node() = layout.member(node.id()).map(|me| me.name.clone())
+            });
+            has_failed = tokio::select! {
+                biased;
+                () = self.send_heartbeats() => false,
+                () = self.repeat(&attempt) => true,
+            };
+            let mut state = self.state.lock();
+            (state.is_active, state.heard) = (false, Instant::now());
+        }
+    }
+
+    /// Returns once another node has taken over.
+    async fn send_heartbeats(&self) {
+        while self.state.lock().is_active {
+            let status = serde_json::to_vec(&self.status()).unwrap_or_default();
+            join(Self::HEARTBEATS.call_all(self.kvs.node(), &status).count(), sleep(PERIOD)).await;
+        }
+    }
+
+    /// Returns once the attempts have failed for too long.
+    async fn repeat<'a>(&self, attempt: &(impl Fn() -> BoxFuture<'a, Result<()>> + Sync)) {
+        let mut failing_since = Instant::now();
+        loop {
+            let Err(error) = attempt().await else { continue };
+            let error = error.to_string();
+            let before = self.update(|status| status.error().replace(error.clone()));
+            if before.as_ref() != Some(&error) {
+                tracing::warn!(task = S::SERVICE, %error, "log shipping has failed; retrying");
+            }
+            if before.is_none() {
+                failing_since = Instant::now();
+            }
+            sleep((failing_since.elapsed() / 4).clamp(PERIOD, PAUSE_MAX)).await;
+            if failing_since.elapsed() >= FAILING_MAX {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! A ring that follows the continuous backup of another.
+//!
+//! The layout says that the ring is a standby, and which base it has started from. It then refuses all writes but those of its
+//! follower, and runs neither timers nor garbage collection. The follower copies every row, so the promoted ring continues like the
+//! primary after a crash: its timers are overdue, its outboxes are delivered once, and it knows the idempotency keys.
+//!
+//! - `state`: what the layout stores, and the status. `control`: becoming a standby, and promotion.
+//! - `follower`: decides what to apply next. `writer`: applies it to the buckets. `records`: the same for records.
+
+mod control;
+mod follower;
+mod records;
+mod state;
+mod writer;
+
+pub use control::Standby;
+pub use state::{Promotion, StandbyConfig, StandbyPhase, StandbyStatus};

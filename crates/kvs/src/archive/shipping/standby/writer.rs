@@ -1,0 +1,212 @@
+//! Writes a base and segments to the buckets of a standby.
+//!
+//! Each bucket stores its position in the same entry as the rows, and ignores what it has passed. So everything here can be
+//! repeated, even by two nodes at once. The position of the first bucket is also the ring's *checkpoint*: a segment is recorded
+//! there before any bucket gets it, and a round once all buckets have it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use kvs_core::format::envelope::Envelope;
+use kvs_core::{Batch, DbaError, Key, RowKind};
+use kvs_macros::boxed;
+use kvs_rng::hash::{Bucket, Hashing};
+use kvs_rng::log::Writes;
+use kvs_rng::log::shipping::{Applied, Run, Step};
+use kvs_rng::node::Node;
+
+use super::records::{RecordSync, write_records};
+use super::state::StandbyStatus;
+use crate::archive::cluster::ring_key;
+use crate::archive::read::ArchiveReader;
+use crate::archive::shipping::entries::{Cut, for_each_chunk};
+use crate::archive::shipping::error::Result;
+use crate::archive::shipping::format::SEGMENT_BYTES;
+use crate::archive::shipping::singleton::Singleton;
+use crate::internal::USERS;
+use crate::kvs::Kvs;
+
+/// The index in the checkpoint of a complete round.
+pub(super) const DONE: u64 = u64::MAX;
+/// The number of buckets that are written concurrently.
+const AT_ONCE: usize = 128;
+/// Entries share a step up to this size.
+const STEP_BYTES: usize = 128 << 10;
+
+/// The writes of one follower.
+pub(super) struct Writer<'a> {
+    kvs: &'a Kvs,
+    node: &'a Node,
+    pub(super) hashing: Hashing,
+    pub(super) id: u64,
+    pub(super) load: u64,
+}
+
+/// The next steps of each bucket, each with its size.
+#[derive(Default)]
+struct Steps {
+    by_bucket: BTreeMap<Bucket, Vec<(usize, Step)>>,
+    bytes: usize,
+}
+
+impl Steps {
+    fn add(&mut self, bucket: Bucket, position: Applied, writes: Writes) {
+        let (steps, size, is_flush) =
+            (self.by_bucket.entry(bucket).or_default(), writes.as_bytes().len(), writes.is_flush());
+        self.bytes += size;
+        match steps.last_mut() {
+            Some((bytes, step)) if !is_flush && !step.is_flush && *bytes + size <= STEP_BYTES => {
+                (*bytes, step.position) = (*bytes + size, position);
+                step.writes.push(writes);
+            }
+            _ => steps.push((size, Step { position, is_flush, writes: vec![writes] })),
+        }
+    }
+}
+
+impl<'a> Writer<'a> {
+    pub(super) fn new(task: &'a Singleton<StandbyStatus>, id: u64, load: u64) -> Result<Self> {
+        let (node, layout) = task.ring()?;
+        Ok(Self { kvs: &task.kvs, node, hashing: layout.hashing(), id, load })
+    }
+
+    pub(super) async fn checkpoint(&self) -> Result<Applied> {
+        self.step(Bucket(0), Step::default()).await
+    }
+
+    /// Advances the checkpoint, and returns it.
+    pub(super) async fn set_checkpoint(
+        &self,
+        segment: u64,
+        index: u64,
+        time_ms: u64,
+    ) -> Result<Applied> {
+        let position = Applied { load: self.load, segment, index, time_ms };
+        self.step(Bucket(0), Step { position, ..Step::default() }).await
+    }
+
+    async fn step(&self, bucket: Bucket, step: Step) -> Result<Applied> {
+        Ok(self.node.logs().apply_shipped(self.id, bucket, step).await?)
+    }
+
+    #[boxed]
+    async fn run(&self, steps: Steps) -> Result<()> {
+        let in_order = |(bucket, steps): (Bucket, Vec<(usize, Step)>)| async move {
+            for (_, step) in steps {
+                self.step(bucket, step).await?;
+            }
+            Ok(())
+        };
+        stream::iter(steps.by_bucket).map(Ok).try_for_each_concurrent(AT_ONCE, in_order).await
+    }
+
+    /// Applies the entries of a segment that `cut` selects, on the way to `time_ms`.
+    #[boxed]
+    pub(super) async fn apply(
+        &self,
+        segment: u64,
+        runs: Vec<Run>,
+        cut: &mut Cut,
+        time_ms: u64,
+    ) -> Result<()> {
+        if runs.is_empty() {
+            return Ok(());
+        }
+        // Chunks have no position, so a follower that has been overtaken must not write them.
+        let reached = self.set_checkpoint(segment, 0, time_ms).await?;
+        if (reached.segment, reached.index) >= (segment, DONE) {
+            return Ok(());
+        }
+        let (mut steps, mut chunks) = (Steps::default(), BTreeMap::new());
+        for run in runs {
+            let bucket = run.bucket;
+            for (index, writes) in cut.select(run) {
+                for_each_chunk(&writes, |key, value| {
+                    _ = chunks.insert(key, value.map(|it| Envelope::new(it).encode()))
+                })?;
+                if writes.records().is_none() {
+                    steps.add(bucket, Applied { load: self.load, segment, index, time_ms }, writes);
+                }
+            }
+        }
+        let (stored, deleted) = chunks.into_iter().partition(|(_, value)| value.is_some());
+        write_records(self.kvs, self.id, stored).await?;
+        self.run(steps).await?;
+        write_records(self.kvs, self.id, deleted).await
+    }
+
+    /// Replaces all data with that of a base.
+    #[boxed]
+    pub(super) async fn load(&self, archive: ArchiveReader) -> Result<()> {
+        self.clear().await?;
+        let (mut pages, mut records) =
+            (archive.all_pages(|_| {}), RecordSync::new(self.kvs, self.id, self.hashing, true));
+        let (mut steps, mut position) =
+            (Steps::default(), Applied { load: self.load, ..Applied::default() });
+        let mut add = |steps: &mut Steps, (key, value): (Key, Vec<u8>)| {
+            let row = Batch::new().put(key.clustering(), Envelope::decode(&value)?.payload);
+            position.index += 1;
+            steps.add(
+                self.hashing.bucket(key.partition()),
+                position,
+                Writes::new(key.partition(), &row)?,
+            );
+            Ok::<_, DbaError>(())
+        };
+        // An entity's header is written last, so that no read finds a part of it.
+        let mut header = None::<(Key, Vec<u8>)>;
+        while let Some(page) = pages.try_next().await? {
+            for row in page {
+                match ring_key(&row.key)? {
+                    (RowKind::Entity, key) if key.clustering().is_empty() => {
+                        header
+                            .replace((key, row.value))
+                            .map_or(Ok(()), |row| add(&mut steps, row))?;
+                    }
+                    (RowKind::Entity, key) => add(&mut steps, (key, row.value))?,
+                    (_, key) => records.add(key, row.value).await?,
+                }
+            }
+            if steps.bytes >= SEGMENT_BYTES / 2 {
+                self.run(std::mem::take(&mut steps)).await?;
+            }
+        }
+        header.map_or(Ok(()), |row| add(&mut steps, row))?;
+        self.run(steps).await?;
+        records.finish().await
+    }
+
+    /// Replaces the records with those of a base, except for the chunks of files.
+    #[boxed]
+    pub(super) async fn load_records(&self, archive: ArchiveReader) -> Result<()> {
+        let (mut pages, mut records) =
+            (archive.all_pages(|_| {}), RecordSync::new(self.kvs, self.id, self.hashing, false));
+        while let Some(page) = pages.try_next().await? {
+            for row in page.into_iter().filter(|row| row.key.starts_with(&[RowKind::Plain as u8])) {
+                records.add(ring_key(&row.key)?.1, row.value).await?;
+            }
+        }
+        records.finish().await
+    }
+
+    /// Flushes the buckets that were used. The users stay, or the ring would be open to anyone until the base's are loaded.
+    async fn clear(&self) -> Result<()> {
+        let users = self.kvs.entities().all_databases().rows_of(USERS).try_concat().await?;
+        let users =
+            users.into_iter().fold(Batch::new(), |batch, (row, value)| batch.put(row, value));
+        let users = Writes::group(&[(Arc::from(USERS), users)])?;
+        let flush = |bucket| Step {
+            position: Applied { load: self.load, ..Applied::default() },
+            is_flush: true,
+            writes: Vec::from_iter((bucket == self.hashing.bucket(USERS)).then(|| users.clone())),
+        };
+        self.step(Bucket(0), flush(Bucket(0))).await?;
+        let (store, mut steps, mut from) = (self.node.entities(), Steps::default(), 1);
+        while let Some((bucket, _)) = store.cluster().part(from).await? {
+            steps.by_bucket.insert(Bucket(bucket), vec![(0, flush(Bucket(bucket)))]);
+            from = bucket + 1;
+        }
+        self.run(steps).await
+    }
+}

@@ -1,0 +1,74 @@
+//! Ships the chunks of files with the logs.
+//!
+//! Chunks are records, and records have no log. So while a ring ships its logs, each write of chunks is also copied into the log of
+//! its bucket. A backup that lags then still gets the chunks of deleted files, within the same disk budget as all other entries.
+//!
+//! The copy comes second. So if a snapshot includes the entry, it has the chunks too.
+
+use async_trait::async_trait;
+use kvs_core::{Batch, CallOptions, Database, Dba, Key, Page, Result, Scan};
+use kvs_rng::coordinator::Ring;
+use kvs_rng::log::Logs;
+
+use crate::chunks::PREFIX;
+
+/// The partition of the entries that mark the start of a flush. No record is stored for them.
+pub(crate) const FLUSHES: &[u8] = b"\xffkvs/flushes";
+
+/// The records of a ring.
+pub(crate) struct ShippedRecords {
+    pub(crate) ring: Ring,
+    pub(crate) logs: Logs,
+}
+
+/// Logs that a flush of `database`, or of all databases, begins.
+pub(crate) async fn mark_flush(
+    logs: &Logs,
+    database: Option<Database>,
+    options: &CallOptions,
+) -> Result<()> {
+    if !logs.is_shipping() {
+        return Ok(());
+    }
+    let marker = Batch::new().put([], Vec::from_iter(database.map(Database::number)));
+    logs.ship_records(FLUSHES, &marker.making_room(), options.restore).await
+}
+
+#[async_trait]
+impl Dba for ShippedRecords {
+    fn is_shared(&self) -> bool {
+        true
+    }
+
+    async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
+        self.ring.get_with(key, options).await
+    }
+
+    async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
+        if !key.partition().starts_with(PREFIX) {
+            return self.ring.put_with(key, value, options).await;
+        }
+        self.write_with(key.partition(), Batch::new().put(key.clustering(), value), options).await
+    }
+
+    async fn delete_with(&self, key: &Key, options: &CallOptions) -> Result<()> {
+        if !key.partition().starts_with(PREFIX) {
+            return self.ring.delete_with(key, options).await;
+        }
+        self.write_with(key.partition(), Batch::new().delete(key.clustering()), options).await
+    }
+
+    async fn write_with(&self, name: &[u8], batch: Batch, options: &CallOptions) -> Result<()> {
+        // Shipping may start during the write.
+        let chunks = name.starts_with(PREFIX).then(|| batch.clone());
+        self.ring.write_with(name, batch, options).await?;
+        match chunks.filter(|_| self.logs.is_shipping()) {
+            Some(chunks) => self.logs.ship_records(name, &chunks, options.restore).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {
+        self.ring.scan_with(name, scan, options).await
+    }
+}
